@@ -41,9 +41,11 @@ uint64_t MemoryBudget::used(MemoryConsumer consumer) const {
   return account(consumer).measured + account(consumer).reserved;
 }
 
-uint64_t MemoryBudget::used() const { return committed() + (cache_yields_ ? used(MemoryConsumer::kBlockCache) : 0); }
+uint64_t MemoryBudget::total_used_bytes() const {
+  return unreclaimable_bytes() + (cache_yields_ ? used(MemoryConsumer::kBlockCache) : 0);
+}
 
-uint64_t MemoryBudget::committed() const {
+uint64_t MemoryBudget::unreclaimable_bytes() const {
   uint64_t bytes = 0;
   for (const Account& one : accounts_) {
     if (!cache_yields_ || &one != &account(MemoryConsumer::kBlockCache)) bytes += one.measured + one.reserved;
@@ -51,7 +53,7 @@ uint64_t MemoryBudget::committed() const {
   return bytes;
 }
 
-uint64_t MemoryBudget::left() const { return total_ - std::min(total_, committed() + total_ / 16); }
+uint64_t MemoryBudget::left() const { return total_ - std::min(total_, unreclaimable_bytes() + total_ / 16); }
 
 void MemoryBudget::reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes) {
   if (!reservation.budget_) {
@@ -64,7 +66,7 @@ void MemoryBudget::reserve(MemoryReservation& reservation, MemoryConsumer consum
   account(consumer).reserved += bytes - std::exchange(reservation.bytes_, bytes);  // modulo 2^64
 }
 
-uint64_t MemoryBudget::guaranteed_bytes() const { return std::max(total_ / 8, kSmallBytes); }
+uint64_t MemoryBudget::guaranteed_bytes_per_consumer() const { return std::max(total_ / 8, kSmallBytes); }
 
 bool MemoryBudget::try_reserve(MemoryReservation& reservation, MemoryConsumer consumer, uint64_t bytes,
                                uint64_t granted_bytes) {
@@ -87,21 +89,22 @@ bool MemoryBudget::may_admit(MemoryConsumer consumer, uint64_t bytes) const {
 }
 
 void MemoryBudget::admit(MemoryConsumer consumer, uint64_t bytes, Start start) {
-  if (waiting_.empty() && may_admit(consumer, bytes)) return start_admitted({consumer, bytes, std::move(start)});
+  if (waiting_.empty() && may_admit(consumer, bytes))
+    return reserve_and_start_work({consumer, bytes, std::move(start)});
   ++account(consumer).waits;
   waiting_.push_back({consumer, bytes, std::move(start)});
 }
 
-void MemoryBudget::admit_waiting() {
+void MemoryBudget::start_queued_work() {
   while (!waiting_.empty() && may_admit(waiting_.front().consumer, waiting_.front().bytes)) {
     Waiting next = std::move(waiting_.front());
     waiting_.pop_front();
-    start_admitted(std::move(next));
+    reserve_and_start_work(std::move(next));
   }
   if (!turns_.empty()) start_waiting_commands();
 }
 
-void MemoryBudget::start_admitted(Waiting work) {
+void MemoryBudget::reserve_and_start_work(Waiting work) {
   MemoryReservation reservation;
   reserve(reservation, work.consumer, work.bytes);
   reservation.admitted_ = true;
@@ -118,35 +121,36 @@ void MemoryBudget::set_resident(uint64_t bytes) {
 
 // Returns the bytes that can be allocated right now. Memory that the block cache or a command has freed stays resident
 // for a while, so it counts as available only after the next measurement.
-uint64_t MemoryBudget::available_now() const {
+uint64_t MemoryBudget::allocatable_bytes_now() const {
   const uint64_t most = turns_and_replies_max_;
   return std::min(left(), most - std::min(most, turns_and_replies()));
 }
 
-bool MemoryBudget::is_only_command_holding_memory(const MemoryReservation& turn) const {
-  return turn_bytes_ == turn.bytes() && account(MemoryConsumer::kConnections).reserved <= guaranteed_bytes();
+bool MemoryBudget::is_only_command_holding_memory(const MemoryReservation& reservation) const {
+  return turn_bytes_ == reservation.bytes() &&
+         account(MemoryConsumer::kConnections).reserved <= guaranteed_bytes_per_consumer();
 }
 
-bool MemoryBudget::fits_with_others(const MemoryReservation& turn, uint64_t bytes) const {
-  const uint64_t more = bytes - turn.bytes();
-  return turns_and_replies() + more <= guaranteed_bytes() || more <= available_now();
+bool MemoryBudget::can_grow_command_reservation(const MemoryReservation& reservation, uint64_t bytes) const {
+  const uint64_t more = bytes - reservation.bytes();
+  return turns_and_replies() + more <= guaranteed_bytes_per_consumer() || more <= allocatable_bytes_now();
 }
 
-void MemoryBudget::resize_command_reservation(MemoryReservation& turn, uint64_t bytes) {
-  turn_bytes_ += bytes - turn.bytes();
-  reserve(turn, MemoryConsumer::kCommands, bytes);
-  turn.is_turn_ = true;
+void MemoryBudget::resize_command_reservation(MemoryReservation& reservation, uint64_t bytes) {
+  turn_bytes_ += bytes - reservation.bytes();
+  reserve(reservation, MemoryConsumer::kCommands, bytes);
+  reservation.is_turn_ = true;
 }
 
-MemoryBudget::Growth MemoryBudget::grow_command_reservation(MemoryReservation& turn, uint64_t bytes) {
-  if (bytes <= turn.bytes()) return Growth::kGranted;
-  const bool overtakes = turn.bytes() == 0 && has_waiting_turns();
+MemoryBudget::Growth MemoryBudget::grow_command_reservation(MemoryReservation& reservation, uint64_t bytes) {
+  if (bytes <= reservation.bytes()) return Growth::kGranted;
+  const bool overtakes = reservation.bytes() == 0 && has_waiting_turns();
   if (overtakes && bytes > total_ / 64) return Growth::kMustWait;
-  if (!fits_with_others(turn, bytes)) {
-    if (overtakes || !is_only_command_holding_memory(turn)) return Growth::kMustWait;
-    if (bytes > lone_turn_bytes_ && bytes - turn.bytes() > left()) return Growth::kTooLarge;
+  if (!can_grow_command_reservation(reservation, bytes)) {
+    if (overtakes || !is_only_command_holding_memory(reservation)) return Growth::kMustWait;
+    if (bytes > lone_turn_bytes_ && bytes - reservation.bytes() > left()) return Growth::kTooLarge;
   }
-  resize_command_reservation(turn, bytes);
+  resize_command_reservation(reservation, bytes);
   return Growth::kGranted;
 }
 
@@ -162,7 +166,7 @@ void MemoryBudget::start_waiting_commands() {
   for (size_t waited = turns_.size(); waited > 0 && !turns_.empty(); --waited) {
     MemoryReservation turn;
     const uint64_t bytes = turns_.front().bytes;
-    const bool fits = fits_with_others(turn, bytes);
+    const bool fits = can_grow_command_reservation(turn, bytes);
     if (!fits && !is_only_command_holding_memory(turn)) return;
     resize_command_reservation(turn, fits ? bytes : std::min(bytes, std::max(lone_turn_bytes_, left())));
     Start start = std::move(turns_.front().start);
@@ -182,7 +186,7 @@ void MemoryBudget::resolve_stalled_memory_waits(Instant now) {
   std::vector<std::pair<Start, MemoryReservation>> passing;
   for (Waiting& next : std::exchange(turns_, {})) {
     MemoryReservation turn;
-    if (fits_with_others(turn, next.bytes)) {
+    if (can_grow_command_reservation(turn, next.bytes)) {
       resize_command_reservation(turn, next.bytes);
       passing.emplace_back(std::move(next.start), std::move(turn));
     } else {
@@ -199,7 +203,9 @@ void MemoryBudget::resolve_stalled_memory_waits(Instant now) {
 }
 
 bool MemoryBudget::try_reserve_reply(MemoryReservation& reservation, uint64_t bytes) {
-  if (account(MemoryConsumer::kConnections).reserved > guaranteed_bytes() && bytes > available_now()) return false;
+  if (account(MemoryConsumer::kConnections).reserved > guaranteed_bytes_per_consumer() &&
+      bytes > allocatable_bytes_now())
+    return false;
   reserve(reservation, MemoryConsumer::kConnections, bytes);
   return true;
 }

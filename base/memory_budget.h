@@ -53,8 +53,8 @@ class MemoryReservation {
   std::shared_ptr<MemoryBudget> budget_;
   MemoryConsumer consumer_ = MemoryConsumer::kOther;
   bool admitted_ = false;  // True if MemoryBudget::admit() created this reservation.
-  bool is_turn_ =
-      false;  // True if this is the working memory of a command. See MemoryBudget::grow_command_reservation().
+  // True if this is the working memory of a command. See MemoryBudget::grow_command_reservation().
+  bool is_turn_ = false;
   uint64_t bytes_ = 0;
 };
 
@@ -85,12 +85,13 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
 
   uint64_t total() const { return total_; }
   uint64_t used(MemoryConsumer consumer) const;
-  uint64_t used() const;       // The memory of all consumers.
-  uint64_t committed() const;  // Like used(), but excludes the block cache if that shrinks on demand.
+  uint64_t total_used_bytes() const;  // The memory of all consumers.
+  // Like total_used_bytes(), but excludes the block cache if that shrinks on demand.
+  uint64_t unreclaimable_bytes() const;
   // Returns the bytes that are not committed, which the block cache may use. A sixteenth of the budget is held back,
   // because consumers grow between two measurements.
   uint64_t left() const;
-  bool exhausted() const { return committed() >= total_; }
+  bool exhausted() const { return unreclaimable_bytes() >= total_; }
   uint64_t waits(MemoryConsumer consumer) const { return account(consumer).waits; }
   uint64_t refusals(MemoryConsumer consumer) const { return account(consumer).refusals; }
 
@@ -107,12 +108,12 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   std::string refuse(MemoryConsumer consumer);
 
   // Queues work until memory is available, instead of refusing it. Only work that finishes without waiting for a client
-  // may use this, such as a disk read. `start` runs at once if there is memory, or else in a later admit_waiting(), in
-  // FIFO order. Admitted work is limited to a sixteenth of the budget, but two jobs may always run. Call these three
+  // may use this, such as a disk read. `start` runs at once if there is memory, or else in a later start_queued_work(),
+  // in FIFO order. Admitted work is limited to a sixteenth of the budget, but two jobs may always run. Call these three
   // functions only on the event loop.
   using Start = std::move_only_function<void(MemoryReservation)>;
   void admit(MemoryConsumer consumer, uint64_t bytes, Start start);
-  void admit_waiting();
+  void start_queued_work();
   void drop_waiting() {
     waiting_.clear();
     turns_.clear();
@@ -127,8 +128,8 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
     kMustWait,  // The command must discard its partial result, call queue_for_command_memory(), and run again.
     kTooLarge,  // No other command holds memory, so waiting would not help.
   };
-  Growth grow_command_reservation(MemoryReservation& turn, uint64_t bytes);
-  // Queues a command that waits for working memory. A later admit_waiting() calls `start`, in FIFO order, with a
+  Growth grow_command_reservation(MemoryReservation& reservation, uint64_t bytes);
+  // Queues a command that waits for working memory. A later start_queued_work() calls `start`, in FIFO order, with a
   // reservation of about `bytes`. An empty reservation means that the wait timed out, and the command must fail with
   // refuse(). Call this only on the event loop.
   void queue_for_command_memory(uint64_t bytes, Start start);
@@ -155,17 +156,17 @@ class MemoryBudget : public std::enable_shared_from_this<MemoryBudget> {
   Account& account(MemoryConsumer consumer) { return accounts_.at(static_cast<size_t>(consumer)); }
   const Account& account(MemoryConsumer consumer) const { return accounts_.at(static_cast<size_t>(consumer)); }
   bool may_reserve(MemoryConsumer consumer, uint64_t more) const {
-    return account(consumer).reserved + more <= guaranteed_bytes() || more <= left();
+    return account(consumer).reserved + more <= guaranteed_bytes_per_consumer() || more <= left();
   }
   bool may_admit(MemoryConsumer consumer, uint64_t bytes) const;
-  void start_admitted(Waiting work);
-  uint64_t guaranteed_bytes()
+  void reserve_and_start_work(Waiting work);
+  uint64_t guaranteed_bytes_per_consumer()
       const;  // Returns the bytes that each consumer may reserve even if the budget is exhausted.
-  uint64_t available_now() const;
+  uint64_t allocatable_bytes_now() const;
   uint64_t turns_and_replies() const { return turn_bytes_ + account(MemoryConsumer::kConnections).reserved; }
-  bool is_only_command_holding_memory(const MemoryReservation& turn) const;
-  bool fits_with_others(const MemoryReservation& turn, uint64_t bytes) const;
-  void resize_command_reservation(MemoryReservation& turn, uint64_t bytes);
+  bool is_only_command_holding_memory(const MemoryReservation& reservation) const;
+  bool can_grow_command_reservation(const MemoryReservation& reservation, uint64_t bytes) const;
+  void resize_command_reservation(MemoryReservation& reservation, uint64_t bytes);
   void start_waiting_commands();
 
   const uint64_t total_, lone_turn_bytes_;

@@ -3,7 +3,7 @@
 namespace cairn {
 
 // Reserves more than is needed now, so that most rows need no call to the shared budget.
-bool WorkMemory::grow() {
+bool WorkMemory::try_grow_reservation() {
   const uint64_t bytes = needed();
   if (bytes <= turn_.bytes()) return true;
   growth_ = budget_.grow_command_reservation(turn_, bytes + kUncountedBytes);

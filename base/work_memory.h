@@ -47,9 +47,9 @@ class WorkMemory {
   MemoryReservation& turn() { return turn_; }
 
  private:
-  bool fits() { return !lacks() && (needed() <= kUncountedBytes || grow()); }
+  bool fits() { return !lacks() && (needed() <= kUncountedBytes || try_grow_reservation()); }
   uint64_t needed() const { return reply_ + elements_ + effects_; }
-  bool grow();
+  bool try_grow_reservation();
 
   MemoryBudget& budget_;
   MemoryReservation turn_;

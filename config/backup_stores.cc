@@ -7,8 +7,10 @@
 namespace cairn::config {
 namespace {
 
-bool has_only_alphanumerics_or(std::string_view text, std::string_view marks) {
-  const auto allowed = [&](unsigned char c) { return std::isalnum(c) != 0 || marks.contains(static_cast<char>(c)); };
+bool has_only_alphanumerics_or(std::string_view text, std::string_view extra_characters) {
+  const auto allowed = [&](unsigned char c) {
+    return std::isalnum(c) != 0 || extra_characters.contains(static_cast<char>(c));
+  };
   return !text.empty() && std::ranges::all_of(text, allowed);
 }
 

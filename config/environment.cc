@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::string_view kPrefix = "CAIRN_";
 
-std::string variable_of(std::string_view key) {
+std::string environment_variable_name(std::string_view key) {
   std::string name(kPrefix);
   for (const char c : key) {
     if (c == '.') {
@@ -33,8 +33,8 @@ struct Variable {
 std::map<std::string, Variable> known_variables() {
   std::map<std::string, Variable> all;
   for (const KeySpec& key : key_specs()) {
-    all[variable_of(key.name)] = {&key, false};
-    if (key.kind == KeyKind::kSecret) all[variable_of(key.name) + "_FILE"] = {&key, true};
+    all[environment_variable_name(key.name)] = {&key, false};
+    if (key.kind == KeyKind::kSecret) all[environment_variable_name(key.name) + "_FILE"] = {&key, true};
   }
   return all;
 }
@@ -49,7 +49,8 @@ std::string uppercase_without_underscores(std::string_view name) {
 
 // Other programs also use the prefix: Kubernetes sets CAIRN_PORT for a service named `cairn`. So an unknown variable is
 // an error only if it looks like a misspelled setting.
-void check_unknown_variable(NodeConfig& config, const std::string& name, const std::map<std::string, Variable>& known) {
+void report_if_misspelled_variable(NodeConfig& config, const std::string& name,
+                                   const std::map<std::string, Variable>& known) {
   std::vector<std::string> names;
   std::string meant;
   for (const auto& [candidate, variable] : known) {
@@ -70,8 +71,8 @@ void check_unknown_variable(NodeConfig& config, const std::string& name, const s
 }
 
 // Handles a NAME_FILE variable: sets the secret to the first line of that file.
-Result<void> read_secret_file(NodeConfig& config, std::string_view key, const std::string& path,
-                              const std::string& where) {
+Result<void> set_secret_from_file(NodeConfig& config, std::string_view key, const std::string& path,
+                                  const std::string& where) {
   bool marked = false;
   const auto text = read_text(path, &marked);
   const std::string file = "'" + visible(path) + "' ";
@@ -104,7 +105,7 @@ Result<void> read_environment(NodeConfig& config, const Settings& variables) {
     if (!name.starts_with(kPrefix)) continue;
     const auto found = known.find(name);
     if (found == known.end()) {
-      check_unknown_variable(config, name, known);
+      report_if_misspelled_variable(config, name, known);
       continue;
     }
     const std::string where = "environment " + name;
@@ -112,7 +113,7 @@ Result<void> read_environment(NodeConfig& config, const Settings& variables) {
     const std::string other = std::exchange(taken[variable.key], name);
     if (!other.empty()) doubt(config, invalid(where, "is set together with " + other + "; take one of them away"));
     CAIRN_TRY_VOID(
-        (variable.file ? read_secret_file : set_key_checking_quotes)(config, variable.key->name, value, where));
+        (variable.file ? set_secret_from_file : set_key_checking_quotes)(config, variable.key->name, value, where));
   }
   return {};
 }

@@ -31,7 +31,7 @@ std::string_view comment_of(std::string_view line) {
 
 // Returns the setting name at the end of `head`, a comment up to a colon, or an empty string. After a lost newline, a
 // nested key follows the comment after its indentation, and a top-level key follows without a space.
-std::string setting_name_ending_comment(std::string_view head, const std::string& group, bool opens_block) {
+std::string setting_name_at_comment_end(std::string_view head, const std::string& group, bool opens_block) {
   const size_t begin = head.find_last_not_of(kKeyLetters) + 1;
   const std::string word(head.substr(begin));
   if (head.substr(0, begin).ends_with("  ") && find_key(group + "." + word) != nullptr) return group + "." + word;
@@ -46,7 +46,7 @@ std::string setting_name_ending_comment(std::string_view head, const std::string
 
 }  // namespace
 
-ValueEnd end_of_value(std::string_view written, std::string_view parsed) {
+ValueEnd classify_yaml_value_end(std::string_view written, std::string_view parsed) {
   while (written.starts_with('!') || written.starts_with('&'))  // a tag or an anchor
     written.remove_prefix(std::min(written.find_first_not_of(' ', written.find(' ')), written.size()));
   if (written.empty() || written.starts_with('|') || written.starts_with('>')) return ValueEnd::kInItsLine;
@@ -55,7 +55,7 @@ ValueEnd end_of_value(std::string_view written, std::string_view parsed) {
   return written.contains(parsed) ? ValueEnd::kInItsLine : ValueEnd::kContinued;
 }
 
-std::vector<KeyInComment> keys_in_comments(const std::vector<std::string>& lines) {
+std::vector<KeyInComment> find_keys_swallowed_by_comments(const std::vector<std::string>& lines) {
   constexpr size_t kCommentBytesMax = 1024;  // Longer comments are not searched, which bounds the time.
   std::vector<KeyInComment> found;
   std::string group;
@@ -67,7 +67,7 @@ std::vector<KeyInComment> keys_in_comments(const std::vector<std::string>& lines
     const bool opens_block = i + 1 < lines.size() && lines[i + 1].starts_with(' ');
     for (size_t colon = comment.find(':'); colon != kNowhere; colon = comment.find(':', colon + 1)) {
       if (colon + 1 < comment.size() && comment[colon + 1] != ' ') continue;
-      if (std::string name = setting_name_ending_comment(comment.substr(0, colon), group, opens_block); !name.empty())
+      if (std::string name = setting_name_at_comment_end(comment.substr(0, colon), group, opens_block); !name.empty())
         found.push_back({i, std::move(name)});
     }
   }

@@ -12,7 +12,7 @@ namespace cairn::config {
 enum class ValueEnd : uint8_t { kInItsLine, kOpenQuote, kContinued };
 // `written` is the rest of the line from where a scalar begins, and `parsed` is what the parser has made of the scalar.
 // A block behind | or > says itself that it has several lines, and counts as kInItsLine.
-ValueEnd end_of_value(std::string_view written, std::string_view parsed);
+ValueEnd classify_yaml_value_end(std::string_view written, std::string_view parsed);
 
 struct KeyInComment {
   size_t line = 0;   // The zero-based line number.
@@ -20,6 +20,6 @@ struct KeyInComment {
 };
 // Finds settings that ended up at the end of a comment because a newline was lost. Ignores settings that are
 // deliberately commented out, or merely mentioned in a sentence.
-std::vector<KeyInComment> keys_in_comments(const std::vector<std::string>& lines);
+std::vector<KeyInComment> find_keys_swallowed_by_comments(const std::vector<std::string>& lines);
 
 }  // namespace cairn::config

@@ -41,7 +41,7 @@ Character first_utf8_character(std::string_view text) {
 
 // Converts UTF-16 to UTF-8, and returns other text unchanged. Without a byte order mark, a zero byte in the first
 // character indicates UTF-16.
-std::string from_utf16(std::string bytes) {
+std::string convert_to_utf8_if_utf16(std::string bytes) {
   const bool marked = bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF");
   if (!marked && (bytes.size() < 2 || (bytes[0] == '\0') == (bytes[1] == '\0'))) return bytes;
   const bool big_endian = marked ? bytes[0] == '\xFE' : bytes[0] == '\0';
@@ -61,7 +61,7 @@ std::string from_utf16(std::string bytes) {
   return out;
 }
 
-bool is_control(uint32_t code) { return code < 0x20 || (code >= 0x7F && code < 0xA0); }
+bool is_control_character(uint32_t code) { return code < 0x20 || (code >= 0x7F && code < 0xA0); }
 bool is_unicode_line_separator(uint32_t code) { return code == 0x2028 || code == 0x2029; }
 bool is_non_ascii_space(uint32_t code) {
   return code == 0xA0 || code == 0x1680 || (code >= 0x2000 && code <= 0x200A) || code == 0x202F || code == 0x205F ||
@@ -69,8 +69,9 @@ bool is_non_ascii_space(uint32_t code) {
 }
 // Excludes the joiners U+200C and U+200D, which are legitimate in some scripts and in emoji.
 bool is_invisible(uint32_t code) {
-  return (is_control(code) && code != '\t' && code != '\n') || code == 0xAD || code == 0x200B || code == 0x200E ||
-         code == 0x200F || (code >= 0x2028 && code <= 0x202E) || (code >= 0x2060 && code <= 0x2069) || code == 0xFEFF;
+  return (is_control_character(code) && code != '\t' && code != '\n') || code == 0xAD || code == 0x200B ||
+         code == 0x200E || code == 0x200F || (code >= 0x2028 && code <= 0x202E) || (code >= 0x2060 && code <= 0x2069) ||
+         code == 0xFEFF;
 }
 
 std::string code_point_text(uint32_t code) {
@@ -88,7 +89,7 @@ std::string visible(std::string_view text) {
     char escaped[16] = "";
     if (next.code == '\n') {
       std::strcpy(escaped, "\\n");
-    } else if (next.code == kInvalid || is_control(next.code)) {
+    } else if (next.code == kInvalid || is_control_character(next.code)) {
       const uint32_t shown = next.code == kInvalid ? static_cast<uint8_t>(text[0]) : next.code;
       std::snprintf(escaped, sizeof escaped, "\\x%02x", shown);
     } else if (is_unicode_line_separator(next.code)) {
@@ -100,7 +101,7 @@ std::string visible(std::string_view text) {
   return out;
 }
 
-Result<std::string> read_text(const std::string& path, bool* marked) {
+Result<std::string> read_text(const std::string& path, bool* had_byte_order_mark) {
   const auto failed = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
   std::error_code ignored;
   if (std::filesystem::is_directory(path, ignored)) return failed("is a directory, not a file");
@@ -113,8 +114,8 @@ Result<std::string> read_text(const std::string& path, bool* marked) {
   if (in.bad()) return failed("cannot be read");
   if (bytes.size() > kFileBytesMax) return failed("is larger than 1 MiB, so it is something else");
   const bool utf8 = bytes.starts_with(kByteOrderMark);
-  if (marked != nullptr) *marked = utf8;
-  const std::string text = utf8 ? bytes.substr(kByteOrderMark.size()) : from_utf16(std::move(bytes));
+  if (had_byte_order_mark != nullptr) *had_byte_order_mark = utf8;
+  const std::string text = utf8 ? bytes.substr(kByteOrderMark.size()) : convert_to_utf8_if_utf16(std::move(bytes));
   std::string out;
   out.reserve(text.size());
   for (size_t i = 0; i < text.size(); ++i) {
@@ -127,7 +128,7 @@ Result<std::string> read_text(const std::string& path, bool* marked) {
   return out;
 }
 
-size_t first_not_utf8(std::string_view text) {
+size_t find_invalid_utf8_offset(std::string_view text) {
   for (size_t at = 0; at < text.size();) {
     const Character next = first_utf8_character(text.substr(at));
     if (next.code == kInvalid) return at;

@@ -16,10 +16,10 @@ inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
 // Reads a small UTF-8 or UTF-16 file, and returns UTF-8 with \n line endings and no byte order mark. Invalid UTF-8 is
 // kept, and errors omit the path. Sets `*marked` if the file began with kByteOrderMark.
-Result<std::string> read_text(const std::string& path, bool* marked = nullptr);
+Result<std::string> read_text(const std::string& path, bool* had_byte_order_mark = nullptr);
 
 // Place of the first byte that is not UTF-8; npos: there is none.
-size_t first_not_utf8(std::string_view text);
+size_t find_invalid_utf8_offset(std::string_view text);
 
 // Describes the first invisible or space-like Unicode character, as in "a no-break space (U+00A0)", and sets `bytes` to
 // it. Returns an empty string if there is none.

@@ -15,12 +15,12 @@ namespace {
 constexpr std::string_view kWholeOnly = "only whole numbers are taken; write it in a smaller unit";
 
 // A number and the unit behind it, blanks between them or not.
-Result<uint64_t> parse_number_and_unit(std::string_view text, std::string& unit, const char* wanted) {
+Result<uint64_t> parse_number_and_unit(std::string_view text, std::string& unit, const char* error_text) {
   uint64_t value = 0;
   const char* last = text.data() + text.size();
   const auto [end, error] = std::from_chars(text.data(), last, value);
   if (error == std::errc::result_out_of_range) return Error{ErrorCode::kInvalidArgument, "too large"};
-  if (error != std::errc{}) return Error{ErrorCode::kInvalidArgument, wanted};
+  if (error != std::errc{}) return Error{ErrorCode::kInvalidArgument, error_text};
   if (end != last && (*end == '.' || *end == ',')) {
     return Error{ErrorCode::kInvalidArgument, std::string(kWholeOnly)};
   }
@@ -29,7 +29,7 @@ Result<uint64_t> parse_number_and_unit(std::string_view text, std::string& unit,
 }
 
 // A name, an IPv4 address, or an IPv6 address in brackets.
-bool is_host(std::string_view host) {
+bool is_valid_host(std::string_view host) {
   const auto made_of = [](std::string_view text, std::string_view others) {
     return std::all_of(text.begin(), text.end(), [&](char c) {
       return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
@@ -137,7 +137,7 @@ std::vector<std::string> choices_of(const KeySpec& key) {
   return all;
 }
 
-bool is_address(std::string_view text) { return has_port(text) && is_host(text.substr(0, text.rfind(':'))); }
+bool is_address(std::string_view text) { return has_port(text) && is_valid_host(text.substr(0, text.rfind(':'))); }
 
 bool is_loopback(std::string_view address) {
   const std::string_view host = address.substr(0, address.rfind(':'));

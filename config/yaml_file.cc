@@ -15,7 +15,7 @@ namespace {
 
 constexpr const char* kNeedsQuotes = ", which means something in YAML: put the value in quotes";
 
-std::string in_quotes(std::string_view name) { return "`" + visible(name) + "`"; }
+std::string escape_in_backticks(std::string_view name) { return "`" + visible(name) + "`"; }
 
 // Describes a common YAML mistake in the line, or returns an empty string if it recognizes none.
 std::string describe_yaml_mistake(const std::string& line) {
@@ -99,13 +99,14 @@ class File {
   }
 
   void look_into_comments() {
-    for (const KeyInComment& found : keys_in_comments(lines_)) {
+    for (const KeyInComment& found : find_keys_swallowed_by_comments(lines_)) {
       const auto is_set = [&](const auto& origin) {
         return origin.second != kDefault && (origin.first == found.name || origin.first.starts_with(found.name + "."));
       };
       if (std::ranges::any_of(config_.origins, is_set)) continue;
-      doubt(config_, invalid(line(static_cast<std::ptrdiff_t>(found.line)),
-                             in_quotes(found.name) + " is part of a comment here; is a line end missing before it?"));
+      doubt(config_,
+            invalid(line(static_cast<std::ptrdiff_t>(found.line)),
+                    escape_in_backticks(found.name) + " is part of a comment here; is a line end missing before it?"));
     }
   }
 
@@ -115,13 +116,14 @@ class File {
     const YAML::Mark mark = value.Mark();
     if (mark.line < 0 || static_cast<size_t>(mark.line) >= lines_.size()) return {};
     const std::string_view text = lines_[static_cast<size_t>(mark.line)];
-    const ValueEnd end =
-        end_of_value(text.substr(std::min(static_cast<size_t>(std::max(mark.column, 0)), text.size())), value.Scalar());
+    const ValueEnd end = classify_yaml_value_end(
+        text.substr(std::min(static_cast<size_t>(std::max(mark.column, 0)), text.size())), value.Scalar());
     if (end == ValueEnd::kInItsLine) return {};
-    const Error error = invalid(
-        line(mark.line), in_quotes(name) + (end == ValueEnd::kOpenQuote
-                                                ? " lacks its closing quote in this line, and takes in the next lines"
-                                                : " continues on the next line; is a # or a colon missing there?"));
+    const Error error =
+        invalid(line(mark.line),
+                escape_in_backticks(name) + (end == ValueEnd::kOpenQuote
+                                                 ? " lacks its closing quote in this line, and takes in the next lines"
+                                                 : " continues on the next line; is a # or a colon missing there?"));
     if (end == ValueEnd::kOpenQuote && (value.Scalar().contains(": ") || value.Scalar().contains(":\n"))) return error;
     doubt(config_, error);
     return {};
@@ -137,7 +139,7 @@ class File {
         return invalid(line(static_cast<std::ptrdiff_t>(i)), "the line " + why);
       }
     }
-    if (stumbled < lines_.size() && first_not_utf8(lines_[stumbled]) != std::string::npos) {
+    if (stumbled < lines_.size() && find_invalid_utf8_offset(lines_[stumbled]) != std::string::npos) {
       return invalid(line(error.mark.line), "the line is not UTF-8 text: save the file in that encoding");
     }
     std::string hint;
@@ -176,7 +178,8 @@ class File {
             !why.empty()) {
           return invalid(line(at), "the line " + why);
         }
-        return invalid(where, in_quotes(name) + " is a group: its keys go below it, indented, each as `key: value`");
+        return invalid(where,
+                       escape_in_backticks(name) + " is a group: its keys go below it, indented, each as `key: value`");
       }
     }
     return {};
@@ -185,11 +188,12 @@ class File {
   Result<void> take(const KeySpec& key, const YAML::Node& value, int at) {
     const std::string name(key.name), where = line(at);
     // The file is the first source, so a setting that already has a value is a duplicate.
-    if (config_.origins[name] != kDefault) return invalid(where, in_quotes(name) + " stands here for the second time");
+    if (config_.origins[name] != kDefault)
+      return invalid(where, escape_in_backticks(name) + " stands here for the second time");
     if (value.IsSequence() && key.several) {
       std::string all;
       for (const YAML::Node& item : value) {
-        if (!item.IsScalar()) return invalid(where, in_quotes(name) + " has an item that is no plain text");
+        if (!item.IsScalar()) return invalid(where, escape_in_backticks(name) + " has an item that is no plain text");
         CAIRN_TRY_VOID(check_ends_in_its_line(item, name));
         all += (all.empty() ? "" : ", ") + item.Scalar();
       }
@@ -198,19 +202,19 @@ class File {
     if (!value.IsScalar()) return no_scalar(key, value, at);
     CAIRN_TRY_VOID(check_ends_in_its_line(value, name));
     for (const std::string& what : warnings_about(value, at))
-      doubt(config_, invalid(where, in_quotes(name) + " " + what));
+      doubt(config_, invalid(where, escape_in_backticks(name) + " " + what));
     return set_key(config_, name, value.Scalar(), where);
   }
 
   Error no_scalar(const KeySpec& key, const YAML::Node& value, int at) const {
     const char sign = first_value_char(at);
     if (sign == '{' || sign == '[' || sign == '&') {
-      return invalid(line(at), in_quotes(key.name) + " begins with " + sign + kNeedsQuotes);
+      return invalid(line(at), escape_in_backticks(key.name) + " begins with " + sign + kNeedsQuotes);
     }
     const char* why = value.IsMap()        ? " is one value, and has no keys below it"
                       : value.IsSequence() ? " is a list here, but takes one value"
                                            : " has no value; take the line away for the default";
-    return invalid(line(at), in_quotes(key.name) + why + "; allowed: " + std::string(key.range));
+    return invalid(line(at), escape_in_backticks(key.name) + why + "; allowed: " + std::string(key.range));
   }
 
   // Returns warnings for a value that probably differs from what its author intended.
@@ -221,7 +225,7 @@ class File {
     if (value.Tag().size() > 1 && value.Tag().front() == '!') {
       found.push_back(std::string("begins with !") + kNeedsQuotes);
     }
-    if (first_not_utf8(text) != std::string::npos) {
+    if (find_invalid_utf8_offset(text) != std::string::npos) {
       found.emplace_back("is not UTF-8 text: save the file in that encoding");
     }
     std::string_view bytes;

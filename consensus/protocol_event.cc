@@ -12,7 +12,7 @@ constexpr uint64_t kNodeBits = 64;
 constexpr uint64_t kBurstMs = 5'000;
 constexpr uint64_t kComparisonsMs = 30'000;  // quiet replicas compare their trees every 10 s
 
-std::string nodes_text(uint64_t bits) {
+std::string format_node_bitmask(uint64_t bits) {
   std::string text;
   for (uint64_t node = 1; node < kNodeBits; ++node) {
     if ((bits >> node & 1) != 0) text += (text.empty() ? "" : ", ") + std::to_string(node);
@@ -44,8 +44,8 @@ std::string expand_event_placeholder(std::string_view name, const ProtocolEvent&
   if (name == "times") return count == 1 ? "" : " (" + std::to_string(count) + " times)";
   if (name == "zxid") return zxid_text(event);
   if (name == "epoch") return std::to_string(event.term.value);
-  if (name == "voters") return nodes_text(event.first);
-  if (name == "others") return nodes_text(event.second);
+  if (name == "voters") return format_node_bitmask(event.first);
+  if (name == "others") return format_node_bitmask(event.second);
   const size_t blank = std::min(name.find(' '), name.size());
   const uint64_t number = name.starts_with("first") ? event.first : name.starts_with("second") ? event.second : count;
   return std::to_string(number) + std::string(name.substr(blank)) + (blank == name.size() || number == 1 ? "" : "s");

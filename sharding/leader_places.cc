@@ -40,7 +40,7 @@ LeaderPlaces preferred_leader_places(PlanDraft& draft, const RangeCondition& ran
   return places;
 }
 
-bool is_fit_to_lead(const PlanDraft::Node& node) { return node.is->may_lead && node.stays(); }
+bool is_eligible_to_lead(const PlanDraft::Node& node) { return node.is->may_lead && node.stays(); }
 
 // Whether the node should give up leading this range, because it leads for nearby clients and its event loop is
 // saturated.
@@ -52,7 +52,7 @@ bool should_shed_leadership(const PlanDraft& draft, const RangeCondition& range,
 std::vector<NodeId> leader_candidates_in(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place) {
   std::vector<NodeId> nodes;
   for (const NodeId id : range.replicas) {
-    if (is_fit_to_lead(draft.node(id)) && place.has(*draft.node(id).is)) nodes.push_back(id);
+    if (is_eligible_to_lead(draft.node(id)) && place.has(*draft.node(id).is)) nodes.push_back(id);
   }
   return nodes;
 }
@@ -79,7 +79,7 @@ std::string leader_preference_reason(const LeaderPlace& place) {
 // Removes nodes with a saturated event loop from the candidates, unless no healthy node would remain.
 void exclude_saturated_nodes(PlanDraft& draft, const PlanDraft::Range& range, LeaderChoice& choice) {
   const auto is_full = [&](NodeId id) { return should_shed_leadership(draft, *range.is, *draft.node(id).is); };
-  const auto can_help = [&](NodeId id) { return !is_full(id) && is_fit_to_lead(draft.node(id)); };
+  const auto can_help = [&](NodeId id) { return !is_full(id) && is_eligible_to_lead(draft.node(id)); };
   if (std::ranges::none_of(choice.nodes, is_full) || std::ranges::none_of(choice.nodes, can_help)) return;
   std::erase_if(choice.nodes, [&](NodeId id) { return !can_help(id); });
 }
@@ -92,7 +92,7 @@ bool move_replica_to_place(PlanDraft& draft, PlanDraft::Range& range, std::span<
   PlanDraft::Node *best_from = nullptr, *best_to = nullptr;
   std::optional<std::tuple<ptrdiff_t, Crowding, uint64_t, uint64_t>> best_rank;
   for (PlanDraft::Node& to : draft.nodes) {
-    if (!place.has(*to.is) || !to.takes() || !is_fit_to_lead(to) || !draft.may_move(to)) continue;
+    if (!place.has(*to.is) || !to.takes() || !is_eligible_to_lead(to) || !draft.may_move(to)) continue;
     if (!to.keeps_disk_percent_free(kRoomToRelieve) || !to.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes))
       continue;
     if (!place.is_named() && !is_within_fair_shares(draft, to.bytes + range.is->bytes, kSharesToDraw)) continue;
@@ -140,7 +140,8 @@ LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
     const auto has_present = [&](const LeaderPlace& place) { return place.has(*present->is); };
     if (present != nullptr && present->stays() && std::ranges::any_of(places, has_present)) return choice;
     choice.nodes = range.replicas;
-    if (present != nullptr && !is_fit_to_lead(*present)) choice.reason = node_text(range.preferred) + " is unhealthy";
+    if (present != nullptr && !is_eligible_to_lead(*present))
+      choice.reason = node_text(range.preferred) + " is unhealthy";
   }
   exclude_saturated_nodes(draft, range, choice);
   if (present != nullptr && should_shed_leadership(draft, *range.is, *present->is))

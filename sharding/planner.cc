@@ -16,7 +16,8 @@ constexpr uint64_t kLightestShare = 64;
 constexpr size_t kBusyDestinationsMax = 1024;
 
 // The emptiest node among those where a copy would be least crowded. Null: none can take it.
-PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node* from) {
+PlanDraft::Node* best_node_for_new_replica(PlanDraft& draft, const PlanDraft::Range& range,
+                                           const PlanDraft::Node* from) {
   PlanDraft::Node* best = nullptr;
   std::tuple<Crowding, bool, uint64_t> best_rank;
   for (PlanDraft::Node& node : draft.nodes) {
@@ -32,17 +33,17 @@ PlanDraft::Node* best_destination(PlanDraft& draft, const PlanDraft::Range& rang
 
 // The best destination, if it has a move to spare. A search looks at every node, so a plan stops searching when it has
 // met many busy ones. The next plan follows when their moves end.
-PlanDraft::Node* best_destination_unless_busy(PlanDraft& draft, const PlanDraft::Range& range,
-                                              const PlanDraft::Node* from) {
+PlanDraft::Node* best_replica_node_unless_busy(PlanDraft& draft, const PlanDraft::Range& range,
+                                               const PlanDraft::Node* from) {
   if (draft.busy_destinations >= kBusyDestinationsMax) return nullptr;
-  PlanDraft::Node* best = best_destination(draft, range, from);
+  PlanDraft::Node* best = best_node_for_new_replica(draft, range, from);
   if (best == nullptr || draft.may_move(*best)) return best;
   ++draft.busy_destinations;
   return nullptr;
 }
 
 // Cancels a move whose target is leaving, dead or unable to take replicas. Returns whether it did.
-bool cancel_stuck_move(PlanDraft& draft, PlanDraft::Range& range) {
+bool cancel_move_to_unusable_node(PlanDraft& draft, PlanDraft::Range& range) {
   for (const NodeId id : range.is->moving_to) {
     const PlanDraft::Node& node = draft.node(id);
     if (std::ranges::binary_search(range.is->replicas, id) || (node.stays() && !node.is->given_up)) continue;
@@ -69,7 +70,7 @@ void replace_dead_or_leaving_replica(PlanDraft& draft, PlanDraft::Range& range, 
   PlanDraft::Node& from = draft.node(*lost);
   const std::string reason = node_text(*lost) + (role == Role::kDead ? " has been silent for too long" : " leaves");
   if (range.replicas.size() > draft.options.copies) return draft.move(range, &from, nullptr, reason);
-  if (PlanDraft::Node* to = best_destination_unless_busy(draft, range, &from)) draft.move(range, &from, to, reason);
+  if (PlanDraft::Node* to = best_replica_node_unless_busy(draft, range, &from)) draft.move(range, &from, to, reason);
 }
 
 void plan_replica_count_change(PlanDraft& draft, PlanDraft::Range& range) {
@@ -77,7 +78,7 @@ void plan_replica_count_change(PlanDraft& draft, PlanDraft::Range& range) {
   if (have == wanted) return;
   const std::string reason = "it has " + std::to_string(have) + " of " + std::to_string(wanted) + " replicas";
   if (have < wanted) {
-    if (PlanDraft::Node* to = best_destination_unless_busy(draft, range, nullptr))
+    if (PlanDraft::Node* to = best_replica_node_unless_busy(draft, range, nullptr))
       draft.move(range, nullptr, to, reason);
   } else if (range.is->healthy) {
     const NodeId from = std::ranges::max(range.replicas, {}, [&](NodeId id) {
@@ -89,7 +90,7 @@ void plan_replica_count_change(PlanDraft& draft, PlanDraft::Range& range) {
 }
 
 // The number of machines that can take a copy now. A node that names none is a machine of its own.
-size_t count_machines(const PlanDraft& draft) {
+size_t count_machines_taking_replicas(const PlanDraft& draft) {
   std::set<std::string_view> named;
   size_t unnamed = 0;
   for (const PlanDraft::Node& node : draft.nodes) {
@@ -105,7 +106,7 @@ size_t count_machines(const PlanDraft& draft) {
 
 // Moves one copy that has more than `unavoidable` others on its machine, if a less crowded place is free. Every such
 // move lowers the number of pairs of copies that share a zone, or else a machine. So the moves come to an end.
-void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unavoidable) {
+void move_replica_off_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unavoidable) {
   std::vector<PlanDraft::Node*> sharing;
   for (const NodeId id : range.replicas) {
     PlanDraft::Node& node = draft.node(id);
@@ -115,7 +116,7 @@ void leave_shared_machine(PlanDraft& draft, PlanDraft::Range& range, size_t unav
   std::ranges::stable_sort(sharing, std::ranges::greater(), &PlanDraft::Node::weight);
   for (PlanDraft::Node* from : sharing) {
     const Crowding before = draft.crowding(range, *from, from);
-    PlanDraft::Node* to = best_destination_unless_busy(draft, range, from);
+    PlanDraft::Node* to = best_replica_node_unless_busy(draft, range, from);
     if (to == nullptr || draft.crowding(range, *to, from) >= before ||
         !to->keeps_disk_percent_free(kRoomAfterMove, range.is->bytes))
       continue;
@@ -206,7 +207,7 @@ void PlanDraft::move(Range& range, Node* from, Node* to, std::string reason) {
 // In order of urgency: replicas on dead nodes, missing replicas, and then replicas on leaving nodes.
 void plan_repairs(PlanDraft& draft) {
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!cancel_stuck_move(draft, range) && may_repair(draft, range))
+    if (!cancel_move_to_unusable_node(draft, range) && may_repair(draft, range))
       replace_dead_or_leaving_replica(draft, range, Role::kDead);
   }
   for (PlanDraft::Range& range : draft.ranges) {
@@ -227,7 +228,7 @@ void plan_moves_off_full_disks(PlanDraft& draft) {
       if (!draft.may_move(from) || from.keeps_disk_percent_free(kRoomToGiveAway) || range->is->bytes == 0) break;
       // A copy on a full disk lags, so its range need not be healthy.
       if (range->busy || !range->is->led || range->is->pinned) continue;
-      PlanDraft::Node* to = best_destination_unless_busy(draft, *range, &from);
+      PlanDraft::Node* to = best_replica_node_unless_busy(draft, *range, &from);
       if (to == nullptr || !to->keeps_disk_percent_free(kRoomToRelieve) ||
           !to->keeps_disk_percent_free(kRoomAfterMove, range->is->bytes) ||
           draft.crowding(*range, *to, &from) > draft.crowding(*range, from, &from))
@@ -255,7 +256,7 @@ void plan_zones(PlanDraft& draft) {
     const size_t mates = crowd(from.is->id).first.zone_mates;
     const size_t unavoidable = (range.replicas.size() - 1) / zones.size();
     if (mates <= unavoidable || !draft.may_move(from)) continue;
-    PlanDraft::Node* to = best_destination_unless_busy(draft, range, &from);
+    PlanDraft::Node* to = best_replica_node_unless_busy(draft, range, &from);
     if (to == nullptr || draft.crowding(range, *to, &from).zone_mates >= mates) continue;
     if (!to->keeps_disk_percent_free(kRoomAfterMove, range.is->bytes)) continue;
     draft.move(range, &from, to, "zone " + from.is->zone + " has " + std::to_string(mates + 1) + " of its replicas");
@@ -264,10 +265,10 @@ void plan_zones(PlanDraft& draft) {
 
 void plan_spread_over_machines(PlanDraft& draft) {
   const auto is_named = [](const PlanDraft::Node& node) { return !node.is->machine.empty(); };
-  const size_t machines = count_machines(draft);
+  const size_t machines = count_machines_taking_replicas(draft);
   if (machines < 2 || std::ranges::none_of(draft.nodes, is_named)) return;
   for (PlanDraft::Range& range : draft.ranges) {
-    if (range.free()) leave_shared_machine(draft, range, (range.replicas.size() - 1) / machines);
+    if (range.free()) move_replica_off_shared_machine(draft, range, (range.replicas.size() - 1) / machines);
   }
 }
 

@@ -17,10 +17,11 @@ constexpr uint64_t kToleranceShare = 20;  // The policy kDynamic tolerates a dev
 constexpr size_t kRangesCompared = 16;    // How many candidate ranges are compared for one move.
 constexpr size_t kDestinationsTried = 8;  // How many target nodes are tried for one source node.
 
-uint64_t distance(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); }
+uint64_t absolute_weight_difference(uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); }
 
-// Returns a range with a weight near `wanted` whose move clearly reduces the imbalance of the two nodes, or null.
-Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t wanted) {
+// Returns a range with a weight near `wanted_weight` whose move clearly reduces the imbalance of the two nodes, or
+// null.
+Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t wanted_weight) {
   Range* best = nullptr;
   size_t compared = 0;
   for (size_t left = from.ranges.size(); left > 0 && compared < kRangesCompared; --left) {
@@ -30,30 +31,33 @@ Range* range_to_move(PlanDraft& draft, Node& from, const Node& to, uint64_t want
     if (!to.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes)) continue;
     if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
     if (move_empties_leader_location(draft, range, from, to)) continue;
-    if (best == nullptr || distance(range.weight, wanted) < distance(best->weight, wanted)) best = &range;
+    if (best == nullptr || absolute_weight_difference(range.weight, wanted_weight) <
+                               absolute_weight_difference(best->weight, wanted_weight))
+      best = &range;
   }
   return best;
 }
 
-std::string counted(uint64_t count, const std::string& thing) {
+std::string count_with_plural_noun(uint64_t count, const std::string& thing) {
   return std::to_string(count) + " " + thing + (count == 1 ? "" : "s");
 }
 
 // Explains a move with figures that an operator can verify. Weights would confuse, because small ranges are rounded up.
-std::string holdings_text(const Node& node) {
-  return node_text(node.is->id) + " has " + counted(node.replicas, "replica") + " of its keyspace with " +
-         counted(node.bytes, "byte");
+std::string describe_node_replicas_and_bytes(const Node& node) {
+  return node_text(node.is->id) + " has " + count_with_plural_noun(node.replicas, "replica") +
+         " of its keyspace with " + count_with_plural_noun(node.bytes, "byte");
 }
 
-std::string weights_text(const PlanDraft& draft, const Node& from, const Node& to) {
-  if (draft.options.policy == Rebalancing::kDynamic) return holdings_text(from) + ", " + holdings_text(to);
+std::string describe_node_imbalance(const PlanDraft& draft, const Node& from, const Node& to) {
+  if (draft.options.policy == Rebalancing::kDynamic)
+    return describe_node_replicas_and_bytes(from) + ", " + describe_node_replicas_and_bytes(to);
   return node_text(from.is->id) + " has " + std::to_string(from.weight) + " replicas of its keyspace, " +
          node_text(to.is->id) + " only " + std::to_string(to.weight);
 }
 
 // Moves a replica to one of its `owners` on the hash ring that is below its share, from a non-owner that is above its
 // share.
-void move_to_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& owners, double share) {
+void move_replica_to_ring_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& owners, double share) {
   for (const NodeId id : owners) {
     Node& to = draft.node(id);
     if (range.on(id) || !to.takes() || !draft.may_move(to) || static_cast<double>(to.weight + 1) > share) continue;
@@ -99,8 +103,8 @@ class SmoothWeights {
   // The words fit a leader, and also the replica of a convergent range that is asked first.
   std::string text_of(NodeId node) {
     const Led& led = led_[node.value];
-    return node_text(node) + " has that role in " + counted(led.ranges, "range") + " of its keyspace with " +
-           counted(led.load, "command") + " a second";
+    return node_text(node) + " has that role in " + count_with_plural_noun(led.ranges, "range") +
+           " of its keyspace with " + count_with_plural_noun(led.load, "command") + " a second";
   }
 
  private:
@@ -146,7 +150,7 @@ void plan_weights(PlanDraft& draft) {
       Range* range = range_to_move(draft, from, to, (from.weight - to.weight) / 2);
       if (range == nullptr) continue;
       open.erase(at);
-      draft.move(*range, &from, &to, weights_text(draft, from, to));
+      draft.move(*range, &from, &to, describe_node_imbalance(draft, from, to));
       for (Node* node : {&from, &to}) {
         if (draft.may_move(*node)) open.emplace(node->weight, node);
       }
@@ -169,7 +173,8 @@ void plan_ring(PlanDraft& draft) {
   const double share = static_cast<double>(replicas) / static_cast<double>(members.size());
   for (Range& range : draft.ranges) {
     if (!range.free()) continue;
-    move_to_owner(draft, range, ring.owners(ring_place(range.is->first_slot), draft.options.copies), share);
+    move_replica_to_ring_owner(draft, range, ring.owners(ring_place(range.is->first_slot), draft.options.copies),
+                               share);
   }
 }
 

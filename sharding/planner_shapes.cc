@@ -15,7 +15,7 @@ constexpr uint64_t kCrossingSizeFactor = 8;  // With cross-slot commands, a rang
 // Multiplies reshapes_max, so that sixteen ranges merge into one in four steps.
 constexpr size_t kMergingDownAtOnce = 4;
 
-uint32_t width(const PlanDraft::Range& range) { return range.is->last_slot - range.is->first_slot + 1; }
+uint32_t slot_count_of_range(const PlanDraft::Range& range) { return range.is->last_slot - range.is->first_slot + 1; }
 
 class Shapes {
  public:
@@ -44,15 +44,17 @@ class Shapes {
     if (std::ranges::any_of(draft_.ranges, [](const auto& range) { return range.is->busy; })) return;
     const size_t wanted = std::clamp<size_t>(options_.ranges_per_node * draft_.staying, 1, kSlots);
     const std::string reason = std::to_string(draft_.staying) + " nodes have " + std::to_string(wanted) + " ranges";
-    const uint32_t widest = width(std::ranges::max(draft_.ranges, {}, width));
+    const uint32_t widest = slot_count_of_range(std::ranges::max(draft_.ranges, {}, slot_count_of_range));
     size_t count = draft_.ranges.size();
     for (PlanDraft::Range& range : draft_.ranges) {
-      if (count >= wanted || width(range) + 1 < widest || !may_split(range)) continue;
+      if (count >= wanted || slot_count_of_range(range) + 1 < widest || !may_split(range)) continue;
       halve(range, reason);
       ++count;
     }
     size_t narrowest = 0;
-    const auto pair_width = [&](size_t right) { return width(draft_.ranges[right - 1]) + width(draft_.ranges[right]); };
+    const auto pair_width = [&](size_t right) {
+      return slot_count_of_range(draft_.ranges[right - 1]) + slot_count_of_range(draft_.ranges[right]);
+    };
     for (size_t right = 1; count > wanted && right < draft_.ranges.size(); ++right) {
       if (may_merge(right) && (narrowest == 0 || pair_width(right) < pair_width(narrowest))) narrowest = right;
     }
@@ -99,10 +101,12 @@ class Shapes {
   // It waits for the orders under way, because only then the number of ranges is known.
   void split_up_to_min() {
     if (std::ranges::any_of(draft_.ranges, &PlanDraft::Range::busy)) return;
-    const uint32_t widest = width(std::ranges::max(draft_.ranges, {}, width));
+    const uint32_t widest = slot_count_of_range(std::ranges::max(draft_.ranges, {}, slot_count_of_range));
     size_t count = draft_.ranges.size();
     for (PlanDraft::Range& range : draft_.ranges) {
-      if (count >= options_.ranges_min || width(range) + 1 < widest || range.is->pinned || !may_split(range)) continue;
+      if (count >= options_.ranges_min || slot_count_of_range(range) + 1 < widest || range.is->pinned ||
+          !may_split(range))
+        continue;
       halve(range, "its keyspace has fewer than " + std::to_string(options_.ranges_min) + " ranges");
       ++count;
     }
@@ -160,7 +164,8 @@ class Shapes {
   }
 
   bool may_split(const PlanDraft::Range& range) const {
-    return under_way_ < options_.reshapes_max && !range.busy && range.is->led && range.is->healthy && width(range) > 1;
+    return under_way_ < options_.reshapes_max && !range.busy && range.is->led && range.is->healthy &&
+           slot_count_of_range(range) > 1;
   }
   bool may_merge(size_t right) const {
     return under_way_ < options_.reshapes_max && draft_.ranges[right - 1].is->may_merge &&
@@ -186,7 +191,7 @@ class Shapes {
         {.kind = Order::Kind::kSplit, .range = range.is->id, .slot = slot, .reason = std::move(reason)});
   }
   void halve(PlanDraft::Range& range, std::string reason) {
-    split(range, range.is->first_slot + width(range) / 2, std::move(reason));
+    split(range, range.is->first_slot + slot_count_of_range(range) / 2, std::move(reason));
   }
   void merge(size_t right, std::string reason) {
     PlanDraft::Range &a = draft_.ranges[right - 1], &b = draft_.ranges[right];

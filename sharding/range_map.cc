@@ -26,7 +26,7 @@ Span span_of(const RangeDescriptor& range) {
 }
 
 // Returns a span for searching that covers one row key in an ordered keyspace, or else one slot.
-Span point(KeyspaceId keyspace, uint32_t slot, const std::string& row_key) {
+Span make_point_search_span(KeyspaceId keyspace, uint32_t slot, const std::string& row_key) {
   return is_ordered(keyspace) ? Span{0, 0, {}, 0, row_key, row_key + '\0'} : Span{slot, slot, {}, 0};
 }
 
@@ -76,11 +76,11 @@ const RangeMap::Span* RangeMap::overlapping(KeyspaceId keyspace, const Span& wan
 }
 
 const RangeMap::Span* RangeMap::span_at_start(const RangeDescriptor& range) const {
-  return overlapping(range.keyspace_id, point(range.keyspace_id, range.first_slot, range.start_key));
+  return overlapping(range.keyspace_id, make_point_search_span(range.keyspace_id, range.first_slot, range.start_key));
 }
 
 const RangeMap::Span* RangeMap::span_behind(const RangeDescriptor& range) const {
-  return overlapping(range.keyspace_id, point(range.keyspace_id, range.last_slot + 1, range.end_key));
+  return overlapping(range.keyspace_id, make_point_search_span(range.keyspace_id, range.last_slot + 1, range.end_key));
 }
 
 const RangeMap::Span* RangeMap::span_below(KeyspaceId ordered, std::string_view bound) const {
@@ -93,8 +93,9 @@ RangeId RangeMap::find(KeyPlace place, std::string_view key) const { return loca
 
 std::optional<RangeId> RangeMap::locate(KeyPlace place, std::string_view key) const {
   const KeyspaceId keyspace = place.keyspace;
-  const Span* span = is_ordered(keyspace) ? overlapping(keyspace, point(keyspace, 0, key_bound(keyspace, key)))
-                                          : span_at(keyspace, place.slot);
+  const Span* span = is_ordered(keyspace)
+                         ? overlapping(keyspace, make_point_search_span(keyspace, 0, key_bound(keyspace, key)))
+                         : span_at(keyspace, place.slot);
   return span == nullptr ? std::nullopt : std::optional(span->range);
 }
 

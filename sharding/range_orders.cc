@@ -6,7 +6,7 @@
 
 namespace cairn::sharding {
 namespace {
-RangeOrder& next_order(RangeDescriptor& range, RangeOrder::Kind kind) {
+RangeOrder& start_new_range_order(RangeDescriptor& range, RangeOrder::Kind kind) {
   ++range.serial;
   for (const auto& [node, replica] : range.members) range.last_replica = std::max(range.last_replica, replica);
   range.order.fences = std::exchange(range.order, {}).fences;
@@ -23,7 +23,7 @@ std::vector<NodeId> nodes_of(const Members& members) {
 }
 
 RangeDescriptor order_move(RangeDescriptor range, std::span<const NodeId> nodes) {
-  RangeOrder& order = next_order(range, RangeOrder::Kind::kMove);
+  RangeOrder& order = start_new_range_order(range, RangeOrder::Kind::kMove);
   for (const NodeId node : nodes) {
     if (range.replica_on(node).value == 0) {
       range.last_replica = range.last_replica.next();
@@ -37,7 +37,7 @@ RangeDescriptor order_move(RangeDescriptor range, std::span<const NodeId> nodes)
 }
 
 RangeDescriptor order_fences(RangeDescriptor range, std::vector<std::string> prefixes) {
-  RangeOrder& order = next_order(range, RangeOrder::Kind::kMove);
+  RangeOrder& order = start_new_range_order(range, RangeOrder::Kind::kMove);
   order.members = range.members;
   order.fences = true;
   range.fenced = std::move(prefixes);
@@ -45,7 +45,7 @@ RangeDescriptor order_fences(RangeDescriptor range, std::vector<std::string> pre
 }
 
 RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right, std::string key) {
-  RangeOrder& order = next_order(range, RangeOrder::Kind::kSplit);
+  RangeOrder& order = start_new_range_order(range, RangeOrder::Kind::kSplit);
   order.slot = slot;
   order.key = std::move(key);
   order.other = right;
@@ -53,12 +53,12 @@ RangeDescriptor order_split(RangeDescriptor range, uint32_t slot, RangeId right,
 }
 
 RangeDescriptor order_prepare_merge(RangeDescriptor range, RangeId neighbour) {
-  next_order(range, RangeOrder::Kind::kPrepareMerge).other = neighbour;
+  start_new_range_order(range, RangeOrder::Kind::kPrepareMerge).other = neighbour;
   return range;
 }
 
 RangeDescriptor order_freeze(RangeDescriptor range, RangeId neighbour) {
-  next_order(range, RangeOrder::Kind::kFreeze).other = neighbour;
+  start_new_range_order(range, RangeOrder::Kind::kFreeze).other = neighbour;
   return range;
 }
 

@@ -22,13 +22,13 @@ Expiries::Expiries(const Versioned& state) {
 }
 
 bool Expiries::Expiry::applies_to(const Part& value) const {
-  if (!concerns(value.type())) return false;
+  if (!concerns(value.key_type())) return false;
   if (CAIRN_PLANTED("purge-takes-new-counter") && value.is_count()) return holds_for_others;
   if (value.kind != Part::Kind::kText) return holds_for_others && (value.dot < dot || value.written_ms < deadline_ms);
   return holds_for_texts && (!timed || (of_set ? value.dot.twin() == dot : value.dot < dot));
 }
 
-uint64_t Expiries::deadline_of(const Part& value) const {
+uint64_t Expiries::earliest_deadline_ms(const Part& value) const {
   uint64_t first = 0;
   for (const Expiry& expiry : expiries_) {
     if (expiry.applies_to(value) && (first == 0 || expiry.deadline_ms < first)) first = expiry.deadline_ms;
@@ -36,11 +36,11 @@ uint64_t Expiries::deadline_of(const Part& value) const {
   return first;
 }
 
-uint64_t Expiries::deadline_of(std::span<const Part> parts) const {
+uint64_t Expiries::last_value_deadline_ms(std::span<const Part> parts) const {
   uint64_t last = 0;
   for (const Part& part : parts) {
     if (!part.is_value()) continue;
-    const uint64_t deadline = deadline_of(part);
+    const uint64_t deadline = earliest_deadline_ms(part);
     if (deadline == 0) return 0;
     last = std::max(last, deadline);
   }
@@ -48,21 +48,21 @@ uint64_t Expiries::deadline_of(std::span<const Part> parts) const {
 }
 
 bool Expiries::has_expired(const Part& value, uint64_t now_ms) const {
-  const uint64_t deadline = deadline_of(value);
+  const uint64_t deadline = earliest_deadline_ms(value);
   return deadline != 0 && deadline <= now_ms;
 }
 
-void Expiries::remove_expired(Versioned& state, uint64_t now_ms, bool closes) const {
+void Expiries::remove_expired(Versioned& state, uint64_t now_ms, bool covers_late_parts) const {
   if (expiries_.empty()) return;
   std::vector<Stamp> over;
-  const uint64_t key_deadline_ms = deadline_of(state.parts);
+  const uint64_t key_deadline_ms = last_value_deadline_ms(state.parts);
   for (const Expiry& expiry : expiries_) {
     const bool due = expiry.deadline_ms <= now_ms;
     if (expiry.deadline_ms != 0 && (due || !expiry.holds_for_texts)) over.push_back(expiry.dot);
     // The expiry of a type without values may outlast the key. A purge may have removed it from other replicas by then,
     // so it must not void what they have taken since.
     const bool outlasts_key = expiry.type && key_deadline_ms != 0 && key_deadline_ms < expiry.deadline_ms;
-    if (!closes || !due || outlasts_key) continue;
+    if (!covers_late_parts || !due || outlasts_key) continue;
     if (expiry.holds_for_texts && !expiry.of_set && expiry.concerns(KeyType::kString))
       state.deleted = std::max(state.deleted, expiry.dot);
     if (!expiry.holds_for_others) continue;

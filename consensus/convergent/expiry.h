@@ -27,13 +27,13 @@ class Expiries {
  public:
   explicit Expiries(const Versioned& state);
 
-  uint64_t deadline_of(const Part& value) const;  // Returns when the value expires, or 0 if it never does.
+  uint64_t earliest_deadline_ms(const Part& value) const;  // Returns when the value expires, or 0 if it never does.
   // Returns when the last of these values expires, or 0 for never.
-  uint64_t deadline_of(std::span<const Part> parts) const;
+  uint64_t last_value_deadline_ms(std::span<const Part> parts) const;
   bool has_expired(const Part& value, uint64_t now_ms) const;
-  // Removes expired values and finished expiries. If `closes` is true, rule 4 also covers parts that have not arrived
-  // yet, which requires the second version of the stored format.
-  void remove_expired(Versioned& state, uint64_t now_ms, bool closes) const;
+  // Removes expired values and finished expiries. If `covers_late_parts` is true, rule 4 also covers parts that have
+  // not arrived yet, which requires the second version of the stored format.
+  void remove_expired(Versioned& state, uint64_t now_ms, bool covers_late_parts) const;
 
  private:
   struct Expiry {

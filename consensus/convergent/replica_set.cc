@@ -22,8 +22,8 @@ Quorum::Quorum(const ReplicaSet& replicas, uint32_t count, const std::function<b
   shares_ = {share_of(replicas.present), share_of(replicas.next)};
 }
 
-Quorum Quorum::at_least(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near) {
-  Quorum quorum(replicas, count, near);
+Quorum Quorum::at_least(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& is_local_node) {
+  Quorum quorum(replicas, count, is_local_node);
   const Quorum wide(replicas, count);
   for (size_t i = 0; count != kMajority && i < quorum.shares_.size(); ++i) {
     Share& share = quorum.shares_.at(i);
@@ -32,13 +32,14 @@ Quorum Quorum::at_least(const ReplicaSet& replicas, uint32_t count, const std::f
   return quorum;
 }
 
-bool Quorum::met_by(Nodes nodes) const {
+bool Quorum::is_satisfied_by(Nodes nodes) const {
   return std::ranges::all_of(shares_, [&](const Share& s) { return std::popcount(nodes & s.of) >= s.needed; });
 }
 
-bool Quorum::gets_closer_with(Nodes nodes, Nodes one) const {
-  return std::ranges::any_of(
-      shares_, [&](const Share& s) { return (one & s.of & ~nodes) != 0 && std::popcount(nodes & s.of) < s.needed; });
+bool Quorum::is_helped_by_adding(Nodes nodes, Nodes added_node) const {
+  return std::ranges::any_of(shares_, [&](const Share& s) {
+    return (added_node & s.of & ~nodes) != 0 && std::popcount(nodes & s.of) < s.needed;
+  });
 }
 
 }  // namespace cairn::consensus

@@ -30,14 +30,16 @@ class Quorum {
   Quorum() = default;
   // Requires `count` replicas, or all if there are fewer. If `near` selects any replicas, only those count.
   Quorum(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near = {});
-  // Like the constructor, but never requires fewer than `count`. If `near` selects too few, all replicas count.
-  static Quorum at_least(const ReplicaSet& replicas, uint32_t count, const std::function<bool(NodeId)>& near = {});
+  // Like the constructor, but never requires fewer than `count`. If `is_local_node` selects too few, all replicas
+  // count.
+  static Quorum at_least(const ReplicaSet& replicas, uint32_t count,
+                         const std::function<bool(NodeId)>& is_local_node = {});
 
   // A set of replicas has a bit for each place in ReplicaSet::all.
   using Nodes = uint32_t;
-  bool met_by(Nodes nodes) const;
-  bool can_be_met() const { return met_by(~Nodes{0}); }
-  bool gets_closer_with(Nodes nodes, Nodes one) const;  // `one` brings `nodes` closer to a quorum
+  bool is_satisfied_by(Nodes nodes) const;
+  bool can_be_met() const { return is_satisfied_by(~Nodes{0}); }
+  bool is_helped_by_adding(Nodes nodes, Nodes added_node) const;  // `added_node` brings `nodes` closer to a quorum
 
  private:
   struct Share {

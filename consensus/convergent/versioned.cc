@@ -26,7 +26,7 @@ void advance_version_vector(std::vector<Stamp>& seen, Stamp stamp) {
   }
 }
 
-Versioned get_stamps(Decoder& in) {
+Versioned decode_versioned_header(Decoder& in) {
   Versioned state;
   const uint8_t form = in.u8();
   if (form == kReplacedText || form > kExpiredByTypeState) in.fail();
@@ -44,7 +44,7 @@ Versioned get_stamps(Decoder& in) {
   return state;
 }
 
-Part get_part(Decoder& in, const Versioned& state) {
+Part decode_versioned_part(Decoder& in, const Versioned& state) {
   const uint8_t kind = in.u8();
   Part part{.dot = {}, .kind = static_cast<Part::Kind>(kind & ~kTimedPart)};
   const uint64_t actor = in.varint();
@@ -72,7 +72,7 @@ Part get_part(Decoder& in, const Versioned& state) {
 }
 }  // namespace
 
-std::optional<KeyType> Part::type() const {
+std::optional<KeyType> Part::key_type() const {
   if (!is_value()) return expires;
   if (kind == Kind::kMember) return KeyType::kSet;
   return kind == Kind::kText || kind == Kind::kCount ? KeyType::kString : KeyType::kHash;
@@ -82,7 +82,7 @@ std::optional<KeyType> Part::type() const {
 bool Versioned::is_deleted_or_expired(const Part& part) const {
   if (part.kind == Part::Kind::kText) return part.dot <= deleted;
   if (!part.is_value()) return part.written_ms == 0 && part.dot <= deleted;
-  const auto type = static_cast<size_t>(part.type().value_or(KeyType::kString));
+  const auto type = static_cast<size_t>(part.key_type().value_or(KeyType::kString));
   return part.dot <= expired || part.dot <= expired_by_type.at(type);
 }
 
@@ -92,38 +92,40 @@ bool Versioned::has_seen(const Part& part) const {
   return at != seen.end() && at->actor == part.dot.actor && part.dot.time <= at->time;
 }
 
-uint64_t Versioned::newest() const {
+uint64_t Versioned::newest_stamp_time() const {
   uint64_t time = std::max({replaced.time, deleted.time, expired.time, std::ranges::max(expired_by_type).time});
   for (const Stamp& stamp : seen) time = std::max(time, stamp.time);
   return time;
 }
 
-void Versioned::add(Part part) {
+void Versioned::add_part(Part part) {
   advance_version_vector(seen, part.dot);
   parts.push_back(std::move(part));
 }
 
-void Versioned::replace(Stamp stamp, std::string text) {
+void Versioned::replace_with_string(Stamp stamp, std::string text) {
   *this = {stamp, {}, {}, {}};
   parts.push_back({.dot = stamp, .value = std::move(text)});
 }
 
 // Each actor adds to its own existing counter part. Deleting that part also deletes its concurrent increments, so they
 // can never bring the deleted sum back.
-void Versioned::count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms) {
+void Versioned::increment_counter(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment,
+                                  uint64_t written_ms) {
   const auto own = std::ranges::find_if(parts, [&](const Part& part) {
     const bool same_actor = part.dot.actor == stamp.actor || CAIRN_PLANTED("count-shared");
     return same_actor && part.kind == kind && part.name == name;
   });
-  if (own == parts.end()) return add({stamp, kind, std::string(name), {}, increment, 1, written_ms});
+  if (own == parts.end()) return add_part({stamp, kind, std::string(name), {}, increment, 1, written_ms});
   own->number += increment;
   ++own->increments;
 }
 
-void Versioned::expire_with_text(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires) {
+void Versioned::add_expiry_to_last_string(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires) {
   const Stamp text = parts.back().dot;
   const Stamp dot = CAIRN_PLANTED("set-keeps-other-expiry") ? Stamp{text.time + 1, text.actor} : text.twin();
-  add({.dot = dot, .kind = Part::Kind::kExpiry, .number = deadline_ms, .written_ms = written_ms, .expires = expires});
+  add_part(
+      {.dot = dot, .kind = Part::Kind::kExpiry, .number = deadline_ms, .written_ms = written_ms, .expires = expires});
 }
 
 Versioned merge(const Versioned& a, const Versioned& b) {
@@ -157,13 +159,13 @@ Versioned merge(const Versioned& a, const Versioned& b) {
   return out;
 }
 
-void Versioned::encode_replaced(std::string& out, Stamp stamp, std::string_view text) {
+void Versioned::encode_single_string(std::string& out, Stamp stamp, std::string_view text) {
   put_u8(out, kReplacedText);
   put_stamp(out, stamp);
   out += text;
 }
 
-bool Versioned::decode_replaced(std::string_view bytes, Stamp& stamp, std::string_view& text) {
+bool Versioned::decode_single_string(std::string_view bytes, Stamp& stamp, std::string_view& text) {
   Decoder in(bytes);
   if (in.u8() != kReplacedText) return false;
   stamp = get_stamp(in);
@@ -176,7 +178,7 @@ void Versioned::encode(std::string& out) const {
   const bool has_expired = by_type || expired != Stamp();
   if (seen.empty() && deleted == Stamp() && !has_expired && parts.size() == 1 &&
       parts.front().kind == Part::Kind::kText)
-    return encode_replaced(out, replaced, parts.front().value);
+    return encode_single_string(out, replaced, parts.front().value);
   const uint8_t expired_form = by_type ? kExpiredByTypeState : kExpiredState;
   put_u8(out, has_expired ? expired_form : kAnyState);
   put_stamp(out, replaced);
@@ -203,22 +205,22 @@ void Versioned::encode(std::string& out) const {
 std::optional<Versioned> Versioned::decode(std::string_view bytes) {
   Versioned state;
   Stamp stamp;
-  if (std::string_view text; decode_replaced(bytes, stamp, text)) {
-    state.replace(stamp, std::string(text));
+  if (std::string_view text; decode_single_string(bytes, stamp, text)) {
+    state.replace_with_string(stamp, std::string(text));
     return state;
   }
   Decoder in(bytes);
-  state = get_stamps(in);
-  while (!in.at_end()) state.parts.push_back(get_part(in, state));
+  state = decode_versioned_header(in);
+  while (!in.at_end()) state.parts.push_back(decode_versioned_part(in, state));
   if (!in.ok()) return std::nullopt;
   return state;
 }
 
 std::optional<Versioned> Versioned::decode_stamps(std::string_view bytes) {
   Versioned state;
-  if (std::string_view text; decode_replaced(bytes, state.replaced, text)) return state;
+  if (std::string_view text; decode_single_string(bytes, state.replaced, text)) return state;
   Decoder in(bytes);
-  state = get_stamps(in);
+  state = decode_versioned_header(in);
   if (!in.ok()) return std::nullopt;
   return state;
 }

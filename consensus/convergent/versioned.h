@@ -61,7 +61,7 @@ struct Part {
   std::optional<KeyType> expires = {};
 
   // Returns the type of key that a value belongs to, or that an expiry was set for.
-  std::optional<KeyType> type() const;
+  std::optional<KeyType> key_type() const;
   bool is_value() const { return kind != Kind::kExpiry; }
   bool is_count() const { return kind == Kind::kCount || kind == Kind::kFieldCount; }
   friend bool operator==(const Part&, const Part&) = default;
@@ -75,23 +75,24 @@ struct Versioned {
   Stamp expired = {};       // Older values other than strings have expired. See expiry.h.
   std::array<Stamp, kKeyTypes> expired_by_type = {};  // as `expired`, for the values of one KeyType each
 
-  bool is_deleted_or_expired(
-      const Part& part) const;  // Whether `deleted`, `expired` or `expired_by_type` makes the part obsolete.
+  // Whether `deleted`, `expired` or `expired_by_type` makes the part obsolete.
+  bool is_deleted_or_expired(const Part& part) const;
   bool has_seen(const Part& part) const;
-  uint64_t newest() const;  // Returns the time of the latest stamp.
-  // The next three functions require a stamp later than newest().
-  void add(Part part);
-  void replace(Stamp stamp, std::string text);
-  void count(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment, uint64_t written_ms = 0);
+  uint64_t newest_stamp_time() const;  // Returns the time of the latest stamp.
+  // The next three functions require a stamp later than newest_stamp_time().
+  void add_part(Part part);
+  void replace_with_string(Stamp stamp, std::string text);
+  void increment_counter(Stamp stamp, Part::Kind kind, std::string_view name, uint64_t increment,
+                         uint64_t written_ms = 0);
   // Adds an expiry to the string that was just written, which must be the last part. See Part::expires.
-  void expire_with_text(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires);
+  void add_expiry_to_last_string(uint64_t deadline_ms, uint64_t written_ms, std::optional<KeyType> expires);
 
   void encode(std::string& out) const;  // equal states have equal bytes
   static std::optional<Versioned> decode(std::string_view bytes);
   static std::optional<Versioned> decode_stamps(std::string_view bytes);  // Like decode(), but skips the parts.
   // Fast paths for the common key that holds only one string. They avoid building a Versioned.
-  static void encode_replaced(std::string& out, Stamp stamp, std::string_view text);
-  static bool decode_replaced(std::string_view bytes, Stamp& stamp, std::string_view& text);
+  static void encode_single_string(std::string& out, Stamp stamp, std::string_view text);
+  static bool decode_single_string(std::string_view bytes, Stamp& stamp, std::string_view& text);
   friend bool operator==(const Versioned&, const Versioned&) = default;
 };
 

@@ -166,7 +166,7 @@ class LeaderLog : public ReplicatedLog {
 
   // readmission.cc
   bool heed(Progress& peer, const AppendReply& reply, bool suspect);
-  void distrust(Progress& peer, Incarnation life, bool own_word);
+  void distrust(Progress& peer, Incarnation incarnation, bool self_reported);
   void trust(Progress& peer);
   void tell_lost(const Progress& peer);
   void readmit_followers();

@@ -37,18 +37,18 @@ bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
   return true;
 }
 
-void LeaderLog::distrust(Progress& peer, Incarnation life, bool own_word) {
+void LeaderLog::distrust(Progress& peer, Incarnation incarnation, bool self_reported) {
   CAIRN_ASSERT(as_leader());
   if (!peer.suspect) {
-    const char* why = own_word ? "its log is corrupt" : "entries are gone that it had acknowledged";
+    const char* why = self_reported ? "its log is corrupt" : "entries are gone that it had acknowledged";
     event(Event::Kind::kFollowerSuspect, peer.member.node, peer.match, why);
     show({.kind = Step::kFollowerSuspect, .node = peer.member.node, .why = why});
     out_->status_changed = true;
   }
-  if (!own_word) peer.wanted = std::max({peer.wanted, peer.match, commit_});
-  peer.distrust(life, own_word);
+  if (!self_reported) peer.wanted = std::max({peer.wanted, peer.match, commit_});
+  peer.distrust(incarnation, self_reported);
   // Start a new heartbeat round, to recognize the replies sent after the follower was told of its loss.
-  if (!own_word) peer.settled_round = peer.round_wanted = ++as_leader()->round;
+  if (!self_reported) peer.settled_round = peer.round_wanted = ++as_leader()->round;
   if (peer.state != Progress::State::kSnapshot) peer.to_probe(peer.next);
 }
 

@@ -17,7 +17,7 @@ std::unique_ptr<MultiPaxos> MultiPaxos::recover(const Seat& seat, RecoveredState
   for (Entry& slot : std::exchange(recovered.slots, {})) {
     if (slot.index <= chosen && slot.index == last.index.next()) {
       const uint64_t time_ms = last.index == recovered.applied ? recovered.time_ms : last.time_ms;
-      last = recovered.entries.emplace_back(in_order(value_of(slot), last.term, time_ms));
+      last = recovered.entries.emplace_back(noop_if_out_of_order(unwrap_slot_value(slot), last.term, time_ms));
     } else if (slot.index > last.index && !CAIRN_PLANTED("paxos-forgets-slots")) {
       open[slot.index] = slot;
     }
@@ -36,7 +36,8 @@ MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
 std::vector<Entry> MultiPaxos::stored_entries() const {
   std::vector<Entry> tail;
   if (suspect_ || held_from() > first_index()) return tail;
-  for (LogIndex i = first_index(); i <= chosen_; i = i.next()) tail.push_back(as_slot(log_.at(i), hard_.term));
+  for (LogIndex i = first_index(); i <= chosen_; i = i.next())
+    tail.push_back(wrap_value_in_slot(log_.at(i), hard_.term));
   for (const auto& [index, slot] : accepted_) tail.push_back(slot);
   return tail;
 }
@@ -44,7 +45,7 @@ std::vector<Entry> MultiPaxos::stored_entries() const {
 void MultiPaxos::on_own_message(NodeId from, const Message& message) {
   if (const auto* m = std::get_if<Prepare>(&message)) return on_prepare(from, *m);
   if (const auto* m = std::get_if<PromiseReply>(&message)) return on_promise(from, *m);
-  if (const auto* m = std::get_if<AcceptedAhead>(&message)) return on_accepted_ahead(from, *m);
+  if (const auto* m = std::get_if<AcceptedAhead>(&message)) return record_out_of_order_accepts(from, *m);
 }
 
 // ---- phase 1 ----
@@ -75,7 +76,7 @@ void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
     }
   };
   for (LogIndex i = prepare.from; i <= chosen_ && promise.more.value == 0; i = i.next())
-    add(as_slot(log_.at(i), hard_.term));
+    add(wrap_value_in_slot(log_.at(i), hard_.term));
   for (auto at = accepted_.lower_bound(prepare.from); at != accepted_.end() && promise.more.value == 0; ++at)
     add(at->second);
   show({.kind = Step::kPromise, .node = from, .first = promise.slots.size()});
@@ -85,14 +86,14 @@ void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
 
 // ---- phase 2 ----
 
-void MultiPaxos::accept(Entry slot) {
+void MultiPaxos::accept_and_persist_slot(Entry slot) {
   CAIRN_ASSERT_MSG(slot.term <= hard_.term, "a ballot is promised before its slots are accepted");
   write(PutSlotOp{slot});
   const LogIndex index = slot.index;
   accepted_[index] = std::move(slot);
 }
 
-LogIndex MultiPaxos::accepted_through() {
+LogIndex MultiPaxos::last_contiguous_accepted_index() {
   if (std::exchange(through_term_, hard_.term) != hard_.term) through_ = told_chosen_ = {};
   through_ = std::max(through_, chosen_);
   for (auto at = accepted_.upper_bound(through_);
@@ -108,13 +109,14 @@ void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
   CAIRN_ASSERT_MSG(request.term == hard_.term && !as_leader(), "only the proposer of the promised ballot is followed");
   LogIndex last = request.prev_index;  // The last slot accepted from this request.
   for (const Entry& slot : request.entries) {
-    if (slot.term != request.term || slot.index.value > accepted_through().value + kWindow) break;
+    if (slot.term != request.term || slot.index.value > last_contiguous_accepted_index().value + kWindow) break;
     last = slot.index;
     const auto known = accepted_.find(slot.index);
-    if (slot.index > chosen_ && (known == accepted_.end() || known->second.term != slot.term)) accept(slot);
+    if (slot.index > chosen_ && (known == accepted_.end() || known->second.term != slot.term))
+      accept_and_persist_slot(slot);
   }
   // A slot of another ballot may hold another value than the one that was chosen.
-  const LogIndex through = accepted_through();
+  const LogIndex through = last_contiguous_accepted_index();
   told_chosen_ = std::max(told_chosen_, request.commit);
   append_chosen_values(std::min(told_chosen_, through));
   if (request.prev_index <= through) return answer_append(from, request, through);
@@ -126,9 +128,10 @@ void MultiPaxos::append_entries(NodeId from, const AppendRequest& request) {
 
 // ---- learning ----
 
-void MultiPaxos::extend_log(const Entry& value) {
+void MultiPaxos::append_value_to_memory_log(const Entry& value) {
   const LogIndex last = log_.last_index();
-  const Entry entry = in_order(value, log_.last_term(), last > chosen_ ? log_.at(last).time_ms : chosen_time_ms_);
+  const Entry entry =
+      noop_if_out_of_order(value, log_.last_term(), last > chosen_ ? log_.at(last).time_ms : chosen_time_ms_);
   last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
   log_.append(entry);
   if (entry.type != EntryType::kConfiguration) return;
@@ -140,17 +143,18 @@ void MultiPaxos::extend_log(const Entry& value) {
 void MultiPaxos::append_chosen_values(LogIndex up_to) {
   if (up_to <= chosen_) return;
   CAIRN_ASSERT_MSG(log_.last_index() == chosen_, "chosen values would follow proposals in the log");
-  for (LogIndex i = chosen_.next(); i <= up_to; i = i.next()) extend_log(value_of(accepted_.at(i)));
+  for (LogIndex i = chosen_.next(); i <= up_to; i = i.next())
+    append_value_to_memory_log(unwrap_slot_value(accepted_.at(i)));
   if (durable_ < issued_) {
     not_durable_.emplace_back(issued_, up_to);
   } else {
     durable_index_ = up_to;
   }
   follow_commit(up_to);
-  note_chosen(up_to);
+  advance_chosen_index(up_to);
 }
 
-void MultiPaxos::note_chosen(LogIndex up_to) {
+void MultiPaxos::advance_chosen_index(LogIndex up_to) {
   // Persist the commit index after a membership change. Otherwise phase 1 after a restart could ask voters that no
   // longer exist.
   const bool reconfigured = std::ranges::any_of(

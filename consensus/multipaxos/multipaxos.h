@@ -35,11 +35,11 @@ class MultiPaxos final : public LeaderLog {
   void append_entries(NodeId from, const AppendRequest& request) override;
   void on_snapshot_installed(const SnapshotInstalled& input) override;
   void on_prepare(NodeId from, const Prepare& prepare);
-  void accept(Entry slot);
-  LogIndex accepted_through();
-  void extend_log(const Entry& value);
+  void accept_and_persist_slot(Entry slot);
+  LogIndex last_contiguous_accepted_index();
+  void append_value_to_memory_log(const Entry& value);
   void append_chosen_values(LogIndex up_to);
-  void note_chosen(LogIndex up_to);
+  void advance_chosen_index(LogIndex up_to);
 
   // proposer.cc
   Term next_term() const override;
@@ -50,13 +50,13 @@ class MultiPaxos final : public LeaderLog {
   void append_to_log(Entry entry) override;
   Entry outgoing(LogIndex index) const override;
   LogIndex replicated_index() override;
-  void leader_committed(LogIndex before) override;
-  void prepare_voters();
+  void leader_committed(LogIndex previous_commit) override;
+  void send_prepare_to_unasked_voters();
   void on_promise(NodeId from, const PromiseReply& promise);
   void keep_highest_ballot_value(const Entry& slot);
-  void drop_proposals();
-  void propose_again(const std::vector<Entry>& values);
-  void on_accepted_ahead(NodeId from, const AcceptedAhead& message);
+  void truncate_unchosen_entries();
+  void repropose_and_become_leader(const std::vector<Entry>& values);
+  void record_out_of_order_accepts(NodeId from, const AcceptedAhead& message);
   bool has_accepted(NodeId node, LogIndex index);
 
   LogIndex chosen_;  // above commit_index() only while the state machine is damaged

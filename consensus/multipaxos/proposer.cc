@@ -21,11 +21,11 @@ void MultiPaxos::ask_for_term(const VoteRequest& claim) {
   if (claim.transfer) claim_.last_term = std::get<Candidate>(role_).began_in;
   event(Event::Kind::kPhase, {}, chosen_.next(), "phase 1: prepare");
   show({.kind = Step::kPrepare, .index = chosen_.next()});
-  prepare_voters();
+  send_prepare_to_unasked_voters();
 }
 
 // Sends Prepare to the voters that have not been asked yet. It runs again when promises reveal new voters.
-void MultiPaxos::prepare_voters() {
+void MultiPaxos::send_prepare_to_unasked_voters() {
   for (const Member& member : configuration().members()) {
     if (member.node == self_ || !configuration().is_voter(member.node)) continue;
     if (next_page_.emplace(member.node, chosen_.next()).second) send(member.node, Prepare{claim_, chosen_.next()});
@@ -48,14 +48,14 @@ void MultiPaxos::on_promise(NodeId from, const PromiseReply& promise) {
     if (slot.index > promise.chosen) {
       if (!CAIRN_PLANTED("paxos-ignores-promises")) keep_highest_ballot_value(slot);
     } else if (slot.index == learnt.next()) {
-      accept(slot);
+      accept_and_persist_slot(slot);
       learnt = slot.index;
     }
   }
-  if (learnt > chosen_) drop_proposals();
+  if (learnt > chosen_) truncate_unchosen_entries();
   append_chosen_values(learnt);
   page->second = promise.more;
-  prepare_voters();
+  send_prepare_to_unasked_voters();
   if (promise.more.value == 0) {
     show({Step::kPromiseCounted, from});
     return count_ballot(from, Ballot::kYes);
@@ -71,24 +71,25 @@ bool MultiPaxos::outgoing_must_elect() const { return configuration_index() > ch
 // Slots after a membership change were chosen by the new voters, so phase 1 ends only when those have promised too.
 void MultiPaxos::elected() {
   CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends phase 1");
-  drop_proposals();
+  truncate_unchosen_entries();
   if (CAIRN_PLANTED("paxos-ignores-own-slots")) accepted_.clear();
   for (const auto& [index, slot] : accepted_) keep_highest_ballot_value(slot);
   const LogIndex last = picks_.empty() ? chosen_ : picks_.rbegin()->first;
   std::vector<Entry> values;
   for (LogIndex i = chosen_; ballots_say() == VoteResult::kWon;) {
-    if (i >= last) return propose_again(values);
+    if (i >= last) return repropose_and_become_leader(values);
     i = i.next();
     const auto picked = picks_.find(i);
-    extend_log(values.emplace_back(picked != picks_.end() ? value_of(picked->second) : filler(i)));
+    append_value_to_memory_log(
+        values.emplace_back(picked != picks_.end() ? unwrap_slot_value(picked->second) : filler(i)));
   }
   election_deadline_ = now_ + election_wait();
-  prepare_voters();
+  send_prepare_to_unasked_voters();
 }
 
 // ---- phase 2 ----
 
-void MultiPaxos::propose_again(const std::vector<Entry>& values) {
+void MultiPaxos::repropose_and_become_leader(const std::vector<Entry>& values) {
   const auto gaps = static_cast<size_t>(std::ranges::count(values, Term{}, &Entry::term));
   event(
       Event::Kind::kPhase, {}, chosen_.next(),
@@ -97,7 +98,7 @@ void MultiPaxos::propose_again(const std::vector<Entry>& values) {
     show({.kind = Step::kGapsFilled, .index = gap->index, .first = gaps});
   show({.kind = Step::kAccept, .index = chosen_.next(), .first = values.size() - gaps});
   for (const Entry& value : values) {
-    accept(as_slot(value, hard_.term));
+    accept_and_persist_slot(wrap_value_in_slot(value, hard_.term));
     not_durable_.emplace_back(issued_, value.index);
   }
   picks_.clear();
@@ -106,17 +107,17 @@ void MultiPaxos::propose_again(const std::vector<Entry>& values) {
 
 void MultiPaxos::append_to_log(Entry entry) {
   last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
-  accept(entry);
+  accept_and_persist_slot(entry);
   not_durable_.emplace_back(issued_, entry.index);
   log_.append(std::move(entry));
 }
 
 // For a chosen slot, the log entry is equivalent to the original value, which is no longer kept.
 Entry MultiPaxos::outgoing(LogIndex index) const {
-  return index > chosen_ ? accepted_.at(index) : as_slot(log_.at(index), hard_.term);
+  return index > chosen_ ? accepted_.at(index) : wrap_value_in_slot(log_.at(index), hard_.term);
 }
 
-void MultiPaxos::on_accepted_ahead(NodeId from, const AcceptedAhead& message) {
+void MultiPaxos::record_out_of_order_accepts(NodeId from, const AcceptedAhead& message) {
   const Progress* peer = progress_of(from);
   if (peer == nullptr || message.term != hard_.term || message.last > log_.last_index()) return;
   Ahead& ahead = ahead_[from];
@@ -150,20 +151,20 @@ LogIndex MultiPaxos::replicated_index() {
   return index;
 }
 
-void MultiPaxos::leader_committed(LogIndex before) {
-  CAIRN_ASSERT(as_leader() && before < commit_);
-  note_chosen(commit_);
+void MultiPaxos::leader_committed(LogIndex previous_commit) {
+  CAIRN_ASSERT(as_leader() && previous_commit < commit_);
+  advance_chosen_index(commit_);
   for (auto& [node, ahead] : ahead_) ahead.slots.erase(ahead.slots.begin(), ahead.slots.upper_bound(commit_));
   std::erase_if(ahead_, [](const auto& entry) { return entry.second.slots.empty(); });
 }
 
 // Removes unchosen entries from the log. They remain in accepted_.
-void MultiPaxos::drop_proposals() {
+void MultiPaxos::truncate_unchosen_entries() {
   if (log_.last_index() > chosen_) truncate_log(chosen_.next());
 }
 
 void MultiPaxos::role_left() {
-  drop_proposals();
+  truncate_unchosen_entries();
   next_page_.clear();
   picks_.clear();
   ahead_.clear();

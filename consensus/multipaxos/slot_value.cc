@@ -14,7 +14,7 @@ Term ballot_after(Term term, NodeId proposer) {
   return {((term.value >> kRoundShift) + 1) << kRoundShift | (proposer.value & kProposerMask) << 1};
 }
 
-Entry as_slot(const Entry& value, Term ballot) {
+Entry wrap_value_in_slot(const Entry& value, Term ballot) {
   if (value.term == ballot) return value;
   std::string payload;
   put_varint(payload, value.term.value);
@@ -23,7 +23,7 @@ Entry as_slot(const Entry& value, Term ballot) {
   return {value.index, ballot, EntryType::kAdopted, value.time_ms, SharedBytes(std::move(payload))};
 }
 
-Entry value_of(const Entry& slot) {
+Entry unwrap_slot_value(const Entry& slot) {
   if (slot.type != EntryType::kAdopted) return slot;
   Decoder in(slot.payload.view());
   Entry value{slot.index, in.number<TermTag>(), static_cast<EntryType>(in.u8()), slot.time_ms, {}};
@@ -33,7 +33,7 @@ Entry value_of(const Entry& slot) {
 }
 
 // A proposer begins with a no-op, and proposes nothing else before that is chosen.
-Entry in_order(Entry value, Term term_before, uint64_t time_before_ms) {
+Entry noop_if_out_of_order(Entry value, Term term_before, uint64_t time_before_ms) {
   const bool begins = value.type == EntryType::kNoOp && value.term > term_before;
   const bool readable = value.type != EntryType::kConfiguration || Configuration::decode(value.payload.view());
   const bool counts =

@@ -16,13 +16,13 @@ namespace cairn::consensus {
 // Ballots are even, and no two nodes with ids below 65,536 have the same one.
 Term ballot_after(Term term, NodeId proposer);
 
-Entry as_slot(const Entry& value, Term ballot);
-Entry value_of(const Entry& slot);  // Returns a filler() if the slot is malformed.
+Entry wrap_value_in_slot(const Entry& value, Term ballot);
+Entry unwrap_slot_value(const Entry& slot);  // Returns a filler() if the slot is malformed.
 // Returns the no-op that fills a gap between slots.
 inline Entry filler(LogIndex index) { return {index, {}, EntryType::kNoOp, 0, {}}; }
 
 // Converts a chosen value into a log entry, given the term and time of the previous entry. A value that has lost its
 // predecessor becomes a no-op with an odd term.
-Entry in_order(Entry value, Term term_before, uint64_t time_before_ms);
+Entry noop_if_out_of_order(Entry value, Term term_before, uint64_t time_before_ms);
 
 }  // namespace cairn::consensus

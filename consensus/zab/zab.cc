@@ -13,7 +13,7 @@ void Zab::on_own_message(NodeId from, const Message& message) {
   if (const auto* m = std::get_if<NewEpoch>(&message)) return on_new_epoch(from, *m);
   if (const auto* m = std::get_if<AckEpoch>(&message)) return on_ack_epoch(from, *m);
   if (const auto* m = std::get_if<HistoryRequest>(&message)) return on_history_request(from, *m);
-  if (const auto* m = std::get_if<History>(&message)) return on_history(from, m->part);
+  if (const auto* m = std::get_if<History>(&message)) return merge_fetched_history(from, m->part);
   if (const auto* m = std::get_if<Commit>(&message)) return on_commit(from, *m);
 }
 
@@ -64,7 +64,7 @@ void Zab::on_ack_epoch(NodeId from, const AckEpoch& ack) {
 void Zab::elected() {
   CAIRN_ASSERT_MSG(campaigns_in(hard_.term), "only a candidate ends discovery");
   if (discovery_.fetched) return;
-  if (discovery_.holder == self_ || CAIRN_PLANTED("zab-keeps-own-history")) return synchronize();
+  if (discovery_.holder == self_ || CAIRN_PLANTED("zab-keeps-own-history")) return begin_synchronization_as_leader();
   // This quorum is not valid for a history with different voters. Step down, so that the node with that history wins
   // the next election.
   if (discovery_.best.configuration != configuration().encode()) return step_down("a better history has other voters");
@@ -85,12 +85,12 @@ void Zab::on_history_request(NodeId from, const HistoryRequest& request) {
 }
 
 // Overwriting local entries is safe, because the best history in a quorum contains all committed entries.
-void Zab::on_history(NodeId from, const AppendRequest& part) {
+void Zab::merge_fetched_history(NodeId from, const AppendRequest& part) {
   if (!campaigns_in(part.term) || from != discovery_.holder || discovery_.fetched != part.prev_index) return;
   if (part.entries.empty() || !well_formed(part) || log_.term_at(part.prev_index) != part.prev_term) return;
   if (CAIRN_PLANTED("zab-history-in-part")) {
     merge(part.entries.front());
-    return synchronize();
+    return begin_synchronization_as_leader();
   }
   for (const Entry& entry : part.entries) merge(entry);
   const LogIndex fetched = part.entries.back().index;
@@ -98,7 +98,7 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
   discovery_.fetched = fetched;
   if (fetched >= discovery_.best.last_index) {
     record_event_with_zxid(Step::kBetterHistory, from, fetched);
-    return synchronize();
+    return begin_synchronization_as_leader();
   }
   election_deadline_ = now_ + election_wait();
   send(from, HistoryRequest{hard_.term, fetched});
@@ -107,17 +107,17 @@ void Zab::on_history(NodeId from, const AppendRequest& part) {
 // ---- synchronization and broadcast ----
 
 // The no-op is NEWLEADER. The probes that go with it bring each follower a DIFF, TRUNC or SNAP.
-void Zab::synchronize() {
+void Zab::begin_synchronization_as_leader() {
   event(Event::Kind::kPhase, {}, log_.last_index(), "synchronization");
   record_event_with_zxid(Step::kSynchronization, {}, log_.last_index());
   discovery_ = {};
   become_leader();
 }
 
-void Zab::leader_committed(LogIndex before) {
-  CAIRN_ASSERT(as_leader() && before < commit_);
+void Zab::leader_committed(LogIndex previous_commit) {
+  CAIRN_ASSERT(as_leader() && previous_commit < commit_);
   const Leader& lead = *as_leader();
-  if (before < lead.noop) {
+  if (previous_commit < lead.noop) {
     event(Event::Kind::kPhase, {}, commit_,
           "broadcast, from zxid " + std::to_string(hard_.term.value) + ":" +
               std::to_string(commit_.value - lead.noop.value));
@@ -125,7 +125,7 @@ void Zab::leader_committed(LogIndex before) {
   }
   // Under load, skip the COMMIT message, because the next proposal carries the commit index.
   const Instant previous = std::exchange(committed_at_, now_);
-  if (before >= lead.noop && now_ > previous && now_ < previous + options_.commit_notice_delay) return;
+  if (previous_commit >= lead.noop && now_ > previous && now_ < previous + options_.commit_notice_delay) return;
   for (const Progress& peer : lead.peers) {
     if (peer.state == Progress::State::kReplicate) send(peer.member.node, Commit{hard_.term, commit_});
   }

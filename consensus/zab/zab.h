@@ -24,14 +24,14 @@ class Zab final : public Raft {
   void ask_for_term(const VoteRequest& claim) override;
   void on_own_message(NodeId from, const Message& message) override;
   void elected() override;
-  void leader_committed(LogIndex before) override;
+  void leader_committed(LogIndex previous_commit) override;
 
   void on_new_epoch(NodeId from, const NewEpoch& message);
   void on_ack_epoch(NodeId from, const AckEpoch& ack);
   void on_history_request(NodeId from, const HistoryRequest& request);
-  void on_history(NodeId from, const AppendRequest& part);
+  void merge_fetched_history(NodeId from, const AppendRequest& part);
   void on_commit(NodeId from, const Commit& commit);
-  void synchronize();
+  void begin_synchronization_as_leader();
   // Records a diagnostic event with the zxid of the entry at `index`.
   void record_event_with_zxid(Step kind, NodeId node, LogIndex index);
 

@@ -42,12 +42,12 @@ AdminReply not_forwarded_reply(std::string why) {
   return Problem{.status = 503, .detail = std::move(why), .field = "on"}.reply();
 }
 
-AdminReply reply_from_forwarding_result(NodeId node, const Result<std::string>& answer, bool to_stranger) {
+AdminReply reply_from_forwarding_result(NodeId node, const Result<std::string>& answer, bool is_unauthenticated) {
   if (answer) {
     if (auto reply = decode_forwarded_reply(*answer)) return std::move(*reply);
     return Problem{.status = 502, .detail = fmt::format("the answer of node {} is malformed", node.value)}.reply();
   }
-  const std::string cause = to_stranger ? "" : fmt::format(" ({})", answer.error().message);
+  const std::string cause = is_unauthenticated ? "" : fmt::format(" ({})", answer.error().message);
   if (answer.error().code == ErrorCode::kUnsupported) {
     return Problem{
         .status = 501,
@@ -95,7 +95,7 @@ AdminReply node_down_reply(NodeId node) {
   return not_forwarded_reply(fmt::format("node {} does not answer", node.value));
 }
 
-AdminReply answer_too_large() {
+AdminReply answer_too_large_reply() {
   return Problem{.status = 502,
                  .detail = "the request was carried out, but its answer is too large to be forwarded",
                  .hint = std::string(kAskDirectly)}
@@ -164,7 +164,7 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
     // The answers are gathered on the admin thread, so that the range loop never parses them.
     const AdminDone gather = [admin = sources_.admin_executor, all, i, done](AdminReply reply) {
       admin->post([all, i, done, reply = std::move(reply)]() mutable {
-        if (all->bytes + reply.body.size() > kAllAnswersBytesMax) reply = answer_too_large();
+        if (all->bytes + reply.body.size() > kAllAnswersBytesMax) reply = answer_too_large_reply();
         all->bytes += reply.body.size();
         all->answers[i].reply = std::move(reply);
         if (--all->missing == 0) done(combine_node_answers(all->answers));
@@ -253,7 +253,7 @@ void AdminForwarder::serve_forwarded_request(std::string_view bytes, Transport::
       sources_.range_executor->run_after(handle_limit_of(forwarded->request), [this, call] { served_.erase(call); });
   const AdminDone answer = [this, call, limit](const AdminReply& reply) {
     std::string encoded = encode_forwarded_reply(reply);
-    if (encoded.size() >= frame_bytes_max(kCallChannel)) encoded = encode_forwarded_reply(answer_too_large());
+    if (encoded.size() >= frame_bytes_max(kCallChannel)) encoded = encode_forwarded_reply(answer_too_large_reply());
     sources_.range_executor->post([this, call, limit, encoded = std::move(encoded)]() mutable {
       auto waiting = served_.extract(call);
       if (!waiting) return;

@@ -33,7 +33,7 @@ struct WrongLogin {
 };
 using Identified = std::expected<Caller, WrongLogin>;
 
-Caller caller_for(acl::UserTable::Pointer user, Proof proof) {
+Caller make_authenticated_caller(acl::UserTable::Pointer user, Proof proof) {
   static_assert(static_cast<int>(acl::Role::kAdmin) == static_cast<int>(Access::kAdmin));
   const auto role = static_cast<Access>(user->role);
   return {proof, role, std::move(user)};
@@ -47,25 +47,26 @@ std::string from_base64(std::string_view text) {
   return {out.begin(), out.begin() + std::max(size - padding, 0)};
 }
 
-WrongLogin wrong_password() { return {"the user or the password is wrong, or the user is off"}; }
+WrongLogin wrong_password_error() { return {"the user or the password is wrong, or the user is off"}; }
 
 // Only stored passwords count: neither `nopass` nor `requirepass` opens this API.
 Identified identify_by_password_hash(const acl::UserTable::Pointer& user, const std::string& hash) {
-  if (user == nullptr) return std::unexpected(wrong_password());
-  const auto is_it = [&](const std::string& known) { return acl::same_hash(known, hash); };
-  if (std::ranges::any_of(user->password_hashes, is_it) && user->enabled) return caller_for(user, Proof::kPassword);
-  return std::unexpected(WrongLogin{wrong_password().why, user->name});
+  if (user == nullptr) return std::unexpected(wrong_password_error());
+  const auto is_it = [&](const std::string& known) { return acl::constant_time_hash_equals(known, hash); };
+  if (std::ranges::any_of(user->password_hashes, is_it) && user->enabled)
+    return make_authenticated_caller(user, Proof::kPassword);
+  return std::unexpected(WrongLogin{wrong_password_error().why, user->name});
 }
 
 Identified identify_by_password(std::string_view encoded, const acl::UserTable& table) {
   const std::string pair = from_base64(encoded);
-  Identified caller = std::unexpected(wrong_password());
+  Identified caller = std::unexpected(wrong_password_error());
   // Names may have colons too.
   for (size_t colon = pair.find(':'); !caller && colon <= acl::UserTable::kNameBytesMax;
        colon = pair.find(':', colon + 1)) {
     const auto user = table.find(std::string_view(pair).substr(0, colon));
     if (user == nullptr && colon != pair.find(':')) continue;
-    caller = identify_by_password_hash(user, acl::hash_of_secret(std::string_view(pair).substr(colon + 1)));
+    caller = identify_by_password_hash(user, acl::sha256_hex_of_secret(std::string_view(pair).substr(colon + 1)));
   }
   return caller;
 }
@@ -73,11 +74,11 @@ Identified identify_by_password(std::string_view encoded, const acl::UserTable& 
 Identified identify_by_token_hash(const std::string& hash, const acl::UserTable& table, uint64_t wall_ms) {
   for (const auto& [name, user] : table.users()) {
     for (const acl::Token& token : user->tokens) {
-      if (!acl::same_hash(token.hash, hash)) continue;
+      if (!acl::constant_time_hash_equals(token.hash, hash)) continue;
       if (token.expires_ms != 0 && token.expires_ms <= wall_ms)
         return std::unexpected(WrongLogin{"the token has expired", name});
       if (!user->enabled) return std::unexpected(WrongLogin{"the user of the token is off", name});
-      return caller_for(user, Proof::kToken);
+      return make_authenticated_caller(user, Proof::kToken);
     }
   }
   return std::unexpected(WrongLogin{"the token is wrong"});
@@ -87,7 +88,7 @@ Identified identify_by_token_hash(const std::string& hash, const acl::UserTable&
 Identified authenticate_request(const AdminRequest& request, const acl::UserTable& table, const NodeTls* tls) {
   using Kind = HashedLogin::Kind;
   const HashedLogin login = hashed_login_of(request);
-  if (!acl::has_roles(table))
+  if (!acl::has_user_with_admin_api_role(table))
     return login.kind == Kind::kNone ? Identified() : std::unexpected(WrongLogin{"the token is wrong"});
   if (login.kind == Kind::kToken) return identify_by_token_hash(login.hash, table, RealClock().wall_ms());
   if (login.kind == Kind::kPassword) {
@@ -98,7 +99,7 @@ Identified authenticate_request(const AdminRequest& request, const acl::UserTabl
   }
   if (request.certificate_name.empty() || (tls != nullptr && !tls->settings().admin_user_is_cn)) return Caller{};
   const auto user = table.find(request.certificate_name);
-  if (user != nullptr && user->enabled) return caller_for(user, Proof::kCertificate);
+  if (user != nullptr && user->enabled) return make_authenticated_caller(user, Proof::kCertificate);
   return std::unexpected(WrongLogin{"the certificate names no user who is on", request.certificate_name});
 }
 
@@ -127,31 +128,31 @@ void AdminLogins::adopt(Table table) {
   table_ = std::move(table);
 }
 
-AdminLogins::Table AdminLogins::table() const {
+AdminLogins::Table AdminLogins::user_table() const {
   static const Table kInitial = std::make_shared<const acl::UserTable>();
   const std::scoped_lock lock(mutex_);
   return table_ != nullptr ? table_ : kInitial;
 }
 
-bool AdminLogins::is_by_admin_token(const AdminRequest& request) const {
+bool AdminLogins::has_valid_admin_token(const AdminRequest& request) const {
   if (!request.login) return guard_.carries_token(request);
   return guard_.has_token() && request.login->kind == HashedLogin::Kind::kToken &&
-         acl::same_hash(request.login->hash, acl::hash_of_secret(guard_.token()));
+         acl::constant_time_hash_equals(request.login->hash, acl::sha256_hex_of_secret(guard_.token()));
 }
 
-bool AdminLogins::needs_login() const { return guard_.has_token() || acl::has_roles(*table()); }
+bool AdminLogins::needs_login() const { return guard_.has_token() || acl::has_user_with_admin_api_role(*user_table()); }
 
 void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Access needed,
                         Admitted done) const {
   const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
-  const Table last = table();
-  if (route == nullptr || last->version() == 0 || is_by_admin_token(*request))
+  const Table last = user_table();
+  if (route == nullptr || last->version() == 0 || has_valid_admin_token(*request))
     return decide_access(*admission, last, false);
   // Diagnostic routes must work while the range loop hangs, so they wait for it only briefly.
   if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
-      decide_access(*admission, table(), false);
+      decide_access(*admission, user_table(), false);
     });
   }
   sources_.range_executor->post([this, admission] { await_current_user_table(admission); });
@@ -160,14 +161,14 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
 void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& admission) const {
   using enum UserStore::Standing;
   Users& users = sources_.node->users();
-  const UserStore::Standing standing = users.store->standing();
+  const UserStore::Standing standing = users.store->user_table_freshness();
   if (standing == kAsking && (admission->waited += kUsersLook) < kUsersAwaited) {
     sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }
   sources_.admin_executor->post([this, admission, outdated = standing == kAsking || standing == kOutdated] {
     if (admission->limit != 0) sources_.admin_executor->cancel(admission->limit);
-    decide_access(*admission, table(), outdated);
+    decide_access(*admission, user_table(), outdated);
   });
 }
 
@@ -175,17 +176,17 @@ void AdminLogins::decide_access(Admission& admission, const Table& table, bool o
   const Admitted done = std::exchange(admission.done, nullptr);
   if (!done) return;
   const AdminRequest& request = *admission.request;
-  const bool with_roles = acl::has_roles(*table);
+  const bool with_roles = acl::has_user_with_admin_api_role(*table);
   if (!with_roles && !guard_.has_token()) return done(Caller{.role = Access::kAdmin, .users_outdated = outdated});
-  const Identified caller = is_by_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin}
-                                                       : authenticate_request(request, *table, sources_.tls);
+  const Identified caller = has_valid_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin}
+                                                           : authenticate_request(request, *table, sources_.tls);
   if (!caller || caller->proof == Proof::kNone) {
     guard_.metrics().wrong_token.add();
     if (!caller) record_denied_request(sources_, request, caller.error().user, "auth", "admin-api");
     const std::string why = !caller ? caller.error().why : with_roles ? "a login is needed" : "a token is needed";
     return done(std::unexpected(login_required_problem(why, with_roles)));
   }
-  if (outdated) return done(std::unexpected(users_outdated()));
+  if (outdated) return done(std::unexpected(users_outdated_problem()));
   const Access needed = admission.needed;
   if (caller->role < needed) {
     record_denied_request(sources_, request, name_of(*caller), "role", audited_text(request, admission.route));
@@ -206,16 +207,16 @@ HashedLogin hashed_login_of(const AdminRequest& request) {
   if (request.header("authorization") == nullptr) return {};
   const auto basic = credentials_of(request, "basic");
   if (!basic)
-    return {HashedLogin::Kind::kToken, {}, acl::hash_of_secret(credentials_of(request, "bearer").value_or(""))};
+    return {HashedLogin::Kind::kToken, {}, acl::sha256_hex_of_secret(credentials_of(request, "bearer").value_or(""))};
   // Names and passwords may have colons, so only a login that has succeeded tells where the name ends.
   const std::string pair = from_base64(*basic);
   const auto& user = request.caller.user;
   const size_t colon = user != nullptr ? user->name.size() : pair.find(':');
   if (colon >= pair.size()) return {HashedLogin::Kind::kPassword};
-  return {HashedLogin::Kind::kPassword, pair.substr(0, colon), acl::hash_of_secret(pair.substr(colon + 1))};
+  return {HashedLogin::Kind::kPassword, pair.substr(0, colon), acl::sha256_hex_of_secret(pair.substr(colon + 1))};
 }
 
-Problem users_outdated() {
+Problem users_outdated_problem() {
   return {.status = 503,
           .detail = "this node cannot tell whether its users are current",
           .hint = "Ask another node, or use admin.token."};

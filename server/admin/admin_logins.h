@@ -32,8 +32,8 @@ class AdminLogins {
 
  private:
   struct Admission;
-  Table table() const;
-  bool is_by_admin_token(const AdminRequest& request) const;
+  Table user_table() const;
+  bool has_valid_admin_token(const AdminRequest& request) const;
   void await_current_user_table(const std::shared_ptr<Admission>& admission) const;
   void decide_access(Admission& admission, const Table& table, bool outdated) const;
 
@@ -45,7 +45,7 @@ class AdminLogins {
 
 // Returns the login of a request in a form that may be kept, or sent to another node.
 HashedLogin hashed_login_of(const AdminRequest& request);
-Problem users_outdated();
+Problem users_outdated_problem();
 std::string_view to_string(Caller::Proof proof);
 // The next three functions never show a secret. Thread safety: any thread.
 std::string name_of(const Caller& caller);

@@ -29,7 +29,7 @@ class AdminSessions {
     std::string owner;
     Instant ends_at = 0;
   };
-  AdminReply begin(const AdminRequest& request);
+  AdminReply create_session(const AdminRequest& request);
 
   std::map<std::string, Session> by_hash_;  // The key is the hash of the token.
 };

@@ -21,7 +21,7 @@ void CatchUpCheck::run(Done done) {
 }
 
 // The system range comes first and alone, because it says which other replicas the node should have.
-std::vector<RangeId> CatchUpCheck::ranges_to_examine() const {
+std::vector<RangeId> CatchUpCheck::next_unverified_ranges() const {
   std::vector<RangeId> ranges = node_->ranges();
   CAIRN_ASSERT(!ranges.empty());
   if (!passed_.contains(ranges.front())) return {ranges.front()};
@@ -30,12 +30,12 @@ std::vector<RangeId> CatchUpCheck::ranges_to_examine() const {
 }
 
 void CatchUpCheck::ask_leaders_for_commit_indexes(Done done) {
-  if (const std::string obstacle = node_->obstacle(); !obstacle.empty()) return finish(done, obstacle);
-  const std::vector<RangeId> ranges = ranges_to_examine();
+  if (const std::string obstacle = node_->obstacle(); !obstacle.empty()) return report_result(done, obstacle);
+  const std::vector<RangeId> ranges = next_unverified_ranges();
   if (ranges.empty()) {
     caught_up_ = true;
     passed_.clear();
-    return finish(done, {});
+    return report_result(done, {});
   }
   const auto round = std::make_shared<Round>();
   round->done = std::move(done);
@@ -62,18 +62,18 @@ void CatchUpCheck::wait_until_commits_applied(const RoundPointer& round, Instant
     at = applied ? round->commits.erase(at) : std::next(at);
   }
   if (round->commits.empty()) {
-    if (!round->obstacle.empty()) return finish(round->done, round->obstacle);
+    if (!round->obstacle.empty()) return report_result(round->done, round->obstacle);
     return ask_leaders_for_commit_indexes(std::move(round->done));
   }
   if (clock_.now() >= deadline) {
-    return finish(round->done, fmt::format("replicas here are behind their leaders: {}, starting with range {}",
-                                           round->commits.size(), round->commits.begin()->first.value));
+    return report_result(round->done, fmt::format("replicas here are behind their leaders: {}, starting with range {}",
+                                                  round->commits.size(), round->commits.begin()->first.value));
   }
   loop_.run_after(kCatchUpPause,
                   [self = shared_from_this(), round, deadline] { self->wait_until_commits_applied(round, deadline); });
 }
 
-void CatchUpCheck::finish(const Done& done, const std::string& obstacle) {
+void CatchUpCheck::report_result(const Done& done, const std::string& obstacle) {
   CAIRN_ASSERT(examining_);
   examining_ = false;
   done(obstacle);

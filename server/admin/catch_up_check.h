@@ -62,10 +62,10 @@ class CatchUpCheck : public std::enable_shared_from_this<CatchUpCheck> {
   };
   using RoundPointer = std::shared_ptr<Round>;
 
-  std::vector<RangeId> ranges_to_examine() const;
+  std::vector<RangeId> next_unverified_ranges() const;
   void ask_leaders_for_commit_indexes(Done done);
   void wait_until_commits_applied(const RoundPointer& round, Instant deadline);
-  void finish(const Done& done, const std::string& obstacle);
+  void report_result(const Done& done, const std::string& obstacle);
 
   std::shared_ptr<CatchUpSource> node_;
   const Clock& clock_;

@@ -42,7 +42,7 @@ void ClusterHistory::Work::add(const Work& later) {
   disk_bytes = later.disk_bytes;
 }
 
-ClusterHistory::Figures ClusterHistory::Work::figures() const {
+ClusterHistory::Figures ClusterHistory::Work::compute_rates_and_latencies() const {
   const double seconds = static_cast<double>(std::max<uint64_t>(ms, 1)) / 1000;
   return {.commands_per_s = static_cast<double>(commands) / seconds,
           .log_syncs_per_s = static_cast<double>(log_syncs) / seconds,
@@ -82,12 +82,12 @@ void ClusterHistory::Member::add_load_report(const NodeFacts& facts) {
 }
 
 // The cluster's quantiles come from the sum of the histograms, because quantiles cannot be added.
-ClusterHistory::Point ClusterHistory::OpenPoint::close() const {
+ClusterHistory::Point ClusterHistory::OpenPoint::aggregate_into_point() const {
   Point point{.at = at, .cluster = {}, .nodes = {}, .missing = {missing.begin(), missing.end()}};
   HistogramView reads, writes;
   point.nodes.reserve(work.size());
   for (const auto& [node, done] : work) {
-    const Figures& own = point.nodes.emplace_back(node, done.figures()).second;
+    const Figures& own = point.nodes.emplace_back(node, done.compute_rates_and_latencies()).second;
     point.cluster.commands_per_s += own.commands_per_s;
     point.cluster.log_syncs_per_s += own.log_syncs_per_s;
     point.cluster.busy_share = std::max(point.cluster.busy_share, own.busy_share);
@@ -102,8 +102,8 @@ ClusterHistory::Point ClusterHistory::OpenPoint::close() const {
   return point;
 }
 
-void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
-                            Duration report_interval) {
+void ClusterHistory::record_load_sample(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
+                                        Duration report_interval) {
   const size_t silent_looks_borne = kSilentLooksBorne + report_interval / kLookPeriod;
   std::erase_if(members_, [&](const auto& known) { return !members.contains(known.first); });
   std::map<NodeId, Work> work;
@@ -113,7 +113,7 @@ void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<No
     if (facts) member.add_load_report(*facts);
     if (!facts || member.silent_looks > silent_looks_borne) member.work.reset();
     // A node that has just joined is not missing while its first report is on its way.
-    const bool is_newcomer = ++member.looks <= silent_looks_borne + 1 && !member.counters && latest() != nullptr;
+    const bool is_newcomer = ++member.looks <= silent_looks_borne + 1 && !member.counters && latest_point() != nullptr;
     if (member.work) {
       work.emplace(node, *member.work);
     } else if (!is_newcomer) {
@@ -121,27 +121,27 @@ void ClusterHistory::record(Instant now, const std::map<NodeId, std::optional<No
     }
   }
   // Skip the first samples while reports are still missing, so that startup does not look like an outage in the charts.
-  if (latest() == nullptr && !missing.empty() && ++early_looks_ <= kSilentLooksBorne + 1) return;
+  if (latest_point() == nullptr && !missing.empty() && ++early_looks_ <= kSilentLooksBorne + 1) return;
   for (size_t span = 0; span < kSpans.size(); ++span) {
     auto& [closed, open] = resolutions_[span];
     open.at = now;
     for (const auto& [node, done] : work) open.work[node].add(done);
     open.missing.insert(missing.begin(), missing.end());
     if (++open.looks < kSpans[span].looks_of_point) continue;
-    closed.push_back(open.close());
+    closed.push_back(open.aggregate_into_point());
     open = {};
     if (closed.size() > kSpans[span].points) closed.pop_front();
   }
 }
 
-std::vector<ClusterHistory::Point> ClusterHistory::points(size_t span) const {
-  const auto& [closed, open] = resolutions_.at(span);
+std::vector<ClusterHistory::Point> ClusterHistory::points(size_t resolution_index) const {
+  const auto& [closed, open] = resolutions_.at(resolution_index);
   std::vector<Point> all(closed.begin(), closed.end());
-  if (open.looks > 0) all.push_back(open.close());
+  if (open.looks > 0) all.push_back(open.aggregate_into_point());
   return all;
 }
 
-const ClusterHistory::Point* ClusterHistory::latest() const {
+const ClusterHistory::Point* ClusterHistory::latest_point() const {
   static_assert(kSpans.front().looks_of_point == 1);
   return resolutions_.front().closed.empty() ? nullptr : &resolutions_.front().closed.back();
 }

@@ -22,7 +22,7 @@ namespace cairn::server {
 // that is unreachable or has stopped reporting is left out of the cluster's figures, and the point names it as missing.
 class ClusterHistory {
  public:
-  static constexpr Duration kLookPeriod = 2 * kSecond;  // The owner calls record() at this interval.
+  static constexpr Duration kLookPeriod = 2 * kSecond;  // The owner calls record_load_sample() at this interval.
   struct Span {
     std::string_view name;
     size_t looks_of_point = 0;
@@ -48,10 +48,11 @@ class ClusterHistory {
 
   // `members` has every member with its newest facts, or with none if it is unreachable. A member that is reachable
   // and has not reported yet has empty facts. An idle member may report as rarely as `report_interval` says.
-  void record(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
-              Duration report_interval = kSecond);
-  std::vector<Point> points(size_t span) const;  // The oldest comes first. `span` is an index of kSpans.
-  const Point* latest() const;                   // Returns the newest sample, or null.
+  void record_load_sample(Instant now, const std::map<NodeId, std::optional<NodeFacts>>& members,
+                          Duration report_interval = kSecond);
+  // The oldest comes first. `resolution_index` is an index of kSpans.
+  std::vector<Point> points(size_t resolution_index) const;
+  const Point* latest_point() const;  // Returns the newest sample, or null.
 
  private:
   // The work of one node in one interval.
@@ -60,7 +61,7 @@ class ClusterHistory {
     HistogramView reads, writes;
     uint64_t connections = 0, memory_bytes = 0, disk_bytes = 0;  // These are the values at the end of that time.
     void add(const Work& later);
-    Figures figures() const;
+    Figures compute_rates_and_latencies() const;
   };
   struct Member {
     std::optional<LoadFacts> counters;  // The newest that the member has reported.
@@ -74,7 +75,7 @@ class ClusterHistory {
     size_t looks = 0;
     std::map<NodeId, Work> work;
     std::set<NodeId> missing;
-    Point close() const;
+    Point aggregate_into_point() const;
   };
   struct Resolution {
     std::deque<Point> closed;

@@ -17,7 +17,7 @@ const acl::User* acl_user_of(const AdminSources& sources, const Caller& caller) 
   return caller.proof == Caller::Proof::kNone ? sources.node->users().table()->default_user().get() : caller.user.get();
 }
 
-std::optional<acl::Denial> denial_by_rules(const AdminSources& sources, const acl::User* user, KeyspaceId keyspace,
+std::optional<acl::Denial> find_acl_denial(const AdminSources& sources, const acl::User* user, KeyspaceId keyspace,
                                            const EquivalentCommand& command) {
   if (user == nullptr || user->unrestricted()) return std::nullopt;
   const uint32_t number = sources.node->directory().keyspace(keyspace).number;
@@ -33,7 +33,8 @@ std::optional<acl::Denial> denial_by_rules(const AdminSources& sources, const ac
     denial = find_denial_in_keyspaces(choices, user->selectors, asked, selected);
   }
   const auto writes_all = [&](const acl::Selector& one) {
-    return one.allows_prefix({}, acl::kWrites) && !find_denial_in_keyspaces(choices, {&one, 1}, asked, selected);
+    return one.allows_all_keys_with_prefix({}, acl::kWrites) &&
+           !find_denial_in_keyspaces(choices, {&one, 1}, asked, selected);
   };
   if (!denial && command.writes_any_key && std::ranges::none_of(user->selectors, writes_all))
     denial = {acl::Denial::Reason::kKey, "*"};
@@ -45,7 +46,7 @@ std::optional<acl::Denial> denial_by_rules(const AdminSources& sources, const ac
 std::optional<Problem> problem_if_token_required(const AdminSources& sources, const RouteCall& call) {
   const Caller& caller = call.request.caller;
   if (caller.proof != Caller::Proof::kNone) return std::nullopt;
-  if (caller.users_outdated) return users_outdated();
+  if (caller.users_outdated) return users_outdated_problem();
   if (acl::lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
   return Problem{.status = 403,
                  .detail = "clients need a password, and this API needs none",
@@ -56,29 +57,29 @@ std::optional<Problem> problem_if_acl_denies(const AdminSources& sources, const 
                                              const EquivalentCommand& command) {
   if (auto refused = problem_if_token_required(sources, call)) return refused;
   const acl::User* user = acl_user_of(sources, call.request.caller);
-  const std::optional<acl::Denial> denial = denial_by_rules(sources, user, keyspace, command);
+  const std::optional<acl::Denial> denial = find_acl_denial(sources, user, keyspace, command);
   if (!denial) return std::nullopt;
   record_denied_request(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
   return Problem{.status = 403,
-                 .detail = denial->dry_run_reply(),
+                 .detail = denial->acl_dryrun_text(),
                  .hint = "The rules of the user must allow " + command.words.front() + " there."};
 }
 
 bool acl_rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                      const EquivalentCommand& command) {
   return !problem_if_token_required(sources, call) &&
-         !denial_by_rules(sources, acl_user_of(sources, call.request.caller), keyspace, command);
+         !find_acl_denial(sources, acl_user_of(sources, call.request.caller), keyspace, command);
 }
 
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {
   if (problem_if_token_required(sources, call)) return false;
   const acl::User* user = acl_user_of(sources, call.request.caller);
   return user == nullptr || std::ranges::any_of(user->selectors, [](const acl::Selector& one) {
-           return !one.databases() && one.allows_prefix({}, acl::kReads);
+           return !one.databases() && one.allows_all_keys_with_prefix({}, acl::kReads);
          });
 }
 
-Problem problem_of(const Error& error) {
+Problem series_error_to_problem(const Error& error) {
   if (error.code == ErrorCode::kNotFound) return no_keyspace("name");
   if (error.code == ErrorCode::kUnsupported) return {.status = 409, .detail = error.message};
   return {.status = error.code == ErrorCode::kInvalidArgument ? 400U : 503U, .detail = error.message};
@@ -87,12 +88,13 @@ Problem problem_of(const Error& error) {
 void open_series_keyspace(const AdminSources& sources, const CallPointer& call, EquivalentCommand command,
                           const AdminDone& done, std::function<void(KeyspaceId)> use) {
   if (const auto refused = problem_if_token_required(sources, *call)) return done(refused->reply());
-  sources.node->series().open(*call->text("name"), [&sources, call, command = std::move(command), done,
-                                                    use = std::move(use)](const Result<KeyspaceId>& keyspace) {
-    const auto refused =
-        keyspace ? problem_if_acl_denies(sources, *call, *keyspace, command) : problem_of(keyspace.error());
-    refused ? done(refused->reply()) : use(*keyspace);
-  });
+  sources.node->time_series_runner().resolve_keyspace_when_current(
+      *call->text("name"),
+      [&sources, call, command = std::move(command), done, use = std::move(use)](const Result<KeyspaceId>& keyspace) {
+        const auto refused = keyspace ? problem_if_acl_denies(sources, *call, *keyspace, command)
+                                      : series_error_to_problem(keyspace.error());
+        refused ? done(refused->reply()) : use(*keyspace);
+      });
 }
 
 std::vector<Answer> documented_series_responses(Answer success) {

@@ -14,13 +14,14 @@ namespace {
 
 constexpr size_t kKeyspacesInMetrics = 64;  // Limits the size of /metrics: each keyspace adds 39 series.
 
-void add_times(HistogramView& sum, const HistogramView& more) {
+void add_latency_histogram(HistogramView& sum, const HistogramView& more) {
   std::ranges::transform(sum.counts, more.counts, sum.counts.begin(), std::plus());
   sum.sum_ns += more.sum_ns;
 }
 
-void add_counts(KeyspaceFigures& figures, KeyspaceId keyspace, const DataPlaneFacts& facts) {
-  if (const DurationHistogram* times = facts.keyspace_times.find(keyspace)) add_times(figures.latency, times->view());
+void accumulate_keyspace_counters(KeyspaceFigures& figures, KeyspaceId keyspace, const DataPlaneFacts& facts) {
+  if (const DurationHistogram* times = facts.keyspace_times.find(keyspace))
+    add_latency_histogram(figures.latency, times->view());
   const KeyspaceMetrics* counts = facts.own.keyspaces.find(keyspace);
   if (counts == nullptr) return;
   figures.messages += counts->messages;
@@ -50,7 +51,7 @@ std::vector<KeyspaceFigures> keyspace_figures(const NodeAdmin& node) {
     figures.consensus = to_string(consensus::protocol_of(id));
     figures.max_bytes = record.limit.max_bytes;
     figures.used_bytes = node.keyspace(id).used_bytes.value_or(0);
-    add_counts(figures, id, facts);
+    accumulate_keyspace_counters(figures, id, facts);
   }
   for (const RangeId range : node.local_ranges()) {
     const sharding::RangeDescriptor* row = range == kSystemRange ? nullptr : node.directory().find_range(range);

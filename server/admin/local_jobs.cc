@@ -33,12 +33,12 @@ Job* LocalJobs::running(const std::string& id) {
 void LocalJobs::end(const std::string& id, Job::State state, std::string reason) {
   auto entry = running_.extract(id);
   if (entry.empty()) return;
-  entry.mapped().end(state, std::move(reason));
+  entry.mapped().mark_ended(state, std::move(reason));
   ended_.push_back(std::move(entry.mapped()));
   if (ended_.size() > kEndedKept) ended_.pop_front();
 }
 
-std::string LocalJobs::record_done(Job job) {
+std::string LocalJobs::record_completed_job(Job job) {
   std::string id = begin(std::move(job));
   end(id, Job::State::kDone);
   return id;
@@ -50,7 +50,7 @@ std::optional<Job> LocalJobs::find(std::string_view id) const {
   return found != ended_.end() ? std::optional(*found) : std::nullopt;
 }
 
-std::vector<Job> LocalJobs::all() const {
+std::vector<Job> LocalJobs::ended_and_running_jobs() const {
   std::vector<Job> jobs(ended_.begin(), ended_.end());
   for (const auto& [id, job] : running_) jobs.push_back(job);
   return jobs;
@@ -64,10 +64,10 @@ AdminReply accepted_reply(nlohmann::json body, const std::string& job) {
   return reply;
 }
 
-std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration otherwise, Duration longest) {
+std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration default_wait, Duration longest) {
   const std::string* text = call.text("wait");
-  if (text == nullptr) return otherwise;
-  const std::optional<uint64_t> ms = parse_long_duration(*text);
+  if (text == nullptr) return default_wait;
+  const std::optional<uint64_t> ms = parse_duration_with_unit_ms(*text);
   if (ms && *ms <= longest / kMillisecond) return *ms * kMillisecond;
   return std::unexpected(Problem{.status = 400,
                                  .detail = fmt::format("`wait` is not a duration from 0s to {}s", longest / kSecond),

@@ -27,10 +27,10 @@ class LocalJobs {
   std::string begin(Job job);           // Returns the job's new id, which no other process of the cluster gives out.
   Job* running(const std::string& id);  // For updates of the progress. Null: the job has ended.
   void end(const std::string& id, Job::State state, std::string reason = {});  // The first result of a job stays.
-  std::string record_done(Job job);  // Like begin(), for a change that is complete as soon as it is granted.
+  std::string record_completed_job(Job job);  // Like begin(), for a change that is complete as soon as it is granted.
 
   std::optional<Job> find(std::string_view id) const;
-  std::vector<Job> all() const;
+  std::vector<Job> ended_and_running_jobs() const;
 
  private:
   const AdminSources& s_;
@@ -42,7 +42,7 @@ class LocalJobs {
 // Builds every 202 response of the API. It sets the Location header, and the field `job` unless the body has one.
 AdminReply accepted_reply(nlohmann::json body, const std::string& job);
 
-// Returns the query parameter `wait` in nanoseconds, or `otherwise` if it is absent.
-std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration otherwise, Duration longest);
+// Returns the query parameter `wait` in nanoseconds, or `default_wait` if it is absent.
+std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration default_wait, Duration longest);
 
 }  // namespace cairn::server

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-// The inverse of parse_long_duration().
+// The inverse of parse_duration_with_unit_ms().
 std::string long_duration_text(uint64_t ms);  // Uses the largest unit that is exact, up to days.
 
 }  // namespace cairn::server

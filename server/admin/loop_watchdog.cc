@@ -3,12 +3,12 @@
 namespace cairn::server {
 
 void LoopWatchdog::watch(Executor& loop) {
-  loop.post([self = shared_from_this(), &loop] { self->feed(loop); });
+  loop.post([self = shared_from_this(), &loop] { self->feed_and_reschedule(loop); });
 }
 
-void LoopWatchdog::feed(Executor& loop) {
+void LoopWatchdog::feed_and_reschedule(Executor& loop) {
   fed_at_ = clock_.now();
-  loop.run_after(kSecond, [self = shared_from_this(), &loop] { self->feed(loop); });
+  loop.run_after(kSecond, [self = shared_from_this(), &loop] { self->feed_and_reschedule(loop); });
 }
 
 std::optional<Duration> LoopWatchdog::stall() const {

@@ -24,7 +24,7 @@ class LoopWatchdog : public std::enable_shared_from_this<LoopWatchdog> {
   std::optional<Duration> stall() const;
 
  private:
-  void feed(Executor& loop);
+  void feed_and_reschedule(Executor& loop);
 
   const Clock& clock_;
   std::atomic<Instant> fed_at_ = kNever;

@@ -11,7 +11,7 @@ namespace cairn::server {
 namespace {
 
 // Sums the histograms of all families of reads, or of writes.
-std::vector<uint64_t> duration_buckets(const CommandTimes& times, bool of_writes) {
+std::vector<uint64_t> sum_command_latency_buckets(const CommandTimes& times, bool of_writes) {
   std::vector<uint64_t> buckets(HistogramView::kBuckets);
   for (size_t family = 0; family < CommandFamilies::count(); ++family) {
     if (CommandFamilies::writes(family) != of_writes) continue;
@@ -22,7 +22,7 @@ std::vector<uint64_t> duration_buckets(const CommandTimes& times, bool of_writes
 }
 
 // The process of a node that leaves may end before this node has learned that it is no member any more.
-bool has_left(const PeerView& peer) {
+bool has_left_cluster(const PeerView& peer) {
   const Membership membership = peer.record.membership;
   return membership == Membership::kGone || (membership == Membership::kLeaving && !peer.reachable);
 }
@@ -38,7 +38,7 @@ void MemberStatusHistory::start() {
     self->s_.range_executor->post([weak, host = host_facts(self->s_.node->data_dir())] {
       const auto self = weak.lock();
       if (!self) return;
-      self->sample_members(host);
+      self->publish_facts_and_sample_members(host);
       self->s_.admin_executor->post([weak] {
         if (const auto self = weak.lock()) self->start();
       });
@@ -46,13 +46,13 @@ void MemberStatusHistory::start() {
   });
 }
 
-LoadFacts MemberStatusHistory::own_load() const {
+LoadFacts MemberStatusHistory::collect_local_load_counters() const {
   LoadFacts load{.incarnation = s_.node->identity().incarnation.value,
                  .uptime_ms = (s_.node->now() - s_.started) / kMillisecond,
                  .commands = s_.stats->commands.get(),
                  .connections = s_.clients != nullptr ? s_.clients->connections() : 0,
-                 .reads = duration_buckets(s_.stats->times, false),
-                 .writes = duration_buckets(s_.stats->times, true)};
+                 .reads = sum_command_latency_buckets(s_.stats->times, false),
+                 .writes = sum_command_latency_buckets(s_.stats->times, true)};
   load.log_syncs = s_.node->data_plane_facts().log.syncs.get();
   if (s_.loop == nullptr) return load;
   const LoopProfile::View loop = s_.loop->profile().view();
@@ -62,7 +62,7 @@ LoadFacts MemberStatusHistory::own_load() const {
   return load;
 }
 
-void MemberStatusHistory::sample_members(const HostFacts& host) {
+void MemberStatusHistory::publish_facts_and_sample_members(const HostFacts& host) {
   NodeAdmin& node = *s_.node;
   const Instant now = node.now();
   const uint64_t commands = s_.stats->commands.get();
@@ -75,22 +75,22 @@ void MemberStatusHistory::sample_members(const HostFacts& host) {
   own_.version = kVersion;
   own_.uptime_s = (now - s_.started) / kSecond;
   own_.memory_bytes = host.process.rss_bytes;
-  own_.disk_bytes = node.disk_bytes();
+  own_.disk_bytes = node.used_disk_bytes();
   own_.disk_free_bytes = host.disk_free_bytes;
   own_.disk_size_bytes = host.disk_size_bytes;
   own_.disk = node.disk_facts();
   own_.table_indexes = node.table_index_facts();
   node.track_open_intent_ages();
   own_.transactions = node.transactions();
-  own_.load = own_load();
-  node.set_facts(own_);
+  own_.load = collect_local_load_counters();
+  node.set_reported_node_facts(own_);
 
   std::map<NodeId, std::optional<NodeFacts>> members;
   for (const PeerView& peer : node.peers()) {
     const NodeId id = peer.record.id;
     if (id == node.identity().node) {
       members[id] = own_;
-    } else if (peer.record.membership != Membership::kLost && !has_left(peer)) {
+    } else if (peer.record.membership != Membership::kLost && !has_left_cluster(peer)) {
       members[id] = peer.reachable ? std::optional(node.report_of(id).facts.value_or(NodeFacts())) : std::nullopt;
     }
     if (peer.reachable) {
@@ -100,12 +100,12 @@ void MemberStatusHistory::sample_members(const HostFacts& host) {
       down_ms_.try_emplace(id, reached->second);
     }
   }
-  if (!members.empty()) load_.record(now, members, node.report_of(node.identity().node).longest_interval);
+  if (!members.empty()) load_.record_load_sample(now, members, node.report_of(node.identity().node).longest_interval);
 }
 
-HistoryCopy MemberStatusHistory::load_history_snapshot(size_t span) const {
+HistoryCopy MemberStatusHistory::snapshot_of_load_history(size_t span) const {
   HistoryCopy copy{load_.points(span), std::nullopt, s_.node->now(), s_.node->wall_ms()};
-  if (load_.latest() != nullptr) copy.latest = *load_.latest();
+  if (load_.latest_point() != nullptr) copy.latest = *load_.latest_point();
   return copy;
 }
 

@@ -30,15 +30,15 @@ class MemberStatusHistory : public std::enable_shared_from_this<MemberStatusHist
   // Starts checking the members' status every kPeriod. Call this before the event loops run, or on the admin thread.
   void start();
 
-  void sample_members(const HostFacts& host);
+  void publish_facts_and_sample_members(const HostFacts& host);
   const NodeFacts& own() const { return own_; }
-  HistoryCopy load_history_snapshot(size_t span) const;  // `span` is an index into ClusterHistory::kSpans.
+  HistoryCopy snapshot_of_load_history(size_t span) const;  // `span` is an index into ClusterHistory::kSpans.
   // Returns the Unix time since which the node is down, exact to kPeriod. Returns nothing if the node is reachable, or
   // has not been since this node started.
   std::optional<uint64_t> down_since_ms(NodeId node) const;
 
  private:
-  LoadFacts own_load() const;
+  LoadFacts collect_local_load_counters() const;
 
   const AdminSources& s_;
   NodeFacts own_;

@@ -19,18 +19,19 @@ class BackupUploader {
   ~BackupUploader();
   void forget_deleted_files();
 
-  // for_each_missing_chunk() calls `lacking` for each chunk of the image that is not in `present`, with a function that
-  // reads the chunk. It adds the chunk to `present`.
+  // for_each_missing_chunk() calls `on_missing_chunk` for each chunk of the image that is not in `present`, with a
+  // function that reads the chunk. It adds the chunk to `present`.
   using Lacking = std::function<Result<void>(const std::string& name, uint64_t bytes,
                                              const std::function<Result<std::string>()>& read)>;
   Result<SavedRange> for_each_missing_chunk(const Store& store, RangeId range, const storage::TabletImage& image,
-                                            Listing& present, const std::set<std::string>& condemned,
-                                            const Lacking& lacking);
+                                            Listing& present, const std::set<std::string>& pending_deletion,
+                                            const Lacking& on_missing_chunk);
 
-  // Returns the census (key count and digest) of a range. It calls `take` only if the range's files or descriptor have
-  // changed since its last census.
-  Result<SavedCensus> cached_census(RangeId range, const std::string& descriptor, const storage::TabletImage& image,
-                                    const std::function<Result<SavedCensus>()>& take);
+  // Returns the census (key count and digest) of a range. It calls `compute` only if the range's files or descriptor
+  // have changed since its last census.
+  Result<SavedCensus> get_or_compute_census(RangeId range, const std::string& descriptor,
+                                            const storage::TabletImage& image,
+                                            const std::function<Result<SavedCensus>()>& compute);
 
  private:
   struct Counted {
@@ -43,8 +44,8 @@ class BackupUploader {
     uint64_t hash = 0;
     std::vector<uint64_t> chunk_hashes = {};
   };
-  Result<Known> hash_chunks(const Store& store, const storage::TabletImage& image, size_t number,
-                            const std::string& path, SavedFile file) const;
+  Result<Known> verify_file_and_hash_chunks(const Store& store, const storage::TabletImage& image, size_t number,
+                                            const std::string& path, SavedFile file) const;
   Result<std::string> read_chunk(const std::string& path, const SavedFile& file, size_t chunk) const;
 
   const std::unique_ptr<storage::FileSystem> fs_;

@@ -48,15 +48,15 @@ const Libcurl& libcurl() {
   return loaded;
 }
 
-Result<BucketLogin> read_login(const std::string& path, const std::string& store) {
+Result<BucketLogin> read_s3_credentials_file(const std::string& path, const std::string& store) {
   if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
-  CAIRN_TRY(const std::string text, read_small_file(path));
+  CAIRN_TRY(const std::string text, read_small_text_file(path));
   Result<BucketLogin> login = parse_bucket_login(store, text);
   return login ? std::move(login) : with_context(login.error(), path);
 }
 
 // Returns the content of the next element called `name`, and advances `xml` past it.
-std::optional<std::string_view> take_element(std::string_view& xml, std::string_view name) {
+std::optional<std::string_view> consume_xml_element(std::string_view& xml, std::string_view name) {
   const size_t open = xml.find(fmt::format("<{}>", name)), close = xml.find(fmt::format("</{}>", name), open);
   if (close == std::string_view::npos) return std::nullopt;
   const size_t begin = open + name.size() + 2;
@@ -64,7 +64,7 @@ std::optional<std::string_view> take_element(std::string_view& xml, std::string_
 }
 
 std::string xml_element_text(std::string_view xml, std::string_view name) {
-  std::string text(take_element(xml, name).value_or(""));
+  std::string text(consume_xml_element(xml, name).value_or(""));
   for (const auto& [entity, mark] :
        {std::pair("&lt;", "<"), {"&gt;", ">"}, {"&quot;", "\""}, {"&apos;", "'"}, {"&amp;", "&"}}) {
     for (size_t at = 0; (at = text.find(entity, at)) != std::string::npos; ++at)
@@ -105,7 +105,7 @@ class BucketObjects final : public ObjectStore {
     return refusal(reply, "GET " + name);
   }
 
-  std::vector<Result<std::string>> get_all(std::span<const std::string> names) override {
+  std::vector<Result<std::string>> get_batch(std::span<const std::string> names) override {
     while (helpers_.size() < names.size())
       helpers_.push_back(std::make_unique<BucketObjects>(store_, settings_, clock_, go_on_));
     std::vector<std::future<Result<std::string>>> reads;
@@ -125,7 +125,7 @@ class BucketObjects final : public ObjectStore {
       CAIRN_TRY(const Reply reply, ask({"GET", "", query}));
       if (reply.status != 200) return refusal(reply, "the listing of " + folder);
       std::string_view xml = reply.body;
-      while (const auto item = take_element(xml, "Contents")) {
+      while (const auto item = consume_xml_element(xml, "Contents")) {
         const std::string key = xml_element_text(*item, "Key"), size = xml_element_text(*item, "Size");
         // Skip objects whose names Cairn cannot have created.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
@@ -197,7 +197,7 @@ class BucketObjects final : public ObjectStore {
   Result<Reply> ask(const Question& question) {
     const Headers of_body = headers_of_body(question);
     for (int tries = 1;; ++tries) {
-      CAIRN_TRY(const BucketLogin login, read_login(settings_.credentials_file, store_.name));
+      CAIRN_TRY(const BucketLogin login, read_s3_credentials_file(settings_.credentials_file, store_.name));
       const Address address = address_of(question, login);
       Result<Reply> reply = send(question, address, signed_headers(question, address, of_body, login));
       // A gateway answers with 502 or 504 when it has given up waiting for the server behind it.
@@ -294,7 +294,7 @@ class BucketObjects final : public ObjectStore {
   const GoOn go_on_;
   std::string scheme_, endpoint_, bucket_, prefix_;  // "https://", "h:1", "bucket", "" or "prefix/"
   bool has_unanswered_removal_ = false;
-  std::vector<std::unique_ptr<BucketObjects>> helpers_;  // Extra connections for the parallel reads of get_all().
+  std::vector<std::unique_ptr<BucketObjects>> helpers_;  // Extra connections for the parallel reads of get_batch().
   const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{libcurl().easy_init(), libcurl().easy_cleanup};
 };
 
@@ -302,11 +302,12 @@ class BucketObjects final : public ObjectStore {
 
 Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store,
                                                  const config::BackupSettings& settings, const Clock& clock,
-                                                 GoOn go_on) {
+                                                 GoOn check_cancelled) {
   if (libcurl().file == nullptr) return Error{ErrorCode::kIoError, "S3 needs libcurl.so.4, of the package libcurl4"};
   static const CURLcode started = libcurl().global_init(CURL_GLOBAL_DEFAULT);
   if (started != CURLE_OK) return Error{ErrorCode::kIoError, libcurl().easy_strerror(started)};
-  return std::unique_ptr<ObjectStore>(std::make_unique<BucketObjects>(store, settings, clock, std::move(go_on)));
+  return std::unique_ptr<ObjectStore>(
+      std::make_unique<BucketObjects>(store, settings, clock, std::move(check_cancelled)));
 }
 
 }  // namespace cairn::server::backup

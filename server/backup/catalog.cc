@@ -29,11 +29,11 @@ namespace {
 constexpr uint8_t kCatalogFormat = 1;
 constexpr std::string_view kCatalogName = "catalog", kManifestFolder = "backups/";
 
-Summary summary_of(const Manifest& manifest) {
-  Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.bytes()};
-  summary.lacking = manifest.census();
+Summary summarize_backup_manifest(const Manifest& manifest) {
+  Summary summary{.id = manifest.id, .wall_ms = manifest.cut.wall_ms, .bytes = manifest.total_bytes()};
+  summary.lacking = manifest.total_key_counts_and_digests();
   const auto is_counted = [](const SavedRange& saved) { return saved.counted || saved.range == kSystemRange; };
-  if (std::ranges::all_of(manifest.ranges, is_counted)) summary.keys = summary.lacking.keys();
+  if (std::ranges::all_of(manifest.ranges, is_counted)) summary.keys = summary.lacking.total_keys();
   if (manifest.notes.skipped_census) {
     summary.keys = 0;
     for (const auto& [database, keys] : manifest.notes.keys) *summary.keys += keys;
@@ -51,7 +51,7 @@ Summary summary_of(const Manifest& manifest) {
   return summary;
 }
 
-std::set<std::string> chunks_of(const Manifest& manifest) {
+std::set<std::string> referenced_chunk_names(const Manifest& manifest) {
   std::set<std::string> chunks;
   for (const SavedRange& saved : manifest.ranges) {
     for (const SavedFile& file : saved.files) chunks.insert(file.chunks.begin(), file.chunks.end());
@@ -59,14 +59,14 @@ std::set<std::string> chunks_of(const Manifest& manifest) {
   return chunks;
 }
 
-std::string recorded_corruption_text(const Manifest& manifest, const Listing& notes) {
-  for (const std::string& chunk : chunks_of(manifest)) {
-    if (notes.contains(chunk)) return fmt::format("chunks/{} is missing, corrupt or archived", chunk);
+std::string recorded_corruption_text(const Manifest& manifest, const Listing& corrupt_chunks) {
+  for (const std::string& chunk : referenced_chunk_names(manifest)) {
+    if (corrupt_chunks.contains(chunk)) return fmt::format("chunks/{} is missing, corrupt or archived", chunk);
   }
   return {};
 }
 
-std::vector<Summary> read_catalog(const Store& store) {
+std::vector<Summary> read_cached_backup_summaries(const Store& store) {
   const Result<std::string> document = store.get(std::string(kCatalogName));
   if (!document) return {};
   return cairn::decode_fields<StoredCatalog>(kCatalogFormat, *document).value_or(StoredCatalog()).backups;
@@ -82,8 +82,8 @@ std::vector<std::string> manifest_object_names(const Listing& backups) {
 }
 
 // Returns the objects of a folder that are not needed, and adds their sizes to `bytes`.
-Result<std::vector<std::string>> find_garbage(const Store& store, const std::string& folder,
-                                              const std::set<std::string>& needed, uint64_t& bytes) {
+Result<std::vector<std::string>> find_unneeded_objects(const Store& store, const std::string& folder,
+                                                       const std::set<std::string>& needed, uint64_t& bytes) {
   CAIRN_TRY(const Listing present, store.objects().list(folder));
   std::vector<std::string> garbage;
   for (const auto& [name, size] : present) {
@@ -97,7 +97,7 @@ Result<std::vector<std::string>> find_garbage(const Store& store, const std::str
 // No backup relies on the objects of such a folder, so a late removal does no harm.
 Result<void> remove_unneeded_objects(const Store& store, const std::string& folder, const std::set<std::string>& needed,
                                      uint64_t& bytes) {
-  CAIRN_TRY(const std::vector<std::string> garbage, find_garbage(store, folder, needed, bytes));
+  CAIRN_TRY(const std::vector<std::string> garbage, find_unneeded_objects(store, folder, needed, bytes));
   for (const std::string& name : garbage) {
     CAIRN_TRY_VOID(store.go_on()());
     CAIRN_TRY_VOID(store.objects().remove(fmt::format("{}/{}", folder, name)));
@@ -107,9 +107,9 @@ Result<void> remove_unneeded_objects(const Store& store, const std::string& fold
 
 }  // namespace
 
-std::string Summary::damage() const {
+std::string Summary::describe_corruption() const {
   std::vector<std::string> all{manifest_damage, chunk_damage};
-  if (lacking.unreadable != 0) all.push_back("it lacks " + lacking.unreadable_text());
+  if (lacking.unreadable != 0) all.push_back("it lacks " + lacking.describe_unreadable_keys());
   std::erase(all, "");
   return fmt::format("{}", fmt::join(all, "; "));
 }
@@ -118,7 +118,7 @@ Result<std::vector<Summary>> list_backups(const Store& store) {
   CAIRN_TRY(Listing unknown, store.objects().list("backups"));
   CAIRN_TRY(const Listing notes, store.objects().list("damaged"));
   std::vector<Summary> all;
-  for (Summary& known : notes.empty() ? read_catalog(store) : std::vector<Summary>()) {
+  for (Summary& known : notes.empty() ? read_cached_backup_summaries(store) : std::vector<Summary>()) {
     const auto listed = unknown.find(known.id);
     if (listed == unknown.end() || listed->second != known.manifest_bytes) continue;
     unknown.erase(listed);
@@ -128,7 +128,7 @@ Result<std::vector<Summary>> list_backups(const Store& store) {
     const std::string id = name.substr(kManifestFolder.size());
     const Result<Manifest> manifest = Manifest::decode(name, document);
     if (manifest) {
-      Summary& summary = all.emplace_back(summary_of(*manifest));
+      Summary& summary = all.emplace_back(summarize_backup_manifest(*manifest));
       summary.manifest_bytes = unknown.at(id);
       summary.chunk_damage = recorded_corruption_text(*manifest, notes);
     } else if (const ErrorCode code = manifest.error().code;
@@ -144,12 +144,12 @@ Result<std::vector<Summary>> list_backups(const Store& store) {
   return all;
 }
 
-Result<void> write_catalog(const Store& store, std::vector<Summary> backups) {
+Result<void> write_cached_backup_summaries(const Store& store, std::vector<Summary> backups) {
   std::erase_if(backups, [](const Summary& one) { return !one.manifest_damage.empty(); });
   return store.put(std::string(kCatalogName), cairn::encode_fields(kCatalogFormat, StoredCatalog{std::move(backups)}));
 }
 
-Result<std::optional<Manifest>> previous_backup(const Store& store, const std::string& id) {
+Result<std::optional<Manifest>> read_newest_other_manifest(const Store& store, const std::string& id) {
   CAIRN_TRY(const Listing backups, store.objects().list("backups"));
   std::vector<std::string> others;
   for (const auto& [other, bytes] : backups) {
@@ -178,14 +178,14 @@ Result<uint64_t> remove_unreferenced_objects(const Store& store) {
   std::set<std::string> needed;
   const auto add = [&](const std::string& name, const Result<std::string>& document) -> Result<void> {
     CAIRN_TRY(const Manifest manifest, Manifest::decode(name, document));
-    needed.merge(chunks_of(manifest));
+    needed.merge(referenced_chunk_names(manifest));
     return {};
   };
   CAIRN_TRY_VOID(store.get_each(manifest_object_names(backups), add));
   uint64_t freed = 0;
   for (const std::string folder : {"parts", "drafts", "damaged"})
     CAIRN_TRY_VOID(remove_unneeded_objects(store, folder, needed, freed));
-  CAIRN_TRY(const std::vector<std::string> chunks, find_garbage(store, "chunks", needed, freed));
+  CAIRN_TRY(const std::vector<std::string> chunks, find_unneeded_objects(store, "chunks", needed, freed));
   CAIRN_TRY_VOID(store.remove_chunks(chunks));
   return freed;
 }

@@ -21,10 +21,11 @@ struct Summary {
   std::string manifest_damage = {};  // Why the manifest cannot be read, or empty. If it cannot, only the id is known.
   std::string chunk_damage = {};     // Names a chunk of this backup that the store has noted as damaged, or is empty.
 
-  std::string damage() const;  // Describes all that is known to be wrong with the backup, or returns an empty string.
+  // Describes all that is known to be wrong with the backup, or returns an empty string.
+  std::string describe_corruption() const;
   bool is_skipped() const { return is_skipped_by_latest(notes, keys.value_or(1)); }
   RetainedBackup retained() const {
-    return {id, wall_ms, damage().empty() && !notes.skipped_census && !is_skipped(), notes};
+    return {id, wall_ms, describe_corruption().empty() && !notes.skipped_census && !is_skipped(), notes};
   }
 };
 
@@ -32,11 +33,11 @@ struct Summary {
 // while the store has notes of damage.
 Result<std::vector<Summary>> list_backups(const Store& store);
 // The catalog is only a cache of the manifests' summaries, so it may be absent, old or damaged.
-Result<void> write_catalog(const Store& store, std::vector<Summary> backups);
+Result<void> write_cached_backup_summaries(const Store& store, std::vector<Summary> backups);
 
 // Returns the newest backup other than `id` that has a readable manifest, if any. Its retention notes omit key losses
 // whose backups no longer exist.
-Result<std::optional<Manifest>> previous_backup(const Store& store, const std::string& id);
+Result<std::optional<Manifest>> read_newest_other_manifest(const Store& store, const std::string& id);
 
 // Removes the partial manifests that nodes exchange through the store during a backup. Requires: no other job runs.
 Result<void> remove_partial_manifests(const Store& store);

@@ -17,8 +17,8 @@ const unsigned char* as_openssl_input(std::string_view bytes) {
 unsigned char* as_openssl_output(char* bytes) { return reinterpret_cast<unsigned char*>(bytes); }
 
 // `tag` is written when it encrypts, and else compared.
-bool run_gcm(bool encrypts, std::string_view key, std::string_view nonce, std::string_view context, std::string_view in,
-             char* out, char* tag) {
+bool aes_gcm_encrypt_or_decrypt(bool encrypts, std::string_view key, std::string_view nonce, std::string_view context,
+                                std::string_view in, char* out, char* tag) {
   CAIRN_ASSERT(key.size() == kKeyBytes);
   const std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> owner(EVP_CIPHER_CTX_new(),
                                                                               EVP_CIPHER_CTX_free);
@@ -78,7 +78,8 @@ Result<std::string> encrypt(std::string_view key, std::string_view context, std:
   CAIRN_TRY(const std::string nonce, random_bytes(kNonceBytes));
   std::string out = unfilled_string(plain.size() + kCipherExtraBytes);
   nonce.copy(out.data(), kNonceBytes);
-  if (!run_gcm(true, key, nonce, context, plain, &out[kNonceBytes], &out[kNonceBytes + plain.size()]))
+  if (!aes_gcm_encrypt_or_decrypt(true, key, nonce, context, plain, &out[kNonceBytes],
+                                  &out[kNonceBytes + plain.size()]))
     return Error{ErrorCode::kIoError, "OpenSSL does not encrypt"};
   return out;
 }
@@ -87,7 +88,8 @@ Result<std::string> decrypt(std::string_view key, std::string_view context, std:
   const Error damaged{ErrorCode::kCorruption, std::string(context) + " is corrupt"};
   if (sealed.size() < kCipherExtraBytes) return damaged;
   std::string out = unfilled_string(sealed.size() - kCipherExtraBytes), tag(sealed.substr(sealed.size() - kTagBytes));
-  if (!run_gcm(false, key, sealed, context, sealed.substr(kNonceBytes, out.size()), out.data(), tag.data()))
+  if (!aes_gcm_encrypt_or_decrypt(false, key, sealed, context, sealed.substr(kNonceBytes, out.size()), out.data(),
+                                  tag.data()))
     return damaged;
   return out;
 }

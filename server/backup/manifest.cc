@@ -46,33 +46,34 @@ void fields(Io& io, SavedCensus& c) {
   io(c.at_ms, c.census);
 }
 
-uint64_t Manifest::bytes() const {
+uint64_t Manifest::total_bytes() const {
   uint64_t sum = 0;
   for (const SavedRange& saved : ranges) sum += saved.bytes();
   return sum;
 }
 
-uint64_t Manifest::bytes_of(RangeId range) const {
+uint64_t Manifest::bytes_of_range(RangeId range) const {
   uint64_t sum = 0;
   for (const SavedRange& saved : ranges) sum += saved.range == range ? saved.bytes() : 0;
   return sum;
 }
 
-Census Manifest::census() const {
-  const auto size_of = [](const Census& census) { return std::pair(census.unreadable, census.keys()); };
+Census Manifest::total_key_counts_and_digests() const {
+  const auto size_of = [](const Census& census) { return std::pair(census.unreadable, census.total_keys()); };
   std::map<RangeId, Census> chosen;
   for (const SavedRange& saved : ranges) {
     Census& best = chosen[saved.range];
     if (saved.counted && size_of(saved.counted->census) > size_of(best)) best = saved.counted->census;
   }
   Census sum;
-  for (const auto& [range, census] : chosen) sum.add(census);
+  for (const auto& [range, census] : chosen) sum.merge_from(census);
   return sum;
 }
 
-KeysByDatabase Manifest::keys() const {
+KeysByDatabase Manifest::key_counts_by_database() const {
   KeysByDatabase counts = notes.keys;
-  for (const Census all = census(); const auto& [group, tally] : all.tallies) counts[group.database] += tally.keys;
+  for (const Census all = total_key_counts_and_digests(); const auto& [group, tally] : all.tallies)
+    counts[group.database] += tally.keys;
   return counts;
 }
 
@@ -96,7 +97,7 @@ Result<Manifest> Manifest::decode(const std::string& name, const Result<std::str
   return Manifest{std::move(stored->id), std::move(*cut), std::move(stored->ranges), std::move(stored->notes)};
 }
 
-Result<Manifest> Manifest::find(const Store& store, const std::string& id) {
+Result<Manifest> Manifest::read_by_id_or_latest(const Store& store, const std::string& id) {
   const Error none{ErrorCode::kNotFound,
                    fmt::format("the store {} has no backup {}", store.name(), id.empty() ? "yet" : id)};
   if (id.empty()) {
@@ -106,13 +107,14 @@ Result<Manifest> Manifest::find(const Store& store, const std::string& id) {
     if (ids.empty()) return none;
     std::ranges::sort(ids, is_older_backup);
     for (const std::string& newest : std::views::reverse(ids)) {
-      Result<Manifest> found = find(store, newest);
-      if (!found || !is_skipped_by_latest(found->notes, found->census().keys())) return found;
+      Result<Manifest> found = read_by_id_or_latest(store, newest);
+      if (!found || !is_skipped_by_latest(found->notes, found->total_key_counts_and_digests().total_keys()))
+        return found;
     }
     return Error{ErrorCode::kInvalidArgument, only_skipped_backups_text(ids.back())};
   }
   Result<Manifest> found = is_backup_id(id) ? read(store, "backups/" + id) : none;
-  if (!found && found.error().code == ErrorCode::kCorruption) store.mark_as_corrupt(id);
+  if (!found && found.error().code == ErrorCode::kCorruption) store.mark_chunk_as_corrupt(id);
   return !found && found.error().code == ErrorCode::kNotFound ? none : std::move(found);
 }
 
@@ -131,13 +133,13 @@ Result<void> Manifest::check_chunks_present(const Store& store) const {
       for (size_t at = 0; at < file.chunks.size(); ++at) {
         const auto found = present.find(file.chunks[at]);
         const uint64_t bytes = found != present.end() ? found->second : 0;
-        if (bytes == store.stored_bytes(file.chunk_bytes(at))) continue;
+        if (bytes == store.size_with_cipher_overhead(file.chunk_bytes(at))) continue;
         if (bytes == kArchivedObject) {
           const Result<std::string> thawed = store.get_chunk(file.chunks[at]);
           if (thawed) continue;
           return with_context(thawed.error(), "backup " + id);
         }
-        store.mark_as_corrupt(file.chunks[at]);
+        store.mark_chunk_as_corrupt(file.chunks[at]);
         return Error{ErrorCode::kCorruption, fmt::format("backup {}: chunks/{} of range {} is missing or corrupt", id,
                                                          file.chunks[at], saved.range.value)};
       }

@@ -14,17 +14,17 @@ struct Manifest {
   std::vector<SavedRange> ranges;  // A convergent range appears once for each of its copies.
   RetentionNotes notes = {};
 
-  uint64_t bytes() const;
-  uint64_t bytes_of(RangeId range) const;
+  uint64_t total_bytes() const;
+  uint64_t bytes_of_range(RangeId range) const;
   // Returns the sum of the censuses (key counts and digests) of all ranges. For a convergent range it takes the copy
   // with the most unreadable keys, and among equals the one with the most keys.
-  Census census() const;
-  KeysByDatabase keys() const;  // Returns the counts of the census, or else those of the notes.
+  Census total_key_counts_and_digests() const;
+  KeysByDatabase key_counts_by_database() const;  // Returns the counts of the census, or else those of the notes.
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
   static Result<Manifest> read(const Store& store, const std::string& name) { return decode(name, store.get(name)); }
   // Reads the manifest of the backup `id`, or of the latest one if `id` is empty (see is_skipped_by_latest()).
-  static Result<Manifest> find(const Store& store, const std::string& id);
+  static Result<Manifest> read_by_id_or_latest(const Store& store, const std::string& id);
   // Fails unless the store lists every chunk of this backup with the right size. A missing chunk is noted in the store
   // as damaged.
   Result<void> check_chunks_present(const Store& store) const;

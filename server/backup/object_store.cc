@@ -92,29 +92,29 @@ class DirectoryObjects final : public ObjectStore {
 
 }  // namespace
 
-std::vector<Result<std::string>> ObjectStore::get_all(std::span<const std::string> names) {
+std::vector<Result<std::string>> ObjectStore::get_batch(std::span<const std::string> names) {
   std::vector<Result<std::string>> all;
   for (const std::string& name : names) all.push_back(get(name));
   return all;
 }
 
 // Never creates the directory, because that would hide an unmounted network share.
-Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path) {
+Result<std::unique_ptr<ObjectStore>> open_directory_object_store(const std::string& path) {
   CAIRN_TRY(const bool exists, storage::make_real_file_system()->exists(path));
   if (!exists) return Error{ErrorCode::kIoError, "there is no directory " + path};
   return std::unique_ptr<ObjectStore>(std::make_unique<DirectoryObjects>(path));
 }
 
-Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& go_on) {
+Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& check_cancelled) {
   constexpr uint64_t kLookMs = 50;
   for (; ms > 0; ms -= std::min(ms, kLookMs)) {
-    CAIRN_TRY_VOID(go_on());
+    CAIRN_TRY_VOID(check_cancelled());
     ::poll(nullptr, 0, static_cast<int>(std::min(ms, kLookMs)));
   }
-  return go_on();
+  return check_cancelled();
 }
 
-Result<std::string> read_small_file(const std::string& path) {
+Result<std::string> read_small_text_file(const std::string& path) {
   constexpr uint64_t kBytesMax = 1U << 20;
   const auto fs = storage::make_real_file_system();
   const auto status = fs->status(path);

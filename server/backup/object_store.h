@@ -43,7 +43,7 @@ class ObjectStore {
   virtual Result<std::string> get(const std::string& name) = 0;  // Fails with kNotFound if there is no such object.
   // Reads at most kReadsAtOnce objects, in parallel where that is faster. Several threads may then call the store's
   // GoOn.
-  virtual std::vector<Result<std::string>> get_all(std::span<const std::string> names);
+  virtual std::vector<Result<std::string>> get_batch(std::span<const std::string> names);
   virtual Result<Listing> list(const std::string& folder) = 0;
   virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.
   // Whether a request of remove() has got no answer, so that the storage service may still delete the object at any
@@ -52,13 +52,13 @@ class ObjectStore {
   virtual std::optional<uint64_t> free_bytes() = 0;  // Returns nothing if the free space is not known.
 };
 
-Result<std::unique_ptr<ObjectStore>> open_directory(const std::string& path);
-// Opens a store in an S3 bucket. While a request waits, `go_on` is called repeatedly and may cancel it.
+Result<std::unique_ptr<ObjectStore>> open_directory_object_store(const std::string& path);
+// Opens a store in an S3 bucket. While a request waits, `check_cancelled` is called repeatedly and may cancel it.
 Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store,
                                                  const config::BackupSettings& settings, const Clock& clock,
-                                                 GoOn go_on);
+                                                 GoOn check_cancelled);
 
-Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& go_on);
-Result<std::string> read_small_file(const std::string& path);  // Returns its text without a byte order mark.
+Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& check_cancelled);
+Result<std::string> read_small_text_file(const std::string& path);  // Returns its text without a byte order mark.
 
 }  // namespace cairn::server::backup

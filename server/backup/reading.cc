@@ -14,7 +14,7 @@ namespace {
 
 class NoSink final : public transfer::Sink {
  public:
-  Result<void> take(const transfer::Piece& /*piece*/) override { return {}; }
+  Result<void> take_key_piece(const transfer::Piece& /*piece*/) override { return {}; }
 };
 
 // Passes pieces on, unless one is too large for any command.
@@ -22,15 +22,15 @@ class CheckedSink final : public transfer::Sink {
  public:
   CheckedSink(transfer::Sink& next, const GoOn& go_on) : next_(next), go_on_(go_on) {}
 
-  Result<void> take(const transfer::Piece& piece) override {
+  Result<void> take_key_piece(const transfer::Piece& piece) override {
     constexpr uint64_t kSmallKeysBetweenLooks = 256;
-    if (!piece.whole.empty() && piece.key.offset % kSmallKeysBetweenLooks != 0) return next_.take(piece);
+    if (!piece.whole.empty() && piece.key.offset % kSmallKeysBetweenLooks != 0) return next_.take_key_piece(piece);
     CAIRN_TRY_VOID(go_on_());
     size_t bytes = transfer::kPieceBytesMax + piece.key.name.size();  // Allows for the command's other arguments.
     for (const std::string& item : piece.value.items) bytes += item.size();
-    if (bytes <= LocalSession::kRestoreCommandBytesMax) return next_.take(piece);
+    if (bytes <= LocalSession::kRestoreCommandBytesMax) return next_.take_key_piece(piece);
     return Error{ErrorCode::kUnsupported, fmt::format("the key {} has an element that fits into no command",
-                                                      key_text(piece.key.database, piece.key.name))};
+                                                      describe_key_in_database(piece.key.database, piece.key.name))};
   }
 
  private:
@@ -38,28 +38,28 @@ class CheckedSink final : public transfer::Sink {
   const GoOn& go_on_;
 };
 
-Result<std::string> verification_result(const Manifest& manifest, const Census& census, const std::string& done) {
-  if (census.unreadable == 0) return fmt::format("backup {} is sound: {}", manifest.id, done);
-  return Error{ErrorCode::kCorruption,
-               fmt::format("backup {} lacks {}. All else is sound: {}", manifest.id, census.unreadable_text(), done)};
+Result<std::string> verification_result(const Manifest& manifest, const Census& census, const std::string& summary) {
+  if (census.unreadable == 0) return fmt::format("backup {} is sound: {}", manifest.id, summary);
+  return Error{ErrorCode::kCorruption, fmt::format("backup {} lacks {}. All else is sound: {}", manifest.id,
+                                                   census.describe_unreadable_keys(), summary)};
 }
 
 Result<std::string> verify_by_reading_keys(const Store& store, const Manifest& manifest, const std::string& scratch,
                                            const Progress& progress) {
   BackupReader reader(
       manifest, scratch, [&](const std::string& name) { return store.get_chunk(name); }, store.go_on());
-  CAIRN_TRY(const Directory directory, reader.directory());
+  CAIRN_TRY(const Directory directory, reader.load_cluster_metadata());
   Census census;
-  const uint64_t total = manifest.bytes();
+  const uint64_t total = manifest.total_bytes();
   uint64_t done = 0;
   for (const CutPart& part : manifest.cut.parts) {
     if (part.range.id != kSystemRange && part.range.keyspace_id != kCursorKeyspace) {
-      CAIRN_TRY(const Census read, reader.read_without_restoring(part, manifest.cut.wall_ms, directory));
-      census.add(read);
+      CAIRN_TRY(const Census read, reader.verify_range_keys(part, manifest.cut.wall_ms, directory));
+      census.merge_from(read);
     }
-    progress(done += manifest.bytes_of(part.range.id), total);
+    progress(done += manifest.bytes_of_range(part.range.id), total);
   }
-  return verification_result(manifest, census, fmt::format("{} keys were read", census.keys()));
+  return verification_result(manifest, census, fmt::format("{} keys were read", census.total_keys()));
 }
 
 }  // namespace
@@ -100,7 +100,7 @@ Result<void> BackupReader::download_range(RangeId range) {
         CAIRN_TRY_VOID(out->write_at(at * kChunkBytes, bytes));
       }
     }
-    CAIRN_TRY(auto image, storage::open_saved_image(fs, dir, saved.tablet, row_families()));
+    CAIRN_TRY(auto image, storage::open_saved_image(fs, dir, saved.tablet, row_family_classifiers()));
     files_->images.push_back(std::move(image));
   }
   if (files_->images.empty())
@@ -109,9 +109,9 @@ Result<void> BackupReader::download_range(RangeId range) {
   return {};
 }
 
-Result<Directory> BackupReader::directory() {
+Result<Directory> BackupReader::load_cluster_metadata() {
   CAIRN_TRY_VOID(download_range(kSystemRange));
-  const auto rows = files_->images.front()->rows();
+  const auto rows = files_->images.front()->make_row_reader();
   Directory directory;
   rows->scan({}, [&](std::string_view key, std::string_view value) {
     directory.apply(key, value);
@@ -123,12 +123,12 @@ Result<Directory> BackupReader::directory() {
   return directory;
 }
 
-Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Directory& directory,
-                                  transfer::Sink& sink) {
+Result<Census> BackupReader::read_range_into_sink(const CutPart& part, uint64_t now_ms, const Directory& directory,
+                                                  transfer::Sink& sink) {
   CAIRN_TRY_VOID(download_range(part.range.id));
   std::vector<std::unique_ptr<storage::PinnedRows>> owners;
   std::vector<storage::PinnedRows*> copies;
-  for (const auto& image : files_->images) copies.push_back(owners.emplace_back(image->rows()).get());
+  for (const auto& image : files_->images) copies.push_back(owners.emplace_back(image->make_row_reader()).get());
   const auto is_readable = [&](const SavedRange& saved) {
     return saved.range != part.range.id || (saved.counted && saved.counted->census.unreadable == 0);
   };
@@ -136,26 +136,27 @@ Result<Census> BackupReader::read(const CutPart& part, uint64_t now_ms, const Di
                                      .retention_ms = directory.keyspace(part.range.keyspace_id).retention_ms,
                                      .skips_unreadable = !std::ranges::all_of(manifest_.ranges, is_readable)};
   CheckedSink checked(sink, go_on_);
-  CAIRN_TRY(Census census, transfer::read_rows(part.range, copies, reading, checked));
-  CAIRN_TRY_VOID(check_census(part, census));
+  CAIRN_TRY(Census census, transfer::read_range_keys_into_sink(part.range, copies, reading, checked));
+  CAIRN_TRY_VOID(check_counts_against_manifest(part, census));
   return census;
 }
 
-Result<Census> BackupReader::read_without_restoring(const CutPart& part, uint64_t now_ms, const Directory& directory) {
+Result<Census> BackupReader::verify_range_keys(const CutPart& part, uint64_t now_ms, const Directory& directory) {
   NoSink nowhere;
-  return read(part, now_ms, directory, nowhere);
+  return read_range_into_sink(part, now_ms, directory, nowhere);
 }
 
 // The keys read may legitimately differ from the manifest, because some have expired or replicas were merged. Each
 // saved replica is then recounted in the way the backup counted it.
-Result<void> BackupReader::check_census(const CutPart& part, const Census& read) {
+Result<void> BackupReader::check_counts_against_manifest(const CutPart& part, const Census& read) {
   auto image = files_->images.begin();
   for (const SavedRange& saved : manifest_.ranges) {
     if (saved.range != part.range.id) continue;
     const storage::TabletImage& copy = **image++;
     if (!saved.counted || read.tallies == saved.counted->census.tallies) continue;
-    CAIRN_TRY(const Census counted, transfer::count_rows(part.range, *copy.rows(), saved.counted->at_ms, go_on_));
-    if (const std::string difference = counted.difference_from(saved.counted->census); !difference.empty()) {
+    CAIRN_TRY(const Census counted, transfer::compute_key_count_and_digest(part.range, *copy.make_row_reader(),
+                                                                           saved.counted->at_ms, go_on_));
+    if (const std::string difference = counted.describe_difference_from(saved.counted->census); !difference.empty()) {
       return Error{ErrorCode::kCorruption, fmt::format("range {} of backup {} does not read as it was written: {}",
                                                        part.range.id.value, manifest_.id, difference)};
     }
@@ -163,12 +164,12 @@ Result<void> BackupReader::check_census(const CutPart& part, const Census& read)
   return {};
 }
 
-Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
-                           const Progress& progress) {
+Result<std::string> verify_backup(const Store& store, const Manifest& manifest,
+                                  const std::optional<std::string>& scratch, const Progress& progress) {
   CAIRN_TRY_VOID(manifest.check_chunks_present(store));
   // Continue after a corrupt chunk, so that all of them get marked in the store.
   Result<void> sound;
-  const uint64_t total = manifest.bytes();
+  const uint64_t total = manifest.total_bytes();
   uint64_t done = 0;
   for (const SavedRange& saved : manifest.ranges) {
     for (const SavedFile& file : saved.files) {
@@ -182,7 +183,9 @@ Result<std::string> verify(const Store& store, const Manifest& manifest, const s
     }
   }
   CAIRN_TRY_VOID(sound);
-  if (!scratch) return verification_result(manifest, manifest.census(), fmt::format("{} bytes were read", total));
+  if (!scratch)
+    return verification_result(manifest, manifest.total_key_counts_and_digests(),
+                               fmt::format("{} bytes were read", total));
   return verify_by_reading_keys(store, manifest, *scratch,
                                 [&](uint64_t read, uint64_t all) { progress(all + read, 2 * all); });
 }

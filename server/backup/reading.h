@@ -20,18 +20,19 @@ class BackupReader {
   BackupReader& operator=(const BackupReader&) = delete;
 
   // Returns the cluster's metadata (the system range) as the backup has saved it.
-  Result<Directory> directory();
+  Result<Directory> load_cluster_metadata();
   // Gives the keys of one range that have not expired at `now_ms` to the sink, and returns their count and digest. It
   // makes all the checks of a restore: count and digest must match the manifest, and each part of a value must fit into
   // a command.
-  Result<Census> read(const CutPart& part, uint64_t now_ms, const Directory& directory, transfer::Sink& sink);
+  Result<Census> read_range_into_sink(const CutPart& part, uint64_t now_ms, const Directory& directory,
+                                      transfer::Sink& sink);
   // Reads one range in the same way, and drops its keys.
-  Result<Census> read_without_restoring(const CutPart& part, uint64_t now_ms, const Directory& directory);
+  Result<Census> verify_range_keys(const CutPart& part, uint64_t now_ms, const Directory& directory);
 
  private:
   struct Files;
   Result<void> download_range(RangeId range);
-  Result<void> check_census(const CutPart& part, const Census& read);
+  Result<void> check_counts_against_manifest(const CutPart& part, const Census& read);
 
   const Manifest& manifest_;
   const GetChunk get_chunk_;
@@ -41,7 +42,7 @@ class BackupReader {
 
 // Reads every chunk of a backup. With `scratch` it also reads every key as a restore does. Returns a sentence for the
 // operator.
-Result<std::string> verify(const Store& store, const Manifest& manifest, const std::optional<std::string>& scratch,
-                           const Progress& progress);
+Result<std::string> verify_backup(const Store& store, const Manifest& manifest,
+                                  const std::optional<std::string>& scratch, const Progress& progress);
 
 }  // namespace cairn::server::backup

@@ -29,71 +29,77 @@ RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> 
   plan_.writes_due_keys = true;
 }
 
-Result<void> RestoreSink::write(const std::function<Result<void>()>& read) {
+Result<void> RestoreSink::restore_range(const std::function<Result<void>()>& read) {
   CAIRN_TRY_VOID(read());
   second_pass_ = !plan_.groups.empty();
   if (second_pass_) CAIRN_TRY_VOID(read());
-  CAIRN_TRY_VOID(target_.wait());
-  return create_compaction_rules();
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());
+  return create_series_compaction_rules();
 }
 
-Result<void> RestoreSink::take(const Piece& piece) {
-  const uint64_t* database = plan_.database_of(piece.key);
+Result<void> RestoreSink::take_key_piece(const Piece& piece) {
+  const uint64_t* database = plan_.target_database_for(piece.key);
   if (database == nullptr) return {};
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
-  if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take(piece) : Result<void>();
-  if (convergent_) return add_collection_elements(*database, piece);
+  if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take_key_piece(piece) : Result<void>();
+  if (convergent_) return restore_with_plain_writes(*database, piece);
   if (value.type == ValueType::kStream && large && needs_groups_first_) {
-    if (piece.last) plan_.groups[piece.key.offset] = rdb::groups_payload(value.groups);
+    if (piece.last) plan_.groups[piece.key.offset] = rdb::empty_stream_with_groups_payload(value.groups);
     return {};
   }
-  if (value.type != ValueType::kSeries) return keys_.take(piece);
+  if (value.type != ValueType::kSeries) return keys_.take_key_piece(piece);
   const series::Settings& settings = value.series.settings;
   if (!settings.rules.empty()) rules_[{*database, piece.key.name}] = settings.rules;
   if (settings.source) sources_[{*database, piece.key.name}] = *settings.source;
-  if (!large) return keys_.take(piece);
-  return piece.first() ? begin_series(*database, piece) : extend_series(*database, piece);
+  if (!large) return keys_.take_key_piece(piece);
+  return piece.first() ? restore_first_series_piece(*database, piece) : restore_next_series_piece(*database, piece);
 }
 
 // Ignores errors for time series samples that have aged out of the retention during the restore.
-Result<void> RestoreSink::send(uint64_t database, const transfer::Key& key, transfer::Request request) {
+Result<void> RestoreSink::send_and_check_replies(uint64_t database, const transfer::Key& key,
+                                                 transfer::Request request) {
   request.done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
     for (ReplyHead head; read_reply_head(reply, head) == ReplyState::kComplete; reply.remove_prefix(head.bytes)) {
       if (head.type == '-' && head.text != kOlderThanRetention)
-        return Error{ErrorCode::kUnsupported, fmt::format("{}: the cluster answers: {}", key.text(), head.text)};
+        return Error{ErrorCode::kUnsupported,
+                     fmt::format("{}: the cluster answers: {}", key.describe_with_location(), head.text)};
     }
     return {};
   };
   return target_.send(database, std::move(request));
 }
 
-Result<void> RestoreSink::add_collection_elements(uint64_t database, const Piece& piece) {
+Result<void> RestoreSink::restore_with_plain_writes(uint64_t database, const Piece& piece) {
   const ValueType type = piece.value.type;
   const std::string& key = piece.key.name;
   transfer::Request request;
-  request.add({type == ValueType::kHash ? "HSET" : type == ValueType::kSet ? "SADD" : "SET", key}, piece.value.items);
-  if (piece.key.expire_ms != 0) request.add({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
-  return send(database, piece.key, std::move(request));
+  request.add_command({type == ValueType::kHash  ? "HSET"
+                       : type == ValueType::kSet ? "SADD"
+                                                 : "SET",
+                       key},
+                      piece.value.items);
+  if (piece.key.expire_ms != 0) request.add_command({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
+  return send_and_check_replies(database, piece.key, std::move(request));
 }
 
 // Until its last piece arrives, the series accepts duplicate samples, so that requests can be retried.
-Result<void> RestoreSink::begin_series(uint64_t database, const Piece& piece) {
+Result<void> RestoreSink::restore_first_series_piece(uint64_t database, const Piece& piece) {
   constexpr uint16_t kRdbVersion = 9;
   series::Dumped begun = piece.value.series;
   if (!piece.last) begun.options = {begun.options.retention_ms, series::Policy::kLast, begun.options.packing};
   std::string payload(1, static_cast<char>(rdb::Type::kSeries));
-  series::put_dumped(begun, payload);
-  rdb::put_footer(payload, kRdbVersion);
+  series::encode_dumped_series(begun, payload);
+  rdb::append_version_and_crc_footer(payload, kRdbVersion);
   transfer::Request request;
-  request.add({"RESTORE", piece.key.name, piece.last ? std::to_string(piece.key.expire_ms) : "0", payload, "ABSTTL",
-               "REPLACE"});
-  CAIRN_TRY_VOID(send(database, piece.key, std::move(request)));
-  return target_.wait();
+  request.add_command({"RESTORE", piece.key.name, piece.last ? std::to_string(piece.key.expire_ms) : "0", payload,
+                       "ABSTTL", "REPLACE"});
+  CAIRN_TRY_VOID(send_and_check_replies(database, piece.key, std::move(request)));
+  return target_.wait_for_all_replies();
 }
 
 // A block of equal samples is tiny, so a request is bounded by the number of its blocks and not by their bytes.
-Result<void> RestoreSink::add_blocks(uint64_t database, const Piece& piece) {
+Result<void> RestoreSink::append_series_blocks(uint64_t database, const Piece& piece) {
   constexpr size_t kBlocksInRequest = 64;
   rdb::Value part;
   part.type = ValueType::kSeries;
@@ -102,8 +108,8 @@ Result<void> RestoreSink::add_blocks(uint64_t database, const Piece& piece) {
     for (size_t blocks = 0; blocks < kBlocksInRequest && !in.at_end(); ++blocks)
       put_bytes(part.series.blocks, in.bytes());
     transfer::Request request;
-    request.add({"RESTORE", piece.key.name, "0", rdb::payload_for_appending_blocks(part), "REPLACE"});
-    CAIRN_TRY_VOID(send(database, piece.key, std::move(request)));
+    request.add_command({"RESTORE", piece.key.name, "0", rdb::payload_for_appending_blocks(part), "REPLACE"});
+    CAIRN_TRY_VOID(send_and_check_replies(database, piece.key, std::move(request)));
   }
   return {};
 }
@@ -114,45 +120,48 @@ Result<void> RestoreSink::add_samples_as_text(uint64_t database, const Piece& pi
   for (Decoder in(piece.value.series.blocks); !in.at_end();) {
     series::Samples samples;
     if (!series::decode_block(in.bytes(), samples))
-      return Error{ErrorCode::kCorruption, piece.key.text() + " is corrupt"};
+      return Error{ErrorCode::kCorruption, piece.key.describe_with_location() + " is corrupt"};
     std::vector<std::string> words;
     for (const series::Sample& sample : samples) {
       if (std::isnan(sample.value) && std::bit_cast<uint64_t>(sample.value) != kPlainNan) {
-        return Error{
-            ErrorCode::kUnsupported,
-            level_too_low(fmt::format("{}, a long series with stale marks,", piece.key.text()), kRestoreInPartsLevel)};
+        return Error{ErrorCode::kUnsupported, level_too_low(fmt::format("{}, a long series with stale marks,",
+                                                                        piece.key.describe_with_location()),
+                                                            kRestoreInPartsLevel)};
       }
       words.insert(words.end(), {piece.key.name, std::to_string(sample.ms), fmt::format("{}", sample.value)});
     }
-    CAIRN_TRY_VOID(send(database, piece.key, std::move(transfer::Request().add({"TS.MADD"}, words))));
+    CAIRN_TRY_VOID(
+        send_and_check_replies(database, piece.key, std::move(transfer::Request().add_command({"TS.MADD"}, words))));
   }
   return {};
 }
 
-Result<void> RestoreSink::extend_series(uint64_t database, const Piece& piece) {
+Result<void> RestoreSink::restore_next_series_piece(uint64_t database, const Piece& piece) {
   const std::string& key = piece.key.name;
-  CAIRN_TRY_VOID(takes_blocks_ ? add_blocks(database, piece) : add_samples_as_text(database, piece));
+  CAIRN_TRY_VOID(takes_blocks_ ? append_series_blocks(database, piece) : add_samples_as_text(database, piece));
   if (!piece.last) return {};
-  CAIRN_TRY_VOID(target_.wait());
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());
   const series::Options& options = piece.value.series.options;
   transfer::Request end;
-  end.add({"TS.ALTER", key, "DUPLICATE_POLICY", series::kPolicyNames.at(static_cast<size_t>(options.policy)), "IGNORE",
-           std::to_string(options.ignore_ms), fmt::format("{}", options.ignore_value)});
-  if (piece.key.expire_ms != 0) end.add({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
-  return send(database, piece.key, std::move(end));
+  end.add_command({"TS.ALTER", key, "DUPLICATE_POLICY", series::kPolicyNames.at(static_cast<size_t>(options.policy)),
+                   "IGNORE", std::to_string(options.ignore_ms), fmt::format("{}", options.ignore_value)});
+  if (piece.key.expire_ms != 0) end.add_command({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
+  return send_and_check_replies(database, piece.key, std::move(end));
 }
 
 // The source and destination of a compaction rule share a slot, so both were restored with this range.
-Result<void> RestoreSink::create_compaction_rules() {
+Result<void> RestoreSink::create_series_compaction_rules() {
   for (const auto& [name, rules] : rules_) {
     const auto& [database, source] = name;
     for (const series::Rule& rule : rules) {
       const auto named = sources_.find({database, rule.destination});
       if (named == sources_.end() || named->second != source) continue;
       CAIRN_TRY(const std::string reply,
-                target_.call(database, std::move(transfer::Request().add({}, transfer::rule_command(source, rule)))));
-      if (!transfer::reply_means_definition_done("TS.CREATERULE", reply))
-        return with_context(transfer::flatten_reply(reply).error(), "the rule of " + transfer::shown(source));
+                target_.send_and_await_reply(database, std::move(transfer::Request().add_command(
+                                                           {}, transfer::make_ts_createrule_command(source, rule)))));
+      if (!transfer::is_ok_or_harmless_schema_error("TS.CREATERULE", reply))
+        return with_context(transfer::flatten_reply(reply).error(),
+                            "the rule of " + transfer::quote_and_truncate_name(source));
     }
   }
   return {};

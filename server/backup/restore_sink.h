@@ -18,18 +18,18 @@ class RestoreSink final : public transfer::Sink {
   // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below
   // kFencedRestoresLevel, `read` is called a second time if there are large streams, because their consumer groups must
   // then be written before their entries.
-  Result<void> write(const std::function<Result<void>()>& read);
-  Result<void> take(const transfer::Piece& piece) override;
+  Result<void> restore_range(const std::function<Result<void>()>& read);
+  Result<void> take_key_piece(const transfer::Piece& piece) override;
 
  private:
   using Name = std::pair<uint64_t, std::string>;  // A database of the cluster, and the name of a key in it.
-  Result<void> send(uint64_t database, const transfer::Key& key, transfer::Request request);
-  Result<void> add_collection_elements(uint64_t database, const transfer::Piece& piece);
-  Result<void> begin_series(uint64_t database, const transfer::Piece& piece);
-  Result<void> extend_series(uint64_t database, const transfer::Piece& piece);
-  Result<void> add_blocks(uint64_t database, const transfer::Piece& piece);
+  Result<void> send_and_check_replies(uint64_t database, const transfer::Key& key, transfer::Request request);
+  Result<void> restore_with_plain_writes(uint64_t database, const transfer::Piece& piece);
+  Result<void> restore_first_series_piece(uint64_t database, const transfer::Piece& piece);
+  Result<void> restore_next_series_piece(uint64_t database, const transfer::Piece& piece);
+  Result<void> append_series_blocks(uint64_t database, const transfer::Piece& piece);
   Result<void> add_samples_as_text(uint64_t database, const transfer::Piece& piece);
-  Result<void> create_compaction_rules();
+  Result<void> create_series_compaction_rules();
 
   transfer::Target& target_;
   const bool convergent_, needs_groups_first_;

@@ -22,7 +22,7 @@ struct SavedCensus {
 
 struct SavedRange {
   RangeId range;
-  std::string tablet;  // The manifest of the tablet, as TabletImage::manifest() encodes it.
+  std::string tablet;  // The manifest of the tablet, as TabletImage::encode_manifest() encodes it.
   std::vector<SavedFile> files;
   // The count and digest of the range's keys. The system range has none, nor has a backup of an earlier version.
   std::optional<SavedCensus> counted = {};

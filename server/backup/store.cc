@@ -19,11 +19,11 @@ constexpr size_t kStoreIdBytes = 16;
 
 Error store_settings_error(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
-std::string with_digest(std::string_view name, std::string_view bytes) {
+std::string with_hmac_appended(std::string_view name, std::string_view bytes) {
   return std::string(bytes) + hmac_sha256(name, bytes);
 }
 
-Result<std::string> without_digest(std::string_view name, std::string bytes) {
+Result<std::string> verify_and_strip_hmac(std::string_view name, std::string bytes) {
   const size_t length = bytes.size() - std::min(bytes.size(), kDigestBytes);
   if (bytes.substr(length) != hmac_sha256(name, std::string_view(bytes).substr(0, length)))
     return Error{ErrorCode::kCorruption, std::string(name) + " is corrupt"};
@@ -36,15 +36,15 @@ bool is_missing_or_corrupt(const Error& error) {
 }
 
 // Both copies of the label have the same bytes.
-Result<std::string> load_label(ObjectStore& objects, std::string_view name) {
+Result<std::string> load_store_label_object(ObjectStore& objects, std::string_view name) {
   CAIRN_TRY(std::string stored, objects.get(std::string(name)));
-  return without_digest(kLabelName, std::move(stored));
+  return verify_and_strip_hmac(kLabelName, std::move(stored));
 }
 
 Result<std::vector<std::string>> read_key_file(const std::string& path) {
   std::vector<std::string> keys;
   if (path.empty()) return keys;
-  CAIRN_TRY(std::string text, read_small_file(path));
+  CAIRN_TRY(std::string text, read_small_text_file(path));
   std::ranges::replace_if(
       text, [](char c) { return c == '\n' || c == '\r'; }, ' ');
   const Error malformed = store_settings_error(path + " must have keys of 64 hexadecimal digits, one in a line");
@@ -68,16 +68,17 @@ Result<config::NamedStore> find_store(const config::BackupSettings& settings, st
 }
 
 Result<Store> Store::open(const config::NamedStore& named, const config::BackupSettings& settings,
-                          std::string_view writer, const Clock& clock, GoOn go_on, IfEmpty if_empty) {
+                          std::string_view writer_cluster_id, const Clock& clock, GoOn check_cancelled,
+                          IfEmpty if_empty) {
   Store store;
   store.name_ = named.name;
   store.place_ = named.place;
-  store.go_on_ = std::move(go_on);
+  store.go_on_ = std::move(check_cancelled);
   const auto open = [&]() -> Result<void> {
     CAIRN_TRY(const std::vector<std::string> keys, read_key_file(settings.key_file));
-    CAIRN_TRY(store.objects_,
-              named.is_directory() ? open_directory(named.place) : open_bucket(named, settings, clock, store.go_on_));
-    return store.read_or_create_label(keys, writer, if_empty);
+    CAIRN_TRY(store.objects_, named.is_directory() ? open_directory_object_store(named.place)
+                                                   : open_bucket(named, settings, clock, store.go_on_));
+    return store.read_or_create_label(keys, writer_cluster_id, if_empty);
   };
   if (const Result<void> opened = open(); !opened) return with_context(opened.error(), "store " + named.name);
   return store;
@@ -85,7 +86,7 @@ Result<Store> Store::open(const config::NamedStore& named, const config::BackupS
 
 Result<void> Store::read_or_create_label(const std::vector<std::string>& keys, std::string_view writer,
                                          IfEmpty if_empty) {
-  const Result<void> read = read_label(keys, writer);
+  const Result<void> read = read_and_repair_label(keys, writer);
   if (read || !is_missing_or_corrupt(read.error())) return read;
   CAIRN_TRY(const Listing backups, objects_->list("backups"));
   if (!backups.empty()) {
@@ -102,7 +103,7 @@ Result<void> Store::read_or_create_label(const std::vector<std::string>& keys, s
   CAIRN_TRY(id_, random_bytes(kStoreIdBytes));
   CAIRN_TRY(const std::string secret, random_bytes(kKeyBytes));
   CAIRN_TRY_VOID(write_label(keys, secret, false));
-  return read_label(keys, writer);  // Another node may have been first.
+  return read_and_repair_label(keys, writer);  // Another node may have been first.
 }
 
 Result<void> Store::write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace) {
@@ -112,26 +113,26 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
   }
   put_u8(label, kStoreFormat);
   for (const std::string& field : {id_, cluster_, wrapped}) put_bytes(label, field);
-  label = with_digest(kLabelName, label);
+  label = with_hmac_appended(kLabelName, label);
   CAIRN_TRY_VOID(objects_->put(std::string(kLabelName), label, replace));
   return replace ? objects_->put(std::string(kLabelCopyName), label, true) : Result<void>();
 }
 
 // The store's label file exists twice, and either copy suffices. A writer repairs the other one.
-Result<void> Store::read_label(const std::vector<std::string>& keys, std::string_view writer) {
-  const Result<std::string> first = load_label(*objects_, kLabelName);
+Result<void> Store::read_and_repair_label(const std::vector<std::string>& keys, std::string_view writer) {
+  const Result<std::string> first = load_store_label_object(*objects_, kLabelName);
   if (first && writer.empty()) return decode_and_check_label(*first, keys, writer);
   if (!first && !is_missing_or_corrupt(first.error())) return first.error();
-  const Result<std::string> copy = load_label(*objects_, kLabelCopyName);
+  const Result<std::string> copy = load_store_label_object(*objects_, kLabelCopyName);
   if (!copy && !is_missing_or_corrupt(copy.error())) return copy.error();
   if (!first && !copy) return first.error();
   const std::string& label = first ? *first : *copy;
   CAIRN_TRY_VOID(decode_and_check_label(label, keys, writer));
   if (writer.empty() || (first && copy && *first == *copy)) return {};
   // decode_and_check_label() writes both copies anew when it changes the key.
-  const Result<std::string> present = load_label(*objects_, kLabelName);
+  const Result<std::string> present = load_store_label_object(*objects_, kLabelName);
   if (present && *present != label) return {};
-  return objects_->put(std::string(first ? kLabelCopyName : kLabelName), with_digest(kLabelName, label), true);
+  return objects_->put(std::string(first ? kLabelCopyName : kLabelName), with_hmac_appended(kLabelName, label), true);
 }
 
 Result<void> Store::decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
@@ -161,7 +162,8 @@ Result<void> Store::decode_and_check_label(std::string_view label, const std::ve
 }
 
 Result<void> Store::put(const std::string& name, std::string_view document) const {
-  CAIRN_TRY(const std::string sealed, encrypted() ? encrypt(cipher_key_, name, document) : with_digest(name, document));
+  CAIRN_TRY(const std::string sealed,
+            encrypted() ? encrypt(cipher_key_, name, document) : with_hmac_appended(name, document));
   CAIRN_TRY_VOID(go_on_());
   return objects_->put(name, sealed, true);
 }
@@ -170,14 +172,14 @@ Result<std::string> Store::get(const std::string& name) const { return decrypt_o
 
 Result<std::string> Store::decrypt_or_verify(const std::string& name, Result<std::string> sealed) const {
   if (!sealed) return sealed;
-  return encrypted() ? decrypt(cipher_key_, name, *sealed) : without_digest(name, std::move(*sealed));
+  return encrypted() ? decrypt(cipher_key_, name, *sealed) : verify_and_strip_hmac(name, std::move(*sealed));
 }
 
 Result<void> Store::get_each(std::span<const std::string> names, const Visit& visit) const {
   while (!names.empty()) {
     CAIRN_TRY_VOID(go_on_());
     const auto some = names.first(std::min(kReadsAtOnce, names.size()));
-    std::vector<Result<std::string>> sealed = objects_->get_all(some);
+    std::vector<Result<std::string>> sealed = objects_->get_batch(some);
     for (size_t at = 0; at < some.size(); ++at)
       CAIRN_TRY_VOID(visit(some[at], decrypt_or_verify(some[at], std::move(sealed[at]))));
     names = names.subspan(some.size());
@@ -185,11 +187,13 @@ Result<void> Store::get_each(std::span<const std::string> names, const Visit& vi
   return {};
 }
 
-std::string Store::chunk_name(std::string_view bytes) const {
+std::string Store::content_hash_name(std::string_view bytes) const {
   return to_hex(encrypted() ? hmac_sha256(naming_key_, bytes) : sha256(bytes));
 }
 
-uint64_t Store::stored_bytes(uint64_t chunk_bytes) const { return chunk_bytes + (encrypted() ? kCipherExtraBytes : 0); }
+uint64_t Store::size_with_cipher_overhead(uint64_t chunk_bytes) const {
+  return chunk_bytes + (encrypted() ? kCipherExtraBytes : 0);
+}
 
 Result<void> Store::put_chunk(const std::string& name, std::string_view bytes) const {
   return encrypted() ? put("chunks/" + name, bytes) : objects_->put("chunks/" + name, bytes, true);
@@ -199,13 +203,13 @@ Result<std::string> Store::get_chunk(const std::string& name) const {
   CAIRN_TRY_VOID(go_on_());
   const std::string object = "chunks/" + name;
   Result<std::string> bytes = encrypted() ? get(object) : objects_->get(object);
-  if (bytes && !encrypted() && chunk_name(*bytes) != name.substr(0, name.find('-')))
+  if (bytes && !encrypted() && content_hash_name(*bytes) != name.substr(0, name.find('-')))
     bytes = Error{ErrorCode::kCorruption, object + " is corrupt"};
-  if (!bytes && bytes.error().code == ErrorCode::kCorruption) mark_as_corrupt(name);
+  if (!bytes && bytes.error().code == ErrorCode::kCorruption) mark_chunk_as_corrupt(name);
   return bytes;
 }
 
-void Store::mark_as_corrupt(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
+void Store::mark_chunk_as_corrupt(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
 
 // A corruption mark is removed if its chunk is readable again. Garbage collection removes the marks of unused chunks.
 Result<Listing> Store::list_intact_chunks() const {

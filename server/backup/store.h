@@ -20,10 +20,12 @@ class Store {
  public:
   // Says what a writer does if the directory or bucket holds no store yet.
   enum class IfEmpty : uint8_t { kFail, kBegin };
-  // `writer` is the id of the cluster that will write, or empty for reading only. Errors: kNotFound if the directory or
-  // bucket holds no store, and kInvalidArgument if the key is wrong or the store belongs to another cluster.
+  // `writer_cluster_id` is the id of the cluster that will write, or empty for reading only. Errors: kNotFound if the
+  // directory or bucket holds no store, and kInvalidArgument if the key is wrong or the store belongs to another
+  // cluster.
   static Result<Store> open(const config::NamedStore& named, const config::BackupSettings& settings,
-                            std::string_view writer, const Clock& clock, GoOn go_on, IfEmpty if_empty = IfEmpty::kFail);
+                            std::string_view writer_cluster_id, const Clock& clock, GoOn check_cancelled,
+                            IfEmpty if_empty = IfEmpty::kFail);
 
   const std::string& name() const { return name_; }
   const std::string& place() const { return place_; }
@@ -38,14 +40,14 @@ class Store {
   using Visit = std::function<Result<void>(const std::string& name, Result<std::string> document)>;
   Result<void> get_each(std::span<const std::string> names, const Visit& visit) const;
 
-  std::string chunk_name(std::string_view bytes) const;
-  uint64_t stored_bytes(uint64_t chunk_bytes) const;
+  std::string content_hash_name(std::string_view bytes) const;
+  uint64_t size_with_cipher_overhead(uint64_t chunk_bytes) const;
   Result<void> put_chunk(const std::string& name, std::string_view bytes) const;
   // Reads and checks a chunk. If it is damaged, that is noted in the store.
   Result<std::string> get_chunk(const std::string& name) const;
   Result<Listing> list_intact_chunks() const;  // Lists the chunks, without those that are known to be damaged.
   // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
-  void mark_as_corrupt(const std::string& name) const;
+  void mark_chunk_as_corrupt(const std::string& name) const;
 
   // Deletes chunks. The storage service may carry out a deletion long after another node has taken over the job. So the
   // names are first recorded as condemned, and stay so unless every deletion was answered. No new backup may rely on a
@@ -56,7 +58,7 @@ class Store {
  private:
   Result<std::string> decrypt_or_verify(const std::string& name, Result<std::string> sealed) const;
   Result<void> read_or_create_label(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
-  Result<void> read_label(const std::vector<std::string>& keys, std::string_view writer);
+  Result<void> read_and_repair_label(const std::vector<std::string>& keys, std::string_view writer);
   Result<void> decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
                                       std::string_view writer);
   Result<void> write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace);

@@ -49,7 +49,7 @@ struct CopyRequest {
 
   // Reads the arguments of WAIT or WAITAOF. Returns an error text, which is empty if they are valid.
   std::string_view parse(Argv argv);
-  void answer(int64_t reached, RespWriter& reply, bool on_own_disk = true) const;
+  void answer(int64_t acked_replicas, RespWriter& reply, bool on_own_disk = true) const;
 };
 
 }  // namespace cairn::server

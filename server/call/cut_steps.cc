@@ -28,13 +28,13 @@ std::string cut_step_id(NodeId origin, uint64_t cut) {
   return id;
 }
 
-std::string mark_row_of(std::string_view step_id, LogIndex fence_index) {
+std::string snapshot_marker_row_key(std::string_view step_id, LogIndex fence_index) {
   std::string row = std::string(kMarkRows).append(step_id);
   if (fence_index.value != 0) put_varint(row, fence_index.value);
   return row;
 }
 
-std::optional<CutMark> cut_marked_by(std::string_view operations) {
+std::optional<CutMark> decode_snapshot_marker(std::string_view operations) {
   if (operations.size() > kMarkBytesMax) return std::nullopt;
   storage::BatchReader reader(operations);
   storage::Op op;

@@ -20,14 +20,14 @@ inline constexpr std::array kCutSteps{&kDrainStep, &kMarkStep, &kUnmarkStep};
 
 std::string cut_step_id(NodeId origin, uint64_t cut);
 // Returns the key of the row whose deletion is the only operation of a mark, the log entry of a cluster-wide snapshot.
-std::string mark_row_of(std::string_view step_id, LogIndex fence_index);
+std::string snapshot_marker_row_key(std::string_view step_id, LogIndex fence_index);
 struct CutMark {
   uint64_t cut = 0;
   // The range's keyspace had a fence when the system range was at this index. 0: it had none.
   LogIndex fence_index = {};
 };
 // If a log entry with these operations marks a cluster-wide snapshot (a cut), returns what it says.
-std::optional<CutMark> cut_marked_by(std::string_view operations);
+std::optional<CutMark> decode_snapshot_marker(std::string_view operations);
 
 struct MarkAnswer {
   std::string token;

@@ -10,7 +10,7 @@ class Exporter {
  public:
   virtual ~Exporter() = default;
   // Sends the file to the connection, as fast as the client takes it. `done` gets the last bytes, or an error.
-  virtual void begin(uint64_t session, ReplyDone done) = 0;
+  virtual void start_export(uint64_t session, ReplyDone done) = 0;
   virtual void output_sent(uint64_t session) = 0;
 };
 

@@ -30,7 +30,7 @@
 
 namespace cairn::server {
 namespace {
-EvalStatus run_probe(EvalContext& context, Argv argv) {
+EvalStatus write_probe_row(EvalContext& context, Argv argv) {
   context.rows.put(kProbeRow, argv.size() > 1 ? argv[1] : std::string_view());
   return answer_ok(context);
 }
@@ -38,20 +38,20 @@ EvalStatus run_put_row(EvalContext& context, Argv argv) {
   context.rows.put(argv[1], argv[2]);
   return answer_ok(context);
 }
-EvalStatus run_swap_row(EvalContext& context, Argv argv) {
+EvalStatus compare_and_swap_row(EvalContext& context, Argv argv) {
   const RowResult present = context.rows.get(argv[1]);
   if (present.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   if (std::to_string(hash64(present.value)) != argv[2]) return answer(context, int64_t{0});
   context.rows.put(argv[1], argv[3]);
   return answer_ok(context);
 }
-EvalStatus run_step(EvalContext& context, Argv argv) {
+EvalStatus run_registered_replica_step(EvalContext& context, Argv argv) {
   if (!context.rows.leader->steps()->run(get_fixed<uint64_t>(argv[2].data()), context.rows))
     return EvalStatus::kNeedsRows;
   return answer_ok(context);
 }
 constexpr CommandSpec step_command(std::string_view name, uint64_t flags) {
-  CommandSpec spec = internal_command(name, 3, flags, &run_step, true);
+  CommandSpec spec = internal_command(name, 3, flags, &run_registered_replica_step, true);
   spec.last_key = 1;
   return spec;
 }
@@ -62,9 +62,10 @@ constexpr CommandSpec step_command(std::string_view name, uint64_t flags) {
 const CommandSpec kCountKeysCommand = internal_command("\001COUNT", 1, kReadOnly, nullptr);
 const CommandSpec kRangeStatusCommand = internal_command("\x01STATUS", 1, kReadOnly, nullptr);
 const CommandSpec kReadIndexCommand = internal_command("\x01READINDEX", 1, kReadOnly, nullptr);
-const CommandSpec kProbeCommand = internal_command("\x01PROBE", 2, kWrite | kForRange | kForOneReplica, &run_probe);
+const CommandSpec kProbeCommand =
+    internal_command("\x01PROBE", 2, kWrite | kForRange | kForOneReplica, &write_probe_row);
 const CommandSpec kPutRowCommand = internal_command("\x01PUTROW", 3, kWrite | kForRange, &run_put_row);
-const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | kForRange, &run_swap_row, true);
+const CommandSpec kSwapRowCommand = internal_command("\x01SWAPROW", 4, kWrite | kForRange, &compare_and_swap_row, true);
 const CommandSpec kCountGenerationCommand = internal_command("\x01GENCOUNT", 2, kReadOnly, nullptr);
 const CommandSpec kFlushGenerationCommand =
     internal_command("\x01GENFLUSH", -2, kWrite | kForRange, &evaluate_flush_of_range);
@@ -74,7 +75,7 @@ const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
 const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
 const CommandSpec kFreeingStepCommand = step_command("\001FREE", kWrite);
 
-const CommandSpec* find_any_command(std::string_view name) {
+const CommandSpec* find_client_or_internal_command(std::string_view name) {
   // These may come from another node, and so may the commands that a transaction holds.
   static constexpr std::array kOfRanges{
       &kCountKeysCommand, &kRangeStatusCommand,     &kReadIndexCommand,       &kProbeCommand,   &kPutRowCommand,
@@ -183,7 +184,7 @@ std::optional<RangeStatus> RangeStatus::decode(std::string_view bytes) {
 
 const char* call_noun(const CommandSpec& spec) {
   if (&spec == &kReadIndexCommand) return "the request for a read index";
-  if (spec.evaluate == &run_step) return "its copy of the key";
+  if (spec.evaluate == &run_registered_replica_step) return "its copy of the key";
   if (&spec == &indexing::kTermOwnersCommand) return "the lookup of a term in the global index";
   if (&spec == &indexing::kQueryKeysCommand) return "the query on named keys";
   if (&spec == &indexing::kQueryPageCommand) return "the query on a whole range";

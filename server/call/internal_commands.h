@@ -34,7 +34,7 @@ extern const CommandSpec kRequestCommand;  // Brings an encoded OperatorRequest 
 // reply as a bulk string, or else with a WriteStatus as an integer.
 extern const CommandSpec kOutcomeCommand;
 // Finds a command by name, among those of clients and then among the internal ones.
-const CommandSpec* find_any_command(std::string_view name);
+const CommandSpec* find_client_or_internal_command(std::string_view name);
 
 struct RangeStatus {
   consensus::Status consensus;

@@ -39,15 +39,16 @@ TimerId Loop::run_after(Duration delay, Task task) const {
   return env_.loop->run_after(delay, unless_stopped(std::move(task)));
 }
 
-void Loop::poll_until(Instant deadline, std::function<bool()> over, Task done) const {
-  if (over() || now() >= deadline) return done();
-  run_after(10 * kMillisecond, [this, deadline, over = std::move(over), done = std::move(done)]() mutable {
-    poll_until(deadline, std::move(over), std::move(done));
-  });
+void Loop::poll_until(Instant deadline, std::function<bool()> is_finished, Task done) const {
+  if (is_finished() || now() >= deadline) return done();
+  run_after(10 * kMillisecond,
+            [this, deadline, is_finished = std::move(is_finished), done = std::move(done)]() mutable {
+              poll_until(deadline, std::move(is_finished), std::move(done));
+            });
 }
 
-void Loop::run_long_command(Task work, Task done) const {
-  run_on(env_.long_commands, std::move(work), std::move(done));
+void Loop::run_command_in_background(Task work, Task done) const {
+  run_in_background_then_post(env_.long_commands, std::move(work), std::move(done));
 }
 
 void Loop::await_script_thread(std::function<void(ScriptThread)> granted) const {
@@ -68,14 +69,15 @@ void Loop::grant_script_threads() const {
   }
 }
 
-void Loop::run_long_script(ScriptThread thread, Task work, Task done) const {
-  run_on(env_.long_scripts, std::move(work), [thread = std::move(thread), done = std::move(done)]() mutable {
-    thread.reset();
-    done();
-  });
+void Loop::run_on_script_thread(ScriptThread thread, Task work, Task done) const {
+  run_in_background_then_post(env_.long_scripts, std::move(work),
+                              [thread = std::move(thread), done = std::move(done)]() mutable {
+                                thread.reset();
+                                done();
+                              });
 }
 
-void Loop::run_on(BackgroundExecutor* threads, Task work, Task done) const {
+void Loop::run_in_background_then_post(BackgroundExecutor* threads, Task work, Task done) const {
   if (threads == nullptr) threads = env_.background;
   threads->submit(JobPriority::kHigh,  // a client waits
                   [loop = env_.loop, work = std::move(work), then = unless_stopped(std::move(done))]() mutable {

@@ -68,15 +68,16 @@ class Loop {
   void run_later(Task task) const;
   TimerId run_after(Duration delay, Task task) const;
   void cancel(TimerId timer) const { env_.loop->cancel(timer); }
-  // `done` runs once `over` holds, which is asked now and every 10 ms, or when `deadline` has passed.
-  void poll_until(Instant deadline, std::function<bool()> over, Task done) const;
+  // `done` runs once `is_finished` holds, which is asked now and every 10 ms, or when `deadline` has passed.
+  void poll_until(Instant deadline, std::function<bool()> is_finished, Task done) const;
   // A background thread runs `work`. Then `done` runs in a later iteration of the event loop.
-  void run_long_command(Task work, Task done) const;
+  void run_command_in_background(Task work, Task done) const;
   // Scripts have threads of their own, so that one that never ends holds up no command. `granted` gets one in the order
   // of the calls, perhaps inside this call.
   void await_script_thread(std::function<void(ScriptThread)> granted) const;
-  void run_long_script(ScriptThread thread, Task work, Task done) const;  // The thread is free again before `done`.
-  Coroutines* coroutines() const { return env_.coroutines; }              // Returns null if the environment has none.
+  // The thread is free again before `done`.
+  void run_on_script_thread(ScriptThread thread, Task work, Task done) const;
+  Coroutines* coroutines() const { return env_.coroutines; }  // Returns null if the environment has none.
 
   void stop() { *running_ = false; }
   bool stopped() const { return !*running_; }
@@ -91,7 +92,7 @@ class Loop {
 
  private:
   struct ScriptThreadQueue;
-  void run_on(BackgroundExecutor* threads, Task work, Task done) const;
+  void run_in_background_then_post(BackgroundExecutor* threads, Task work, Task done) const;
   void grant_script_threads() const;
 
   const LoopEnvironment& env_;

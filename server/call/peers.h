@@ -45,13 +45,13 @@ class Peers {
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
   // Returns the cluster's format level, which says what formats and features may be used.
-  virtual uint32_t level() const = 0;
+  virtual uint32_t cluster_level() const = 0;
   virtual const SubscriberCounts& audience() const = 0;
   // Tells the other nodes that this node now has this many listeners to a name.
-  virtual void listen(Topic topic, std::string_view name, uint64_t listeners) = 0;
+  virtual void announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) = 0;
   // Sends a notice, such as a pub/sub message or an invalidation, to a node, or to all others if `node` is 0. Notices
   // arrive in order, but may be lost.
-  virtual void tell(NodeId node, const Notice& notice) = 0;
+  virtual void queue_notice(NodeId node, const Notice& notice) = 0;
   // Call this before a reply is sent to `node`, so that the cache invalidations and statistics of its command are sent
   // first.
   virtual void flush_notices_before_reply(NodeId /*node*/) {}
@@ -66,9 +66,9 @@ class Peers {
   // Counts keys as count_keys() does, but asks only the replicas of this node.
   virtual KeyCounts count_keys_here() const = 0;
   // Gives a pub/sub message a sender id and a sequence number, by which receivers detect duplicates.
-  virtual void stamp(Notice& message, uint64_t session) = 0;
+  virtual void assign_sender_and_sequence(Notice& message, uint64_t session) = 0;
   // Ends the long scripts of all ranges. `done` gets their number, or an error.
-  virtual void kill_scripts(ReplyDone done) = 0;
+  virtual void kill_scripts_on_all_ranges(ReplyDone done) = 0;
 };
 
 // Backups, as SAVE, BGSAVE and LASTSAVE see them. Thread safety: on the range loop.
@@ -88,7 +88,7 @@ class KeyspaceLimits {
   virtual ~KeyspaceLimits() = default;
   virtual bool knows_limits() const = 0;  // False: the node has not loaded the directory yet.
   virtual SizeLimit limit_of(KeyspaceId keyspace) const = 0;
-  virtual CacheState state_of(KeyspaceId keyspace) const = 0;
+  virtual CacheState cache_state_of(KeyspaceId keyspace) const = 0;
   virtual std::optional<uint64_t> size_of(KeyspaceId keyspace) const = 0;  // None: it has no limit, and is not weighed.
   // Returns why the keyspace cannot have this limit, or nothing.
   virtual std::string objection_to(KeyspaceId keyspace, const SizeLimit& limit) const = 0;
@@ -112,13 +112,14 @@ class ClusterWideValues {
 
   virtual ~ClusterWideValues() = default;
   // Tells whether value() and libraries() show every change that was acknowledged. No value changes inside this call.
-  virtual Currency currency() = 0;
+  virtual Currency check_freshness_and_renew_lease() = 0;
   virtual std::string_view value(Name name) const = 0;
   virtual const FunctionLibraries& libraries() = 0;
   // Changes a cluster-wide value. `done` gets an error, or +OK once no node treats the earlier value as current.
   virtual void change(Name name, Change change, ReplyDone done) = 0;
   // Refreshes SessionHub::keyspaces. `done` gets an error, or +OK once it has every keyspace that existed at this call.
-  // currency() cannot tell that, because a node writes to a new keyspace as soon as it knows of it.
+  // check_freshness_and_renew_lease() cannot tell that, because a node writes to a new keyspace as soon as it knows of
+  // it.
   virtual void refresh_keyspaces(ReplyDone done) = 0;
   // Creates the keyspace for a database number that has none yet. `done` gets +OK when SessionHub::keyspaces has that
   // keyspace, or an error.

@@ -20,7 +20,7 @@ std::optional<std::string_view> first_of_keys(const CommandSpec& spec, Argv argv
 }
 
 // A client that gets NOSCRIPT from another node sends EVAL in place of EVALSHA, so both stand for the script's SHA-1.
-uint64_t add_fingerprint(uint64_t sum, const CommandSpec& spec, Argv argv) {
+uint64_t mix_command_into_fingerprint(uint64_t sum, const CommandSpec& spec, Argv argv) {
   std::string_view name = spec.name;
   Argv rest = argv.subspan(1);
   if (spec.place == CommandPlace::kScript && spec.form != CommandForm::kFunction) {
@@ -38,7 +38,7 @@ uint64_t add_fingerprint(uint64_t sum, const CommandSpec& spec, Argv argv) {
 }  // namespace
 
 std::string token_usage_error(std::string_view token, const Invocation& command, bool in_transaction) {
-  if (std::string error = token_name_objection(token); !error.empty()) return error;
+  if (std::string error = token_name_error(token); !error.empty()) return error;
   const CommandSpec& spec = *command.spec;
   if (spec.session == SessionCommand::kExec) return {};
   if (in_transaction) return "ERR in a transaction CAIRN.ONCE stands only before EXEC";
@@ -61,7 +61,7 @@ std::optional<Token> token_of(std::string_view name, Argv commands, bool bare) {
     if (!key) key = first_of_keys(*spec, words);
     if (const Invocation queued = look_up(words); !key && (queued.flags() & kInRange) != 0)  // MEMORY USAGE
       for_each_key(key_positions(*queued.subcommand), words, [&](std::string_view name_of_key) { key = name_of_key; });
-    fingerprint = add_fingerprint(fingerprint, *spec, words);
+    fingerprint = mix_command_into_fingerprint(fingerprint, *spec, words);
   }
   return key ? std::optional(Token{*key, name, fingerprint, bare}) : std::nullopt;
 }

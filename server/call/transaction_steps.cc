@@ -22,7 +22,7 @@ enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScr
 // The bits of the third byte of a request.
 constexpr uint8_t kWithoutText = 1, kWantsScriptTime = 2, kWantsKeys = 4;
 
-storage::RowPage decode_page(Decoder& in) {
+storage::RowPage decode_row_page_request(Decoder& in) {
   storage::RowPage page{std::string(in.bytes()), std::string(in.bytes()), in.u8() != 0, in.u8() != 0};
   for (uint64_t* most : {&page.rows_max, &page.bytes_max, &page.value_bytes_max}) *most = in.varint() - 1;
   page.bound = in.bytes();
@@ -39,12 +39,12 @@ bool any_watched_key_changed(EvalContext& ctx, std::string_view marks) {
   return false;
 }
 
-void put_item(std::string& out, Item item) { put_u8(out, static_cast<uint8_t>(item)); }
+void put_answer_item_tag(std::string& out, Item item) { put_u8(out, static_cast<uint8_t>(item)); }
 
 // Returns false if the row must first be read from disk.
-bool append_row(RowView& rows, const std::string& row_key, bool without_text, std::string& out) {
+bool read_row_into_answer(RowView& rows, const std::string& row_key, bool without_text, std::string& out) {
   RowResult row = rows.get(row_key);
-  put_item(out, row.state == RowState::kFound ? Item::kRow : Item::kAbsentRow);
+  put_answer_item_tag(out, row.state == RowState::kFound ? Item::kRow : Item::kAbsentRow);
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent;
   if (MetaRow meta; without_text && sharding::is_meta_row(row_key) && decode_meta_row(row.value, meta) &&
                     meta.encoding == Encoding::kString)
@@ -53,28 +53,28 @@ bool append_row(RowView& rows, const std::string& row_key, bool without_text, st
   return true;
 }
 
-bool append_page(RowView& rows, const storage::RowPage& page, std::string& out) {
+bool read_row_page_into_answer(RowView& rows, const storage::RowPage& page, std::string& out) {
   const auto append = [&](std::string_view key, std::string_view value) {
-    put_item(out, Item::kRowOfPage);
+    put_answer_item_tag(out, Item::kRowOfPage);
     put_bytes(out, key);
     put_bytes(out, value);
     return true;
   };
   RowView::PageEnd end;
   const RowState state = rows.page(page, append, end);
-  put_item(out, end.complete ? Item::kLastPage : Item::kPage);
+  put_answer_item_tag(out, end.complete ? Item::kLastPage : Item::kPage);
   put_bytes(out, end.reached);
   return state != RowState::kNeedsRows;
 }
 
 // Returns false if the keys must first be read from disk.
-bool append_keys(EvalContext& ctx, const KeysRequest& request, std::string& out) {
+bool read_matching_keys_into_answer(EvalContext& ctx, const KeysRequest& request, std::string& out) {
   const sharding::RangeDescriptor& range = *ctx.rows.range;
   std::string key;
   const auto append = [&](std::string_view row_key, std::string_view value) {
     if (!sharding::user_key_of_meta_row(row_key, key)) return true;
     if (request.pattern != "*" && !glob_matches(request.pattern, key)) return true;
-    put_item(out, Item::kRowOfPage);
+    put_answer_item_tag(out, Item::kRowOfPage);
     put_bytes(out, row_key);
     put_bytes(out, value);
     return true;
@@ -86,12 +86,12 @@ bool append_keys(EvalContext& ctx, const KeysRequest& request, std::string& out)
     page.bound = range.end_key;
     if (ctx.rows.page(page, append, end) == RowState::kNeedsRows) return false;
   }
-  put_item(out, Item::kKeys);
+  put_answer_item_tag(out, Item::kKeys);
   put_bytes(out, end.complete ? range.end_key : end.reached);
   return true;
 }
 
-EvalStatus read_rows(EvalContext& ctx, Argv argv) {
+EvalStatus evaluate_row_read_step(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
   const auto request = RowRequest::decode(step.body);
   if (!request) return fail(ctx, kMalformedStep);
@@ -104,16 +104,16 @@ EvalStatus read_rows(EvalContext& ctx, Argv argv) {
     put_varint(out, part);
   put_u8(out, any_watched_key_changed(ctx, request->marks) ? 1 : 0);
   if (request->wants_script_time) {
-    put_item(out, Item::kScriptTime);
+    put_answer_item_tag(out, Item::kScriptTime);
     put_varint(out, ctx.rows.script_time_us());
   }
-  bool complete = !request->keys || append_keys(ctx, *request->keys, out), begun = false;
+  bool complete = !request->keys || read_matching_keys_into_answer(ctx, *request->keys, out), begun = false;
   const auto has_room = [&] { return !std::exchange(begun, true) || out.size() < end; };
   for (const std::string& row : request->rows) {
-    if (has_room()) complete = append_row(ctx.rows, row, request->without_text, out) && complete;
+    if (has_room()) complete = read_row_into_answer(ctx.rows, row, request->without_text, out) && complete;
   }
   for (const storage::RowPage& page : request->pages) {
-    if (has_room()) complete = append_page(ctx.rows, page, out) && complete;
+    if (has_room()) complete = read_row_page_into_answer(ctx.rows, page, out) && complete;
   }
   return complete ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
@@ -159,7 +159,7 @@ EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
   return answer_ok(ctx);
 }
 
-EvalStatus forget_decisions(EvalContext& ctx, Argv argv) {
+EvalStatus delete_transaction_decision_rows(EvalContext& ctx, Argv argv) {
   for (const std::string_view id : TransactionStep::of(argv).keys) ctx.rows.remove(transaction_row_key(id));
   return answer_ok(ctx);
 }
@@ -181,7 +181,7 @@ constexpr CommandSpec step_spec(std::string_view name, StepKind kind, uint64_t f
 
 }  // namespace
 
-std::string encode_page(const storage::RowPage& page) {
+std::string encode_row_page_request(const storage::RowPage& page) {
   std::string out;
   put_bytes(out, page.prefix);
   put_bytes(out, page.start_after);
@@ -205,7 +205,7 @@ std::string RowRequest::encode() const {
     put_bytes(out, keys->pattern);
   }
   put_strings(out, rows);
-  for (const storage::RowPage& page : pages) out += encode_page(page);
+  for (const storage::RowPage& page : pages) out += encode_row_page_request(page);
   return out;
 }
 
@@ -218,11 +218,11 @@ std::optional<RowRequest> RowRequest::decode(std::string_view bytes) {
   request.marks = in.bytes();
   if ((options & kWantsKeys) != 0) request.keys = {std::string(in.bytes()), in.varint(), std::string(in.bytes())};
   request.rows = take_strings(in);
-  while (!in.at_end()) request.pages.push_back(decode_page(in));
+  while (!in.at_end()) request.pages.push_back(decode_row_page_request(in));
   return in.ok() ? std::optional(std::move(request)) : std::nullopt;
 }
 
-std::string RowAnswer::head(std::string_view token, uint64_t version_counter) {
+std::string RowAnswer::encode_header(std::string_view token, uint64_t version_counter) {
   std::string out(1, kAnswerTag);
   put_bytes(out, token);
   put_varint(out, version_counter);
@@ -261,7 +261,7 @@ std::optional<RowAnswer> RowAnswer::decode(std::string_view reply) {
   return in.ok() ? std::optional(std::move(answer)) : std::nullopt;
 }
 
-std::string encode_resolution(bool commits, uint64_t writer) {
+std::string encode_commit_or_abort(bool commits, uint64_t writer) {
   std::string out;
   put_u8(out, commits ? 1 : 0);
   put_varint(out, writer);
@@ -269,7 +269,7 @@ std::string encode_resolution(bool commits, uint64_t writer) {
 }
 
 std::string PrepareRequest::encode() const {
-  std::string out = encode_resolution(decides, writer);
+  std::string out = encode_commit_or_abort(decides, writer);
   put_varint(out, last_version);
   for (const std::string_view part : {keys, others, effects, notices}) put_bytes(out, part);
   return out;
@@ -282,7 +282,7 @@ std::optional<PrepareRequest> PrepareRequest::decode(std::string_view bytes) {
 }
 
 // The bodies of kShareStep and kResolveStep start with the same fields, so this reads both.
-uint64_t writer_of_step(Argv argv) {
+uint64_t decode_step_writer_id(Argv argv) {
   Decoder in(TransactionStep::of(argv).body);
   in.u8();
   return in.varint();
@@ -293,16 +293,16 @@ uint64_t numeric_step_argument(const TransactionStep& step, StepWord word) {
   return at < step.keys.size() && !step.keys[at].empty() ? Decoder(step.keys[at]).varint() : 0;
 }
 
-const CommandSpec kLockStep = step_spec("\x01LOCK", StepKind::kLock, kReadOnly, &read_rows, true);
-const CommandSpec kTryStep = step_spec("\x01TRYLOCK", StepKind::kLock, kReadOnly, &read_rows);
-const CommandSpec kRowsStep = step_spec("\x01ROWS", StepKind::kRead, kReadOnly, &read_rows);
+const CommandSpec kLockStep = step_spec("\x01LOCK", StepKind::kLock, kReadOnly, &evaluate_row_read_step, true);
+const CommandSpec kTryStep = step_spec("\x01TRYLOCK", StepKind::kLock, kReadOnly, &evaluate_row_read_step);
+const CommandSpec kRowsStep = step_spec("\x01ROWS", StepKind::kRead, kReadOnly, &evaluate_row_read_step);
 const CommandSpec kReleaseStep = step_spec("\x01RELEASE", StepKind::kRelease, kReadOnly, &evaluate_noop_step);
 const CommandSpec kRenewStep = step_spec("\x01RENEW", StepKind::kRenew, kReadOnly, &evaluate_noop_step);
 const CommandSpec kShareStep = step_spec("\x01SHARE", StepKind::kPrepare, kWrite | kDenyOom, &prepare_or_commit_writes);
 const CommandSpec kShareDeletingStep = step_spec("\x01SHAREDEL", StepKind::kPrepare, kWrite, &prepare_or_commit_writes);
 const CommandSpec kResolveStep = step_spec("\x01RESOLVE", StepKind::kResolve, kWrite, &resolve_intent);
 const CommandSpec kAskAnchorStep = step_spec("\001ANCHOR", StepKind::kRelease, kReadOnly, &evaluate_noop_step);
-const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &forget_decisions);
+const CommandSpec kForgetStep = step_spec("\001FORGET", StepKind::kForget, kWrite, &delete_transaction_decision_rows);
 const CommandSpec kListenStep = step_spec("\x01LISTEN", StepKind::kListen, kReadOnly, &check_watched_keys);
 
 }  // namespace cairn::server

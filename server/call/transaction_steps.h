@@ -58,7 +58,7 @@ struct RowRequest {
   std::string encode() const;
   static std::optional<RowRequest> decode(std::string_view bytes);
 };
-std::string encode_page(const storage::RowPage& page);
+std::string encode_row_page_request(const storage::RowPage& page);
 
 // The leader's answer to a RowRequest. If it would be too long, it has only the first rows and pages that were asked
 // for.
@@ -80,7 +80,7 @@ struct RowAnswer {
   std::optional<Page> keys;
 
   // Encodes the beginning of an answer. The evaluation appends the rest.
-  static std::string head(std::string_view token, uint64_t version_counter);
+  static std::string encode_header(std::string_view token, uint64_t version_counter);
   static std::optional<RowAnswer> decode(std::string_view reply);
 };
 
@@ -99,8 +99,8 @@ struct PrepareRequest {
   std::string encode() const;
   static std::optional<PrepareRequest> decode(std::string_view bytes);
 };
-std::string encode_resolution(bool commits, uint64_t writer = 0);
-uint64_t writer_of_step(Argv argv);
+std::string encode_commit_or_abort(bool commits, uint64_t writer = 0);
+uint64_t decode_step_writer_id(Argv argv);
 
 // The words that follow the body of a kShareStep or kReleaseStep, in the place of keys. Each is a varint.
 enum class StepWord : uint8_t {
@@ -128,7 +128,7 @@ inline constexpr std::string_view kAwaitsLocks = "awaits";
 // and records the commit. Any other range stores them as an intent, until it learns the decision.
 extern const CommandSpec kShareStep;
 extern const CommandSpec kShareDeletingStep;  // A kShareStep that runs on a full disk too.
-// Commits or aborts a transaction's prepared writes (its intent). Its body is made by encode_resolution().
+// Commits or aborts a transaction's prepared writes (its intent). Its body is made by encode_commit_or_abort().
 extern const CommandSpec kResolveStep;
 // Asks the range that decides a transaction (the anchor) for the outcome. The reply is kCommitted, or kAborted, which
 // is final.

@@ -27,13 +27,13 @@ using Written = CertsFolder::Written;
 
 constexpr int64_t kLifetimeMax = 36500 * CertsFolder::kDay;
 
-CertsFolder folder_of(const CliInput& input, const Path& beside = {}) {
-  return {input.text("--certs-dir", (beside / "certs").string()), input.text("--ca-key", (beside / "ca.key").string()),
-          std::time(nullptr), input.has("--overwrite")};
+CertsFolder certs_folder_from_options(const CliInput& input, const Path& base_dir = {}) {
+  return {input.text("--certs-dir", (base_dir / "certs").string()),
+          input.text("--ca-key", (base_dir / "ca.key").string()), std::time(nullptr), input.has("--overwrite")};
 }
 
-Result<int64_t> lifetime_of(const CliInput& input, int64_t otherwise) {
-  if (!input.has("--lifetime")) return otherwise;
+Result<int64_t> parse_lifetime_seconds(const CliInput& input, int64_t default_seconds) {
+  if (!input.has("--lifetime")) return default_seconds;
   const std::string text = input.text("--lifetime");
   uint32_t days = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), days);
@@ -45,33 +45,34 @@ Result<int64_t> lifetime_of(const CliInput& input, int64_t otherwise) {
                fmt::format("--lifetime takes a time from 1s to 36500d, such as 90d or 12h, not '{}'", text)};
 }
 
-std::vector<std::string> hosts_of(const CliInput& input) {
+std::vector<std::string> host_arguments(const CliInput& input) {
   return input.has("host") ? input.given.at("host") : std::vector<std::string>();
 }
 
 Result<void> print_written_files(const Written& written) {
   for (size_t i = 0; i + 1 < written.size(); i += 2) {
     CAIRN_TRY(const PemFile file, read_pem_file(written[i]));
-    CAIRN_TRY(const auto certificates, certificates_in(file));
-    fmt::print("{}\n", terminal_text(fmt::format("wrote {} and {}, valid until {}", written[i].string(),
-                                                 written[i + 1].string(), utc_text(certificates.back().ends))));
+    CAIRN_TRY(const auto certificates, describe_pem_certificates(file));
+    fmt::print("{}\n",
+               terminal_text(fmt::format("wrote {} and {}, valid until {}", written[i].string(),
+                                         written[i + 1].string(), format_utc_timestamp(certificates.back().ends))));
   }
   return {};
 }
 
-CliCommand cert_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
-                        std::function<Result<void>(const CliInput&)> run) {
+CliCommand make_cert_cli_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
+                                 std::function<Result<void>(const CliInput&)> run) {
   return {name, summary, std::move(arguments), false, [run = std::move(run)](const CliInput& input) {
             const Result<void> done = run(input);
-            return done ? kExitClean : print_error_for_exit_code(done.error());
+            return done ? kExitClean : print_error_and_get_exit_code(done.error());
           }};
 }
 
 using Create = std::function<Result<Written>(const CliInput&, const CertsFolder&, int64_t lifetime)>;
 std::function<Result<void>(const CliInput&)> creating(int64_t usual_lifetime, Create create) {
   return [usual_lifetime, create = std::move(create)](const CliInput& input) -> Result<void> {
-    CAIRN_TRY(const int64_t lifetime, lifetime_of(input, usual_lifetime));
-    CAIRN_TRY(const Written written, create(input, folder_of(input), lifetime));
+    CAIRN_TRY(const int64_t lifetime, parse_lifetime_seconds(input, usual_lifetime));
+    CAIRN_TRY(const Written written, create(input, certs_folder_from_options(input), lifetime));
     return print_written_files(written);
   };
 }
@@ -90,10 +91,10 @@ Result<void> check_certificate_and_key(const Path& certificate, int64_t now) {
 
 Result<void> add_certificate_rows(const Path& path, int64_t now, TextRows& rows) {
   CAIRN_TRY(const PemFile file, read_pem_file(path));
-  CAIRN_TRY(const auto certificates, certificates_in(file));
+  CAIRN_TRY(const auto certificates, describe_pem_certificates(file));
   for (const CertificateFacts& facts : certificates) {
     rows.push_back({path.filename(), facts.subject, facts.subject == facts.issuer ? "-" : facts.issuer,
-                    utc_text(facts.ends),
+                    format_utc_timestamp(facts.ends),
                     facts.ends <= now ? "expired" : std::to_string((facts.ends - now) / CertsFolder::kDay),
                     facts.names.empty() ? "-" : fmt::format("{}", fmt::join(facts.names, ", "))});
   }
@@ -101,7 +102,7 @@ Result<void> add_certificate_rows(const Path& path, int64_t now, TextRows& rows)
 }
 
 Result<void> list_certificates(const CliInput& input) {
-  const CertsFolder folder = folder_of(input);
+  const CertsFolder folder = certs_folder_from_options(input);
   std::error_code error;
   std::vector<Path> paths;
   for (const auto& entry : std::filesystem::directory_iterator(folder.dir, error)) {
@@ -118,7 +119,7 @@ Result<void> list_certificates(const CliInput& input) {
     if (const auto added = add_certificate_rows(path, folder.now, rows); !added)
       faults.push_back(added.error().message);
   }
-  fmt::print("{}", aligned_text(std::move(rows)));
+  fmt::print("{}", format_aligned_columns(std::move(rows)));
   std::fflush(stdout);
   if (faults.empty()) return {};
   return Error{ErrorCode::kCorruption, fmt::format("{}", fmt::join(faults, "; "))};
@@ -153,13 +154,13 @@ Result<void> chown_to_service_account(const Path& dir, const std::string& data_d
   return {};
 }
 
-Result<void> enable_tls(const CliInput& input) {
+Result<void> enable_tls_in_config_file(const CliInput& input) {
   const Path file = std::filesystem::absolute(input.text("--config"));
   // The secrets may come from the environment of a service.
   const config::LoadRequest request{file, {{"insecure", "true"}}, {}, own_host()};
   CAIRN_TRY(config::NodeConfig config, config::load(request));
-  const CertsFolder folder = folder_of(input, file.parent_path());
-  std::vector<std::string> hosts = hosts_of(input);
+  const CertsFolder folder = certs_folder_from_options(input, file.parent_path());
+  std::vector<std::string> hosts = host_arguments(input);
   for (const std::string& address :
        {config.client_advertise, config.client_tls_advertise, config.internal.advertise, config.admin_advertise}) {
     if (!address.empty() && !config::is_wildcard(address)) hosts.push_back(split_address(address).first);
@@ -178,11 +179,11 @@ Result<void> enable_tls(const CliInput& input) {
   CAIRN_TRY_VOID(config::validate(config));
   for (const auto& [key, value] : changes) config.origins[key] = config::kRuntime;
 
-  CAIRN_TRY(const int64_t lifetime, lifetime_of(input, CertsFolder::kLifetime));
+  CAIRN_TRY(const int64_t lifetime, parse_lifetime_seconds(input, CertsFolder::kLifetime));
   CAIRN_TRY(const Written written, folder.create_missing_certificates(std::move(hosts), lifetime));
   CAIRN_TRY_VOID(print_written_files(written));
   CAIRN_TRY_VOID(check_certificate_and_key(folder.dir / kNodeCertificateFile, folder.now));
-  CAIRN_TRY_VOID(check_certificate_covers_hosts(folder.dir / kNodeCertificateFile, hosts_of(input)));
+  CAIRN_TRY_VOID(check_certificate_covers_hosts(folder.dir / kNodeCertificateFile, host_arguments(input)));
   CAIRN_TRY_VOID(chown_to_service_account(folder.dir, config.data_dir, file));
   CAIRN_TRY_VOID(LiveConfig(std::move(config), request, {}).rewrite());
   fmt::print("{}\n", terminal_text(fmt::format("{} has TLS now, from the next start on. Clients need {}", file.string(),
@@ -205,33 +206,34 @@ void add_cert_commands(CliTable& table) {
   const CliArgument hosts{"host", "HOST", "names and addresses by which clients reach the node; loopback is added",
                           false, true};
   table.push_back({.name = "cert", .summary = "create and show certificates for TLS"});
-  table.push_back(cert_command(
+  table.push_back(make_cert_cli_command(
       "cert create-ca", "create a CA; an additional one is appended to ca.crt",
       with_options({}, "such as 90d or 12h (3650d)"),
       creating(CertsFolder::kAuthorityLifetime, [](const CliInput&, const CertsFolder& folder, int64_t lifetime) {
-        return folder.create_authority(lifetime);
+        return folder.create_ca_and_extend_bundle(lifetime);
       })));
-  table.push_back(cert_command(
+  table.push_back(make_cert_cli_command(
       "cert create-node", "create node.crt and node.key", with_options({hosts}, kYear),
       creating(CertsFolder::kLifetime, [](const CliInput& input, const CertsFolder& folder, int64_t lifetime) {
-        return folder.create_node(hosts_of(input), lifetime);
+        return folder.create_node_certificate(host_arguments(input), lifetime);
       })));
-  table.push_back(cert_command(
+  table.push_back(make_cert_cli_command(
       "cert create-client", "create client.USER.crt and client.USER.key",
       with_options({{"user", "USER", "the common name of the certificate", true}}, kYear),
       creating(CertsFolder::kLifetime, [](const CliInput& input, const CertsFolder& folder, int64_t lifetime) {
-        return folder.create_client(input.text("user"), lifetime);
+        return folder.create_client_certificate(input.text("user"), lifetime);
       })));
-  table.push_back(cert_command("cert list", "show the certificates of a folder; exit code 1 if one is bad", {dir},
-                               list_certificates));
-  table.push_back(cert_command("cert enable", "turn TLS on in a node's file, and create the certificates that it lacks",
-                               {hosts,
-                                {"--config", "FILE", "YAML file", true},
-                                {"--certs-dir", "DIR", "the folder of the certificates (certs, next to the file)"},
-                                {"--ca-key", "FILE", "the CA's key (ca.key, next to the file)"},
-                                {"--lifetime", "TIME", kYear},
-                                {"--overwrite", "", "replace the node's certificate"}},
-                               enable_tls));
+  table.push_back(make_cert_cli_command("cert list", "show the certificates of a folder; exit code 1 if one is bad",
+                                        {dir}, list_certificates));
+  table.push_back(
+      make_cert_cli_command("cert enable", "turn TLS on in a node's file, and create the certificates that it lacks",
+                            {hosts,
+                             {"--config", "FILE", "YAML file", true},
+                             {"--certs-dir", "DIR", "the folder of the certificates (certs, next to the file)"},
+                             {"--ca-key", "FILE", "the CA's key (ca.key, next to the file)"},
+                             {"--lifetime", "TIME", kYear},
+                             {"--overwrite", "", "replace the node's certificate"}},
+                            enable_tls_in_config_file));
   table.back().takes_settings = true;
 }
 

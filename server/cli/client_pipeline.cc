@@ -16,19 +16,19 @@ constexpr size_t kWindowRequests = 8192, kWindowBytes = size_t{8} << 20;
 constexpr size_t kBatchBytes = size_t{64} << 10;
 constexpr uint64_t kSilenceMaxS = 20;
 
-size_t window_bytes_of(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
+size_t request_and_reply_bytes(const transfer::Request& request) { return request.bytes.size() + request.reply_bytes; }
 }  // namespace
 
-Result<void> ClientPipeline::open() {
-  Result<void> done = connect();
+Result<void> ClientPipeline::connect_to_any_address() {
+  Result<void> done = connect_and_handshake();
   while (!done && done.error().code == ErrorCode::kUnavailable && address_ + 1 < access_.addresses.size()) {
     ++address_;
-    done = connect();
+    done = connect_and_handshake();
   }
   return done;
 }
 
-Result<void> ClientPipeline::connect() {
+Result<void> ClientPipeline::connect_and_handshake() {
   const std::string& address = access_.addresses[address_];
   RespConnection dialled({.name = address,
                           .not_resp = "this is no port for clients. That is client.listen, by default 6379",
@@ -36,9 +36,9 @@ Result<void> ClientPipeline::connect() {
   CAIRN_TRY_VOID(dialled.dial(address, access_));
   RespConnection& server = connection_.emplace(std::move(dialled));
   transfer::Request greeting;
-  if (database_ != 0) greeting.add({"SELECT", std::to_string(database_)});
+  if (database_ != 0) greeting.add_command({"SELECT", std::to_string(database_)});
   // Detects Cairn, which answers with an arity error. Other servers answer "unknown command".
-  greeting.add({"CAIRN.ONCE"});
+  greeting.add_command({"CAIRN.ONCE"});
   const Result<std::string_view> verdict = server.log_in(access_, greeting.bytes, greeting.commands);
   if (!verdict && server.hung_up() && !access_.tls)
     return server.failure(ErrorCode::kUnavailable, "it has hung up; it may be no port for clients, or need --tls");
@@ -53,31 +53,31 @@ Result<void> ClientPipeline::connect() {
 
 Result<void> ClientPipeline::send(uint64_t database, transfer::Request request) {
   if (database != database_) {
-    CAIRN_TRY_VOID(wait());
+    CAIRN_TRY_VOID(wait_for_all_replies());
     database_ = database;
     connection_.reset();  // A new connection selects the database before it sends anything else.
   }
-  open_bytes_ += window_bytes_of(request);
+  open_bytes_ += request_and_reply_bytes(request);
   if (connection_) unsent_ += request.bytes;
   (connection_ ? open_ : again_).push_back(std::move(request));
   if (unsent_.size() >= kBatchBytes) flush();
   const bool full = open_.size() >= kWindowRequests || open_bytes_ >= kWindowBytes;
-  return full || !again_.empty() ? drain(1) : Result<void>();
+  return full || !again_.empty() ? receive_until_within_window(1) : Result<void>();
 }
 
 Result<void> ClientPipeline::send_and_stream_replies(const transfer::Request& request,
-                                                     const std::function<Result<bool>(std::string_view)>& take) {
-  (void)connection_->send(request.bytes);  // If the send fails, receive() tells why.
+                                                     const std::function<Result<bool>(std::string_view)>& on_reply) {
+  (void)connection_->send(request.bytes);  // If the send fails, receive_error_or_last_reply() tells why.
   for (bool more = true; more;) {
-    CAIRN_TRY(const std::string_view reply, connection_->receive());
-    CAIRN_TRY(more, take(reply));
+    CAIRN_TRY(const std::string_view reply, connection_->receive_error_or_last_reply());
+    CAIRN_TRY(more, on_reply(reply));
   }
   return {};
 }
 
-void ClientPipeline::abandon() {
+void ClientPipeline::drain_and_discard_replies() {
   flush();
-  while (!open_.empty() && connection_->receive(open_.front().commands)) open_.pop_front();
+  while (!open_.empty() && connection_->receive_error_or_last_reply(open_.front().commands)) open_.pop_front();
   if (!open_.empty()) connection_.reset();
   open_.clear();
   again_.clear();
@@ -97,15 +97,16 @@ void ClientPipeline::drop_connection_and_requeue(std::string why) {
   for (transfer::Request& request : std::exchange(open_, {})) again_.emplace_back(std::move(request)).repeated = true;
 }
 
-Result<void> ClientPipeline::drain(size_t share) {
+Result<void> ClientPipeline::receive_until_within_window(size_t window_halves) {
   flush();
-  while (!again_.empty() || open_.size() > share * kWindowRequests / 2 || open_bytes_ > share * kWindowBytes / 2)
+  while (!again_.empty() || open_.size() > window_halves * kWindowRequests / 2 ||
+         open_bytes_ > window_halves * kWindowBytes / 2)
     CAIRN_TRY_VOID(open_.empty() ? reconnect_and_resend() : receive_and_handle_reply());
   return {};
 }
 
 Result<void> ClientPipeline::receive_and_handle_reply() {
-  const auto reply = connection_->receive(open_.front().commands);
+  const auto reply = connection_->receive_error_or_last_reply(open_.front().commands);
   if (!reply && reply.error().code != ErrorCode::kUnavailable) return reply.error();
   if (!reply) {
     drop_connection_and_requeue(reply.error().message);
@@ -113,7 +114,7 @@ Result<void> ClientPipeline::receive_and_handle_reply() {
   }
   transfer::Request request = std::move(open_.front());
   open_.pop_front();
-  if (request.must_repeat(*reply)) {
+  if (request.record_reply_and_check_retry(*reply)) {
     trouble_ = connection_->failure(ErrorCode::kUnavailable, first_line_of(*reply)).message;
     again_.push_back(std::move(request));
     return {};
@@ -127,7 +128,7 @@ Result<void> ClientPipeline::receive_and_handle_reply() {
                                 "it wants a password. Give it in CAIRN_PASSWORD or with --password-file");
   failed_tries_ = 0;
   trouble_ = again_.empty() ? "" : trouble_;
-  open_bytes_ -= window_bytes_of(request);
+  open_bytes_ -= request_and_reply_bytes(request);
   return request.done(*reply, request.repeated);
 }
 
@@ -138,7 +139,7 @@ Result<void> ClientPipeline::reconnect_and_resend() {
       return Error{ErrorCode::kUnavailable, fmt::format("{}; given up after {} s", trouble_, access_.patience_s)};
     ::usleep(static_cast<useconds_t>(std::min<uint64_t>(failed_tries_, 25) * 20'000));
   }
-  if (const Result<void> connected = connection_ ? Result<void>() : connect(); !connected) {
+  if (const Result<void> connected = connection_ ? Result<void>() : connect_and_handshake(); !connected) {
     if (connected.error().code != ErrorCode::kUnavailable) return connected;
     drop_connection_and_requeue(connected.error().message);
     return {};

@@ -24,18 +24,19 @@ class ClientPipeline final : public transfer::Target {
  public:
   ClientPipeline(ClientAccess access, const Clock& clock) : access_(std::move(access)), clock_(clock) {}
 
-  Result<void> open();  // Tries each address once.
+  Result<void> connect_to_any_address();  // Tries each address once.
   Result<void> send(uint64_t database, transfer::Request request) override;
-  Result<void> wait() override { return drain(0); }
-  void abandon() override;
-  // Sends `request` once. `take` gets one reply after another, until it returns false. Requires: the pipeline is
+  Result<void> wait_for_all_replies() override { return receive_until_within_window(0); }
+  void drain_and_discard_replies() override;
+  // Sends `request` once. `on_reply` gets one reply after another, until it returns false. Requires: the pipeline is
   // connected, and no request is open.
   Result<void> send_and_stream_replies(const transfer::Request& request,
-                                       const std::function<Result<bool>(std::string_view)>& take);
+                                       const std::function<Result<bool>(std::string_view)>& on_reply);
 
  private:
-  Result<void> connect();
-  Result<void> drain(size_t share);  // Takes replies until at most `share` halves of the window are in flight.
+  Result<void> connect_and_handshake();
+  // Takes replies until at most `window_halves` halves of the window are in flight.
+  Result<void> receive_until_within_window(size_t window_halves);
   Result<void> receive_and_handle_reply();
   Result<void> reconnect_and_resend();
   void drop_connection_and_requeue(std::string why);

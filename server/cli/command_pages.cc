@@ -13,7 +13,8 @@ namespace cairn::server {
 namespace {
 
 // Returns a template from server/cli/pages, with its placeholders replaced by `parts`.
-std::string filled_page(std::string_view name, std::initializer_list<std::pair<std::string_view, std::string>> parts) {
+std::string fill_page_template(std::string_view name,
+                               std::initializer_list<std::pair<std::string_view, std::string>> parts) {
   std::string page(embedded_file(fmt::format("cli/pages/{}", name)));
   for (const auto& [mark, text] : parts) page.replace(page.find(mark), mark.size(), text);
   return page;
@@ -46,21 +47,21 @@ std::string usage_of(const CliCommand& command) {
 }
 
 // Escapes text as one line of roff, so that no part of it is read as a macro.
-std::string roff_text(std::string_view text) {
+std::string escape_for_roff(std::string_view text) {
   std::string out = "\\&";
   for (const char c : text) out += c == '\\' ? "\\e" : c == '"' ? "\\(dq" : std::string(1, c);
   return out;
 }
 
-std::string roff_list(const std::vector<CliArgument>& arguments) {
+std::string roff_argument_list(const std::vector<CliArgument>& arguments) {
   if (arguments.empty()) return {};
   std::string text = ".Bl -tag -width Ds -compact\n";
   for (const CliArgument& argument : arguments)
-    text += fmt::format(".It Cm \"{}\"\n{}\n", roff_text(usage_of(argument)), roff_text(argument.help));
+    text += fmt::format(".It Cm \"{}\"\n{}\n", escape_for_roff(usage_of(argument)), escape_for_roff(argument.help));
   return text + ".El\n";
 }
 
-std::vector<CliArgument> own_arguments(const CliCommand& command) {
+std::vector<CliArgument> non_connection_arguments(const CliCommand& command) {
   std::vector<CliArgument> own = command.arguments;
   std::erase_if(own, [&](const CliArgument& argument) { return is_common_connection_option(command, argument); });
   return own;
@@ -74,7 +75,7 @@ std::string completion_cases(const CliTable& table, const CliCommand& command) {
   std::string text;
   std::vector<std::string_view> words;
   bool files = false;
-  for (const CliCommand* below : commands_in(table, command.name)) words.push_back(last_word(below->name));
+  for (const CliCommand* below : direct_subcommands_of(table, command.name)) words.push_back(last_word(below->name));
   for (const CliArgument& argument : command.arguments) {
     if (!is_option(argument)) {
       std::ranges::copy(argument.choices, std::back_inserter(words));
@@ -93,14 +94,14 @@ std::string completion_cases(const CliTable& table, const CliCommand& command) {
                             command.takes_settings ? " keys=yes" : "");
 }
 
-std::string completion_page(const CliTable& table, std::string_view file) {
+std::string render_completion_script(const CliTable& table, std::string_view file) {
   std::vector<std::string> names, cases{completion_cases(table, {})};
   for (const CliCommand& command : table) {
     names.push_back(fmt::format("' {}'", command.name));
     cases.push_back(completion_cases(table, command));
   }
-  return filled_page(file, {{"@NAMES@", fmt::format("{}", fmt::join(names, " | "))},
-                            {"@CASES@", fmt::format("{}", fmt::join(cases, "\n"))}});
+  return fill_page_template(file, {{"@NAMES@", fmt::format("{}", fmt::join(names, " | "))},
+                                   {"@CASES@", fmt::format("{}", fmt::join(cases, "\n"))}});
 }
 
 }  // namespace
@@ -109,10 +110,11 @@ std::string manual_page(const CliTable& table) {
   std::string commands;
   for (const CliCommand& command : table) {
     if (!command.run) continue;
-    commands += fmt::format(".It Cm \"{}\"\n{}\n{}", roff_text(usage_of(command)), roff_text(command.summary),
-                            roff_list(own_arguments(command)));
+    commands += fmt::format(".It Cm \"{}\"\n{}\n{}", escape_for_roff(usage_of(command)),
+                            escape_for_roff(command.summary), roff_argument_list(non_connection_arguments(command)));
   }
-  return filled_page("cairnd.8", {{"@COMMANDS@\n", commands}, {"@SHARED@\n", roff_list(connection_options())}});
+  return fill_page_template("cairnd.8",
+                            {{"@COMMANDS@\n", commands}, {"@SHARED@\n", roff_argument_list(connection_options())}});
 }
 
 std::string command_line_table(const CliTable& table) {
@@ -121,7 +123,7 @@ std::string command_line_table(const CliTable& table) {
     if (!command.run) continue;
     std::string usage, options;
     for (const char c : usage_of(command)) usage += c == '|' ? "\\|" : std::string(1, c);
-    for (const CliArgument& argument : own_arguments(command)) {
+    for (const CliArgument& argument : non_connection_arguments(command)) {
       if (is_option(argument) && !argument.required) options += fmt::format("`{}` ", argument.name);
     }
     text += fmt::format("| `{}` | {}| {} |\n", usage, options, command.summary);
@@ -129,7 +131,7 @@ std::string command_line_table(const CliTable& table) {
   return text;
 }
 
-std::string bash_completion(const CliTable& table) { return completion_page(table, "cairnd.bash"); }
-std::string zsh_completion(const CliTable& table) { return completion_page(table, "cairnd.zsh"); }
+std::string bash_completion(const CliTable& table) { return render_completion_script(table, "cairnd.bash"); }
+std::string zsh_completion(const CliTable& table) { return render_completion_script(table, "cairnd.zsh"); }
 
 }  // namespace cairn::server

@@ -19,19 +19,20 @@ std::string nearest_word(std::string_view word, const std::vector<std::string>& 
   });
 }
 
-std::string full_name(std::string_view command) {
+std::string command_with_program_name(std::string_view command) {
   return command.empty() ? "cairnd" : fmt::format("cairnd {}", command);
 }
 
-Error unknown_command(const CliTable& table, std::string_view group, const std::string& word) {
+Error unknown_cli_command_error(const CliTable& table, std::string_view group, const std::string& word) {
   std::vector<std::string> names;
-  for (const CliCommand* command : commands_in(table, group)) names.emplace_back(last_word(command->name));
-  std::string nearest = fmt::format("{} {}", full_name(group), nearest_word(word, names));
+  for (const CliCommand* command : direct_subcommands_of(table, group)) names.emplace_back(last_word(command->name));
+  std::string nearest = fmt::format("{} {}", command_with_program_name(group), nearest_word(word, names));
   const auto is_word = [&](const CliCommand& command) { return last_word(command.name) == word; };
-  if (std::ranges::count_if(table, is_word) == 1) nearest = full_name(std::ranges::find_if(table, is_word)->name);
+  if (std::ranges::count_if(table, is_word) == 1)
+    nearest = command_with_program_name(std::ranges::find_if(table, is_word)->name);
   return {ErrorCode::kInvalidArgument,
-          fmt::format("there is no command `{} {}`; the nearest one is `{}`. `{} --help` lists them", full_name(group),
-                      word, nearest, full_name(group))};
+          fmt::format("there is no command `{} {}`; the nearest one is `{}`. `{} --help` lists them",
+                      command_with_program_name(group), word, nearest, command_with_program_name(group))};
 }
 
 const CliArgument* option_named(const CliCommand& command, std::string_view name) {
@@ -39,18 +40,18 @@ const CliArgument* option_named(const CliCommand& command, std::string_view name
   return found == command.arguments.end() ? nullptr : &*found;
 }
 
-Error unknown_option(const CliTable& table, const CliCommand& command, const std::string& name,
-                     const std::string& nearest) {
+Error unknown_cli_option_error(const CliTable& table, const CliCommand& command, const std::string& name,
+                               const std::string& nearest) {
   if (std::ranges::count(command.fixed, name) > 0) {
     return {ErrorCode::kInvalidArgument,
             fmt::format("`{}` cannot change {}: that stays as it was created; the fixed ones are {}",
-                        full_name(command.name), name, fmt::join(command.fixed, ", "))};
+                        command_with_program_name(command.name), name, fmt::join(command.fixed, ", "))};
   }
-  std::string text = fmt::format("`{}` has no option {}; ", full_name(command.name), name);
+  std::string text = fmt::format("`{}` has no option {}; ", command_with_program_name(command.name), name);
   if (const size_t space = command.name.rfind(' '); space != std::string_view::npos) {
-    for (const CliCommand* other : commands_in(table, command.name.substr(0, space))) {
+    for (const CliCommand* other : direct_subcommands_of(table, command.name.substr(0, space))) {
       if (option_named(*other, name) != nullptr)
-        return {ErrorCode::kInvalidArgument, text + fmt::format("`{}` has it", full_name(other->name))};
+        return {ErrorCode::kInvalidArgument, text + fmt::format("`{}` has it", command_with_program_name(other->name))};
     }
   }
   return {ErrorCode::kInvalidArgument, text + "the nearest one is " + nearest};
@@ -83,7 +84,7 @@ Result<CommandWords> classify_arguments(const CliTable& table, const CliCommand&
     const std::string nearest = nearest_word(name, names);
     const bool of_key = static_cast<size_t>(std::ranges::find(names, nearest) - names.begin()) >= options;
     if (!command.takes_settings || !(of_key || name.contains('.')))
-      return unknown_option(table, command, name, nearest);
+      return unknown_cli_option_error(table, command, name, nearest);
     sorted.settings.emplace_back(name.substr(2), name != word    ? word.substr(name.size() + 1)
                                                  : next_is_value ? words[++at]
                                                                  : "");
@@ -93,7 +94,7 @@ Result<CommandWords> classify_arguments(const CliTable& table, const CliCommand&
 
 }  // namespace
 
-std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_view group) {
+std::vector<const CliCommand*> direct_subcommands_of(const CliTable& table, std::string_view group) {
   std::vector<const CliCommand*> found;
   for (const CliCommand& command : table) {
     const size_t space = command.name.rfind(' ');
@@ -111,19 +112,21 @@ Result<CommandWords> classify_command_line(const CliTable& table, const std::vec
     if (word.starts_with('-')) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("`{}` has no option {}; options come after the command. `{} --help` lists them",
-                               full_name(group), word.substr(0, word.find('=')), full_name(group))};
+                               command_with_program_name(group), word.substr(0, word.find('=')),
+                               command_with_program_name(group))};
     }
-    const std::vector<const CliCommand*> choices = commands_in(table, group);
+    const std::vector<const CliCommand*> choices = direct_subcommands_of(table, group);
     const auto chosen =
         std::ranges::find(choices, word, [](const CliCommand* command) { return last_word(command->name); });
-    if (chosen == choices.end()) return unknown_command(table, group, word);
+    if (chosen == choices.end()) return unknown_cli_command_error(table, group, word);
     if ((*chosen)->run) return classify_arguments(table, **chosen, words, at + 1, keys);
     group = (*chosen)->name;
   }
   std::vector<std::string_view> names;
-  for (const CliCommand* command : commands_in(table, group)) names.push_back(last_word(command->name));
-  return Error{ErrorCode::kInvalidArgument, fmt::format("`{}` needs one of the commands {}. `{} --help` explains them",
-                                                        full_name(group), fmt::join(names, ", "), full_name(group))};
+  for (const CliCommand* command : direct_subcommands_of(table, group)) names.push_back(last_word(command->name));
+  return Error{ErrorCode::kInvalidArgument,
+               fmt::format("`{}` needs one of the commands {}. `{} --help` explains them",
+                           command_with_program_name(group), fmt::join(names, ", "), command_with_program_name(group))};
 }
 
 }  // namespace cairn::server

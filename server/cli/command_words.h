@@ -22,7 +22,7 @@ Result<CommandWords> classify_command_line(const CliTable& table, const std::vec
                                            const std::vector<std::string_view>& keys);
 
 // Returns the commands and groups that are directly in `group`. An empty name means the top level.
-std::vector<const CliCommand*> commands_in(const CliTable& table, std::string_view group);
+std::vector<const CliCommand*> direct_subcommands_of(const CliTable& table, std::string_view group);
 inline std::string_view last_word(std::string_view name) { return name.substr(name.rfind(' ') + 1); }
 inline bool is_option(const CliArgument& argument) { return argument.name.starts_with('-'); }
 

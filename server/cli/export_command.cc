@@ -93,11 +93,11 @@ struct ExportedKeys {
 };
 
 // The frames are in docs/internals/formats/cuts.md.
-Result<ExportedKeys> receive_file(ClientPipeline& cluster, NewFile& file) {
+Result<ExportedKeys> download_rdb_via_sync(ClientPipeline& cluster, NewFile& file) {
   ProgressBar bar("exporting");
   ExportedKeys keys;
-  CAIRN_TRY_VOID(
-      cluster.send_and_stream_replies(transfer::Request().add({"SYNC"}), [&](std::string_view frame) -> Result<bool> {
+  CAIRN_TRY_VOID(cluster.send_and_stream_replies(
+      transfer::Request().add_command({"SYNC"}), [&](std::string_view frame) -> Result<bool> {
         const ReplyHead head = take_head(frame);
         if (head.type == '-')
           return Error{ErrorCode::kUnavailable, std::string(head.text.substr(head.text.starts_with("ERR ") ? 4 : 0))};
@@ -117,18 +117,19 @@ Result<ExportedKeys> receive_file(ClientPipeline& cluster, NewFile& file) {
   return keys;
 }
 
-Result<void> export_file(const CliInput& input) {
-  CAIRN_TRY(ClientAccess access, client_access_of(input, "--from"));
+Result<void> export_cluster_to_rdb_file(const CliInput& input) {
+  CAIRN_TRY(ClientAccess access, client_access_from_options(input, "--from"));
   const std::string path = input.text("file");
   NewFile file(path);
   CAIRN_TRY_VOID(file.open());
   const RealClock clock;
   ClientPipeline cluster(std::move(access), clock);
-  CAIRN_TRY_VOID(cluster.open());
-  CAIRN_TRY(const std::string chosen, cluster.call(0, {"REPLCONF", "rdb-only", "1", "cairn-for", input.text("--for"),
-                                                       "cairn-lossy", input.has("--lossy") ? "1" : "0"}));
+  CAIRN_TRY_VOID(cluster.connect_to_any_address());
+  CAIRN_TRY(const std::string chosen,
+            cluster.send_and_await_reply(0, {"REPLCONF", "rdb-only", "1", "cairn-for", input.text("--for"),
+                                             "cairn-lossy", input.has("--lossy") ? "1" : "0"}));
   if (chosen.starts_with('-')) return error_in(chosen);
-  CAIRN_TRY(const ExportedKeys keys, receive_file(cluster, file));
+  CAIRN_TRY(const ExportedKeys keys, download_rdb_via_sync(cluster, file));
   CAIRN_TRY_VOID(file.finish());
   fmt::print("exported {} to {} ({})\n", count_text(keys.written, "key"), terminal_text(path), size_text(file.bytes()));
   if (keys.unreadable == 0) return {};
@@ -151,8 +152,8 @@ void add_export_command(CliTable& table) {
   add_client_access_arguments(arguments);
   table.push_back({"export", "write a consistent snapshot of a running cluster to an RDB file", std::move(arguments),
                    false, [](const CliInput& input) -> int {
-                     const Result<void> done = export_file(input);
-                     return done ? kExitClean : print_error_for_exit_code(done.error());
+                     const Result<void> done = export_cluster_to_rdb_file(input);
+                     return done ? kExitClean : print_error_and_get_exit_code(done.error());
                    }});
 }
 

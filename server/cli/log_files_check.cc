@@ -28,7 +28,7 @@ const passwd* service_account_for(const std::string& config_file) {
 }
 
 // Returns the errno with which this process would fail to open or create the file, or 0. It creates nothing.
-int log_file_errno(const LogFile& file) {
+int log_file_write_errno(const LogFile& file) {
   std::error_code error;
   if (std::filesystem::is_directory(file.path, error)) return EISDIR;
   if (::access(file.path.c_str(), W_OK) == 0) return 0;
@@ -41,13 +41,13 @@ int log_file_errno(const LogFile& file) {
 }
 
 // Root may write anywhere, so a child process takes the account and looks. Other users cannot find out, and get 0.
-int log_file_errno_as(const passwd& account, const LogFile& file) {
-  if (::geteuid() != 0) return ::geteuid() == account.pw_uid ? log_file_errno(file) : 0;
+int log_file_write_errno_as(const passwd& account, const LogFile& file) {
+  if (::geteuid() != 0) return ::geteuid() == account.pw_uid ? log_file_write_errno(file) : 0;
   const pid_t child = ::fork();
   if (child == 0) {
     const bool switched = ::initgroups(account.pw_name, account.pw_gid) == 0 && ::setgid(account.pw_gid) == 0 &&
                           ::setuid(account.pw_uid) == 0;
-    ::_exit(switched ? log_file_errno(file) : 0);
+    ::_exit(switched ? log_file_write_errno(file) : 0);
   }
   int status = 0;
   return child > 0 && ::waitpid(child, &status, 0) == child && WIFEXITED(status) ? WEXITSTATUS(status) : 0;
@@ -61,7 +61,7 @@ bool is_in_folder_made_by_systemd(const LogFile& file) {
                                                      folder.parent_path() == "/var/lib/cairn-instances");
 }
 
-bool is_writable_in_sandbox(const LogFile& file) {
+bool is_writable_in_systemd_sandbox(const LogFile& file) {
   constexpr std::string_view kFolders[] = {"/var/log/", "/var/lib/cairn/", "/var/lib/cairn-instances/", "/dev/"};
   return std::ranges::any_of(kFolders, [&](std::string_view folder) { return file.path.native().starts_with(folder); });
 }
@@ -75,7 +75,7 @@ Result<std::vector<std::string>> check_log_files(const std::vector<LogFile>& fil
     if (file.path.empty() || (account != nullptr && is_in_folder_made_by_systemd(file))) continue;
     const std::string subject =
         fmt::format("{}: `{}` is {}", file.origin, file.key, config::visible(file.path.native()));
-    const int failure = account != nullptr ? log_file_errno_as(*account, file) : log_file_errno(file);
+    const int failure = account != nullptr ? log_file_write_errno_as(*account, file) : log_file_write_errno(file);
     const std::string reason = std::generic_category().message(failure);
     if (account == nullptr) {
       if (failure != 0) warnings.push_back(fmt::format("{}, which this user cannot write: {}", subject, reason));
@@ -83,7 +83,7 @@ Result<std::vector<std::string>> check_log_files(const std::vector<LogFile>& fil
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{}, which the service's user {} cannot write: {}. Choose a file in {}", subject,
                                kServiceAccount, reason, kServiceLogFolder)};
-    } else if (!is_writable_in_sandbox(file)) {
+    } else if (!is_writable_in_systemd_sandbox(file)) {
       warnings.push_back(
           fmt::format("{}. The service starts only if its unit lists that folder in ReadWritePaths; {} "
                       "needs no such line",

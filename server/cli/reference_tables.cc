@@ -22,7 +22,7 @@ class NoExecutor final : public Executor {
   void cancel(TimerId) override {}
 };
 
-std::string parameters_of(const Route& route) {
+std::string format_query_parameter_names(const Route& route) {
   std::string names;
   for (const Parameter& parameter : route.parameters) {
     if (route.path.find(fmt::format("{{{}}}", parameter.name)) != std::string_view::npos) continue;
@@ -37,7 +37,7 @@ struct Family {
 };
 
 // The names in `{name="value",...}`. Values have no quotes in them.
-void add_labels(std::string_view line, std::set<std::string>& labels) {
+void collect_metric_label_names(std::string_view line, std::set<std::string>& labels) {
   size_t at = line.find('{');
   while (at != std::string_view::npos) {
     const size_t end = line.find("=\"", ++at);
@@ -55,12 +55,12 @@ std::string key_table() {
   std::string table = "| key | allowed | default | live | what |\n| --- | --- | --- | --- | --- |\n";
   for (const config::KeySpec& key : config::key_specs()) {
     const std::string value = config::value_text(defaults, key);
-    table +=
-        fmt::format("| `{}` | {} | {}| {}| {} |\n", key.name, table_cell(key.range), value.empty() ? "" : value + " ",
-                    key.by_file_only ? "SIGHUP "
-                    : key.reload     ? "yes "
-                                     : "",
-                    table_cell(key.help));
+    table += fmt::format("| `{}` | {} | {}| {}| {} |\n", key.name, escape_markdown_table_cell(key.range),
+                         value.empty() ? "" : value + " ",
+                         key.by_file_only ? "SIGHUP "
+                         : key.reload     ? "yes "
+                                          : "",
+                         escape_markdown_table_cell(key.help));
   }
   return table;
 }
@@ -78,7 +78,7 @@ std::string route_table() {
     const bool part_of_page = !route.path.starts_with("/v1") && route.path.find('.') != std::string_view::npos;
     if (part_of_page) continue;
     table += fmt::format("| `{} {}` | {} | {}| {} |\n", route.method, route.path, to_string(route.access.least),
-                         parameters_of(route), table_cell(route.summary));
+                         format_query_parameter_names(route), escape_markdown_table_cell(route.summary));
   }
   return table;
 }
@@ -97,13 +97,13 @@ std::string metric_table(std::string_view page) {
     } else if (mark == "#" && what == "TYPE" && !families.empty()) {
       words >> families.back().kind;
     } else if (!families.empty()) {
-      add_labels(line, families.back().labels);
+      collect_metric_label_names(line, families.back().labels);
     }
   }
   std::string table = "| metric | kind | labels | what |\n| --- | --- | --- | --- |\n";
   for (const Family& family : families) {
     table += fmt::format("| {} | {} | {}{}| {} |\n", family.name, family.kind, fmt::join(family.labels, ", "),
-                         family.labels.empty() ? "" : " ", table_cell(family.help));
+                         family.labels.empty() ? "" : " ", escape_markdown_table_cell(family.help));
   }
   return table;
 }

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-std::vector<CliArgument> source_options() {
+std::vector<CliArgument> redis_source_cli_options() {
   return {{"--from", "URL", "a running source in place of a file: redis://[USER@]HOST:PORT, or rediss:// for TLS"},
           {"--from-password-file", "FILE",
            "file whose first line is the source's password; default: CAIRN_SOURCE_PASSWORD"},
@@ -15,13 +15,13 @@ std::vector<CliArgument> source_options() {
           {"--spool", "DIR", "keep what the source sends here; default: cairn-spool"}};
 }
 
-Result<transfer::SourceAccess> source_of_options(const CliInput& input, uint64_t patience_s) {
+Result<transfer::SourceAccess> source_access_from_options(const CliInput& input, uint64_t timeout_s) {
   const auto wrong = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
   const std::string url = input.text("--from");
   const bool secure = url.starts_with("rediss://");
   std::string rest = secure || url.starts_with("redis://") ? url.substr(url.find("//") + 2) : "";
   transfer::SourceAccess access;
-  access.patience_s = patience_s;
+  access.patience_s = timeout_s;
   if (const size_t at = rest.rfind('@'); at != std::string::npos) {
     access.user = rest.substr(0, at);
     rest.erase(0, at + 1);
@@ -32,7 +32,7 @@ Result<transfer::SourceAccess> source_of_options(const CliInput& input, uint64_t
   if (rest.empty() || rest.contains('/') || !config::is_address(access.address))
     return wrong("--from takes redis://[USER@]HOST:PORT or rediss://[USER@]HOST:PORT, without a database");
   if (input.has("--from-password-file")) {
-    CAIRN_TRY(access.password, password_of_file(input.text("--from-password-file")));
+    CAIRN_TRY(access.password, read_password_file(input.text("--from-password-file")));
   } else if (const char* variable = std::getenv("CAIRN_SOURCE_PASSWORD")) {
     access.password = variable;
   }
@@ -44,7 +44,7 @@ Result<transfer::SourceAccess> source_of_options(const CliInput& input, uint64_t
   }
   if (!secure && !of_tls.given.empty()) return wrong("--from-cacert, --from-cert and --from-key go with rediss://");
   if (secure) {
-    CAIRN_TRY(access.tls, tls_of_options(of_tls));
+    CAIRN_TRY(access.tls, tls_context_from_options(of_tls));
   }
   return access;
 }

@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-std::vector<CliArgument> source_options();  // --from, and those of its login and TLS
-Result<transfer::SourceAccess> source_of_options(const CliInput& input, uint64_t patience_s);
+std::vector<CliArgument> redis_source_cli_options();  // --from, and those of its login and TLS
+Result<transfer::SourceAccess> source_access_from_options(const CliInput& input, uint64_t timeout_s);
 
 }  // namespace cairn::server

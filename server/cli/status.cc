@@ -15,9 +15,9 @@ using nlohmann::json;
 constexpr int kStatusTimeout = 2;  // in seconds
 constexpr int kRangesTimeout = 5;  // In seconds. A range without a leader takes three to report that.
 
-int run_health(const CliInput& input) {
-  const auto client = AdminClient::of({}, input, false);
-  if (!client) return print_error_for_exit_code(client.error());
+int run_health_probe_command(const CliInput& input) {
+  const auto client = AdminClient::from_cli_options({}, input, false);
+  if (!client) return print_error_and_get_exit_code(client.error());
   const HttpAnswer answer = http_call({client->address, "GET", input.has("--live") ? "/livez" : "/readyz"});
   if (answer.status == 200) return kExitClean;
   const std::string body = answer.body.substr(0, answer.body.find_last_not_of('\n') + 1);
@@ -32,7 +32,7 @@ void add_recovery_message_from_peers(const AdminClient& client, ClusterAnswers& 
   const json& nodes = answers.cluster.at("nodes");
   const bool misses_none = answers.cluster.at("status") != "failing" && nodes.at("reachable") == nodes.at("total");
   if (misses_none || std::ranges::any_of(messages, is_of_recovery)) return;
-  for (const ClusterMember& member : members_of(client).value_or(std::vector<ClusterMember>())) {
+  for (const ClusterMember& member : fetch_cluster_members(client).value_or(std::vector<ClusterMember>())) {
     const Result<json> there = member.client ? member.client->get("/v1/cluster") : member.client.error();
     if (!there) continue;
     for (json message : there->at("messages")) {
@@ -44,7 +44,7 @@ void add_recovery_message_from_peers(const AdminClient& client, ClusterAnswers& 
 }
 
 // Listing the ranges waits for elections, so a cluster status fetched before the list may contradict it.
-Result<ClusterAnswers> ask_for_status(const AdminClient& client) {
+Result<ClusterAnswers> fetch_cluster_status(const AdminClient& client) {
   ClusterAnswers answers;
   CAIRN_TRY(answers.nodes, client.get("/v1/nodes"));
   AdminClient patient = client;
@@ -67,7 +67,7 @@ std::optional<ClusterAnswers> wait_until_healthy(const OperatorCall& call) {
     const json& copies = cluster->at("copies");
     const auto ranges = copies.at("ranges").get<uint64_t>(), lacking = copies.at("short_of_copies").get<uint64_t>();
     if (cluster->at("status") == "ok" && lacking == 0) {
-      if (Result<ClusterAnswers> all = ask_for_status(call.client); all && cluster_status_is_ok(*all))
+      if (Result<ClusterAnswers> all = fetch_cluster_status(call.client); all && cluster_status_is_ok(*all))
         well = std::move(*all);
       if (well) return std::optional<WorkLeft>();
     }
@@ -77,15 +77,16 @@ std::optional<ClusterAnswers> wait_until_healthy(const OperatorCall& call) {
   return well;
 }
 
-Result<bool> show_status(const CliInput& input) {
-  CAIRN_TRY(AdminClient client, AdminClient::of(input.text("node", input.text("--address")), input));
+Result<bool> print_status_and_check_health(const CliInput& input) {
+  CAIRN_TRY(AdminClient client, AdminClient::from_cli_options(input.text("node", input.text("--address")), input));
   client.timeout_s = kStatusTimeout;
   const OperatorCall call{input, client};
   try {
     std::optional<ClusterAnswers> well = wait_until_healthy(call);
-    CAIRN_TRY(const ClusterAnswers answers, well ? Result<ClusterAnswers>(std::move(*well)) : ask_for_status(client));
-    call.show({{"cluster", answers.cluster}, {"nodes", answers.nodes}, {"jobs", answers.jobs}},
-              [&](const json&) { return status_page(answers); });
+    CAIRN_TRY(const ClusterAnswers answers,
+              well ? Result<ClusterAnswers>(std::move(*well)) : fetch_cluster_status(client));
+    call.print_response({{"cluster", answers.cluster}, {"nodes", answers.nodes}, {"jobs", answers.jobs}},
+                        [&](const json&) { return status_page(answers); });
     return cluster_status_is_ok(answers);
   } catch (const json::exception&) {
     return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node does"};
@@ -93,11 +94,12 @@ Result<bool> show_status(const CliInput& input) {
 }
 
 int run_status(const std::vector<CliArgument>& arguments, const CliInput& input) {
-  if (const auto checked = check_numbers(arguments, input); !checked) return print_error_for_exit_code(checked.error());
-  const Result<bool> well = show_status(input);
+  if (const auto checked = check_numeric_arguments(arguments, input); !checked)
+    return print_error_and_get_exit_code(checked.error());
+  const Result<bool> well = print_status_and_check_health(input);
   if (well) return *well ? kExitClean : kExitRunTime;
   if (well.error().code == ErrorCode::kInvalidArgument || input.has("--json"))
-    return print_error_for_exit_code(well.error());
+    return print_error_and_get_exit_code(well.error());
   fmt::print("{}\n", terminal_text(well.error().message));
   return kExitRunTime;
 }
@@ -118,7 +120,7 @@ void add_status_commands(CliTable& table) {
        .summary = "ask the running node of a configuration whether it is ready; needs no token",
        .arguments = {{"--config", "FILE", "YAML file", true}, {"--live", "", "only whether its process answers"}},
        .takes_settings = true,
-       .run = run_health});
+       .run = run_health_probe_command});
 }
 
 }  // namespace cairn::server

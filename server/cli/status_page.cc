@@ -55,7 +55,7 @@ std::string fault_tolerance_text(const json& cluster) {
   return text.empty() ? "no node may fail yet" : "must not fail: " + text;
 }
 
-std::string node_lines(const ClusterAnswers& answers) {
+std::string format_node_status_table(const ClusterAnswers& answers) {
   const bool known = answers.ranges.is_array();
   std::map<uint64_t, NodeWork> work;
   if (known) work = replica_stats_by_node(answers.ranges);
@@ -85,11 +85,11 @@ std::string node_lines(const ClusterAnswers& answers) {
       continue;
     for (size_t i = 0; i < rows.size(); ++i) rows[i].push_back(cells[i]);
   }
-  return aligned_text(std::move(rows));
+  return format_aligned_columns(std::move(rows));
 }
 
 // Lists the jobs, with the blocked ones first.
-std::string job_lines(const json& all) {
+std::string format_job_status_table(const json& all) {
   if (all.empty()) return {};
   auto jobs = all.get<std::vector<json>>();
   std::ranges::stable_partition(jobs, [](const json& job) { return job.at("state") == "blocked"; });
@@ -122,7 +122,7 @@ std::string status_page(const ClusterAnswers& answers) {
       count_text(cluster.at("nodes").at("total").get<uint64_t>(), "node"),
       count_text(cluster.at("copies").at("ranges").get<uint64_t>(), "range"), terminal_safe_string(cluster.at("id")),
       cluster.contains("level") ? fmt::format(" at level {}", cluster.at("level").get<uint64_t>()) : "");
-  text += node_lines(answers) + job_lines(answers.jobs);
+  text += format_node_status_table(answers) + format_job_status_table(answers.jobs);
   for (const json& list : {cluster.at("messages"), cluster.value("notes", json::array())}) {
     for (const json& message : list) {
       text += fmt::format("\n{}: {}\n  {}\n", terminal_safe_string(message.at("severity")),

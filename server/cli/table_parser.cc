@@ -13,12 +13,12 @@
 namespace cairn::server {
 namespace {
 
-int refuse_command_line(std::string_view why) {
+int print_command_line_error(std::string_view why) {
   fmt::print(stderr, "cairnd: {}\n", terminal_text(why));
   return kExitConfiguration;
 }
 
-void add_argument(CLI::App& app, const CliCommand& command, const CliArgument& argument) {
+void register_cli11_argument(CLI::App& app, const CliCommand& command, const CliArgument& argument) {
   const std::string name(argument.name), help(argument.help);
   CLI::Option* option = argument.value.empty() ? app.add_flag(name, help) : app.add_option(name, help);
   option->required(argument.required);
@@ -33,14 +33,14 @@ void add_argument(CLI::App& app, const CliCommand& command, const CliArgument& a
 
 using CommandApps = std::vector<std::pair<const CliCommand*, const CLI::App*>>;
 
-void add_commands(CLI::App& above, const CliTable& table, std::string_view group, CommandApps& apps) {
-  above.require_subcommand(1);
-  for (const CliCommand* command : commands_in(table, group)) {
-    CLI::App* app = above.add_subcommand(std::string(last_word(command->name)), std::string(command->summary));
-    for (const CliArgument& argument : command->arguments) add_argument(*app, *command, argument);
+void register_cli11_subcommands(CLI::App& parent, const CliTable& table, std::string_view group, CommandApps& apps) {
+  parent.require_subcommand(1);
+  for (const CliCommand* command : direct_subcommands_of(table, group)) {
+    CLI::App* app = parent.add_subcommand(std::string(last_word(command->name)), std::string(command->summary));
+    for (const CliArgument& argument : command->arguments) register_cli11_argument(*app, *command, argument);
     if (command->takes_settings) app->footer("Every key of the configuration is an option too: --KEY=VALUE.");
     if (command->run) apps.emplace_back(command, app);
-    if (!command->run) add_commands(*app, table, command->name, apps);
+    if (!command->run) register_cli11_subcommands(*app, table, command->name, apps);
   }
 }
 
@@ -50,17 +50,17 @@ int run_command_line(const CliTable& table, const std::vector<std::string>& word
   std::vector<std::string_view> keys;
   for (const config::KeySpec& key : config::key_specs()) keys.push_back(key.name);
   const Result<CommandWords> sorted = classify_command_line(table, words, keys);
-  if (!sorted) return refuse_command_line(sorted.error().message);
+  if (!sorted) return print_command_line_error(sorted.error().message);
 
   CLI::App root{"Cairn: the Redis API with a replicated, durable, larger-than-memory store", "cairnd"};
   root.set_version_flag("--version", std::string(kVersion));
   CommandApps apps;
-  add_commands(root, table, {}, apps);
+  register_cli11_subcommands(root, table, {}, apps);
   try {
     root.parse(std::vector<std::string>(sorted->words.rbegin(), sorted->words.rend()));
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return root.exit(error);
-    return refuse_command_line(fmt::format("{}. --help tells more", error.what()));
+    return print_command_line_error(fmt::format("{}. --help tells more", error.what()));
   }
   const auto& [command, app] = *std::ranges::find_if(apps, [](const auto& one) { return one.second->parsed(); });
   CliInput input{{}, sorted->settings};
@@ -70,7 +70,7 @@ int run_command_line(const CliTable& table, const std::vector<std::string>& word
     if (!argument.value.empty()) {
       input.given.emplace(argument.name, option->results());
     } else if (bool set = false; !CLI::detail::lexical_cast(option->results().back(), set)) {
-      return refuse_command_line(fmt::format("{} takes no value but true or false", argument.name));
+      return print_command_line_error(fmt::format("{} takes no value but true or false", argument.name));
     } else if (set) {
       input.given[std::string(argument.name)] = {"true"};
     }

@@ -42,7 +42,8 @@ std::optional<uint64_t> parse_non_negative_count(std::string_view text) {
   return parse_integer(text, number) && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
 }
 
-Result<transfer::Choices> choices_of(const CliInput& input, const transfer::TargetFacts& facts, Existing existing) {
+Result<transfer::Choices> import_choices_from_options(const CliInput& input, const transfer::TargetFacts& facts,
+                                                      Existing existing) {
   transfer::Choices choices{{}, existing, input.has("--skip-unsupported")};
   choices.warn = [](const std::string& text) {
     ProgressBar::erase();
@@ -71,23 +72,24 @@ class Transfer {
   explicit Transfer(ClientAccess access) : target(std::move(access), clock) {}
 
   Result<void> connect(const CliInput& input) {
-    CAIRN_TRY_VOID(target.open());
-    CAIRN_TRY(facts, transfer::TargetFacts::of(target));
-    CAIRN_TRY(choices_, choices_of(input, facts, Existing::kReplace));
+    CAIRN_TRY_VOID(target.connect_to_any_address());
+    CAIRN_TRY(facts, transfer::TargetFacts::fetch_from_target(target));
+    CAIRN_TRY(choices_, import_choices_from_options(input, facts, Existing::kReplace));
     if (!input.has("--left-out")) return {};
     list_path_ = input.text("--left-out");
     list_.open(list_path_);
-    return list_ ? Result<void>() : transfer_usage_error(transfer::file_error(list_path_).message);
+    return list_ ? Result<void>() : transfer_usage_error(transfer::errno_error_for_path(list_path_).message);
   }
 
   // Names the keys that are left out, and returns the words that count them in a last line.
   std::string report_left_out(const transfer::LeftOutKeys& keys) {
-    for (const std::string& line : keys.summary()) fmt::print(stderr, "warning: {}\n", terminal_text(line));
+    for (const std::string& line : keys.summary_lines_by_reason())
+      fmt::print(stderr, "warning: {}\n", terminal_text(line));
     if (list_.is_open()) {
       keys.for_each([&](uint64_t database, const std::string& key, const std::string& reason) {
         list_ << database << '\t' << terminal_text(key) << '\t' << reason << '\n';
       });
-      if (!list_.flush()) fmt::print(stderr, "warning: {}\n", transfer::file_error(list_path_).message);
+      if (!list_.flush()) fmt::print(stderr, "warning: {}\n", transfer::errno_error_for_path(list_path_).message);
     }
     return keys.empty() ? "" : fmt::format("; {} left out", count_text(keys.size(), "key"));
   }
@@ -98,7 +100,7 @@ class Transfer {
     choices.existing = existing;
     transfer::ImportSurvey survey(target, facts, choices, clock);
     CAIRN_TRY_VOID(pass("checking", survey));
-    CAIRN_TRY(plan, survey.finish());
+    CAIRN_TRY(plan, survey.validate_and_take_plan());
     for (const auto& [text, times] : plan.warnings)
       fmt::print(stderr, "warning: {}{}\n", terminal_text(text), times > 1 ? fmt::format(" ({} times)", times) : "");
     return {};
@@ -106,8 +108,8 @@ class Transfer {
 
   Result<void> pass(std::string_view work, transfer::Sink& sink) {
     ProgressBar bar(work);
-    CAIRN_TRY_VOID(file.read(facts.piece_bytes(), sink, [&](double share) { bar.show(share); }));
-    return target.wait();
+    CAIRN_TRY_VOID(file.read_all_into_sink(facts.max_piece_bytes(), sink, [&](double share) { bar.show(share); }));
+    return target.wait_for_all_replies();
   }
 
   transfer::LiveJob live(const CliInput& input) {
@@ -137,33 +139,35 @@ Error error_with_advice(Error error, std::string_view advice) {
 }
 
 // The import's name is derived from the file's content, so a second run resumes the first.
-Result<transfer::ImportProgress> open_file_import(Transfer& job) {
+Result<transfer::ImportProgress> open_resumable_file_import(Transfer& job) {
   std::string facts =
-      fmt::format("{} {} {}", job.plan.keys + job.plan.due, job.plan.left_out.size(), job.facts.piece_bytes());
+      fmt::format("{} {} {}", job.plan.keys + job.plan.due, job.plan.left_out.size(), job.facts.max_piece_bytes());
   for (const auto& [from, to] : job.plan.databases) facts += fmt::format(" {}={}", from, to);
   CAIRN_TRY(transfer::ImportProgress following,
-            transfer::ImportProgress::open(job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
-  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_database_can_attach(to));
+            transfer::ImportProgress::resume_or_prepare_import(
+                job.target, fmt::format("file{:016x}", hash64(facts, job.plan.digest))));
+  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.check_keyspace_empty_and_unclaimed(to));
   return following;
 }
 
-Result<void> replay_file(Transfer& job, transfer::ImportProgress& following, transfer::LeftOutKeys& left_out) {
-  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(following.attach(to));
+Result<void> replay_file_into_cluster(Transfer& job, transfer::ImportProgress& progress,
+                                      transfer::LeftOutKeys& left_out) {
+  for (const auto& [from, to] : job.plan.databases) CAIRN_TRY_VOID(progress.attach_database(to));
   CAIRN_TRY_VOID(
       transfer::ClusterSink(job.target, job.plan, Existing::kReplace, job.clock, "").load_scripts_and_functions());
-  transfer::Replay replay(job.target, following, job.plan, left_out);
+  transfer::Replay replay(job.target, progress, job.plan, left_out);
   CAIRN_TRY_VOID(job.pass("importing", replay));
-  CAIRN_TRY_VOID(following.check_databases_still_attached());
-  return following.end();
+  CAIRN_TRY_VOID(progress.check_databases_still_attached());
+  return progress.end_import_on_cluster();
 }
 
-Result<int> import_commands(const CliInput& input, Transfer& job) {
-  auto following = open_file_import(job);
+Result<int> import_aof_commands(const CliInput& input, Transfer& job) {
+  auto following = open_resumable_file_import(job);
   if (!following) return error_with_advice(following.error(), "Nothing was written");
   transfer::LeftOutKeys left_out = job.plan.left_out_keys;
   if (!input.has("--dry-run")) {
     const SigintMessage notice(kGoOnFollowing);
-    if (const Result<void> done = replay_file(job, *following, left_out); !done)
+    if (const Result<void> done = replay_file_into_cluster(job, *following, left_out); !done)
       return error_with_advice(done.error(), kGoOnFollowing);
   }
   const uint64_t keys = job.plan.keys + job.plan.due;
@@ -173,7 +177,7 @@ Result<int> import_commands(const CliInput& input, Transfer& job) {
   return kExitClean;
 }
 
-Result<int> follow_source(const CliInput& input, Transfer& job) {
+Result<int> replicate_from_live_redis(const CliInput& input, Transfer& job) {
   const auto pause_s = parse_non_negative_count(input.text("--pause", "300"));
   if (!pause_s || *pause_s > 86'400) return transfer_usage_error("--pause takes 0 to 86400 seconds");
   const bool terminal = ::isatty(STDERR_FILENO) != 0;
@@ -186,8 +190,9 @@ Result<int> follow_source(const CliInput& input, Transfer& job) {
                terminal ? "" : "\n");
   };
   transfer::SourcePause pause(job.source);
-  const SigintMessage notice(kGoOnFollowing, [&pause] { return pause.abandon(); });
-  const auto done = transfer::import_live(job.live(input), input.has("--switch") ? pause_s : std::nullopt, pause, show);
+  const SigintMessage notice(kGoOnFollowing, [&pause] { return pause.unpause_and_forbid_pausing(); });
+  const auto done = transfer::copy_and_follow_running_source(
+      job.live(input), input.has("--switch") ? pause_s : std::nullopt, pause, show);
   ProgressBar::erase();
   if (!done) return error_with_advice(done.error(), kGoOnFollowing);
   fmt::print("switched: the cluster has all writes of the source, and takes those of your applications{}\n",
@@ -196,7 +201,7 @@ Result<int> follow_source(const CliInput& input, Transfer& job) {
 }
 
 Result<int> abort_imports(Transfer& job) {
-  CAIRN_TRY(const size_t count, transfer::ImportProgress::abort_all(job.target));
+  CAIRN_TRY(const size_t count, transfer::ImportProgress::end_all_imports(job.target));
   fmt::print("{}\n", count == 0 ? "no keyspace follows an import"
                                 : "ended " + count_text(count, "import") + "; the keys that have come so far stay");
   return kExitClean;
@@ -204,8 +209,8 @@ Result<int> abort_imports(Transfer& job) {
 
 // Existing keys are expected when an import of commands resumes. But whether this file has commands is known only after
 // all of it is read.
-Result<void> check_file(Transfer& job, Existing existing) {
-  const auto all = transfer::ImportProgress::databases_of(job.target);
+Result<void> check_file_can_be_imported(Transfer& job, Existing existing) {
+  const auto all = transfer::ImportProgress::fetch_database_imports(job.target);
   const auto follows = [](const auto& one) { return !one.second.import.empty(); };
   if (!all || std::ranges::none_of(*all, follows)) return job.check(existing);
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
@@ -217,12 +222,13 @@ Result<void> check_file(Transfer& job, Existing existing) {
   return job.check(existing);
 }
 
-Result<int> import_source(const CliInput& input, Transfer& job) {
+Result<int> run_import_command(const CliInput& input, Transfer& job) {
   if (input.has("--abort")) return abort_imports(job);
-  if (input.has("--from") && !input.has("--scan")) return follow_source(input, job);
+  if (input.has("--from") && !input.has("--scan")) return replicate_from_live_redis(input, job);
   if (input.has("--scan")) {
-    CAIRN_TRY(transfer::Scanned scanned, transfer::scan_source(job.source, job.live(input).spool, job.clock));
-    CAIRN_TRY(const std::string warning, transfer::check_functions(scanned, job.live(input).choices));
+    CAIRN_TRY(transfer::Scanned scanned,
+              transfer::scan_source_into_temp_file(job.source, job.live(input).spool, job.clock));
+    CAIRN_TRY(const std::string warning, transfer::check_for_unreadable_functions(scanned, job.live(input).choices));
     if (!warning.empty()) fmt::print(stderr, "warning: {}\n", terminal_text(warning));
     job.file = std::move(scanned.file);
   }
@@ -230,10 +236,10 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   const Existing existing = choice == "fail"   ? Existing::kFail
                             : choice == "skip" ? Existing::kSkip
                                                : Existing::kReplace;
-  if (const Result<void> checked = check_file(job, existing); !checked)
+  if (const Result<void> checked = check_file_can_be_imported(job, existing); !checked)
     return error_with_advice(checked.error(), "Nothing was written");
-  if (job.plan.commands != 0) return import_commands(input, job);
-  if (const Result<void> checked = transfer::check_no_eviction(job.target, job.plan); !checked)
+  if (job.plan.commands != 0) return import_aof_commands(input, job);
+  if (const Result<void> checked = transfer::check_target_eviction_disabled(job.target, job.plan); !checked)
     return error_with_advice(checked.error(), "Nothing was written");
   const auto tell = [&](std::string_view verb, uint64_t keys, uint64_t due, uint64_t kept) {
     const size_t libraries = job.plan.libraries.size();
@@ -256,18 +262,19 @@ Result<int> import_source(const CliInput& input, Transfer& job) {
   return tell("imported", sink.counts().written, sink.counts().due, sink.counts().kept);
 }
 
-int print_verification_summary(uint64_t keys, uint64_t differences, std::string_view left_out, uint64_t restless = 0) {
+int print_verification_summary(uint64_t keys, uint64_t differences, std::string_view left_out,
+                               uint64_t unstable_keys = 0) {
   fmt::print("compared {}: {}{}{}\n", count_text(keys, "key"),
-             differences != 0 ? count_text(differences, "difference")
-             : restless != 0  ? "no difference"
-                              : "all equal",
-             restless == 0 ? "" : fmt::format("; {} changed too often to be compared", restless), left_out);
+             differences != 0     ? count_text(differences, "difference")
+             : unstable_keys != 0 ? "no difference"
+                                  : "all equal",
+             unstable_keys == 0 ? "" : fmt::format("; {} changed too often to be compared", unstable_keys), left_out);
   return differences == 0 ? kExitClean : kExitRunTime;
 }
 
-Result<int> verify_source(const CliInput& input, Transfer& job) {
+Result<int> compare_source_with_cluster(const CliInput& input, Transfer& job) {
   if (input.has("--from")) {
-    CAIRN_TRY(const transfer::LiveVerdict verdict, transfer::compare_live(job.live(input)));
+    CAIRN_TRY(const transfer::LiveVerdict verdict, transfer::compare_with_running_source(job.live(input)));
     for (const std::string& line : verdict.differences) fmt::print("{}\n", terminal_text(line));
     return print_verification_summary(verdict.keys, verdict.differences.size(), job.report_left_out(verdict.left_out),
                                       verdict.restless);
@@ -285,11 +292,11 @@ Result<int> verify_source(const CliInput& input, Transfer& job) {
     fmt::print("{}\n", terminal_text(line));
   });
   CAIRN_TRY_VOID(job.pass("comparing", comparison));
-  CAIRN_TRY_VOID(comparison.finish());
+  CAIRN_TRY_VOID(comparison.compare_extra_keys_and_libraries());
   return print_verification_summary(job.plan.keys, differences, job.report_left_out(job.plan.left_out_keys));
 }
 
-Result<void> check_options(const CliInput& input) {
+Result<void> check_transfer_option_conflicts(const CliInput& input) {
   if (int{input.has("file")} + int{input.has("--from")} + int{input.has("--abort")} != 1)
     return transfer_usage_error("name one source: a file, or --from");
   const auto needs = [&](std::string_view option, bool good, std::string_view what) -> Result<void> {
@@ -297,7 +304,8 @@ Result<void> check_options(const CliInput& input) {
                                       : transfer_usage_error(fmt::format("{} goes with {}", option, what));
   };
   const bool follows = input.has("--from") && !input.has("--scan");
-  for (const CliArgument& option : source_options()) CAIRN_TRY_VOID(needs(option.name, input.has("--from"), "--from"));
+  for (const CliArgument& option : redis_source_cli_options())
+    CAIRN_TRY_VOID(needs(option.name, input.has("--from"), "--from"));
   for (const char* option : {"--existing", "--dry-run"})
     CAIRN_TRY_VOID(needs(option, input.has("file") || input.has("--scan"), "a file or --scan"));
   CAIRN_TRY_VOID(needs("--left-out", input.has("--skip-unsupported"), "--skip-unsupported"));
@@ -306,12 +314,13 @@ Result<void> check_options(const CliInput& input) {
   return needs("--pause", input.has("--switch"), "--switch");
 }
 
-CliCommand transfer_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
-                            Result<int> (*work)(const CliInput&, Transfer&)) {
+CliCommand make_transfer_cli_command(std::string_view name, std::string_view summary,
+                                     std::vector<CliArgument> arguments,
+                                     Result<int> (*work)(const CliInput&, Transfer&)) {
   arguments.insert(arguments.begin(),
                    {{"file", "FILE", "RDB file, append-only file or appendonlydir of Redis or Valkey, also gzipped"},
                     {"--to", "HOST:PORT,...", "client port of any node; further ones take over if it fails", true}});
-  std::ranges::copy(source_options(), std::back_inserter(arguments));
+  std::ranges::copy(redis_source_cli_options(), std::back_inserter(arguments));
   arguments.insert(
       arguments.end(),
       {{"--db", "NUMBER=KEYSPACE", "that database belongs in the keyspace of this name or number", false, true},
@@ -319,26 +328,26 @@ CliCommand transfer_command(std::string_view name, std::string_view summary, std
        {"--left-out", "FILE", "write the database, the name and the reason of each key that is left out"}});
   add_client_access_arguments(arguments);
   const auto attempt = [work](const CliInput& input) -> Result<int> {
-    CAIRN_TRY_VOID(check_options(input));
-    CAIRN_TRY(const ClientAccess access, client_access_of(input, "--to"));
+    CAIRN_TRY_VOID(check_transfer_option_conflicts(input));
+    CAIRN_TRY(const ClientAccess access, client_access_from_options(input, "--to"));
     Transfer job(access);
     if (input.has("file")) {
       CAIRN_TRY(job.file, transfer::SourceFile::open(input.text("file")));
     } else if (input.has("--from")) {
-      CAIRN_TRY(job.source, source_of_options(input, access.patience_s));
+      CAIRN_TRY(job.source, source_access_from_options(input, access.patience_s));
     }
     CAIRN_TRY_VOID(job.connect(input));
     return work(input, job);
   };
   return {name, summary, std::move(arguments), false, [attempt](const CliInput& input) {
             const Result<int> code = attempt(input);
-            return code ? *code : print_error_for_exit_code(code.error());
+            return code ? *code : print_error_and_get_exit_code(code.error());
           }};
 }
 
 }  // namespace
 
-Result<ClientAccess> client_access_of(const CliInput& input, std::string_view option) {
+Result<ClientAccess> client_access_from_options(const CliInput& input, std::string_view option) {
   ClientAccess access;
   const std::string list = input.text(option);
   for (const auto part : std::views::split(list, ',')) access.addresses.emplace_back(std::string_view(part));
@@ -348,10 +357,10 @@ Result<ClientAccess> client_access_of(const CliInput& input, std::string_view op
   if (access.patience_s == 0 || access.patience_s > 86'400)
     return transfer_usage_error("--timeout takes 1 to 86400 seconds");
   if (input.has("--tls") || input.has("--cacert") || input.has("--cert") || input.has("--key")) {
-    CAIRN_TRY(access.tls, tls_of_options(input));
+    CAIRN_TRY(access.tls, tls_context_from_options(input));
   }
   access.user = input.text("--user");
-  CAIRN_TRY(access.password, password_of_options(input));
+  CAIRN_TRY(access.password, password_from_file_or_env(input));
   return access;
 }
 
@@ -367,23 +376,23 @@ void add_client_access_arguments(std::vector<CliArgument>& arguments) {
 }
 
 void add_transfer_commands(CliTable& table) {
-  table.push_back(
-      transfer_command("import", "write the keys and functions of a file or a running Redis into a cluster",
-                       {{"--existing",
-                         "CHOICE",
-                         "for keys that the cluster has; default: fail",
-                         false,
-                         false,
-                         {"fail", "skip", "replace"}},
-                        kDryRunOption,
-                        {"--switch", "", "catch up with --from, pause its writes, and end the import"},
-                        {"--pause", "SECONDS", "of --switch; 0: you have stopped the writes; default: 300"},
-                        {"--scan", "", "copy --from once, by SCAN and DUMP; nothing may write to it"},
-                        {"--abort", "", "end all unfinished imports of commands, so that their keyspaces take writes"}},
-                       import_source));
-  table.push_back(transfer_command("verify",
-                                   "compare an RDB file or a running Redis with a cluster; exit code 1 if they differ",
-                                   {}, verify_source));
+  table.push_back(make_transfer_cli_command(
+      "import", "write the keys and functions of a file or a running Redis into a cluster",
+      {{"--existing",
+        "CHOICE",
+        "for keys that the cluster has; default: fail",
+        false,
+        false,
+        {"fail", "skip", "replace"}},
+       kDryRunOption,
+       {"--switch", "", "catch up with --from, pause its writes, and end the import"},
+       {"--pause", "SECONDS", "of --switch; 0: you have stopped the writes; default: 300"},
+       {"--scan", "", "copy --from once, by SCAN and DUMP; nothing may write to it"},
+       {"--abort", "", "end all unfinished imports of commands, so that their keyspaces take writes"}},
+      run_import_command));
+  table.push_back(make_transfer_cli_command(
+      "verify", "compare an RDB file or a running Redis with a cluster; exit code 1 if they differ", {},
+      compare_source_with_cluster));
 }
 
 }  // namespace cairn::server

@@ -11,7 +11,7 @@ struct ClientAccess;
 // Adds the options shared by all commands that connect to a client port. Below, `option` is the name of the option that
 // gives the addresses.
 void add_client_access_arguments(std::vector<CliArgument>& arguments);
-Result<ClientAccess> client_access_of(const CliInput& input, std::string_view option);
+Result<ClientAccess> client_access_from_options(const CliInput& input, std::string_view option);
 
 // The commands exit with 2 if an argument or the login is wrong, and with 1 after any other error or a difference.
 void add_transfer_commands(CliTable& table);

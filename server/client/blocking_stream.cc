@@ -91,21 +91,22 @@ bool BlockingStream::tls_handshake() {
   if (!tls_) return true;
   do {
     tls_->continue_tls_handshake();
-    flush();
+    send_pending_tls_records();
   } while (tls_->state() == TlsStream::State::kShaking && receive_tls_records());
   return tls_->state() == TlsStream::State::kOpen;
 }
 
 bool BlockingStream::send(std::string_view bytes) {
   if (!tls_) return send_raw(bytes);
-  tls_->write(bytes);
-  return flush();
+  tls_->encrypt_to_output(bytes);
+  return send_pending_tls_records();
 }
 
 size_t BlockingStream::receive(std::span<char> space) {
   if (!tls_) return receive_raw(space);
   size_t got = 0;
-  while ((got = tls_->read(space)) == 0 && tls_->state() == TlsStream::State::kOpen && receive_tls_records()) continue;
+  while ((got = tls_->read_plaintext(space)) == 0 && tls_->state() == TlsStream::State::kOpen && receive_tls_records())
+    continue;
   return got;
 }
 
@@ -114,7 +115,7 @@ void BlockingStream::set_receive_timeout(uint64_t ms) const {
   ::setsockopt(fd_, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
 }
 
-std::string BlockingStream::failure() const { return tls_ ? tls_->failure() : std::string(); }
+std::string BlockingStream::tls_failure_reason() const { return tls_ ? tls_->failure() : std::string(); }
 
 bool BlockingStream::send_raw(std::string_view bytes) const {
   while (!bytes.empty()) {
@@ -139,10 +140,10 @@ bool BlockingStream::receive_tls_records() {
   return got > 0;
 }
 
-bool BlockingStream::flush() {
+bool BlockingStream::send_pending_tls_records() {
   const std::string_view records = tls_->output();
   const bool sent = send_raw(records);
-  tls_->sent(records.size());
+  tls_->consume_sent_output(records.size());
   return sent;
 }
 

@@ -35,13 +35,13 @@ class BlockingStream {
 
   bool timed_out() const { return timed_out_; }        // Whether the last wait for bytes ended by its timeout.
   const TlsStream* tls() const { return tls_.get(); }  // Null for a plain connection.
-  std::string failure() const;                         // Says why TLS has failed, or is empty.
+  std::string tls_failure_reason() const;              // Says why TLS has failed, or is empty.
 
  private:
   bool send_raw(std::string_view bytes) const;
   size_t receive_raw(std::span<char> space);
   bool receive_tls_records();
-  bool flush();
+  bool send_pending_tls_records();
 
   const int fd_;
   const std::unique_ptr<TlsStream> tls_;

@@ -12,7 +12,7 @@ std::optional<Consistency> parse_consistency(std::string_view name) {
   return std::nullopt;
 }
 
-std::string_view consistency_refusal(consensus::Protocol protocol, Consistency level) {
+std::string_view unsupported_consistency_error(consensus::Protocol protocol, Consistency level) {
   if (level == Consistency::kStrong && is_convergent(protocol))
     return "ERR the consistency STRONG needs a keyspace with one leader; QUORUM and ALL are the strongest here";
   if (level == Consistency::kLocal && protocol != consensus::Protocol::kSites)

@@ -19,6 +19,6 @@ constexpr std::string_view to_string(Consistency level) { return kConsistencyNam
 std::optional<Consistency> parse_consistency(std::string_view name);  // The name may be in any case.
 
 // The error for a level that the protocol cannot give. Empty: it can.
-std::string_view consistency_refusal(consensus::Protocol protocol, Consistency level);
+std::string_view unsupported_consistency_error(consensus::Protocol protocol, Consistency level);
 
 }  // namespace cairn::server

@@ -21,14 +21,14 @@ namespace cairn::server {
 bool has_databases(const sharding::RangeDescriptor& range) { return range.whole && is_default(range.keyspace_id); }
 bool has_databases(const EvalContext& ctx) { return ctx.rows.range != nullptr && has_databases(*ctx.rows.range); }
 
-uint32_t number_of(const EvalContext& ctx) {
+uint32_t selected_database_number(const EvalContext& ctx) {
   return (ctx.rows.range != nullptr ? ctx.rows.range->number : 0) + ctx.database;
 }
 
 namespace {
 // A command may have events for a feed and no effects, and then still needs a log entry. A transaction across ranges
 // needs no such care, because it sends a share for events alone.
-EvalStatus evaluate_with_feed(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+EvalStatus evaluate_and_log_feed_events(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   if (ctx.rows.range->feed.empty()) return spec.evaluate(ctx, argv);
   const size_t before = ctx.rows.written().count;
   const EvalStatus status = spec.evaluate(ctx, argv);
@@ -40,12 +40,12 @@ EvalStatus evaluate_with_feed(EvalContext& ctx, const CommandSpec& spec, Argv ar
 // Evaluates a command that an import's write fence (fence.h) may affect. A read may delete expired keys so that it sees
 // them as absent. In a fenced keyspace those deletions are rolled back.
 EvalStatus evaluate_under_import_fence(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
-  const FencedWriter writer = FencedWriter::of(spec, argv, ctx.rows.level);
-  if (const std::string_view refusal = fence_refusal(ctx.rows.import, writer); !refusal.empty())
+  const FencedWriter writer = FencedWriter::classify_command(spec, argv, ctx.rows.level);
+  if (const std::string_view refusal = import_fence_error(ctx.rows.import, writer); !refusal.empty())
     return fail(ctx, refusal);
   ctx.rows.importing = ctx.rows.import != 0 && writer.kind != FencedWriter::Kind::kReader;
   const size_t before = ctx.rows.written().count;
-  const EvalStatus status = evaluate_with_feed(ctx, spec, argv);
+  const EvalStatus status = evaluate_and_log_feed_events(ctx, spec, argv);
   const bool undone = status == EvalStatus::kDone && bars_writes(ctx.rows) && ctx.rows.written().count != before;
   return undone ? EvalStatus::kRefused : status;
 }
@@ -57,14 +57,14 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
   rows.importing = rows.crossed_slots = rows.listed_keys = false;
   rows.has_all_keys = place.needs_all_keys;
   if (rows.range->whole || !rows.range->fenced.empty()) {
-    if (const Answered answered = enter_database_and_admit_command(ctx, spec, argv, place.database)) return *answered;
+    if (const Answered answered = enter_database_and_check_command(ctx, spec, argv, place.database)) return *answered;
   }
   if (rows.cache.full && takes_room(spec, argv)) return fail(ctx, kOutOfMemory);
-  if (rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(rows, spec, argv))
+  if (rows.cache.evicts_above_bytes != 0 && has_value_above_size_limit(rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
   // Without a fence, only the commands that can carry the number of an import have to be judged.
   const bool meets_fence = rows.import != 0 || is_exec(spec) || spec.evaluate == &evaluate_flush_of_range;
-  return meets_fence ? evaluate_under_import_fence(ctx, spec, argv) : evaluate_with_feed(ctx, spec, argv);
+  return meets_fence ? evaluate_under_import_fence(ctx, spec, argv) : evaluate_and_log_feed_events(ctx, spec, argv);
 }
 
 namespace {
@@ -111,7 +111,7 @@ EvalStatus save_database_ids_and_reply(EvalContext& ctx, const DatabaseIds& all,
 
 EvalStatus swap_databases(EvalContext& ctx, Argv argv) {
   uint8_t first = 0, second = 0;
-  const std::string_view error = parse_swap(argv, has_databases(ctx) ? kDatabases : 1, first, second);
+  const std::string_view error = parse_swapdb_arguments(argv, has_databases(ctx) ? kDatabases : 1, first, second);
   if (!error.empty()) return fail(ctx, error);
   auto all = DatabaseIds::read(ctx.rows);
   if (!all) return EvalStatus::kNeedsRows;
@@ -156,13 +156,13 @@ Answered persist_database_ids_on_write(EvalContext& ctx) {
   return std::nullopt;
 }
 
-EvalStatus refuse_fenced(EvalContext& ctx) {
+EvalStatus reject_key_of_other_keyspace(EvalContext& ctx) {
   ctx.reply.error(kFenced);
   return EvalStatus::kRefused;
 }
 }  // namespace
 
-bool is_fenced(const EvalContext& ctx, std::string_view key) {
+bool is_key_routed_to_other_keyspace(const EvalContext& ctx, std::string_view key) {
   return ctx.database == 0 && ctx.rows.range != nullptr &&
          std::ranges::any_of(ctx.rows.range->fenced,
                              [&](const std::string& prefix) { return key.starts_with(prefix); });
@@ -178,7 +178,7 @@ Answered enter_database(EvalContext& ctx, uint8_t database) {
 }
 
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command) {
-  if (number == number_of(ctx)) return std::nullopt;
+  if (number == selected_database_number(ctx)) return std::nullopt;
   if (!has_databases(ctx) && number >= 0 && number < kDatabases)
     return fail(ctx, "ERR " + std::string(command) + " cannot reach another keyspace");
   if (!has_databases(ctx) || ctx.rows.level < kDatabasesLevel || number < 0 || number >= kDatabases)
@@ -189,19 +189,21 @@ Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view comma
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   if (ctx.rows.range != nullptr && !ctx.rows.range->fenced.empty() && spec.place != CommandPlace::kHome) {
     bool fenced = false;
-    for_each_key(spec, argv, [&](std::string_view key) { fenced = fenced || is_fenced(ctx, key); });
-    if (fenced) return refuse_fenced(ctx);
+    for_each_key(spec, argv,
+                 [&](std::string_view key) { fenced = fenced || is_key_routed_to_other_keyspace(ctx, key); });
+    if (fenced) return reject_key_of_other_keyspace(ctx);
   }
-  if (ctx.rows.cache.evicts_above_bytes != 0 && brings_value_above_limit(ctx.rows, spec, argv))
+  if (ctx.rows.cache.evicts_above_bytes != 0 && has_value_above_size_limit(ctx.rows, spec, argv))
     return fail(ctx, kValueAboveLimit);
   return (spec.flags & kWrite) != 0 ? persist_database_ids_on_write(ctx) : std::nullopt;
 }
 
 Answered admit_write(EvalContext& ctx, std::string_view key) {
-  return is_fenced(ctx, key) ? refuse_fenced(ctx) : persist_database_ids_on_write(ctx);
+  return is_key_routed_to_other_keyspace(ctx, key) ? reject_key_of_other_keyspace(ctx)
+                                                   : persist_database_ids_on_write(ctx);
 }
 
-Answered enter_database_and_admit_command(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database) {
+Answered enter_database_and_check_command(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database) {
   if (&spec == &kExpireDueCommand || &spec == &kEvictCommand)
     return has_databases(ctx) ? enter_database_by_keyspace_id(ctx) : std::nullopt;
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, database) : std::nullopt) return answered;
@@ -214,7 +216,7 @@ EvaluateFn database_command(const CommandSpec& spec) {
   return spec.evaluate == &evaluate_flushdb ? &flush_selected_database : nullptr;
 }
 
-bool changes_databases(const CommandSpec& spec, Argv argv) {
+bool is_database_swap_or_flush(const CommandSpec& spec, Argv argv) {
   if ((spec.flags & kWrite) == 0) return false;
   if (!is_exec(spec)) return &spec == &kSwapDatabasesCommand || spec.place == CommandPlace::kEverywhere;
   return argv.size() > 2 && std::ranges::any_of(argv.subspan(2), [](std::string_view command) {
@@ -238,7 +240,7 @@ EvalStatus evaluate_flushdb(EvalContext& ctx, Argv argv) {
   return all->stored ? flush_selected_database(ctx, argv.first(1)) : evaluate_flush(ctx, argv);
 }
 
-std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second) {
+std::string_view parse_swapdb_arguments(Argv argv, int64_t databases, uint8_t& first, uint8_t& second) {
   int64_t a = 0, b = 0;
   if (!parse_integer(argv[1], a) || a != static_cast<int32_t>(a)) return "ERR invalid first DB index";
   if (!parse_integer(argv[2], b) || b != static_cast<int32_t>(b)) return "ERR invalid second DB index";

@@ -27,20 +27,20 @@ inline constexpr std::string_view kFenced =
 bool has_databases(const sharding::RangeDescriptor& range);
 bool has_databases(const EvalContext& ctx);
 // The database number, as SELECT takes it, in which the evaluation runs.
-uint32_t number_of(const EvalContext& ctx);
+uint32_t selected_database_number(const EvalContext& ctx);
 
 // Switches `ctx` to that database. Requires: has_databases(ctx).
 Answered enter_database(EvalContext& ctx, uint8_t database);
 // Enters a database by the number that a client has sent. A keyspace without databases takes only its own number.
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command);
 // Whether a prefix rule gives the key to another keyspace.
-bool is_fenced(const EvalContext& ctx, std::string_view key);
+bool is_key_routed_to_other_keyspace(const EvalContext& ctx, std::string_view key);
 // Checks a client's command before it runs, also in a script or transaction. The command is refused if a prefix rule
 // assigns one of its keys to another keyspace.
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv);
 Answered admit_write(EvalContext& ctx, std::string_view key);  // Does what admit() does, for the write of one key.
 
-Answered enter_database_and_admit_command(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
+Answered enter_database_and_check_command(EvalContext& ctx, const CommandSpec& spec, Argv argv, uint8_t database);
 // Evaluates a command in the keyspace and slot that `place` names. Every evaluation on a replica begins here.
 EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowView& rows, RespWriter& reply,
                        KeyLookups& lookups);
@@ -50,10 +50,10 @@ EvalStatus evaluate_at(KeyPlace place, const CommandSpec& spec, Argv argv, RowVi
 EvaluateFn database_command(const CommandSpec& spec);
 // Whether the command swaps or flushes databases, also in a transaction. Such commands run one after another, as if
 // kDatabasesRow were their key.
-bool changes_databases(const CommandSpec& spec, Argv argv);
+bool is_database_swap_or_flush(const CommandSpec& spec, Argv argv);
 EvalStatus evaluate_select(EvalContext& ctx, Argv argv);
 // Parses the arguments of SWAPDB. Returns the error in Redis' words, or nothing.
-std::string_view parse_swap(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);
+std::string_view parse_swapdb_arguments(Argv argv, int64_t databases, uint8_t& first, uint8_t& second);
 
 extern const CommandSpec kSwapDatabasesCommand;  // Its arguments are those of SWAPDB.
 // Replies with the number of keys. scripting/keyless_commands.cc counts them.

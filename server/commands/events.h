@@ -30,10 +30,10 @@ std::optional<uint32_t> parse_event_classes(std::string_view letters);  // None:
 std::string event_classes_text(uint32_t classes);                       // Returns the letters as CONFIG GET shows them.
 
 // Returns what RowView::events needs for the feed of a range. Requires: the range has had one.
-uint32_t classes_for_feed(const sharding::RangeDescriptor& range);
-void send_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key);
+uint32_t event_classes_needed_by_feed(const sharding::RangeDescriptor& range);
+void emit_keyspace_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key);
 // Sends an event to the feed alone. That is for a change of which Redis sends no notification.
-void send_feed_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key);
+void send_feed_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key);
 // Tells the feed, if there is one, that keys have changed without events. `erases_queue`: its own rows have gone too.
 void send_feed_gap(EvalContext& ctx, std::string_view reason, bool erases_queue);
 // Events enter the queue with the log entry of their command. If a command has events and no effects, as a SET whose
@@ -46,7 +46,7 @@ inline bool notifies(const EvalContext& ctx, uint32_t classes) { return (ctx.row
 // Queues a keyspace notification. It is sent when the evaluation's writes are committed, and never if they are undone.
 inline void notify(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
   if (notifies(ctx, of)) [[unlikely]]
-    send_event(ctx, of, event, key);
+    emit_keyspace_event(ctx, of, event, key);
 }
 
 }  // namespace cairn::server

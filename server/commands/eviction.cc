@@ -76,7 +76,7 @@ bool takes_room(const CommandSpec& spec, Argv argv) {
 }
 
 // All that follows the only key of a command belongs to its value, and each row of that value repeats the key.
-bool brings_value_above_limit(const RowView& rows, const CommandSpec& spec, Argv argv) {
+bool has_value_above_size_limit(const RowView& rows, const CommandSpec& spec, Argv argv) {
   if (is_internal(spec.name) || spec.first_key == 0 || (spec.flags & kRunsScripts) != 0 || !takes_room(spec, argv))
     return false;
   const auto key_at = static_cast<size_t>(spec.first_key);

@@ -23,7 +23,7 @@ inline bool is_above_limit(const RowView& rows, uint64_t value_bytes) {
   return rows.cache.evicts_above_bytes != 0 && value_bytes > rows.cache.evicts_above_bytes && rows.import == 0;
 }
 // Whether the arguments of a client's command bring such a value.
-bool brings_value_above_limit(const RowView& rows, const CommandSpec& spec, Argv argv);
+bool has_value_above_size_limit(const RowView& rows, const CommandSpec& spec, Argv argv);
 
 // Deletes keys, in their order, until enough bytes are freed. The leader of a range sends it to itself, with the id in
 // the keys' rows as its keyspace. Its words are its name, an EvictionRequest and the keys. Its reply is an Evicted.

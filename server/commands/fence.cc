@@ -17,7 +17,7 @@ constexpr auto kExemptCommands = std::to_array<std::string_view>({
 });
 }  // namespace
 
-FencedWriter FencedWriter::of(const CommandSpec& spec, Argv argv, uint32_t level) {
+FencedWriter FencedWriter::classify_command(const CommandSpec& spec, Argv argv, uint32_t level) {
   if (const auto step = is_exec(spec) && argv.size() >= 4 ? ImportStep::decode(argv[2]) : std::nullopt)
     return {CAIRN_PLANTED("restore-without-fence") ? Kind::kExempt : Kind::kWriter, step->import};
   if ((spec.flags & kWrite) == 0 || is_exec(spec) || (spec.flags & kRunsScripts) != 0) return {};
@@ -36,7 +36,7 @@ FencedWriter FencedWriter::of(const CommandSpec& spec, Argv argv, uint32_t level
   return {is_exempt ? Kind::kExempt : Kind::kWriter};
 }
 
-std::string_view fence_refusal(uint64_t fence, FencedWriter writer) {
+std::string_view import_fence_error(uint64_t fence, FencedWriter writer) {
   if (writer.kind != FencedWriter::Kind::kWriter || writer.import == fence) return {};
   return writer.import == 0 ? kFollowsImport : kOtherImport;
 }

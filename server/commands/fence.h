@@ -2,8 +2,8 @@
 // (docs/design/backups.md#fencing). A fence is a value of RowView::import: 0 lets only clients write,
 // and any other number only the import that has it. Pure.
 //
-// Invariant: effects enter a log only under the fence under which they were evaluated, and only if fence_refusal() has
-// admitted their command under that fence.
+// Invariant: effects enter a log only under the fence under which they were evaluated, and only if import_fence_error()
+// has admitted their command under that fence.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 namespace cairn::server {
 
-// Classifies a command for fence_refusal().
+// Classifies a command for import_fence_error().
 struct FencedWriter {
   enum class Kind : uint8_t {
     // The command is no write. A script or a transaction of a client is none either, until it calls one.
@@ -25,11 +25,11 @@ struct FencedWriter {
   uint64_t import = 0;  // The import or restore that has sent the write. 0: a client has.
 
   // `level` is the format level of the cluster.
-  static FencedWriter of(const CommandSpec& spec, Argv argv, uint32_t level);
+  static FencedWriter classify_command(const CommandSpec& spec, Argv argv, uint32_t level);
 };
 
 // Returns the error with which the fence refuses the command, or an empty text.
-std::string_view fence_refusal(uint64_t fence, FencedWriter writer);
+std::string_view import_fence_error(uint64_t fence, FencedWriter writer);
 
 // Says whether effects that were evaluated earlier or on another node may enter the log now. If not, their command is
 // evaluated again, so that it meets the present fence.

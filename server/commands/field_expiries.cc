@@ -14,7 +14,7 @@ namespace {
 constexpr char kByNamePart = 'f', kByTimePart = 't';
 }
 
-void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value) {
+void delete_field_value_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value) {
   if (!value.chunked) return;
   std::string prefix;
   sharding::append_element_chunk_prefix(prefix, key.key_prefix(), hash.version, value.version);
@@ -38,14 +38,14 @@ void FieldExpiries::write_hash_meta(const MetaRow& hash) {
   key_.put_meta(row);
 }
 
-std::optional<uint64_t> FieldExpiries::find(std::string_view name) {
+std::optional<uint64_t> FieldExpiries::find_expiry_ms(std::string_view name) {
   if (key_.meta().first_due.ms == 0) return 0;
   const RowResult row = ctx_.rows.get(row_prefix(kByNamePart) += name);
   if (row.state == RowState::kNeedsRows) return std::nullopt;
   return row.state == RowState::kFound ? Decoder(row.value).varint() : 0;
 }
 
-std::optional<FieldExpiries::Ahead> FieldExpiries::look_ahead() {
+std::optional<FieldExpiries::Ahead> FieldExpiries::count_expired_and_find_next() {
   constexpr uint64_t kRowsAtOnce = 64;
   Ahead ahead;
   if (key_.meta().first_due.ms == 0) return ahead;
@@ -65,8 +65,8 @@ std::optional<FieldExpiries::Ahead> FieldExpiries::look_ahead() {
   return ahead;
 }
 
-bool FieldExpiries::set(std::string_view name, uint64_t ms) {
-  const auto before = find(name);
+bool FieldExpiries::set_or_clear_expiry(std::string_view name, uint64_t ms) {
+  const auto before = find_expiry_ms(name);
   if (!before || *before == ms) return before.has_value();
   const FieldDue due{ms, hash32(name)};
   if (*before != 0) ctx_.rows.remove(expiry_order_row_key({*before, due.name_hash}, name));
@@ -85,17 +85,17 @@ bool FieldExpiries::set(std::string_view name, uint64_t ms) {
   return true;
 }
 
-bool FieldExpiries::delete_due(size_t most) {
+bool FieldExpiries::delete_due(size_t max_fields) {
   MetaRow hash = key_.meta();
   storage::RowPage page{.prefix = row_prefix(kByTimePart),
                         .start_after = expiry_order_row_key(std::exchange(hash.first_due, {}), {}),
                         .start_included = true,
-                        .rows_max = most + 1};
+                        .rows_max = max_fields + 1};
   std::vector<std::pair<FieldDue, std::string>> due;
   const auto look = [&](std::string_view row, std::string_view) {
     Decoder in(row.substr(page.prefix.size()));
     const FieldDue at{std::byteswap(in.u64()), std::byteswap(in.u32())};
-    const bool goes = at.ms <= ctx_.rows.expired_by_ms() && due.size() < most;
+    const bool goes = at.ms <= ctx_.rows.expired_by_ms() && due.size() < max_fields;
     goes ? void(due.emplace_back(at, in.rest())) : void(hash.first_due = at);
     return goes;
   };
@@ -113,7 +113,8 @@ bool FieldExpiries::delete_due(size_t most) {
     if (hash.long_values) {
       const RowResult row = ctx_.rows.get(key_.element_key(hash.version, name));
       complete = complete && row.state != RowState::kNeedsRows;
-      if (ElementValue value; decode_element(hash.encoding, row.value, value)) drop_chunks(ctx_, key_, hash, value);
+      if (ElementValue value; decode_element(hash.encoding, row.value, value))
+        delete_field_value_chunks(ctx_, key_, hash, value);
     }
     ctx_.rows.remove(key_.element_key(hash.version, name));
     ctx_.rows.remove(row_prefix(kByNamePart) += name);

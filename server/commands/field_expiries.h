@@ -16,7 +16,7 @@ inline bool has_due_fields(const EvalContext& ctx, const MetaRow& hash) {
 }
 
 // Deletes the chunk rows of a value that is replaced or deleted.
-void drop_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value);
+void delete_field_value_chunks(EvalContext& ctx, const KeyAccess& key, const MetaRow& hash, const ElementValue& value);
 
 // Sends the keyspace events after fields were deleted, and `del` if the last one has gone.
 inline void announce_deleted_fields(EvalContext& ctx, const KeyAccess& hash, std::string_view event) {
@@ -30,16 +30,16 @@ class FieldExpiries {
  public:
   FieldExpiries(EvalContext& ctx, KeyAccess& loaded_hash) : ctx_(ctx), key_(loaded_hash) {}
 
-  std::optional<uint64_t> find(std::string_view name);
+  std::optional<uint64_t> find_expiry_ms(std::string_view name);
   struct Ahead {
     uint64_t due = 0;      // The number of expired fields that are still to be deleted.
     uint64_t next_ms = 0;  // The earliest expiry of the fields that have not expired.
   };
-  std::optional<Ahead> look_ahead();
-  // set() and delete_due() may write the meta row, which `loaded_hash` does not notice. Removing an expiry never writes
-  // it.
-  bool set(std::string_view name, uint64_t ms);
-  bool delete_due(size_t most);  // Deletes at most this many expired fields, and the key with its last field.
+  std::optional<Ahead> count_expired_and_find_next();
+  // set_or_clear_expiry() and delete_due() may write the meta row, which `loaded_hash` does not notice. Removing an
+  // expiry never writes it.
+  bool set_or_clear_expiry(std::string_view name, uint64_t ms);
+  bool delete_due(size_t max_fields);  // Deletes at most this many expired fields, and the key with its last field.
 
  private:
   std::string row_prefix(char part) const;

@@ -14,7 +14,7 @@ namespace cairn::server {
 namespace {
 constexpr uint8_t kOffsetRowFormat = 'O';  // Differs from the first byte of every meta row and TokenRow.
 
-EvalStatus refuse_misplaced_step(EvalContext& ctx, Argv /*argv*/) {
+EvalStatus refuse_misplaced_import_step(EvalContext& ctx, Argv /*argv*/) {
   return fail(ctx, "ERR internal error: the step of an import stands before its command");
 }
 }  // namespace
@@ -39,7 +39,7 @@ Imports decode_imports(std::string_view row) {
 
 uint64_t import_number(std::string_view id) { return hash64(id) | 1; }
 
-// Returns the smallest number whose text hashes to the slot.
+// Returns the key `import:N` with the smallest N that hashes to the slot.
 std::string_view ImportStep::key_of_slot(uint16_t slot) {
   static const std::vector<std::string> keys = [] {
     std::vector<std::string> found(sharding::kSlots);
@@ -100,7 +100,7 @@ EvalStatus evaluate_flush_of_range(EvalContext& ctx, Argv argv) {
 }
 
 const CommandSpec kImportStepCommand = [] {
-  CommandSpec spec = internal_command("\001IMPORT", 3, kWrite | kDenyOom, &refuse_misplaced_step, true);
+  CommandSpec spec = internal_command("\001IMPORT", 3, kWrite | kDenyOom, &refuse_misplaced_import_step, true);
   spec.last_key = 1;
   return spec;
 }();

@@ -12,16 +12,16 @@ constexpr size_t kElementChunkKeyBytes = 21;  // Kind, owner, version and number
 
 // Adds the sealed blocks of a series. The later ones are taken to be like the first ones. Returns false if rows must be
 // fetched first.
-bool add_block_bytes(RowView& rows, const KeyAccess& key, const SizeEstimate& how, size_t& bytes) {
+bool add_estimated_series_block_bytes(RowView& rows, const KeyAccess& key, const SizeEstimate& options, size_t& bytes) {
   storage::RowPage page;
   page.prefix = sharding::version_prefix(key.key_prefix(), sharding::RowKind::kBlock, key.meta().version);
-  page.rows_max = how.rows_looked_at;
+  page.rows_max = options.rows_looked_at;
   size_t seen_bytes = 0;
   uint64_t first_ms = UINT64_MAX, last_ms = 0;
   const auto look = [&](std::string_view row_key, std::string_view row) {
     last_ms = get_big_u64(&row_key[page.prefix.size()]);
     first_ms = std::min(first_ms, last_ms);
-    seen_bytes += row_key.size() + row.size() + how.row_overhead;
+    seen_bytes += row_key.size() + row.size() + options.row_overhead;
     return true;
   };
   RowView::PageEnd end;
@@ -41,25 +41,25 @@ bool add_block_bytes(RowView& rows, const KeyAccess& key, const SizeEstimate& ho
 
 }  // namespace
 
-std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEstimate& how) {
-  size_t bytes = key.meta_key().size() + key.meta_bytes() + how.row_overhead;
+std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEstimate& options) {
+  size_t bytes = key.meta_key().size() + key.meta_bytes() + options.row_overhead;
   if (key.chunked()) {
     const StringLayout layout = key.layout();
     bytes += layout.stored_bytes_max() +
-             (layout.chunks() + layout.patches) * (key.rows_prefix().size() + 4 + how.row_overhead);
+             (layout.chunks() + layout.patches) * (key.rows_prefix().size() + 4 + options.row_overhead);
   } else if (key.meta().has_more_rows()) {
     // The rows are sorted by a hash, so the first ones are a representative sample.
     storage::RowPage page;
     page.prefix = key.rows_prefix();
-    page.rows_max = how.rows_looked_at;
+    page.rows_max = options.rows_looked_at;
     size_t seen = 0, rows_bytes = 0;
     const auto look = [&](std::string_view element, std::string_view row) {
       ++seen;
-      rows_bytes += element.size() + row.size() + how.row_overhead;
+      rows_bytes += element.size() + row.size() + options.row_overhead;
       ElementValue value;
       if (!key.exploded() || !decode_element(key.meta().encoding, row, value) || !value.chunked) return true;
       const size_t chunks = (value.length + value.chunk_bytes - 1) / value.chunk_bytes;
-      rows_bytes += value.length + chunks * (key.key_prefix().size() + kElementChunkKeyBytes + how.row_overhead);
+      rows_bytes += value.length + chunks * (key.key_prefix().size() + kElementChunkKeyBytes + options.row_overhead);
       return true;
     };
     RowView::PageEnd end;
@@ -68,7 +68,8 @@ std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEst
         key.meta().count * (key.meta().type() == ValueType::kSortedSet || key.meta().type() == ValueType::kSet ? 2 : 1);
     bytes += end.complete || seen == 0 ? rows_bytes : std::max(rows_bytes, rows_bytes / seen * all_rows);
   }
-  if (key.meta().encoding == Encoding::kSeries && !add_block_bytes(rows, key, how, bytes)) return std::nullopt;
+  if (key.meta().encoding == Encoding::kSeries && !add_estimated_series_block_bytes(rows, key, options, bytes))
+    return std::nullopt;
   return bytes;
 }
 

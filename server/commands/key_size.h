@@ -14,6 +14,6 @@ struct SizeEstimate {
 
 // The result is exact for a key with no more rows than are looked at. Returns nothing if rows must be fetched first.
 // Requires: key.found().
-std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEstimate& how);
+std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEstimate& options);
 
 }  // namespace cairn::server

@@ -9,7 +9,7 @@ namespace cairn::server {
 namespace {
 // Calls `fn(stores, name)` for each option that a name follows. The name may look like an option.
 template <class Fn>
-void for_each_key_option(MovableKeys movable, Argv argv, Fn fn) {
+void for_each_store_or_pattern(MovableKeys movable, Argv argv, Fn fn) {
   for (auto at = static_cast<size_t>(movable.at); at + 1 < argv.size(); ++at) {
     const auto is = [&](std::string_view word) { return equals_ignoring_case(argv[at], word); };
     const bool stores = is("STORE") || is("STOREDIST");
@@ -21,25 +21,25 @@ void for_each_key_option(MovableKeys movable, Argv argv, Fn fn) {
 std::vector<std::string_view> sort_pattern_prefixes(const CommandSpec& spec, Argv argv) {
   std::vector<std::string_view> heads;
   if (!reads_by_pattern(spec)) return heads;
-  for_each_key_option(spec.movable_keys, argv, [&](bool stores, Argv name) {
+  for_each_store_or_pattern(spec.movable_keys, argv, [&](bool stores, Argv name) {
     if (!stores && name[0].contains('*')) heads.push_back(name[0].substr(0, name[0].find('*')));
   });
   return heads;
 }
 
-bool has_key_patterns(const CommandSpec& spec, Argv argv) {
+bool has_sort_key_patterns(const CommandSpec& spec, Argv argv) {
   if (!is_exec(spec) || argv.size() < 2) return !sort_pattern_prefixes(spec, argv).empty();
   std::vector<std::string_view> words;
   return std::ranges::any_of(argv.subspan(2), [&](std::string_view command) {
     const CommandSpec* queued = find_command(Decoder(command).bytes());
     return queued != nullptr && reads_by_pattern(*queued) && read_words(command, words) &&
-           has_key_patterns(*queued, words);
+           has_sort_key_patterns(*queued, words);
   });
 }
 
 bool sort_patterns_stay_in_slot(const CommandSpec& spec, Argv argv, KeyPlace place) {
   bool stay = true;
-  for_each_key_option(spec.movable_keys, argv, [&](bool stores, Argv name) {
+  for_each_store_or_pattern(spec.movable_keys, argv, [&](bool stores, Argv name) {
     const size_t star = name[0].find('*'), open = name[0].find('{'), close = name[0].find('}', open);
     if (!stores && star != std::string_view::npos)
       stay &=
@@ -72,7 +72,7 @@ std::string_view first_key(const CommandSpec& spec, Argv argv) {
 Argv find_movable_keys(MovableKeys movable, Argv argv) {
   if (movable.kind == MovableKeys::Kind::kStore || movable.kind == MovableKeys::Kind::kSort) {
     Argv last;
-    for_each_key_option(movable, argv, [&](bool stores, Argv name) { last = stores ? name : last; });
+    for_each_store_or_pattern(movable, argv, [&](bool stores, Argv name) { last = stores ? name : last; });
     return last;
   }
   if (movable.kind == MovableKeys::Kind::kCounted) {

@@ -37,7 +37,7 @@ inline bool reads_by_pattern(const CommandSpec& spec) { return spec.movable_keys
 // For each pattern of a SORT, the prefix of the keys that it can name. Other commands have none.
 std::vector<std::string_view> sort_pattern_prefixes(const CommandSpec& spec, Argv argv);
 // Whether the command is a SORT with a pattern that names keys, or a transaction that has one.
-bool has_key_patterns(const CommandSpec& spec, Argv argv);
+bool has_sort_key_patterns(const CommandSpec& spec, Argv argv);
 // Whether a hash tag confines the keys that the patterns of a SORT can name.
 bool sort_patterns_stay_in_slot(const CommandSpec& spec, Argv argv, KeyPlace place);
 

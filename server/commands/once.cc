@@ -23,7 +23,7 @@ EvalStatus refuse_misplaced_token(EvalContext& ctx, Argv /*argv*/) {
 }
 
 // The commands may have flushed or swapped the database, so its rows are looked up each time.
-Answered resolve_token_row_key(EvalContext& ctx, const Token& token, std::string& row_key) {
+Answered resolve_token_key_for_write(EvalContext& ctx, const Token& token, std::string& row_key) {
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, ctx.database) : std::nullopt) return answered;
   const std::string prefix = prefix_of_key(ctx.keyspace, token.key);
   row_key = sharding::token_row_key(prefix, token.name);
@@ -32,7 +32,7 @@ Answered resolve_token_row_key(EvalContext& ctx, const Token& token, std::string
 
 // Sets `row` to the token's row, or leaves it empty if that is absent or has expired.
 Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, std::optional<TokenRow>& row) {
-  if (const Answered answered = resolve_token_row_key(ctx, token, row_key)) return answered;
+  if (const Answered answered = resolve_token_key_for_write(ctx, token, row_key)) return answered;
   const RowResult stored = ctx.rows.get(row_key);
   if (stored.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   if (stored.state == RowState::kAbsent) return std::nullopt;
@@ -44,7 +44,7 @@ Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, 
 
 // The row is written each time, so the reply waits for the durability that is asked now. The first try may have missed
 // that durability.
-EvalStatus answer_with_stored_reply(EvalContext& ctx, std::string_view row_key, const TokenRow& row) {
+EvalStatus replay_reply_and_rewrite_token(EvalContext& ctx, std::string_view row_key, const TokenRow& row) {
   // The protocols differ in the shape of some replies, which the bytes do not tell.
   if (row.proto != ctx.reply.proto() && row.fingerprint != kAbortedFingerprint) {
     return fail(ctx, fmt::format("ERR the command of this token has run; repeat it after HELLO {} to get its reply",
@@ -81,7 +81,7 @@ std::optional<Token> Token::decode(std::string_view command) {
   return in.ok() && details.ok() ? std::optional(token) : std::nullopt;
 }
 
-std::string token_name_objection(std::string_view name) {
+std::string token_name_error(std::string_view name) {
   if (!name.empty() && name.size() <= kTokenBytesMax) return {};
   return fmt::format("ERR a token has 1 to {} bytes", kTokenBytesMax);
 }
@@ -96,11 +96,11 @@ Answered recall(EvalContext ctx, const Token& token) {
   if (row->owner != 0 && row->owner != token.owner && !token.reads_any) return fail(ctx, kTokenOfAnotherUser);
   if (row->fingerprint != token.fingerprint && row->fingerprint != kAbortedFingerprint)
     return fail(ctx, "ERR the token has been used for another command; nothing was changed");
-  return answer_with_stored_reply(ctx, row_key, *row);
+  return replay_reply_and_rewrite_token(ctx, row_key, *row);
 }
 
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
-  if (const std::string error = token_name_objection(argv[2]); !error.empty()) return fail(ctx, error);
+  if (const std::string error = token_name_error(argv[2]); !error.empty()) return fail(ctx, error);
   std::string row_key;
   std::optional<TokenRow> row;
   if (const Answered answered = load_token(ctx, {argv[1], argv[2]}, row_key, row)) return *answered;
@@ -109,25 +109,25 @@ EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
   if (row && row->owner != 0 && !argv[3].empty() && argv[3] != std::to_string(row->owner))
     return fail(ctx, kTokenOfAnotherUser);
   const TokenRow aborted{ctx.rows.now_ms() + kTokenLifeMs, kAbortedFingerprint, 2, kAbortedReply};
-  return answer_with_stored_reply(ctx, row_key, row.value_or(aborted));
+  return replay_reply_and_rewrite_token(ctx, row_key, row.value_or(aborted));
 }
 
-EvalStatus remember(EvalContext ctx, const Token& token, size_t start) {
-  if (ctx.reply.size() - start > kTokenReplyBytesMax) {
-    ctx.reply.rollback(start);
+EvalStatus remember(EvalContext ctx, const Token& token, size_t reply_start) {
+  if (ctx.reply.size() - reply_start > kTokenReplyBytesMax) {
+    ctx.reply.rollback(reply_start);
     ctx.reply.error(
         fmt::format("ERR CAIRN.ONCE keeps a reply of at most {} bytes; nothing was changed", kTokenReplyBytesMax));
     return EvalStatus::kRefused;
   }
   const std::string row =
       TokenRow{ctx.rows.now_ms() + kTokenLifeMs, token.fingerprint, static_cast<uint8_t>(ctx.reply.proto()),
-               std::string_view(ctx.reply.buffer()).substr(start),
+               std::string_view(ctx.reply.buffer()).substr(reply_start),
                ctx.rows.level >= kTokenOwnersLevel ? token.owner : 0}
           .encode();
   const size_t end = ctx.reply.size();
   std::string row_key;
-  if (const Answered answered = resolve_token_row_key(ctx, token, row_key)) {
-    ctx.reply.buffer().erase(start, end - start);
+  if (const Answered answered = resolve_token_key_for_write(ctx, token, row_key)) {
+    ctx.reply.buffer().erase(reply_start, end - reply_start);
     return *answered;
   }
   ctx.rows.put(row_key, row);

@@ -58,7 +58,7 @@ struct Token {
 };
 
 // The error for a name that no token can have. Empty: the name is fine.
-std::string token_name_objection(std::string_view name);
+std::string token_name_error(std::string_view name);
 
 // The token among the arguments of an EXEC as it travels, if it has one.
 std::optional<Token> token_of_exec(Argv argv);
@@ -66,8 +66,8 @@ std::optional<Token> token_of_exec(Argv argv);
 // Checks an idempotency token before its commands run. It writes the reply itself if they have run before, or if other
 // commands have run under this token.
 std::optional<EvalStatus> recall(EvalContext ctx, const Token& token);
-// Stores the reply that begins at `start`, after the token's commands have run. `ctx` is in the database in which they
-// began.
-EvalStatus remember(EvalContext ctx, const Token& token, size_t start);
+// Stores the reply that begins at `reply_start`, after the token's commands have run. `ctx` is in the database in which
+// they began.
+EvalStatus remember(EvalContext ctx, const Token& token, size_t reply_start);
 
 }  // namespace cairn::server

@@ -14,14 +14,14 @@ std::string quote_for_error(std::string_view text) {
   return out.append(shown < text.size() ? "...'" : "'");
 }
 
-const OptionSpec* OptionReader::find(std::string_view word) const {
+const OptionSpec* OptionReader::find_option_spec(std::string_view word) const {
   for (const OptionSpec& option : table_) {
     if (equals_ignoring_case(word, option.word)) return &option;
   }
   return nullptr;
 }
 
-Argv OptionReader::take(size_t count) {
+Argv OptionReader::consume_arguments(size_t count) {
   CAIRN_ASSERT(count <= rest_.size());
   const Argv taken = rest_.first(count);
   rest_ = rest_.subspan(count);
@@ -30,15 +30,15 @@ Argv OptionReader::take(size_t count) {
 
 bool OptionReader::next() {
   if (rest_.empty() || !error_.empty()) return false;
-  const std::string_view word = take(1)[0];
-  const OptionSpec* option = find(word);
+  const std::string_view word = consume_arguments(1)[0];
+  const OptionSpec* option = find_option_spec(word);
   if (option == nullptr) {
     error_ = "unknown option " + quote_for_error(word);
   } else if (option->values > rest_.size()) {
     error_ = "an argument is missing behind " + std::string(option->word);
   } else {
     word_ = option->word;
-    values_ = take(option->values);
+    values_ = consume_arguments(option->values);
   }
   return error_.empty();
 }

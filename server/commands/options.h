@@ -28,8 +28,8 @@ class OptionReader {
   std::string_view value(size_t number = 0) const { return values_[number]; }
   // An option with a list looks at rest(), and takes the words that belong to it.
   Argv rest() const { return rest_; }
-  Argv take(size_t count);
-  const OptionSpec* find(std::string_view word) const;  // Null: the table lacks the word.
+  Argv consume_arguments(size_t count);
+  const OptionSpec* find_option_spec(std::string_view word) const;  // Null: the table lacks the word.
 
   // The text of an error reply without its prefix. It is empty while all is well.
   const std::string& error() const { return error_; }

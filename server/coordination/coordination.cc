@@ -18,49 +18,50 @@ Coordination::Coordination(const DataPlanePart& part, DataPlaneHost& host, Range
   hub.size_limits = &size_limits_;
 }
 
-void Coordination::tick(Instant now) {
+void Coordination::run_periodic_tasks(Instant now) {
   router_.tick(now);
-  transactions_.tick();
-  index_builds_.tick();
-  system_rows_.import_watch().tick();
+  transactions_.run_periodic_tasks();
+  index_builds_.poll_unfinished_index_builds();
+  system_rows_.import_watch().update_fences_once_caught_up();
   if (!hub_.keyspaces.imports.empty()) {
     system_rows_.import_watch().confirm_import_for_leaders();
-    (void)system_rows_.currency();  // This keeps the lease, without which leased_import() refuses the import's writes.
+    // This keeps the lease, without which leased_import() refuses the import's writes.
+    (void)system_rows_.check_freshness_and_renew_lease();
   }
-  cut_images_.tick(store_.storage().log().has_room());
+  cut_images_.drop_images_if_expired_or_full(store_.storage().log().has_room());
   cuts_.calls().tick();
-  exports_.tick();
-  pub_sub_.tick(now);
-  size_limits_.tick();
+  exports_.tick_running_exports();
+  pub_sub_.run_periodic_tasks(now);
+  size_limits_.wake_evictors_and_grow_use_table();
 }
 
-void Coordination::stop_work() {
-  transactions_.stop();
-  exports_.stop();
+void Coordination::stop_transactions_and_exports() {
+  transactions_.fail_all_for_shutdown();
+  exports_.fail_all_for_shutdown();
 }
 
-void Coordination::liveness_changed(NodeId peer, bool newly_connected) {
-  if (newly_connected) pub_sub_.on_peer_connected(peer);
+void Coordination::on_peer_liveness_changed(NodeId peer, bool newly_connected) {
+  if (newly_connected) pub_sub_.resend_subscriptions_on_connect(peer);
 }
 
 // Only consistent snapshots send requests directly to a peer. The other parts use Routing, which handles the loss.
-void Coordination::peer_lost(const PeerLoss& loss) {
+void Coordination::on_peer_lost(const PeerLoss& loss) {
   if (loss.concerns_commands()) cuts_.calls().peer_lost(loss.peer);
 }
 
 // The order matters: the tablets learn of imports from the system rows, and the size limits depend on that.
-void Coordination::directory_changed() {
-  on_slot_map_changed();
+void Coordination::on_directory_changed() {
+  refresh_owned_slots_for_clients();
   const auto imports = hub_.keyspaces.imports;
-  system_rows_.follow_directory();
+  system_rows_.reload_settings_from_directory();
   store_.apply_keyspace_settings();
-  size_limits_.follow_directory();
+  size_limits_.sync_limits_with_directory();
   if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_import_for_leaders();
   // Persist the change, so that after a restart the node knows at once whether compactions must keep expired rows.
   if (imports != hub_.keyspaces.imports) store_.flush_system_range();
 }
 
-void Coordination::on_slot_map_changed() {
+void Coordination::refresh_owned_slots_for_clients() {
   const Directory& directory = node_.directory;
   hub_.cluster_clients.set_map(directory.slot_map().version);
   const auto self = directory.nodes().find(node_.identity.node);
@@ -74,7 +75,7 @@ void Coordination::on_slot_map_changed() {
   for (const sharding::LentSlot& lent : directory.slot_map().lent) {
     if (lent.borrower == node_.identity.node) own[lent.slot] = true;
   }
-  hub_.listeners.set_owned_slots(own);
+  hub_.listeners.end_subscriptions_of_lost_slots(own);
 }
 
 }  // namespace cairn::server

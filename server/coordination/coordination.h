@@ -28,17 +28,19 @@ class Coordination : DataPlanePart {
   // At the end of an event loop iteration, the data plane calls resolve_blocking_intents() once, send_round() before
   // and after each pass over the replicas, and end_turn() last.
   void resolve_blocking_intents() { transactions_.end_turn(); }
-  void send_round() { pub_sub_.send_to_home_ranges(); }
-  void end_turn() { pub_sub_.end_turn(); }
-  void tick(Instant now);
+  void send_round() { pub_sub_.forward_messages_for_ordering(); }
+  void end_turn() { pub_sub_.flush_pending_notices(); }
+  void run_periodic_tasks(Instant now);
   // Ends transactions and exports. Call it before the replicas stop, so that their rerouted commands start no new ones.
-  void stop_work();
+  void stop_transactions_and_exports();
   void stop() { router_.stop(); }  // Answers the connections that are blocked.
 
-  void directory_changed();
-  void liveness_changed(NodeId peer, bool newly_connected);
-  void peer_lost(const PeerLoss& loss);
-  void replica_changed(Replica& replica) { size_limits_.apply_limit_to(replica); }  // It is new, or has got a snapshot.
+  void on_directory_changed();
+  void on_peer_liveness_changed(NodeId peer, bool newly_connected);
+  void on_peer_lost(const PeerLoss& loss);
+  void replica_changed(Replica& replica) {
+    size_limits_.apply_policy_and_size_tracking(replica);
+  }  // It is new, or has got a snapshot.
   void replica_removed(RangeId range) { system_rows_.import_watch().forget(range); }
 
   CommandRouter& router() { return router_; }
@@ -53,7 +55,7 @@ class Coordination : DataPlanePart {
   AdminCommandRunner& admin_commands() { return admin_commands_; }
 
  private:
-  void on_slot_map_changed();
+  void refresh_owned_slots_for_clients();
 
   RangeStore& store_;
   RangeRouter& range_router_;

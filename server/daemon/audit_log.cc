@@ -47,13 +47,13 @@ Result<void> AuditLog::start(const std::string& path) {
   return {};
 }
 
-void AuditLog::note(const AuditEvent& event, bool often) {
+void AuditLog::note(const AuditEvent& event, bool coalesce_repeats) {
   const auto cut = [](std::string_view text) { return std::string(text.substr(0, kTextBytesMax)); };
   Line line{clock_.wall_ms(), 1, cut(event.action), cut(event.user), cut(event.address), cut(event.object),
             cut(event.result)};
   const bool failed = event.result != "ok" && event.result != "begun" && event.result != "in EXEC";
   const std::scoped_lock lock(mutex_);
-  if (often || failed) {
+  if (coalesce_repeats || failed) {
     const std::string kind = fmt::format("{} {} {} {} {} {}", line.action, line.result, without_port(line.address),
                                          line.user.size(), line.user, line.object);
     if (const auto known = repeated_.find(kind); known != repeated_.end()) {
@@ -92,21 +92,21 @@ void AuditLog::run_writer_thread(const std::stop_token& stop) {
     std::vector<Line> lines = std::exchange(waiting_, {});
     collect_repeat_summaries(lines, last || reopens);
     lock.unlock();
-    if (reopens) open_anew();
-    for (const Line& line : lines) write(line);
+    if (reopens) reopen_file();
+    for (const Line& line : lines) write_json_line(line);
     if (lost_.get() != lost_told_ && (lines.empty() || !failing_))
-      write({clock_.wall_ms(), 0, "audit", {}, {}, {}, "lost"});
+      write_json_line({clock_.wall_ms(), 0, "audit", {}, {}, {}, "lost"});
   }
 }
 
-void AuditLog::open_anew() {
+void AuditLog::reopen_file() {
   const Result<int> fd = open_audit_file(path_);
   if (!fd) return log_line(LogLevel::kError, fd.error().message + "; logging continues in the old file");
   ::close(std::exchange(fd_, *fd));
   failing_ = false;
 }
 
-void AuditLog::write(const Line& line) {
+void AuditLog::write_json_line(const Line& line) {
   const auto second = static_cast<std::time_t>(line.wall_ms / 1000);
   nlohmann::json object = {{"time", fmt::format("{:%FT%T}.{:03}Z", fmt::gmtime(second), line.wall_ms % 1000)},
                            {"node", node_.load()},

@@ -25,9 +25,9 @@ class AuditLog {
 
   Result<void> start(const std::string& path);
   void set_node(NodeId node) { node_ = node.value; }
-  // Logs an event. Of equal failures, or of equal events with `often`, the first is written at once, and the repeats
-  // within a minute as one line.
-  void note(const AuditEvent& event, bool often = false);
+  // Logs an event. Of equal failures, or of equal events with `coalesce_repeats`, the first is written at once, and the
+  // repeats within a minute as one line.
+  void note(const AuditEvent& event, bool coalesce_repeats = false);
   void reopen();
   const Counter& lost() const { return lost_; }
 
@@ -42,8 +42,8 @@ class AuditLog {
   };
   void run_writer_thread(const std::stop_token& stop);
   void collect_repeat_summaries(std::vector<Line>& lines, bool all);
-  void open_anew();
-  void write(const Line& line);
+  void reopen_file();
+  void write_json_line(const Line& line);
 
   const Clock& clock_;
   std::string path_;

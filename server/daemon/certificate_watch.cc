@@ -10,19 +10,19 @@
 namespace cairn::server {
 namespace {
 
-std::string text_of_refusal(NodeId peer, std::string_view refusal) {
+std::string describe_peer_tls_failure(NodeId peer, std::string_view refusal) {
   return fmt::format("node {} and this node cannot connect anew with their certificates: {}", peer.value, refusal);
 }
 
 }  // namespace
 
 void CertificateWatch::look(const config::NodeConfig& config, const NodeAdmin& node, PeerTransport& transport) {
-  check_own_certificates(config);
+  recheck_if_certificates_changed(config);
   if (seen_[TlsUse::kPeer] == nullptr) return peers_.clear();
   test_handshake_with_next_peer(node, transport);
 }
 
-void CertificateWatch::check_own_certificates(const config::NodeConfig& config) {
+void CertificateWatch::recheck_if_certificates_changed(const config::NodeConfig& config) {
   bool changed = false;
   for (const TlsUse use : kTlsUses) {
     const auto context = tls_.context(use);
@@ -63,17 +63,17 @@ void CertificateWatch::record_test_handshake(NodeId id, const Result<TlsTrial>& 
   if (!trial) return;
   peer.expired = trial->peer_expired;
   if (std::exchange(peer.refusal, trial->refusal) == trial->refusal || trial->refusal.empty()) return;
-  log_line(LogLevel::kWarn, "TLS: " + text_of_refusal(id, trial->refusal));
+  log_line(LogLevel::kWarn, "TLS: " + describe_peer_tls_failure(id, trial->refusal));
 }
 
 TlsFindings CertificateWatch::findings() const {
   TlsFindings found{.of_clients = for_clients_};
   // This node's own expired certificate explains all refusals, and is reported separately.
-  if (tls_.has_expired(TlsUse::kPeer)) return found;
+  if (tls_.has_own_certificate_expired(TlsUse::kPeer)) return found;
   for (const auto& [id, peer] : peers_) {
     if (peer.refusal.empty()) continue;
     auto& list = peer.expired ? found.of_expired_peers : found.of_peers;
-    list.push_back(text_of_refusal(id, peer.refusal));
+    list.push_back(describe_peer_tls_failure(id, peer.refusal));
   }
   return found;
 }

@@ -35,7 +35,7 @@ class CertificateWatch {
     bool expired = false;  // The cause of `refusal` is that the peer's certificate has expired.
   };
 
-  void check_own_certificates(const config::NodeConfig& config);
+  void recheck_if_certificates_changed(const config::NodeConfig& config);
   void test_handshake_with_next_peer(const NodeAdmin& node, PeerTransport& transport);
   void record_test_handshake(NodeId id, const Result<TlsTrial>& trial);
 

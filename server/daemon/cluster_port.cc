@@ -50,7 +50,7 @@ ClusterPort::ClusterPort(const config::NodeConfig& config, bool own_host)
   }
 }
 
-std::vector<uint16_t> ClusterPort::derived_ports() const {
+std::vector<uint16_t> ClusterPort::candidate_ports() const {
   std::vector<uint16_t> ports;
   const unsigned first = port_number(listen_) + kOffset - kLowestPort;
   for (unsigned i = 0; i < kPortsTried; ++i)
@@ -66,7 +66,7 @@ std::string ClusterPort::listen_on_first_free_port(const std::vector<uint16_t>& 
 
 Result<std::string> ClusterPort::offer(const Listen& probe) const {
   if (mode_ != Mode::kNamed)
-    return mode_ == Mode::kDerived ? listen_on_first_free_port(derived_ports(), probe) : std::string();
+    return mode_ == Mode::kDerived ? listen_on_first_free_port(candidate_ports(), probe) : std::string();
   CAIRN_TRY_VOID(probe(listen_));
   return advertise_;
 }
@@ -91,7 +91,7 @@ std::string ClusterPort::open(const Directory& directory, NodeId self, const Lis
   if (mode_ == Mode::kBehindNat)
     return none(LogLevel::kWarn, "it cannot tell whether " + advertise_ + " leads to its other ports too");
 
-  std::vector<uint16_t> ports = derived_ports();
+  std::vector<uint16_t> ports = candidate_ports();
   // Prefer the port from before the restart, which clients have cached.
   if (const auto own = directory.nodes().find(self); own != directory.nodes().end())
     std::ranges::stable_partition(ports,

@@ -35,7 +35,7 @@ class ClusterPort {
  private:
   enum class Mode : uint8_t { kOff, kNamed, kDerived, kBehindNat };
 
-  std::vector<uint16_t> derived_ports() const;
+  std::vector<uint16_t> candidate_ports() const;
   std::string listen_on_first_free_port(const std::vector<uint16_t>& ports, const Listen& listen) const;
 
   Mode mode_ = Mode::kOff;

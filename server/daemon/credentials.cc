@@ -15,7 +15,7 @@ namespace cairn::server {
 Result<void> Credentials::start(const config::NodeConfig& config) {
   CAIRN_TRY_VOID(tls_.configure(config.tls, config.has_tls_port()));
   for (const std::string& doubt : tls_doubts(config, tls_)) log_line(LogLevel::kWarn, "TLS: " + doubt);
-  schedule_file_check();
+  schedule_periodic_tls_reload();
   return {};
 }
 
@@ -26,7 +26,7 @@ Result<void> Credentials::change(const config::NodeConfig& next, const NodeAdmin
     const std::optional<TlsFacts> facts = node.report_of(peer.record.id).tls;
     members.push_back({peer.record.id, peer.reachable, facts ? std::optional(facts->peer_step) : std::nullopt});
   }
-  CAIRN_TRY_VOID(check_peer_step(tls_.settings().peer_step, next.tls.peer_step, members, plain_connections));
+  CAIRN_TRY_VOID(check_peer_tls_transition(tls_.settings().peer_step, next.tls.peer_step, members, plain_connections));
   return tls_.configure(next.tls, next.has_tls_port());
 }
 
@@ -34,17 +34,18 @@ void Credentials::look_at_files() {
   reader_.post([this] { tls_.reload_changed_files(log_line); });
 }
 
-void Credentials::schedule_file_check() {
+void Credentials::schedule_periodic_tls_reload() {
   reader_.run_after(kLookEvery, [this] {
     tls_.reload_changed_files(log_line);
-    schedule_file_check();
+    schedule_periodic_tls_reload();
   });
 }
 
 void Credentials::report_to(NodeAdmin& node) const {
   const bool ends = std::ranges::any_of(tls_.expiries(), &TlsExpiry::is_soon);
-  node.set_tls({tls_.settings().peer_step, ends || !watch_.findings().of_peers.empty() || !tls_.faults().empty(),
-                tls_.has_expired(TlsUse::kClient)});
+  node.set_reported_tls_facts({tls_.settings().peer_step,
+                               ends || !watch_.findings().of_peers.empty() || !tls_.faults().empty(),
+                               tls_.has_own_certificate_expired(TlsUse::kClient)});
 }
 
 std::vector<std::string> client_certificate_warnings(const config::NodeConfig& config, const NodeTls& tls) {
@@ -56,7 +57,7 @@ std::vector<std::string> client_certificate_warnings(const config::NodeConfig& c
     const auto context = tls.context(use);
     if (!context || address.empty()) continue;
     // Avoid a duplicate warning.
-    if (!context->is_for_servers() && std::string_view(key) != "client.internal_advertise") {
+    if (!context->has_server_certificate_purpose() && std::string_view(key) != "client.internal_advertise") {
       doubts.push_back(
           fmt::format("the certificate in {} is not made for servers: clients of the {} port will refuse it",
                       context->files().cert.path, name_of(use)));

@@ -38,7 +38,7 @@ class Credentials {
   void report_to(NodeAdmin& node) const;
 
  private:
-  void schedule_file_check();
+  void schedule_periodic_tls_reload();
 
   PeerSecrets peer_secrets_;
   NodeTls tls_;

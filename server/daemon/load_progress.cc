@@ -7,7 +7,7 @@
 namespace cairn::server {
 namespace {
 
-uint64_t bytes_read() {
+uint64_t bytes_read_by_process() {
   std::ifstream facts("/proc/self/io");
   std::string name;
   uint64_t value = 0;
@@ -19,7 +19,7 @@ uint64_t bytes_read() {
 
 }  // namespace
 
-LoadProgress::LoadProgress(const std::string& data_dir) : read_before_(bytes_read()) {
+LoadProgress::LoadProgress(const std::string& data_dir) : read_before_(bytes_read_by_process()) {
   std::error_code error;
   std::filesystem::recursive_directory_iterator at(data_dir + "/log", error), end;
   while (!error && at != end) {
@@ -33,7 +33,7 @@ LoadProgress::LoadProgress(const std::string& data_dir) : read_before_(bytes_rea
 }
 
 uint64_t LoadProgress::loaded_bytes() const {
-  const uint64_t now = bytes_read();
+  const uint64_t now = bytes_read_by_process();
   return std::min(total_, now - std::min(now, read_before_));
 }
 

@@ -19,10 +19,10 @@ constexpr uint64_t kUnusedWorthAPurge = 2U << 20;
 MemoryTrimmer::MemoryTrimmer(BackgroundExecutor& pool, uint64_t budget_bytes)
     : pool_(pool), budget_bytes_(budget_bytes) {
   allow_huge_pages(false);
-  if (budget_bytes < kBudgetForFreedValues) give_large_allocations_back_at_once();
+  if (budget_bytes < kBudgetForFreedValues) enable_eager_large_extent_purge();
 }
 
-void MemoryTrimmer::update_huge_pages() {
+void MemoryTrimmer::allow_or_forbid_huge_pages() {
   const bool wanted = huge_pages_.wanted() && !near_budget_ && budget_bytes_ >= kBudgetForHugePages;
   if (std::exchange(has_huge_pages_, wanted) != wanted) allow_huge_pages(wanted);
 }
@@ -37,13 +37,14 @@ void MemoryTrimmer::trim(Instant now) {
   const bool spared = spare_memory_.spared(spare, now);
   huge_pages_.look(memory.allocated);
   if (spared) huge_pages_.give_back(memory.allocated);
-  update_huge_pages();
+  allow_or_forbid_huge_pages();
   const bool huge_pages_ended = had_huge_pages && !huge_pages_.wanted();
   if (!spared && !huge_pages_ended) return;
-  pool_.submit(JobPriority::kLow, [give_back = huge_pages_ended ? give_refilled_pages_back : give_memory_back] {
-    give_back();
-    return false;
-  });
+  pool_.submit(JobPriority::kLow,
+               [give_back = huge_pages_ended ? release_refilled_pages_to_os : release_unused_memory_to_os] {
+                 give_back();
+                 return false;
+               });
 }
 
 uint64_t MemoryTrimmer::keep_within_budget(bool commands_wait) {
@@ -51,10 +52,10 @@ uint64_t MemoryTrimmer::keep_within_budget(bool commands_wait) {
   if (resident > budget_bytes_ / 2) unused_bytes_ = allocator_facts().unused;
   const bool over = resident > budget_bytes_ - budget_bytes_ / 32;
   near_budget_ = over || (near_budget_ && resident > budget_bytes_ / 4 * 3);
-  update_huge_pages();
+  allow_or_forbid_huge_pages();
   if ((over || commands_wait) && unused_bytes_ >= kUnusedWorthAPurge && !purging_->exchange(true)) {
     pool_.submit(JobPriority::kHigh, [purging = purging_] {
-      give_memory_back();
+      release_unused_memory_to_os();
       *purging = false;
       return false;
     });

@@ -23,7 +23,7 @@ class MemoryTrimmer {
   uint64_t last_resident_bytes() const { return resident_bytes_; }  // As keep_within_budget() has measured it.
 
  private:
-  void update_huge_pages();
+  void allow_or_forbid_huge_pages();
 
   BackgroundExecutor& pool_;
   const uint64_t budget_bytes_;

@@ -17,26 +17,26 @@ namespace cairn::server {
 namespace {
 constexpr std::string_view kUsersMagic = "CAIRNUS1";
 
-std::string user_file_bytes(const std::string& row) {
+std::string encode_user_file(const std::string& row) {
   std::string bytes(kUsersMagic);
   put_u32(bytes, crc32c(row));
   return bytes + row;
 }
 
-Result<acl::UserTable> table_of_user_file(std::string_view bytes) {
+Result<acl::UserTable> decode_user_file(std::string_view bytes) {
   constexpr size_t kHeadBytes = kUsersMagic.size() + 4;
   const auto damaged = [](std::string why) { return Error{ErrorCode::kCorruption, std::move(why)}; };
   if (bytes.size() <= kHeadBytes) return damaged("it is too short");
   if (!bytes.starts_with(kUsersMagic)) return damaged("it is no file of users, or one of a later version");
   const std::string row(bytes.substr(kHeadBytes));
-  if (user_file_bytes(row) != bytes) return damaged("its checksum is wrong");
+  if (encode_user_file(row) != bytes) return damaged("its checksum is wrong");
   acl::UserTable table = acl::UserTable::decode(row);
   if (table.encode() != row) return damaged("this version cannot read its users");
   return table;
 }
 
 // Returns a user table that lets nobody in. It has a user with a role, so that the admin API demands a login too.
-Users::Table closed_user_table() {
+Users::Table deny_all_user_table() {
   acl::UserTable table;
   table.next_version();
   table.put({.name = std::string(acl::kDefaultName), .role = acl::Role::kViewer});
@@ -48,12 +48,12 @@ Users::Table UserFile::load() {
   exists_ = ::access(path_.c_str(), F_OK) == 0;
   if (!exists_) return nullptr;
   const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path_);
-  Result<acl::UserTable> table = bytes ? table_of_user_file(*bytes) : bytes.error();
+  Result<acl::UserTable> table = bytes ? decode_user_file(*bytes) : bytes.error();
   if (!table) {
     log_line(LogLevel::kError,
              fmt::format("{} cannot be used: {}. Nobody can log in until the users are loaded from the system range",
                          path_, table.error().message));
-    return closed_user_table();
+    return deny_all_user_table();
   }
   written_ = *bytes;
   return std::make_shared<const acl::UserTable>(std::move(*table));
@@ -83,20 +83,20 @@ void UserFile::run_writer_thread(const std::stop_token& stop) {
     if (is_new) unwritten = std::exchange(next_, nullptr);
     lock.unlock();
     if (unwritten == nullptr) continue;
-    const Result<void> done = write(*unwritten);
+    const Result<void> done = replace_or_delete_file(*unwritten);
     if (done) unwritten.reset();
     if (!done && is_new)
       log_line(LogLevel::kWarn, fmt::format("{} could not be written: {}", path_, done.error().message));
   }
 }
 
-Result<void> UserFile::write(const acl::UserTable& table) {
+Result<void> UserFile::replace_or_delete_file(const acl::UserTable& table) {
   const auto fs = storage::make_real_file_system();
   if (table.version() == 0) {
     written_.clear();
     return ::unlink(path_.c_str()) == 0 ? fs->sync_dir(dir_) : Result<void>();
   }
-  std::string bytes = user_file_bytes(table.encode());
+  std::string bytes = encode_user_file(table.encode());
   if (bytes == written_) return {};
   const std::string fresh = path_ + ".tmp";
   ::unlink(fresh.c_str());

@@ -23,7 +23,7 @@ class UserFile {
 
  private:
   void run_writer_thread(const std::stop_token& stop);
-  Result<void> write(const acl::UserTable& table);
+  Result<void> replace_or_delete_file(const acl::UserTable& table);
 
   const std::string dir_, path_;
   std::string written_;  // The encoded users that the file has now.

@@ -36,7 +36,7 @@ struct HashedLogin {
   enum class Kind : uint8_t { kNone, kPassword, kToken };
   Kind kind = Kind::kNone;
   std::string user = {};  // Only a login by password names its user.
-  std::string hash = {};  // The password or token, hashed by acl::hash_of_secret().
+  std::string hash = {};  // The password or token, hashed by acl::sha256_hex_of_secret().
   bool of_session = false;
 };
 

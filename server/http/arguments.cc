@@ -18,27 +18,27 @@ constexpr uint64_t kNumberDigitsMax = 18;
 // For a body that only stands in for the query. The probes take one without a login, so parsing it must be cheap.
 constexpr size_t kParametersBodyBytesMax = 16 * 1024;
 
-Problem wrong_argument(std::string_view name, std::string_view why, std::string_view hint = {}) {
+Problem invalid_argument_problem(std::string_view name, std::string_view why, std::string_view hint = {}) {
   return {.status = 400,
           .detail = fmt::format("`{}` {}", name, why),
           .hint = std::string(hint),
           .field = std::string(name)};
 }
 
-Problem unknown_parameter(std::string_view name) {
+Problem unknown_parameter_problem(std::string_view name) {
   return {.status = 400,
           .detail = fmt::format("there is no parameter `{}`", name),
           .hint = "/v1/openapi.json lists the parameters.",
           .field = std::string(name)};
 }
 
-const Parameter* parameter_of(const Route& route, std::string_view name, bool in_path) {
+const Parameter* find_route_parameter(const Route& route, std::string_view name, bool in_path) {
   const auto found = std::ranges::find(route.parameters, name, &Parameter::name);
   return found != route.parameters.end() && is_in_path(route, name) == in_path ? &*found : nullptr;
 }
 
 // These two return why the value is wrong, or nothing. A size or a length of time becomes its number.
-std::string check_number(const Parameter& parameter, std::string& value) {
+std::string check_and_normalize_number(const Parameter& parameter, std::string& value) {
   if (!is_all_digits(value) && has_unit(parameter.name)) {
     const Result<uint64_t> number = number_in_unit_of(parameter.name, value);
     if (!number) return number.error().message;
@@ -50,9 +50,9 @@ std::string check_number(const Parameter& parameter, std::string& value) {
   return fmt::format("is not in [{}, {}]", parameter.low, parameter.high);
 }
 
-std::string check_value(const Parameter& parameter, std::string& value) {
+std::string check_and_normalize_value(const Parameter& parameter, std::string& value) {
   switch (parameter.kind) {
-    case ParameterKind::kNumber: return check_number(parameter, value);
+    case ParameterKind::kNumber: return check_and_normalize_number(parameter, value);
     case ParameterKind::kChoice: {
       auto choices = split_at(parameter.choices, '|');
       if (std::ranges::count(choices, value) != 0) return {};
@@ -61,7 +61,7 @@ std::string check_value(const Parameter& parameter, std::string& value) {
     }
     case ParameterKind::kNode:
       if (value.empty()) return "is neither the number nor the name of a node";
-      if (is_all_digits(value)) return check_number(parameter, value);
+      if (is_all_digits(value)) return check_and_normalize_number(parameter, value);
       [[fallthrough]];
     case ParameterKind::kText:
       return std::ranges::any_of(value, [](unsigned char c) { return c < ' '; }) ? "holds control characters" : "";
@@ -71,18 +71,18 @@ std::string check_value(const Parameter& parameter, std::string& value) {
 }
 
 std::optional<Problem> validate_and_store_parameter(const Parameter& parameter, std::string value, RouteCall& call) {
-  if (const std::string why = check_value(parameter, value); !why.empty())
-    return wrong_argument(parameter.name, why, parameter.help);
+  if (const std::string why = check_and_normalize_value(parameter, value); !why.empty())
+    return invalid_argument_problem(parameter.name, why, parameter.help);
   if (call.parameters.emplace(parameter.name, std::move(value)).second) return std::nullopt;
-  return wrong_argument(parameter.name, "is given twice");
+  return invalid_argument_problem(parameter.name, "is given twice");
 }
 
 std::optional<Problem> parse_path_and_query_parameters(const Route& route, RouteCall& call) {
   const auto take = [&](std::string_view name, std::string_view raw, bool in_path) -> std::optional<Problem> {
-    const Parameter* parameter = parameter_of(route, name, in_path);
-    if (parameter == nullptr) return unknown_parameter(name);
+    const Parameter* parameter = find_route_parameter(route, name, in_path);
+    if (parameter == nullptr) return unknown_parameter_problem(name);
     std::string value;
-    if (!percent_decode(raw, !in_path, value)) return wrong_argument(name, "is not percent-encoded properly");
+    if (!percent_decode(raw, !in_path, value)) return invalid_argument_problem(name, "is not percent-encoded properly");
     return validate_and_store_parameter(*parameter, std::move(value), call);
   };
   const std::string_view target = call.request.target;
@@ -125,13 +125,13 @@ std::optional<Problem> parse_body(const std::string& text, json& body) {
 }
 
 // Returns the member as a query would have it, where a list is written with commas. None: it has no such form.
-std::optional<std::string> query_form_of(const json& member, bool may_be_list) {
+std::optional<std::string> json_to_query_value(const json& member, bool may_be_list) {
   if (member.is_string()) return member.get<std::string>();
   if (member.is_primitive()) return member.dump();
   if (!member.is_array() || !may_be_list) return std::nullopt;
   std::vector<std::string> items;
   for (const json& item : member) {
-    auto text = query_form_of(item, false);
+    auto text = json_to_query_value(item, false);
     if (!text) return std::nullopt;
     items.push_back(std::move(*text));
   }
@@ -145,17 +145,17 @@ std::optional<Problem> take_parameters_from_body(const Route& route, RouteCall& 
   for (const Parameter& parameter : route.parameters) {
     const auto member = call.body.find(parameter.name);
     if (member == call.body.end() || is_in_path(route, parameter.name) || own.contains(parameter.name)) continue;
-    auto value = query_form_of(*member, parameter.kind == ParameterKind::kText);
+    auto value = json_to_query_value(*member, parameter.kind == ParameterKind::kText);
     // A null is refused: a script whose variable for `dry_run` or `keyspace` is unset must not get the default.
     if (!value || member->is_null())
-      return wrong_argument(parameter.name, "must be a string, a number or a boolean", parameter.help);
+      return invalid_argument_problem(parameter.name, "must be a string, a number or a boolean", parameter.help);
     if (auto wrong = validate_and_store_parameter(parameter, std::move(*value), call)) return wrong;
     call.body.erase(member);
   }
   return std::nullopt;
 }
 
-std::optional<Problem> read_body(const Route& route, RouteCall& call) {
+std::optional<Problem> parse_and_validate_body(const Route& route, RouteCall& call) {
   const std::string& body = call.request.body;
   if (route.body.empty() && body.empty()) return std::nullopt;
   const std::string* type = call.request.header("content-type");
@@ -173,22 +173,22 @@ std::optional<Problem> read_body(const Route& route, RouteCall& call) {
   if (auto wrong = parse_body(body, call.body)) return wrong;
   if (auto wrong = take_parameters_from_body(route, call)) return wrong;
   if (route.body.empty()) {
-    if (!call.body.is_object()) return wrong_argument("body", "must be of type object");
-    return call.body.empty() ? std::nullopt : std::optional(unknown_parameter(call.body.begin().key()));
+    if (!call.body.is_object()) return invalid_argument_problem("body", "must be of type object");
+    return call.body.empty() ? std::nullopt : std::optional(unknown_parameter_problem(call.body.begin().key()));
   }
   const json schema = schema_of(route.body);
   auto error = convert_units(schema, call.body);
   if (!error) error = check_schema(schema, call.body);
-  if (error) return wrong_argument(error->path.empty() ? "body" : error->path, error->what);
+  if (error) return invalid_argument_problem(error->path.empty() ? "body" : error->path, error->what);
   return std::nullopt;
 }
 
 }  // namespace
 
-std::vector<std::string_view> split_at(std::string_view text, char mark) {
+std::vector<std::string_view> split_at(std::string_view text, char separator) {
   std::vector<std::string_view> parts;
   for (;;) {
-    const size_t end = text.find(mark);
+    const size_t end = text.find(separator);
     parts.push_back(text.substr(0, end));
     if (end == std::string_view::npos) return parts;
     text.remove_prefix(end + 1);
@@ -218,10 +218,10 @@ bool takes_parameters_in_body(const Route& route) {
 
 std::optional<Problem> read_arguments(const Route& route, RouteCall& call) {
   if (auto wrong = parse_path_and_query_parameters(route, call)) return wrong;
-  if (auto wrong = read_body(route, call)) return wrong;
+  if (auto wrong = parse_and_validate_body(route, call)) return wrong;
   for (const Parameter& parameter : route.parameters) {
     if (parameter.required && !call.parameters.contains(parameter.name))
-      return wrong_argument(parameter.name, "is missing", fmt::format("It is the {}.", parameter.help));
+      return invalid_argument_problem(parameter.name, "is missing", fmt::format("It is the {}.", parameter.help));
   }
   return std::nullopt;
 }

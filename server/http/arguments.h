@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-std::vector<std::string_view> split_at(std::string_view text, char mark);
+std::vector<std::string_view> split_at(std::string_view text, char separator);
 std::string_view without_blanks(std::string_view text);
 std::string_view bare_media_type(std::string_view type);  // without parameters such as the charset
 bool is_all_digits(std::string_view text);                // The name of a node never is.

@@ -17,7 +17,7 @@ constexpr auto kForwardedHeaders =
     std::to_array<std::string_view>({"accept", "content-type", "content-encoding", "if-match", "if-none-match"});
 constexpr unsigned kByTls = 1, kFromLoopback = 2, kLoggedIn = 4, kOfSession = 8;
 
-void put_headers(std::string& out, const HeaderList& headers) {
+void encode_http_headers(std::string& out, const HeaderList& headers) {
   put_varint(out, headers.size());
   for (const auto& [name, value] : headers) {
     put_bytes(out, name);
@@ -25,7 +25,7 @@ void put_headers(std::string& out, const HeaderList& headers) {
   }
 }
 
-HeaderList take_headers(Decoder& in) {
+HeaderList decode_http_headers(Decoder& in) {
   HeaderList headers;
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const std::string_view name = in.bytes();
@@ -79,7 +79,7 @@ std::string ForwardedRequest::encode() const {
   }
   HeaderList headers = request.headers;
   std::erase_if(headers, [](const auto& header) { return std::ranges::count(kForwardedHeaders, header.first) == 0; });
-  put_headers(out, headers);
+  encode_http_headers(out, headers);
   return out;
 }
 
@@ -101,7 +101,7 @@ std::optional<ForwardedRequest> ForwardedRequest::decode(std::string_view bytes)
                             &request.target, &request.body}) {
     *text = in.bytes();
   }
-  request.headers = take_headers(in);
+  request.headers = decode_http_headers(in);
   if (!in.ok() || !in.at_end() || login.kind > HashedLogin::Kind::kToken) return std::nullopt;
   return forwarded;
 }
@@ -111,7 +111,7 @@ std::string encode_forwarded_reply(const AdminReply& reply) {
   put_varint(out, reply.status);
   put_bytes(out, reply.type);
   put_bytes(out, reply.body);
-  put_headers(out, reply.headers);
+  encode_http_headers(out, reply.headers);
   return out;
 }
 
@@ -122,7 +122,7 @@ std::optional<AdminReply> decode_forwarded_reply(std::string_view bytes) {
   reply.status = static_cast<unsigned>(status);
   reply.type = in.bytes();
   reply.body = in.bytes();
-  reply.headers = take_headers(in);
+  reply.headers = decode_http_headers(in);
   if (!in.ok() || !in.at_end() || status < 200 || status > 599) return std::nullopt;
   return reply;
 }

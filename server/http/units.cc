@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-std::optional<uint64_t> parse_long_duration(std::string_view text) {
+std::optional<uint64_t> parse_duration_with_unit_ms(std::string_view text) {
   uint64_t number = 0;
   const auto [unit, error] = std::from_chars(text.begin(), text.end(), number);
   if (error != std::errc()) return std::nullopt;
@@ -31,7 +31,7 @@ Result<uint64_t> number_in_unit_of(std::string_view name, std::string_view text)
     if (bytes) return *bytes;
     return Error{ErrorCode::kInvalidArgument, "is neither a whole number nor a size such as 100MiB"};
   }
-  const auto ms = parse_long_duration(text);
+  const auto ms = parse_duration_with_unit_ms(text);
   if (!ms) return Error{ErrorCode::kInvalidArgument, "is neither a whole number nor a length of time such as 30s"};
   if (name.ends_with("_ms")) return *ms;
   if (*ms % 1000 != 0) return Error{ErrorCode::kInvalidArgument, "is not a whole number of seconds"};

@@ -22,7 +22,7 @@ inline constexpr std::array<std::pair<std::string_view, uint64_t>, 7> kLongUnits
                                                                                   {"ms", 1}}};
 
 // Returns milliseconds, or nothing if the text is malformed or too large. It is a whole number and one of kLongUnits.
-std::optional<uint64_t> parse_long_duration(std::string_view text);
+std::optional<uint64_t> parse_duration_with_unit_ms(std::string_view text);
 
 // A name that ends in "bytes" is a size. One that ends in "_ms", "_s" or "seconds" is a length of time, unless it ends
 // in "per_s".

@@ -14,7 +14,7 @@ static_assert(kMemoryBytesMax == 67108864);
 thread_local std::optional<Interpreter> interpreter_of_thread;
 
 template <class Work>
-Halt with_interpreter(Host& host, Work work) {
+Halt run_with_thread_interpreter(Host& host, Work work) {
   std::optional<Interpreter>& interpreter = interpreter_of_thread;
   if (!interpreter) interpreter.emplace();
   const Halt halt = interpreter->run_metered(host, [&] { work(*interpreter); });
@@ -36,9 +36,10 @@ class CheckingHost final : public Host {
 };
 }  // namespace
 
-Outcome run(const Program& program, Words keys, Words arguments, Host& host, RespWriter& reply) {
+Outcome run_lua_program(const Program& program, Words keys, Words arguments, Host& host, RespWriter& reply) {
   const size_t start = reply.size();
-  const Halt halt = with_interpreter(host, [&](Interpreter& lua) { lua.run(program, keys, arguments, reply); });
+  const Halt halt = run_with_thread_interpreter(
+      host, [&](Interpreter& lua) { lua.run_program_and_reply(program, keys, arguments, reply); });
   if (halt == Halt::kNone) return Outcome::kReplied;
   reply.rollback(start);
   if (halt == Halt::kByHost) return Outcome::kStopped;
@@ -46,21 +47,22 @@ Outcome run(const Program& program, Words keys, Words arguments, Host& host, Res
   return Outcome::kRefused;
 }
 
-Result<uint8_t> check_script(std::string_view text) {
+Result<uint8_t> compile_script_and_get_flags(std::string_view text) {
   CAIRN_TRY(const uint8_t flags, read_script_flags(text));
   CheckingHost host;
   Result<void> loaded;
-  const Halt halt = with_interpreter(host, [&](Interpreter& lua) { loaded = lua.load_script(text); });
+  const Halt halt =
+      run_with_thread_interpreter(host, [&](Interpreter& lua) { loaded = lua.compile_and_push_script(text); });
   if (halt != Halt::kNone) return refusal(kNoMemoryMessage);
   CAIRN_TRY_VOID(loaded);
   return flags;
 }
 
-Result<Library> check_library(std::string_view text) {
+Result<Library> load_library_for_validation(std::string_view text) {
   CAIRN_TRY(std::string name, read_library_name(text));
   CheckingHost host;
   Result<Library> library;
-  const Halt halt = with_interpreter(host, [&](Interpreter& lua) { library = lua.load_library(text); });
+  const Halt halt = run_with_thread_interpreter(host, [&](Interpreter& lua) { library = lua.load_library(text); });
   if (halt == Halt::kByHost) return refusal("Error registering functions: ERR FUNCTION LOAD timeout");
   if (halt != Halt::kNone) return refusal(kNoMemoryMessage);
   if (library) library->name = std::move(name);

@@ -17,7 +17,7 @@ constexpr size_t kCacheEntryBytes = 512;
 constexpr size_t kKeptStateBytesMax = 12u << 20;
 
 void* allocate_for_lua(void*, void* block, size_t old_bytes, size_t new_bytes) {
-  return reallocate(block, old_bytes, new_bytes);
+  return metered_realloc(block, old_bytes, new_bytes);
 }
 
 struct ErasedWork {
@@ -25,13 +25,13 @@ struct ErasedWork {
   void* work;
 };
 
-int call_erased_work(lua_State* state) {
+int run_type_erased_callback(lua_State* state) {
   const auto [call, work] = *static_cast<ErasedWork*>(lua_touserdata(state, 1));
   lua_settop(state, 0);
   call(work);
   if (meter.halt != Halt::kNone) return 0;
   meter.steps_pending += kInstructionsPerHook;  // Charge the last instructions, which the count hook has not seen.
-  report_steps();
+  charge_steps_to_host_or_halt();
   return 0;
 }
 
@@ -45,7 +45,7 @@ int call_with_error_handler(lua_State* state, int arguments) {
   return status;
 }
 
-void push_words(lua_State* state, Words words) {
+void push_string_array(lua_State* state, Words words) {
   lua_createtable(state, static_cast<int>(words.size()), 0);
   for (int number = 0; const std::string_view word : words) {
     push_text(state, word);
@@ -53,16 +53,16 @@ void push_words(lua_State* state, Words words) {
   }
 }
 
-void set_script_global(lua_State* state, Slot name, Words words) {
+void set_keys_or_argv_global(lua_State* state, Slot name, Words words) {
   push_slot(state, kScriptGlobalsSlot);
   push_slot(state, name);
-  push_words(state, words);
+  push_string_array(state, words);
   lua_rawset(state, -3);
   lua_pop(state, 1);
 }
 
 // FCALL ignores case, but a library may have two names that differ only in that.
-std::optional<int> callback_number(const std::vector<Function>& functions, std::string_view name) {
+std::optional<int> find_function_callback_index(const std::vector<Function>& functions, std::string_view name) {
   auto found = std::ranges::find(functions, name, &Function::name);
   if (found == functions.end()) {
     found = std::ranges::find(functions, ascii_lower(name), [](const Function& f) { return ascii_lower(f.name); });
@@ -72,13 +72,13 @@ std::optional<int> callback_number(const std::vector<Function>& functions, std::
 }
 
 Error error_from_stack_top(lua_State* state, std::string_view context) {
-  return refusal(std::string(context).append(until_nul(text_at(state, -1))));
+  return refusal(std::string(context).append(until_nul(string_at_stack_index(state, -1))));
 }
 }  // namespace
 
 Interpreter::Interpreter() : state_(lua_newstate(allocate_for_lua, nullptr)) {
   build_sandbox(state_);
-  lua_pushcfunction(state_, call_erased_work);  // stays at the bottom of the stack
+  lua_pushcfunction(state_, run_type_erased_callback);  // stays at the bottom of the stack
 }
 
 Interpreter::~Interpreter() { lua_close(state_); }
@@ -102,14 +102,14 @@ void Interpreter::switch_environment(Scope scope) {
   scope_ = scope;
 }
 
-Result<void> Interpreter::load_script(std::string_view text) {
-  if (compile(state_, without_shebang(text), "@user_script")) return {};
+Result<void> Interpreter::compile_and_push_script(std::string_view text) {
+  if (compile_and_push_chunk(state_, without_shebang(text), "@user_script")) return {};
   return error_from_stack_top(state_, "Error compiling script (new function): ");
 }
 
 Result<Library> Interpreter::load_library(std::string_view text) {
   Library library;
-  if (!compile(state_, without_shebang(text), "@user_function")) {
+  if (!compile_and_push_chunk(state_, without_shebang(text), "@user_function")) {
     return error_from_stack_top(state_, "Error compiling function: ");
   }
   lua_newtable(state_);
@@ -118,7 +118,7 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   run_state.loading = &library;
   const int status = call_with_error_handler(state_, 0);
   run_state.loading = nullptr;
-  propagate_halt(status);
+  rethrow_halt_after_pcall(status);
   if (status != 0) {
     if (lua_istable(state_, -1)) push_raw_field(state_, lua_gettop(state_), "err");
     return error_from_stack_top(state_, "Error registering functions: ");
@@ -126,12 +126,12 @@ Result<Library> Interpreter::load_library(std::string_view text) {
   if (library.functions.empty()) return refusal("No functions registered");
   lua_pop(state_, 1);
   push_slot(state_, kCallbacksSlot);
-  install_instruction_count_hook(
-      state_);  // Restart the count, so that the run costs the same as with a cached program.
+  // Restart the count, so that the run costs the same as with a cached program.
+  install_instruction_count_hook(state_);
   return library;
 }
 
-Result<const Interpreter::Compiled*> Interpreter::find_or_load(const Program& program, Cache& cache) {
+Result<const Interpreter::Compiled*> Interpreter::find_or_compile_program(const Program& program, Cache& cache) {
   if (const auto found = cache.by_sha.find(program.sha); found != cache.by_sha.end()) {
     spend(found->second.steps);
     return &found->second;
@@ -139,7 +139,7 @@ Result<const Interpreter::Compiled*> Interpreter::find_or_load(const Program& pr
   const Meter before = meter;
   Compiled compiled;
   if (program.function.empty()) {
-    CAIRN_TRY_VOID(load_script(program.text));
+    CAIRN_TRY_VOID(compile_and_push_script(program.text));
   } else {
     CAIRN_TRY(Library library, load_library(program.text));
     compiled.functions = std::move(library.functions);
@@ -163,33 +163,35 @@ Result<const Interpreter::Compiled*> Interpreter::find_or_load(const Program& pr
   return &cache.by_sha.emplace(program.sha, std::move(compiled)).first->second;
 }
 
-Result<void> Interpreter::push_program(const Program& program) {
+Result<void> Interpreter::load_and_push_lua_function(const Program& program) {
   Cache& cache = program.function.empty() ? scripts_ : libraries_;
-  CAIRN_TRY(const Compiled* compiled, find_or_load(program, cache));
+  CAIRN_TRY(const Compiled* compiled, find_or_compile_program(program, cache));
   push_slot(state_, cache.slot);
   lua_rawgeti(state_, -1, compiled->number);
   if (program.function.empty()) return {};
-  const auto number = callback_number(compiled->functions, program.function);
+  const auto number = find_function_callback_index(compiled->functions, program.function);
   if (!number) return refusal("Function not found");
   lua_rawgeti(state_, -1, *number);
   return {};
 }
 
-void Interpreter::run(const Program& program, Words keys, Words arguments, RespWriter& reply) {
-  if (const Result<void> pushed = push_program(program); !pushed) return reply.error(pushed.error().message);
+void Interpreter::run_program_and_reply(const Program& program, Words keys, Words arguments, RespWriter& reply) {
+  if (const Result<void> pushed = load_and_push_lua_function(program); !pushed)
+    return reply.error(pushed.error().message);
   const bool is_script = program.function.empty();
   switch_environment(is_script ? Scope::kScript : Scope::kFunction);
   if (is_script) {
-    set_script_global(state_, kKeysNameSlot, keys);
-    set_script_global(state_, kArgumentsNameSlot, arguments);
+    set_keys_or_argv_global(state_, kKeysNameSlot, keys);
+    set_keys_or_argv_global(state_, kArgumentsNameSlot, arguments);
   } else {
-    push_words(state_, keys);
-    push_words(state_, arguments);
+    push_string_array(state_, keys);
+    push_string_array(state_, arguments);
   }
   const int status = call_with_error_handler(state_, is_script ? 0 : 2);
   if (meter.halt != Halt::kNone) return;  // throwing once more would double what a stop costs
-  propagate_halt(status);
-  status == 0 ? write_result(state_, reply) : write_failure(state_, is_script ? program.sha : program.function, reply);
+  rethrow_halt_after_pcall(status);
+  status == 0 ? write_script_result_as_resp(state_, reply)
+              : write_script_error_reply(state_, is_script ? program.sha : program.function, reply);
 }
 
 }  // namespace cairn::server::lua

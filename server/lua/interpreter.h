@@ -29,9 +29,9 @@ class Interpreter {
   }
   bool is_reusable() const { return reusable_; }
 
-  void run(const Program& program, Words keys, Words arguments, RespWriter& reply);
+  void run_program_and_reply(const Program& program, Words keys, Words arguments, RespWriter& reply);
   // Pushes the compiled script.
-  Result<void> load_script(std::string_view text);
+  Result<void> compile_and_push_script(std::string_view text);
   // Pushes the table of the callbacks.
   Result<Library> load_library(std::string_view text);
 
@@ -50,9 +50,9 @@ class Interpreter {
 
   Halt run_metered(Host& host, void (*call)(void*), void* work);
   void switch_environment(Scope scope);
-  Result<const Compiled*> find_or_load(const Program& program, Cache& cache);
+  Result<const Compiled*> find_or_compile_program(const Program& program, Cache& cache);
   // Pushes the Lua function of the script or library function onto the stack.
-  Result<void> push_program(const Program& program);
+  Result<void> load_and_push_lua_function(const Program& program);
 
   lua_State* state_;
   bool reusable_ = true;

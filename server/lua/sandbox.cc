@@ -10,7 +10,7 @@ void set_read_only_table_field(lua_State* state, const char* name) {
   lua_setfield(state, -2, name);
 }
 
-void push_copy(lua_State* state, int table) {
+void push_shallow_table_copy(lua_State* state, int table) {
   lua_newtable(state);
   for (lua_pushnil(state); lua_next(state, table);) {
     lua_pushvalue(state, -2);
@@ -56,14 +56,14 @@ Slot globals_slot(Scope scope) {
 }
 
 // Pops the globals of a scope.
-void finalize_scope_globals(lua_State* state, Scope scope) {
+void add_redis_and_store_globals(lua_State* state, Scope scope) {
   push_redis_library(state, scope);
-  if (scope == Scope::kLoading) refuse_unknown_names(state);
+  if (scope == Scope::kLoading) make_unknown_fields_raise(state);
   make_read_only(state);
   lua_pushvalue(state, -1);
   lua_setfield(state, -3, "server");
   lua_setfield(state, -2, "redis");
-  refuse_unknown_names(state);
+  make_unknown_fields_raise(state);
   pop_to_slot(state, globals_slot(scope));
 }
 }  // namespace
@@ -93,12 +93,12 @@ void build_sandbox(lua_State* state) {
   lua_replace(state, LUA_GLOBALSINDEX);
   lua_setfield(state, common, "_G");
 
-  push_copy(state, common);
-  set_functions(state, {{"__redis__err__handler", build_error_table_with_location}});
-  finalize_scope_globals(state, Scope::kScript);
-  finalize_scope_globals(state, Scope::kFunction);
+  push_shallow_table_copy(state, common);
+  add_functions_to_top_table(state, {{"__redis__err__handler", build_error_table_with_location}});
+  add_redis_and_store_globals(state, Scope::kScript);
+  add_redis_and_store_globals(state, Scope::kFunction);
   lua_newtable(state);
-  finalize_scope_globals(state, Scope::kLoading);
+  add_redis_and_store_globals(state, Scope::kLoading);
 }
 
 void install_scope_globals(lua_State* state, Scope scope) {

@@ -22,10 +22,10 @@ namespace {
 
 const std::string kFull = error_reply(kTooManyClients);
 
-void set_keepalive(int socket, Duration silence) {
-  if (silence == 0) return;
+void set_keepalive(int socket, Duration idle_time) {
+  if (idle_time == 0) return;
   // As in Redis, three keepalive probes are spread over one more idle period.
-  const int on = 1, idle = std::max<int>(1, static_cast<int>(silence / kSecond)), interval = std::max(1, idle / 3),
+  const int on = 1, idle = std::max<int>(1, static_cast<int>(idle_time / kSecond)), interval = std::max(1, idle / 3),
             probes = 3;
   ::setsockopt(socket, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
   ::setsockopt(socket, IPPROTO_TCP, TCP_KEEPIDLE, &idle, sizeof idle);
@@ -61,7 +61,7 @@ void refuse_client(int fd, TlsStream* tls) {
   if (tls == nullptr) {
     (void)::send(fd, kFull.data(), kFull.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
   } else {
-    tls->write(kFull);
+    tls->encrypt_to_output(kFull);
     say_goodbye(fd, *tls);
   }
   ::close(fd);
@@ -69,7 +69,7 @@ void refuse_client(int fd, TlsStream* tls) {
 
 Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool hangup) {
   using Next = Received::Next;
-  if (tls != nullptr) return receive_secured(fd, *tls, space, hangup);
+  if (tls != nullptr) return receive_and_decrypt(fd, *tls, space, hangup);
   const ssize_t got = ::recv(fd, space.data(), space.size(), MSG_DONTWAIT);
   if (got == 0) return {0, Next::kEnd};
   if (got < 0) return {0, errno == EINTR ? Next::kMore : errno == EAGAIN ? Next::kNothing : Next::kFailed};
@@ -104,7 +104,7 @@ void DirectSocket::end_output() {
 }
 
 void DirectSocket::trim() {
-  if (tls_) tls_->trim();
+  if (tls_) tls_->free_empty_buffers();
 }
 
 }  // namespace cairn::server

@@ -18,7 +18,7 @@ int prepare_client(boost::asio::ip::tcp::socket socket, Duration keepalive, Sess
 void refuse_client(boost::asio::ip::tcp::socket socket);
 void refuse_client(int fd, TlsStream* tls);
 
-// Reads once without waiting, through `tls` unless that is null. receive_secured() explains `hangup`.
+// Reads once without waiting, through `tls` unless that is null. receive_and_decrypt() explains `hangup`.
 Received receive_from_client(int fd, TlsStream* tls, std::span<char> space, bool hangup);
 
 struct SendResult {
@@ -32,7 +32,7 @@ class ClientSocket {
  public:
   virtual ~ClientSocket() = default;
 
-  // Reads once. receive_secured() explains `hangup`.
+  // Reads once. receive_and_decrypt() explains `hangup`.
   virtual Received receive(std::span<char> space, bool hangup) = 0;
   // Sends from the front of `output`, and removes what the kernel has taken. Returns nothing if a socket thread does
   // the sending. Then `output` keeps all its bytes, and the owner removes them when the SocketSet reports the result.

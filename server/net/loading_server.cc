@@ -51,7 +51,7 @@ LoadingServer::~LoadingServer() {
   for (const LoadedClient& client : stop()) ::close(client.fd);
 }
 
-Result<void> LoadingServer::duplicate_listening_socket(int listening) {
+Result<void> LoadingServer::start_accepting_on_duplicate_fd(int listening) {
   const int fd = ::dup(listening);
   sockaddr_storage address{};
   socklen_t length = sizeof address;
@@ -68,7 +68,7 @@ Result<void> LoadingServer::duplicate_listening_socket(int listening) {
 
 Result<void> LoadingServer::start(int listening) {
   CAIRN_TRY_VOID(readiness_.open());
-  if (listening >= 0) CAIRN_TRY_VOID(duplicate_listening_socket(listening));
+  if (listening >= 0) CAIRN_TRY_VOID(start_accepting_on_duplicate_fd(listening));
   update_tls_connection_limit();
   if (options_.tls_acceptor != nullptr)
     options_.tls_acceptor->on_accepted([this] { loop_.post([this] { adopt_accepted_tls_connections(); }); });
@@ -98,7 +98,8 @@ std::vector<LoadedClient> LoadingServer::stop() {
   for (const auto& [id, connection] : connections_) {
     if (connection->fd < 0) continue;
     clients.push_back({std::exchange(connection->fd, -1), id, connection->session.session().client().peer_address,
-                       connection->session.take(), std::move(connection->tls), connection->certificate_name});
+                       connection->session.take_state_for_handover(), std::move(connection->tls),
+                       connection->certificate_name});
     sink_.hub().remove(id);
   }
   connections_.clear();
@@ -107,7 +108,7 @@ std::vector<LoadedClient> LoadingServer::stop() {
 
 void LoadingServer::accept_next() {
   acceptor_.async_accept([this](const ErrorCodeT& error, tcp::socket socket) {
-    if (!error) add(std::move(socket));
+    if (!error) add_connection(std::move(socket));
     if (!acceptor_.is_open()) return;
     if (!error) return accept_next();
     loop_.run_after(50 * kMillisecond, [this] { accept_next(); });  // out of descriptors
@@ -119,7 +120,7 @@ void LoadingServer::adopt_accepted_tls_connections() {
     if (connections_.size() >= options_.clients_max) {
       refuse_client(accepted.fd, accepted.tls.get());
     } else if (auto socket = socket_of(loop_.context(), accepted.fd)) {
-      add(std::move(*socket), std::move(accepted));
+      add_connection(std::move(*socket), std::move(accepted));
     }
   }
 }
@@ -128,7 +129,7 @@ void LoadingServer::update_tls_connection_limit() {
   if (options_.tls_acceptor != nullptr) options_.tls_acceptor->set_room(options_.clients_max - connections_.size());
 }
 
-void LoadingServer::add(tcp::socket socket, AcceptedConnection accepted) {
+void LoadingServer::add_connection(tcp::socket socket, AcceptedConnection accepted) {
   if (connections_.size() >= options_.clients_max) return refuse_client(std::move(socket));
   SessionOptions session = options_.session;
   session.tls = accepted.tls != nullptr;
@@ -157,7 +158,7 @@ void LoadingServer::on_socket_ready(const Readiness::Event& event) {
   read_and_answer_commands(connection);
 }
 
-bool LoadingServer::send(Connection& connection) {
+bool LoadingServer::send_pending_output(Connection& connection) {
   std::string& output = connection.session.output();
   while (!output.empty() && !connection.blocked) {
     size_t done = 0;
@@ -183,7 +184,7 @@ void LoadingServer::read_and_answer_commands(const std::shared_ptr<Connection>& 
   if (session.session().killed()) return close(*connection);
   for (int reads = 0;; ++reads) {
     const std::string& output = session.output();
-    if (!send(*connection)) return close(*connection);
+    if (!send_pending_output(*connection)) return close(*connection);
     if (session.wants_close()) {
       if (output.empty()) close(*connection);
       return;
@@ -196,7 +197,7 @@ void LoadingServer::read_and_answer_commands(const std::shared_ptr<Connection>& 
     if (got.next == Received::Next::kEnd && !output.empty()) return;
     if (got.next == Received::Next::kEnd || got.next == Received::Next::kFailed) return close(*connection);
     connection->readable = got.next == Received::Next::kMore;
-    if (got.bytes > 0) session.on_input({space.data(), got.bytes});
+    if (got.bytes > 0) session.run_or_hold_client_input({space.data(), got.bytes});
   }
 }
 

@@ -52,11 +52,11 @@ class LoadingServer {
 
  private:
   struct Connection;
-  Result<void> duplicate_listening_socket(int listening);
+  Result<void> start_accepting_on_duplicate_fd(int listening);
   void accept_next();
   void adopt_accepted_tls_connections();
-  void add(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});
-  bool send(Connection& connection);  // Returns false if the connection has failed.
+  void add_connection(boost::asio::ip::tcp::socket socket, AcceptedConnection accepted = {});
+  bool send_pending_output(Connection& connection);  // Returns false if the connection has failed.
   void update_tls_connection_limit();
   void on_socket_ready(const Readiness::Event& event);
   void read_and_answer_commands(const std::shared_ptr<Connection>& connection);

@@ -23,7 +23,7 @@ struct NameLookup::Names {
 };
 
 namespace {
-void answer(std::vector<NameLookup::Done>& waiting, const Result<Endpoints>& result) {
+void notify_lookup_waiters(std::vector<NameLookup::Done>& waiting, const Result<Endpoints>& result) {
   for (NameLookup::Done& done : std::exchange(waiting, {})) done(result);
 }
 }  // namespace
@@ -48,7 +48,7 @@ void NameLookup::find(const std::string& address, Done done) {
   if (name.last) {
     names_->loop.run_after(kPatience, [weak = std::weak_ptr(names_), address] {
       const auto names = weak.lock();
-      if (names) answer(names->known[address].waiting, *names->known[address].last);
+      if (names) notify_lookup_waiters(names->known[address].waiting, *names->known[address].last);
     });
   }
   if (std::exchange(name.asking, true)) return;
@@ -62,7 +62,7 @@ void NameLookup::find(const std::string& address, Done done) {
       Names::Name& name = names->known[address];
       name.asking = false;
       if (result) name.last = *result;
-      answer(name.waiting, result || !name.last ? result : Result<Endpoints>(*name.last));
+      notify_lookup_waiters(name.waiting, result || !name.last ? result : Result<Endpoints>(*name.last));
     });
   }).detach();
 }

@@ -20,7 +20,7 @@ struct Address {
 };
 
 // Returns this machine's addresses of one family, without loopback and link-local ones.
-std::vector<Address> addresses(const ifaddrs* list, int family) {
+std::vector<Address> non_loopback_addresses(const ifaddrs* list, int family) {
   std::vector<Address> found;
   for (const ifaddrs* item = list; item != nullptr; item = item->ifa_next) {
     if (item->ifa_addr == nullptr || item->ifa_addr->sa_family != family) continue;
@@ -63,7 +63,7 @@ std::string default_interface() {
 bool is_own_host(const std::string& host) {
   ifaddrs* list = nullptr;
   if (::getifaddrs(&list) != 0) return false;
-  const std::vector<Address> found = addresses(list, host.starts_with('[') ? AF_INET6 : AF_INET);
+  const std::vector<Address> found = non_loopback_addresses(list, host.starts_with('[') ? AF_INET6 : AF_INET);
   ::freeifaddrs(list);
   return std::ranges::find(found, host, &Address::host) != found.end();
 }
@@ -71,8 +71,8 @@ bool is_own_host(const std::string& host) {
 std::string own_host() {
   ifaddrs* list = nullptr;
   if (::getifaddrs(&list) != 0) return std::string(config::LoadRequest::kUnknownHost);
-  std::vector<Address> found = addresses(list, AF_INET);
-  if (found.empty()) found = addresses(list, AF_INET6);
+  std::vector<Address> found = non_loopback_addresses(list, AF_INET);
+  if (found.empty()) found = non_loopback_addresses(list, AF_INET6);
   ::freeifaddrs(list);
   if (found.empty()) return {};
   const auto chosen = std::find_if(found.begin(), found.end(),

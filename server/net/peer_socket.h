@@ -13,7 +13,7 @@ using PeerSocket = TlsLayer<boost::asio::ip::tcp::socket>;
 // Returns the bytes that a proof of peer.secret covers. With TLS they are bound to this connection, so nobody in the
 // middle can pass the proof on.
 inline std::string bound_nonce(const std::string& nonce, const PeerSocket& socket) {
-  return socket.tls() != nullptr ? nonce + socket.tls()->exported_key() : nonce;
+  return socket.tls() != nullptr ? nonce + socket.tls()->export_keying_material() : nonce;
 }
 
 inline void close_socket(PeerSocket& socket) {

@@ -179,12 +179,12 @@ bool SocketSet::collect_sent() {
 }
 
 void SocketSet::submit() {
-  for (const auto& worker : workers_) worker->thread->submit(worker->requests);
+  for (const auto& worker : workers_) worker->thread->enqueue_requests(worker->requests);
 }
 
 std::vector<SocketSet::ThreadLoad> SocketSet::thread_loads() const {
   std::vector<ThreadLoad> loads;
-  for (const auto& worker : workers_) loads.push_back({worker->connections, worker->thread->busy_time()});
+  for (const auto& worker : workers_) loads.push_back({worker->connections, worker->thread->cpu_time()});
   return loads;
 }
 
@@ -197,12 +197,12 @@ void SocketSet::dispatch_worker_reports(Worker& worker) {
 }
 
 void SocketSet::dispatch_reports() {
-  for (SocketReport& report : reports_) dispatch(report);
+  for (SocketReport& report : reports_) dispatch_report(report);
   reports_.clear();
 }
 
 // A handler may destroy the socket, so it is called last.
-void SocketSet::dispatch(SocketReport& report) {
+void SocketSet::dispatch_report(SocketReport& report) {
   const auto found = remote_sockets_.find(report.token);
   if (found == remote_sockets_.end()) return;  // The socket was closed while the report was on its way.
   if (auto* input = std::get_if<SocketReport::Input>(&report.what)) {

@@ -49,7 +49,7 @@ class SocketSet {
   class RemoteSocket;
   void dispatch_worker_reports(Worker& worker);
   void dispatch_reports();
-  void dispatch(SocketReport& report);
+  void dispatch_report(SocketReport& report);
 
   EventLoop& loop_;
   const Readiness::Handler on_ready_;

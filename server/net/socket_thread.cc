@@ -43,14 +43,14 @@ Result<void> SocketThread::start(size_t number) {
   return {};
 }
 
-void SocketThread::submit(std::vector<SocketRequest>& requests) {
+void SocketThread::enqueue_requests(std::vector<SocketRequest>& requests) {
   if (!requests.empty() && requests_.put(requests, true)) wake_thread();
 }
 
 // Edge-triggered epoll reports every write to an eventfd, so nobody has to read it.
 void SocketThread::wake_thread() const { (void)::eventfd_write(wake_fd_, 1); }
 
-Duration SocketThread::busy_time() const {
+Duration SocketThread::cpu_time() const {
   timespec used{};
   ::clock_gettime(processor_clock_, &used);
   return static_cast<Duration>(used.tv_sec) * kSecond + static_cast<Duration>(used.tv_nsec);
@@ -65,23 +65,23 @@ void SocketThread::run() {
     requests_.take(requests);
     // Reads come first, so that the range loop evaluates commands while this thread sends.
     for (const Readiness::Event& event : events) on_socket_ready(event);
-    read_queued();
+    read_queued_sockets();
     publish_report_batch();
-    for (SocketRequest& request : requests) carry_out(request);
+    for (SocketRequest& request : requests) execute_request(request);
     requests.clear();
     publish_report_batch();
   }
   sockets_.clear();
 }
 
-void SocketThread::carry_out(SocketRequest& request) {
+void SocketThread::execute_request(SocketRequest& request) {
   auto& what = request.what;
-  if (auto* added = std::get_if<SocketRequest::Add>(&what)) return add(request.token, std::move(added->socket));
+  if (auto* added = std::get_if<SocketRequest::Add>(&what)) return add_socket(request.token, std::move(added->socket));
   const auto found = sockets_.find(request.token);
   CAIRN_ASSERT(found != sockets_.end());
   Entry& entry = found->second;
   if (auto* output = std::get_if<SocketRequest::Send>(&what)) {
-    send(request.token, entry, std::move(*output));
+    send_and_report_result(request.token, entry, std::move(*output));
   } else if (const auto* credit = std::get_if<SocketRequest::Credit>(&what)) {
     entry.credit += static_cast<int64_t>(credit->bytes);
     CAIRN_ASSERT(entry.credit <= static_cast<int64_t>(kReadAhead));
@@ -97,7 +97,7 @@ void SocketThread::carry_out(SocketRequest& request) {
   }
 }
 
-void SocketThread::add(uint64_t token, std::unique_ptr<DirectSocket> socket) {
+void SocketThread::add_socket(uint64_t token, std::unique_ptr<DirectSocket> socket) {
   CAIRN_ASSERT(token != kWakeToken && !sockets_.contains(token));
   Entry& entry = sockets_[token];
   entry.socket = std::move(socket);
@@ -105,7 +105,7 @@ void SocketThread::add(uint64_t token, std::unique_ptr<DirectSocket> socket) {
   add_report_to_batch({token, Readiness::Event{.token = token, .gone = true}}, true);
 }
 
-void SocketThread::send(uint64_t token, Entry& entry, SocketRequest::Send request) {
+void SocketThread::send_and_report_result(uint64_t token, Entry& entry, SocketRequest::Send request) {
   // The last send before Close may repeat bytes whose result the range loop has not seen yet.
   CAIRN_ASSERT(request.position <= entry.sent);
   if (const uint64_t repeated = entry.sent - request.position; repeated > 0) {
@@ -136,15 +136,15 @@ void SocketThread::queue_read(uint64_t token, Entry& entry) {
   if (!std::exchange(entry.queued, true)) readable_.push_back(token);
 }
 
-void SocketThread::read_queued() {
+void SocketThread::read_queued_sockets() {
   reading_.swap(readable_);
   for (const uint64_t token : reading_) {
-    if (const auto found = sockets_.find(token); found != sockets_.end()) read(token, found->second);
+    if (const auto found = sockets_.find(token); found != sockets_.end()) read_and_report_input(token, found->second);
   }
   reading_.clear();
 }
 
-void SocketThread::read(uint64_t token, Entry& entry) {
+void SocketThread::read_and_report_input(uint64_t token, Entry& entry) {
   using Next = Received::Next;
   CAIRN_ASSERT(entry.credit > 0);
   const Received got = entry.socket->receive(std::span(input_).first(static_cast<size_t>(entry.credit)), entry.hangup);

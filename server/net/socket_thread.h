@@ -70,9 +70,9 @@ class SocketThread {
   SocketThread& operator=(const SocketThread&) = delete;
 
   Result<void> start(size_t number);  // `number` goes into the thread's name.
-  void submit(std::vector<SocketRequest>& requests);
+  void enqueue_requests(std::vector<SocketRequest>& requests);
   Mailbox<SocketReport>& reports() { return reports_; }
-  Duration busy_time() const;  // The thread never spins, so this is its CPU time.
+  Duration cpu_time() const;  // The thread never spins, so this is its CPU time.
 
  private:
   struct Entry {
@@ -88,13 +88,13 @@ class SocketThread {
 
   void wake_thread() const;
   void run();
-  void carry_out(SocketRequest& request);
-  void add(uint64_t token, std::unique_ptr<DirectSocket> socket);
-  void send(uint64_t token, Entry& entry, SocketRequest::Send request);
+  void execute_request(SocketRequest& request);
+  void add_socket(uint64_t token, std::unique_ptr<DirectSocket> socket);
+  void send_and_report_result(uint64_t token, Entry& entry, SocketRequest::Send request);
   void on_socket_ready(const Readiness::Event& event);
   void queue_read(uint64_t token, Entry& entry);
-  void read_queued();
-  void read(uint64_t token, Entry& entry);
+  void read_queued_sockets();
+  void read_and_report_input(uint64_t token, Entry& entry);
   void add_report_to_batch(SocketReport report, bool urgent);
   void publish_report_batch();
 

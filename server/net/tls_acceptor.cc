@@ -169,7 +169,7 @@ class TlsAcceptor::Inside {
     if (accepted.tls) {
       tls_.metrics().count(TlsUse::kClient, true);
       if (tls_.settings().client_user_is_cn) accepted.certificate_name = accepted.tls->common_name();
-      accepted.tls->trim();
+      accepted.tls->free_empty_buffers();
     }
     const std::lock_guard lock(mutex_);
     ready_.push_back(std::move(accepted));
@@ -197,9 +197,9 @@ TlsAcceptor::~TlsAcceptor() = default;
 Result<void> TlsAcceptor::listen(const std::string& address) { return inside_->listen(address); }
 void TlsAcceptor::stop_accepting() { inside_->stop_accepting(); }
 void TlsAcceptor::add(int fd, PortKind port, bool may_be_plain) { inside_->add(fd, port, may_be_plain); }
-void TlsAcceptor::set_room(size_t room) {
-  room_.store(room, std::memory_order_relaxed);
-  if (room < waiting()) inside_->shrink();
+void TlsAcceptor::set_room(size_t free_slots) {
+  room_.store(free_slots, std::memory_order_relaxed);
+  if (free_slots < waiting()) inside_->shrink();
 }
 void TlsAcceptor::on_accepted(std::function<void()> wake) { inside_->on_accepted(std::move(wake)); }
 std::vector<AcceptedConnection> TlsAcceptor::take() { return inside_->take(); }

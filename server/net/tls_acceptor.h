@@ -43,7 +43,7 @@ class TlsAcceptor {
 
   // Says how many more connections the node can have. A connection beyond that number replaces the one that has been in
   // its handshake longest, so silent connections lock nobody out.
-  void set_room(size_t room);
+  void set_room(size_t free_slots);
   // Returns the number of connections that are in a handshake or wait for take().
   size_t waiting() const { return waiting_.load(std::memory_order_relaxed); }
 

@@ -16,8 +16,8 @@ Footprint disk_footprint(const Node& node) {
   f.log_live = node.data_plane().log().metrics().live_bytes.get();
   f.held = node.disk().held_bytes();
   f.reserve = node.disk().reserve_bytes();
-  f.room = node.disk().facts().room_bytes;
-  f.disk_budget = node.disk().account().size();
+  f.room = node.disk().disk_usage_summary().room_bytes;
+  f.disk_budget = node.disk().account().effective_capacity_bytes();
   return f;
 }
 

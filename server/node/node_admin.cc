@@ -35,9 +35,9 @@ const HealthSummary& NodeAdmin::health() const { return health_.summary(); }
 std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
 
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
-  const NodeFacts* facts = health_.facts(node);
+  const NodeFacts* facts = health_.last_reported_stats(node);
   return {state_.has_room(node, now()), health_.clock_offset_ms(node),
-          facts != nullptr ? std::optional(*facts) : std::nullopt, health_.tls(node),
+          facts != nullptr ? std::optional(*facts) : std::nullopt, health_.tls_status_of(node),
           health_.longest_report_interval()};
 }
 
@@ -57,7 +57,7 @@ KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
           .strategy = state_.compaction_strategy(id),
           .compression = state_.compression(id),
           .rebalancing = directory().rebalancing(id),
-          .window_ms = windows_of(id, directory().keyspace(id)).window_ms,
+          .window_ms = compaction_time_windows_of(id, directory().keyspace(id)).window_ms,
           .chosen = directory().keyspace(id),
           .ranges_min = merges ? directory().ranges_min(id) : 0,
           .used_bytes = data_plane_.size_limits().size_of(id)};
@@ -104,13 +104,15 @@ std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) cons
   return data_plane_.convergent().replica_health(range);
 }
 
-std::optional<uint64_t> NodeAdmin::digest(RangeId range) const { return data_plane_.convergent().digest(range); }
+std::optional<uint64_t> NodeAdmin::digest(RangeId range) const {
+  return data_plane_.convergent().local_merkle_root(range);
+}
 
-std::optional<ReplicaReport> NodeAdmin::own_report(RangeId range) const {
+std::optional<ReplicaReport> NodeAdmin::local_replica_report(RangeId range) const {
   return data_plane_.reports().local_report(range);
 }
 
-void NodeAdmin::gather_reports(RangeId range, std::function<void(RangeReport)> done) {
+void NodeAdmin::gather_replica_reports(RangeId range, std::function<void(RangeReport)> done) {
   data_plane_.reports().gather_range_reports(range, std::move(done));
 }
 
@@ -136,18 +138,18 @@ DataPlaneFacts NodeAdmin::data_plane_facts() const {
                         deleter.failures().get()}};
 }
 
-std::vector<SnapshotTransfer> NodeAdmin::transfers() const { return data_plane_.snapshots().transfers(); }
+std::vector<SnapshotTransfer> NodeAdmin::snapshot_transfers() const { return data_plane_.snapshots().transfers(); }
 
 storage::ScrubStatus NodeAdmin::scrub_status() const { return scrubs_.status(); }
 Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
-uint64_t NodeAdmin::disk_bytes() const { return disk_footprint(node_).disk(); }
+uint64_t NodeAdmin::used_disk_bytes() const { return disk_footprint(node_).disk(); }
 bool NodeAdmin::has_room() const { return data_plane_.admission().has_room(); }
 
 bool NodeAdmin::has_memory() const { return data_plane_.store().has_memory(); }
 
 // ---- requests ----
 
-DiskFacts NodeAdmin::disk_facts() const { return node_.disk().facts(); }
+DiskFacts NodeAdmin::disk_facts() const { return node_.disk().disk_usage_summary(); }
 
 std::optional<TableIndexFacts> NodeAdmin::table_index_facts() const {
   const storage::StoreResources store = data_plane_.store().resources();
@@ -155,13 +157,13 @@ std::optional<TableIndexFacts> NodeAdmin::table_index_facts() const {
   return TableIndexFacts{store.all_index_bytes, store.least_index_bytes, state_.options.store.index_bytes_max};
 }
 
-void NodeAdmin::set_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
-void NodeAdmin::set_tls(TlsFacts facts) { health_.set_own_tls(facts); }
+void NodeAdmin::set_reported_node_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
+void NodeAdmin::set_reported_tls_facts(TlsFacts facts) { health_.set_and_broadcast_tls_status(facts); }
 
 void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
-  data_plane_.range_router().ask_leader(kRangeStatusCommand, range, [done = std::move(done)](std::string_view reply) {
-    done(decode_bulk<RangeStatus>(reply));
-  });
+  data_plane_.range_router().send_command_to_leader(
+      kRangeStatusCommand, range,
+      [done = std::move(done)](std::string_view reply) { done(decode_bulk<RangeStatus>(reply)); });
 }
 
 void NodeAdmin::probe(std::function<void(std::string)> done) {
@@ -172,12 +174,12 @@ void NodeAdmin::probe(std::function<void(std::string)> done) {
   const std::string value = std::to_string(identity().node.value);
   for (const auto& [range, descriptor] : directory().ranges()) {
     all->begin();
-    data_plane_.range_router().ask_leader(kProbeCommand, range, arrived, value);
+    data_plane_.range_router().send_command_to_leader(kProbeCommand, range, arrived, value);
   }
   all->end(true);
 }
 
-void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done) {
+void NodeAdmin::store_default_keyspace_settings(const KeyspaceRecord& record, std::function<void(std::string)> done) {
   const std::string key = keyspace_row_key(), value = record.encode();
   const std::string_view argv[] = {kPutRowCommand.name, key, value};
   data_plane_.range_router().ask({&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,
@@ -192,18 +194,18 @@ void NodeAdmin::change_keyspace(const KeyspaceRecord& record, std::function<void
                                  });
 }
 
-void NodeAdmin::request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
+void NodeAdmin::submit_operator_request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
   if (dry_run || directory().level() < kOrdersLevel)
-    return done(reply_of(plan_operator_request(request, planner_.facts())));
+    return done(plan_result_to_resp_reply(plan_operator_request(request, planner_.build_planner_input())));
   // A repeated decommission reuses the job id of the cancelled one. So before the answer, all nodes must have dropped
   // the old result.
   const bool reuses_id =
-      request.kind == Request::Kind::kDecommission && job_history_.find(decommission_id(request.node));
-  data_plane_.system_rows().request(
+      request.kind == Request::Kind::kDecommission && job_history_.find(decommission_job_id(request.node));
+  data_plane_.system_rows().submit_to_system_leader(
       request, [this, request, reuses_id, done = std::move(done)](std::string_view reply) {
         // An older leader mistakes a cancellation for a move of a busy range. Only the text of its refusal shows that.
         if (request.serial != 0 && reply.starts_with(fmt::format("{}range {} is busy", kCannotBe, request.range.value)))
-          return done(reply_of(
+          return done(plan_result_to_resp_reply(
               Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"}));
         if (!reuses_id || !reply.starts_with('+')) return done(std::string(reply));
         data_plane_.system_rows().await_visible_on_all_nodes(
@@ -212,7 +214,7 @@ void NodeAdmin::request(const Request& request, bool dry_run, std::function<void
 }
 
 Result<DirectoryChange> NodeAdmin::plan_request_without_applying(const Request& request) const {
-  return plan_operator_request(request, planner_.facts());
+  return plan_operator_request(request, planner_.build_planner_input());
 }
 
 void NodeAdmin::find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done) {
@@ -223,7 +225,7 @@ void NodeAdmin::await_prefix_rules(std::function<void()> done) {
   const auto settled = [this] {
     return std::ranges::all_of(directory().keyspaces(), [this](const auto& keyspace) {
       return std::ranges::all_of(keyspace.second.rules, &PrefixRule::active) &&
-             ranges_enforce_rules(directory(), keyspace.first);
+             are_rules_applied_to_all_ranges(directory(), keyspace.first);
     });
   };
   if (settled()) return done();
@@ -235,7 +237,7 @@ void NodeAdmin::await_prefix_rules(std::function<void()> done) {
 void NodeAdmin::run_key_range_command(KeyspaceId keyspace, const std::vector<std::string>& words,
                                       std::function<void(Result<Elements>)> done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
-  data_plane_.router().walk({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
+  data_plane_.router().run_internal_key_scan({keyspace, 0}, argv, [done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(error_in(reply));
     Elements elements(take_head(reply).children);
     for (auto& element : elements) {
@@ -245,23 +247,27 @@ void NodeAdmin::run_key_range_command(KeyspaceId keyspace, const std::vector<std
   });
 }
 
-TimeSeriesCommandRunner& NodeAdmin::series() { return data_plane_.router().series(); }
+TimeSeriesCommandRunner& NodeAdmin::time_series_runner() { return data_plane_.router().series(); }
 AdminCommandRunner& NodeAdmin::admin_commands() { return data_plane_.admin_commands(); }
 
 bool NodeAdmin::has_password() const { return !state_.options.requirepass.empty(); }
 
-uint32_t NodeAdmin::level() const { return state_.level(); }
+uint32_t NodeAdmin::cluster_level() const { return state_.level(); }
 const KeyspaceChoices& NodeAdmin::keyspace_choices() const { return data_plane_.router().hub().keyspaces; }
 
 Users& NodeAdmin::users() const { return data_plane_.router().hub().users; }
 
-void NodeAdmin::gather_denials(std::function<void(RangeReport)> done) {
-  data_plane_.reports().gather_denials(std::move(done));
+void NodeAdmin::gather_acl_logs(std::function<void(RangeReport)> done) {
+  data_plane_.reports().gather_acl_log_from_nodes(std::move(done));
 }
 
-Result<Losses> NodeAdmin::losses(const std::set<NodeId>& lost) const { return recovery_.losses(lost); }
+Result<Losses> NodeAdmin::assess_loss_of_nodes(const std::set<NodeId>& lost) const {
+  return recovery_.assess_loss_of_nodes(lost);
+}
 
-Result<void> NodeAdmin::give_up(const std::set<NodeId>& lost) { return recovery_.give_up(lost); }
+Result<void> NodeAdmin::declare_nodes_lost(const std::set<NodeId>& lost) {
+  return recovery_.declare_nodes_permanently_lost(lost);
+}
 
 void NodeAdmin::flush(RangeId range) { data_plane_.replicas().at(range)->tablet().flush(); }
 
@@ -269,7 +275,7 @@ void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>
   data_plane_.replicas().at(range)->tablet().compact(std::move(done));
 }
 
-bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return scrubs_.start(ranges); }
+bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return scrubs_.try_start_scrub(ranges); }
 bool NodeAdmin::cancel_scrub() { return scrubs_.cancel(); }
 
 }  // namespace cairn::server

@@ -97,7 +97,7 @@ class NodeAdmin : NodePart {
   Instant now() const;
   uint64_t wall_ms() const;
   const Identity& identity() const;
-  uint32_t level() const;  // The cluster level, which says which data formats all nodes understand.
+  uint32_t cluster_level() const;  // The cluster level, which says which data formats all nodes understand.
   const Directory& directory() const;
   const ReadinessCheck& readiness() const;
   bool cluster_ready(std::string* why) const;
@@ -119,15 +119,15 @@ class NodeAdmin : NodePart {
   TabletFacts tablet(RangeId range) const;                  // Requires: this node has a replica of the range.
   // The state of each replica of an eventually consistent range, as this node sees it.
   std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;
-  std::optional<uint64_t> digest(
-      RangeId range) const;  // The Merkle root of the local replica of an eventually consistent range.
+  // The Merkle root of the local replica of an eventually consistent range.
+  std::optional<uint64_t> digest(RangeId range) const;
   DataPlaneFacts data_plane_facts() const;
-  std::optional<ReplicaReport> own_report(RangeId range) const;  // See ReplicaReports::own().
-  void gather_reports(RangeId range, std::function<void(RangeReport)> done);
-  std::vector<SnapshotTransfer> transfers() const;
+  std::optional<ReplicaReport> local_replica_report(RangeId range) const;  // See ReplicaReports::own().
+  void gather_replica_reports(RangeId range, std::function<void(RangeReport)> done);
+  std::vector<SnapshotTransfer> snapshot_transfers() const;
   storage::ScrubStatus scrub_status() const;
   Footprint footprint() const;
-  uint64_t disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
+  uint64_t used_disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
   DiskFacts disk_facts() const;
   std::optional<TableIndexFacts> table_index_facts() const;  // None: all indexes and filters fit.
   bool has_room() const;                                     // false: writes are refused because the disk is full
@@ -140,20 +140,20 @@ class NodeAdmin : NodePart {
   void track_open_intent_ages();
 
   // ---- requests ----
-  void set_facts(NodeFacts facts);  // The health reports carry these facts to the other nodes.
-  void set_tls(TlsFacts facts);     // The health reports carry these TLS facts to the other nodes.
+  void set_reported_node_facts(NodeFacts facts);  // The health reports carry these facts to the other nodes.
+  void set_reported_tls_facts(TlsFacts facts);    // The health reports carry these TLS facts to the other nodes.
   // The status of a range as its leader confirms it; none: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
   // Writes one row outside the users' keys into every range. `done` gets "", or the first error.
   void probe(std::function<void(std::string)> done);
   // Writes the choices of the default keyspace into the system range. `done` gets "" once they are in this node's
   // directory, or else the error reply.
-  void change_keyspace(const KeyspaceRecord& record, std::function<void(std::string)> done);
+  void store_default_keyspace_settings(const KeyspaceRecord& record, std::function<void(std::string)> done);
   // Sends an operator's request to the leader of the system range. `done` gets the RESP reply (grants.h), and if the
   // request is granted, only once this node has applied the change. A dry run is answered from what this node knows.
-  void request(const Request& request, bool dry_run, std::function<void(std::string)> done);
-  // Cancels a job, but for a scrub. `done` gets a reply as from request().
-  void cancel(const Job& job, bool dry_run, std::function<void(std::string)> done);
+  void submit_operator_request(const Request& request, bool dry_run, std::function<void(std::string)> done);
+  // Cancels a job, but for a scrub. `done` gets a reply as from submit_operator_request().
+  void cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done);
   // What a request for a keyspace would change, or why it would be refused.
   Result<DirectoryChange> plan_request_without_applying(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);
@@ -164,15 +164,15 @@ class NodeAdmin : NodePart {
   using Elements = std::vector<std::optional<std::string_view>>;
   void run_key_range_command(KeyspaceId keyspace, const std::vector<std::string>& words,
                              std::function<void(Result<Elements>)> done);
-  TimeSeriesCommandRunner& series();
+  TimeSeriesCommandRunner& time_series_runner();
   AdminCommandRunner& admin_commands();
   bool has_password() const;  // Whether `requirepass` sets a password for clients.
   Users& users() const;
   const KeyspaceChoices& keyspace_choices() const;
-  void gather_denials(std::function<void(RangeReport)> done);  // Collects the ACL LOG of all nodes.
+  void gather_acl_logs(std::function<void(RangeReport)> done);  // Collects the ACL LOG of all nodes.
   // See QuorumLossRecovery.
-  Result<Losses> losses(const std::set<NodeId>& lost) const;
-  Result<void> give_up(const std::set<NodeId>& lost);
+  Result<Losses> assess_loss_of_nodes(const std::set<NodeId>& lost) const;
+  Result<void> declare_nodes_lost(const std::set<NodeId>& lost);
   // flush() and compact() require a replica of the range on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);

@@ -33,10 +33,11 @@ Job job_of_snapshot(const SnapshotTransfer& transfer) {
           .total = transfer.total_bytes};
 }
 
-std::string cancel_snapshot(Snapshots& snapshots, const Job& job, const Directory& directory, bool dry_run) {
+std::string cancel_snapshot_transfer(Snapshots& snapshots, const Job& job, const Directory& directory, bool dry_run) {
   const auto goes_on = [&](const SnapshotTransfer& one) { return one.id == job.serial && !one.ends; };
   if (std::ranges::none_of(snapshots.transfers(), goes_on) || !(dry_run || snapshots.cancel(job.serial)))
-    return reply_of(Error{ErrorCode::kInvalidArgument, "it is too late: the snapshot transfer is complete"});
+    return plan_result_to_resp_reply(
+        Error{ErrorCode::kInvalidArgument, "it is too late: the snapshot transfer is complete"});
   const sharding::RangeDescriptor* row = directory.find_range(job.range);
   const bool moves = row != nullptr && !row->joining.empty();
   return fmt::format("+the snapshot of range {} ends, and another one follows if the replica still needs one{}\r\n",
@@ -59,7 +60,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
     if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
       return Error{ErrorCode::kInvalidArgument,
                    std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
-    catalog.end(Error{ErrorCode::kInUse, std::string(kCancelledReason)}, now_ms);
+    catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, std::string(kCancelledReason)}, now_ms);
     return catalog.encode();
   };
   const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
@@ -75,14 +76,14 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
 }  // namespace
 
 std::vector<Job> NodeAdmin::jobs() const {
-  std::vector<Job> all = cluster_jobs(planner_.facts(), recovery_.is_recovery_pending());
-  for (const SnapshotTransfer& transfer : transfers()) all.push_back(job_of_snapshot(transfer));
+  std::vector<Job> all = cluster_jobs(planner_.build_planner_input(), recovery_.is_recovery_pending());
+  for (const SnapshotTransfer& transfer : snapshot_transfers()) all.push_back(job_of_snapshot(transfer));
   const BackupCatalog backups = BackupCatalog::of(directory());
   if (const std::optional<BackupJob>& job = backups.job) {
-    const auto [moved, bytes] = job->progress();
+    const auto [moved, bytes] = job->moved_and_total_bytes();
     all.push_back({.id = job->id(),
                    .kind = Job::Kind::kBackup,
-                   .text = job->text(),
+                   .text = job->description(),
                    .serial = job->serial,
                    .done = moved,
                    .total = bytes});
@@ -98,13 +99,13 @@ std::vector<Job> NodeAdmin::jobs() const {
   return all;
 }
 
-void NodeAdmin::cancel(const Job& job, bool dry_run, std::function<void(std::string)> done) {
-  if (job.is_snapshot()) return done(cancel_snapshot(data_plane_.snapshots(), job, directory(), dry_run));
+void NodeAdmin::cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done) {
+  if (job.is_snapshot()) return done(cancel_snapshot_transfer(data_plane_.snapshots(), job, directory(), dry_run));
   if (job.kind == Job::Kind::kBackup && !job.has_ended())
     return cancel_backup(data_plane_.system_rows(), job, dry_run, wall_ms(), std::move(done));
   const Result<Request> asked = cancellation_request_for(job);
-  if (!asked) return done(reply_of(asked.error()));
-  request(*asked, dry_run, std::move(done));
+  if (!asked) return done(plan_result_to_resp_reply(asked.error()));
+  submit_operator_request(*asked, dry_run, std::move(done));
 }
 
 Advice NodeAdmin::advice() const {
@@ -114,16 +115,16 @@ Advice NodeAdmin::advice() const {
     facts.nodes.push_back({id, record.zone, !record.leaves()});
     facts.nodes.back().machine = record.machine;
     located = located || !record.zone.empty() || !record.machine.empty();
-    if (const NodeFacts* told = health_.facts(id); told != nullptr || id == identity().node) {
+    if (const NodeFacts* told = health_.last_reported_stats(id); told != nullptr || id == identity().node) {
       facts.nodes.back().version = told != nullptr ? told->version : kVersion;
       facts.nodes.back().level = told != nullptr ? told->level : kBuildLevel;
-      facts.nodes.back().stale_users =
-          told != nullptr ? told->users.stale && state_.reaches(id) : data_plane_.user_store().facts().stale;
+      facts.nodes.back().stale_users = told != nullptr ? told->users.stale && state_.reaches(id)
+                                                       : data_plane_.user_store().version_and_staleness().stale;
     }
-    if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_facts(id);
+    if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_usage_of(id);
     if (id == identity().node) {
       facts.nodes.back().table_indexes = table_index_facts();
-    } else if (const NodeFacts* told = health_.facts(id); told != nullptr && state_.reaches(id)) {
+    } else if (const NodeFacts* told = health_.last_reported_stats(id); told != nullptr && state_.reaches(id)) {
       facts.nodes.back().table_indexes = told->table_indexes;
     }
   }
@@ -135,21 +136,21 @@ Advice NodeAdmin::advice() const {
         facts.ranges.push_back({id, sharding::nodes_of(row.members)});
     }
   }
-  const PlannerFacts planned = planner_.facts();
+  const PlannerFacts planned = planner_.build_planner_input();
   facts.jobs = cluster_jobs(planned, recovery_.is_recovery_pending());
-  add_keyspace_facts(planned, facts);
+  collect_keyspace_advice_inputs(planned, facts);
   facts.given_up = identity().given_up;
-  node_.joining().add_address_facts(facts);
+  node_.joining().add_peer_address_problems(facts);
   const SizeLimits& limits = data_plane_.size_limits();
   for (const auto& [id, record] : directory().keyspaces()) {
-    if (!limits.state_of(id).full) continue;
+    if (!limits.cache_state_of(id).full) continue;
     facts.full_keyspaces.push_back({is_default(id) ? "default" : record.name, limits.size_of(id).value_or(0),
                                     record.limit.max_bytes, record.limit.policy != EvictionPolicy::kNoEviction});
   }
   facts.backups = BackupCatalog::of(directory());
   facts.wall_ms = wall_ms();
-  Advice advice = advise(facts);
-  std::ranges::move(leader_zone_notes(planned), std::back_inserter(advice.notes));
+  Advice advice = compute_tuning_advice(facts);
+  std::ranges::move(unmet_leader_zone_messages(planned), std::back_inserter(advice.notes));
   return advice;
 }
 

@@ -9,8 +9,8 @@ namespace cairn::server {
 namespace {
 
 // Visits the transaction records of the ranges that this node leads, so that the cluster counts each record once.
-void each_led_record(const DataPlane& data_plane,
-                     const std::function<void(const std::string&, const Intents::Record&)>& visit) {
+void for_each_led_transaction_record(const DataPlane& data_plane,
+                                     const std::function<void(const std::string&, const Intents::Record&)>& visit) {
   for (const auto& [range, replica] : data_plane.replicas()) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
     const Intents* intents = replica->applier().intents();
@@ -45,7 +45,7 @@ TransactionFacts NodeAdmin::transactions() const {
   facts.settled = own.settled.get();
   facts.lock_waits = data_plane_.counters().replica.lock_waits.get();
   std::ranges::copy(own.duration.view().counts, facts.durations.begin());
-  each_led_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
+  for_each_led_transaction_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
     ++(record.decides ? facts.decisions : facts.intents);
     const auto seen = intents_seen_.find(id);
     if (record.decides || seen == intents_seen_.end()) return;
@@ -56,7 +56,7 @@ TransactionFacts NodeAdmin::transactions() const {
 
 void NodeAdmin::track_open_intent_ages() {
   std::map<std::string, Instant> open;
-  each_led_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
+  for_each_led_transaction_record(data_plane_, [&](const std::string& id, const Intents::Record& record) {
     const auto seen = intents_seen_.find(id);
     if (!record.decides) open.emplace(id, seen != intents_seen_.end() ? seen->second : now());
   });

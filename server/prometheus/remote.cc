@@ -28,7 +28,7 @@ constexpr uint32_t nested(uint32_t field) { return protozero::tag_and_type(field
 constexpr uint32_t varint(uint32_t field) { return protozero::tag_and_type(field, pbf_wire_type::varint); }
 constexpr uint32_t fixed64(uint32_t field) { return protozero::tag_and_type(field, pbf_wire_type::fixed64); }
 
-std::string_view text_of(pbf_reader& in) {
+std::string_view read_protobuf_string(pbf_reader& in) {
   const protozero::data_view view = in.get_view();
   return {view.data(), view.size()};
 }
@@ -36,7 +36,7 @@ std::string_view text_of(pbf_reader& in) {
 Error invalid_remote_request(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
 
 template <class T, class Decode>
-Result<T> decode_body(std::string_view body, Decode decode) {
+Result<T> decode_snappy_protobuf(std::string_view body, Decode decode) {
   CAIRN_TRY_VOID(uncompressed_body_size(body));
   std::string message;
   if (!snappy::Uncompress(body.data(), body.size(), &message))
@@ -81,7 +81,7 @@ class WriteDecoder {
   Result<void> take_symbols(pbf_reader in) {
     while (in.next()) {
       if (in.tag() == 1) return invalid_remote_request("the body is of version 1, and its Content-Type of version 2");
-      in.tag_and_type() == nested(4) ? symbols_.push_back(text_of(in)) : in.skip();
+      in.tag_and_type() == nested(4) ? symbols_.push_back(read_protobuf_string(in)) : in.skip();
       if (symbols_.size() > kSymbolsMax) return invalid_remote_request("a request takes at most 1000000 symbols");
     }
     return {};
@@ -121,7 +121,7 @@ class WriteDecoder {
     if (!fault_.empty()) return;
     if (samples_.empty()) return;
     if (const std::string_view error = pack_labels(); !error.empty())
-      return request_.refusals.add(samples_.size(), error);
+      return request_.refusals.count_refused_samples(samples_.size(), error);
     series::pack_samples(sample_batch().bytes, samples_);
   }
 
@@ -129,8 +129,8 @@ class WriteDecoder {
     LabelView label;
     while (in.next()) {
       switch (in.tag_and_type()) {
-        case nested(1): label.first = text_of(in); break;
-        case nested(2): label.second = text_of(in); break;
+        case nested(1): label.first = read_protobuf_string(in); break;
+        case nested(2): label.second = read_protobuf_string(in); break;
         default: in.skip();
       }
     }
@@ -147,7 +147,8 @@ class WriteDecoder {
       }
     }
     ++request_.samples;
-    sample.ms <= series::kTimeMax ? samples_.push_back(sample) : request_.refusals.add(1, "a time is before 1970");
+    sample.ms <= series::kTimeMax ? samples_.push_back(sample)
+                                  : request_.refusals.count_refused_samples(1, "a time is before 1970");
   }
 
   std::string_view pack_labels() {
@@ -200,8 +201,8 @@ Result<series::Matcher> decode_matcher(pbf_reader in) {
   while (in.next()) {
     switch (in.tag_and_type()) {
       case varint(1): type = in.get_uint64(); break;
-      case nested(2): matcher.label = text_of(in); break;
-      case nested(3): matcher.values[0] = text_of(in); break;
+      case nested(2): matcher.label = read_protobuf_string(in); break;
+      case nested(3): matcher.values[0] = read_protobuf_string(in); break;
       default: in.skip();
     }
   }
@@ -228,7 +229,7 @@ Result<series::Search> decode_query(pbf_reader in) {
   }
   if (search.matchers.size() > series::kMatchersMax)
     return invalid_remote_request("a query takes at most 256 matchers");
-  if (series::Filter::of(series::encode(search.matchers)) == nullptr)
+  if (series::Filter::decode_cached(series::encode(search.matchers)) == nullptr)
     return invalid_remote_request("the pattern of a matcher is malformed, or too large");
   start = std::max<int64_t>(start, end < 0 ? 1 : 0);  // No sample lies before 1970.
   search.reading.query = {std::to_string(start), std::to_string(std::max<int64_t>(end, 0))};
@@ -261,7 +262,8 @@ Result<std::vector<series::Search>> decode_queries(pbf_reader in) {
 }
 
 // Keys with the same labels are one series to Prometheus. Of their samples at one time, that of the lowest key counts.
-void write_series(pbf_writer out, const series::Labels& labels, const std::vector<std::string_view>& packed_samples) {
+void encode_protobuf_series(pbf_writer out, const series::Labels& labels,
+                            const std::vector<std::string_view>& packed_samples) {
   for (const auto& [name, value] : labels) {
     pbf_writer label(out, 1);
     label.add_string(1, name);
@@ -290,19 +292,20 @@ Result<size_t> uncompressed_body_size(std::string_view body) {
   return bytes;
 }
 
-Result<WriteRequest> decode_write(std::string_view body, WriteVersion version) {
-  return decode_body<WriteRequest>(body, [version](const pbf_reader& in) { return WriteDecoder(version).decode(in); });
+Result<WriteRequest> decode_remote_write_request(std::string_view body, WriteVersion version) {
+  return decode_snappy_protobuf<WriteRequest>(
+      body, [version](const pbf_reader& in) { return WriteDecoder(version).decode(in); });
 }
 
-Result<std::vector<series::Search>> decode_read(std::string_view body) {
-  return decode_body<std::vector<series::Search>>(body, decode_queries);
+Result<std::vector<series::Search>> decode_remote_read_request(std::string_view body) {
+  return decode_snappy_protobuf<std::vector<series::Search>>(body, decode_queries);
 }
 
-std::string encode_read(const std::vector<series::SamplePages>& results) {
+std::string encode_remote_read_response(const std::vector<series::SamplePages>& results) {
   std::string message, result, body;
   for (const series::SamplePages& pages : results) {
     std::map<series::Labels, std::vector<std::string_view>> by_labels;
-    for (const series::Found& found : series::sorted_by_key(pages)) {
+    for (const series::Found& found : series::decode_series_sorted_by_key(pages)) {
       series::Labels labels;
       series::unpack_labels(found.labels, labels);
       std::ranges::sort(labels);
@@ -310,7 +313,7 @@ std::string encode_read(const std::vector<series::SamplePages>& results) {
     }
     result.clear();
     pbf_writer out(result);
-    for (const auto& [labels, samples] : by_labels) write_series(pbf_writer(out, 1), labels, samples);
+    for (const auto& [labels, samples] : by_labels) encode_protobuf_series(pbf_writer(out, 1), labels, samples);
     pbf_writer(message).add_message(1, result);  // also an empty one
   }
   snappy::Compress(message.data(), message.size(), &body);

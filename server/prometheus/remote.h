@@ -25,9 +25,9 @@ struct WriteRequest {
 };
 // In version 2 a request has each text once, and labels are pairs of indexes into those symbols.
 enum class WriteVersion : uint8_t { kOne, kTwo };
-Result<WriteRequest> decode_write(std::string_view body, WriteVersion version = WriteVersion::kOne);
+Result<WriteRequest> decode_remote_write_request(std::string_view body, WriteVersion version = WriteVersion::kOne);
 
-Result<std::vector<series::Search>> decode_read(std::string_view body);  // one for each query
-std::string encode_read(const std::vector<series::SamplePages>& results);
+Result<std::vector<series::Search>> decode_remote_read_request(std::string_view body);  // one for each query
+std::string encode_remote_read_response(const std::vector<series::SamplePages>& results);
 
 }  // namespace cairn::server::prometheus

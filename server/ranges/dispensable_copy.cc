@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-bool is_dispensable(const Replica& replica, const NodeState& node) {
+bool has_quorum_without_replica(const Replica& replica, const NodeState& node) {
   const consensus::Configuration& members = replica.core().configuration();
   const auto is_sound = [&](const consensus::Member& voter) {
     return voter.node != node.identity.node && node.peer(voter.node).reachable &&

@@ -9,6 +9,6 @@ struct NodeState;
 // True if the other reachable, healthy voters can elect a leader and commit, in both halves of a joint configuration.
 // They then have all that this replica has applied, which a mere majority may not under a small write_quorum. Always
 // false for the system range, which every node needs.
-bool is_dispensable(const Replica& replica, const NodeState& node);
+bool has_quorum_without_replica(const Replica& replica, const NodeState& node);
 
 }  // namespace cairn::server

@@ -53,12 +53,12 @@ void FullFollowers::prepare_or_offer_snapshot(Replica& replica, const consensus:
                                .bytes = stats.sstable_bytes,
                                .live_bytes = stats.amplification.live_bytes,
                                .refused_bytes = snapshots_.refused_bytes(key.first, key.second)};
-  switch (copy.next(facts)) {
+  switch (copy.choose_next_step(facts)) {
     case StaleCopy::Step::kWait: return;
     case StaleCopy::Step::kFlush: return tablet.flush();
     case StaleCopy::Step::kOffer:
       CAIRN_ASSERT_MSG(facts.match < facts.applied, "a follower that lacks nothing is offered no snapshot");
-      if (snapshots_.offer(replica, {peer.member.node, peer.member.replica})) copy.on_snapshot_offered(facts);
+      if (snapshots_.offer(replica, {peer.member.node, peer.member.replica})) copy.record_snapshot_offer(facts);
       return;
     case StaleCopy::Step::kCompact:
       if (compacting_ || storage_.store().space()->reclaims()) return;
@@ -66,7 +66,7 @@ void FullFollowers::prepare_or_offer_snapshot(Replica& replica, const consensus:
       return tablet.compact(loop_.unless_stopped([this, key, facts](const Result<void>& result) {
         compacting_.reset();
         if (const auto found = copies_.find(key); found != copies_.end())
-          found->second.compacted(facts, result.has_value(), loop_.now());
+          found->second.record_compaction_result(facts, result.has_value(), loop_.now());
       }));
   }
 }

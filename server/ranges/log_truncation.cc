@@ -14,7 +14,7 @@ constexpr Duration kPauseAfterFutileRewrite = kSecond;  // Each try goes through
 constexpr Duration kAwaitHealthReports = 2 * kSecond;
 }  // namespace
 
-void LogTruncation::tick(const std::vector<RangeId>& pinning) {
+void LogTruncation::flush_tablets_pinning_log(const std::vector<RangeId>& pinning) {
   size_t asked = 0;
   for (const RangeId range : pinning) {
     Replica* replica = ranges_.find(range);
@@ -36,8 +36,8 @@ void LogTruncation::tick(const std::vector<RangeId>& pinning) {
   }
 }
 
-void LogTruncation::truncate_follower_logs(const std::vector<RangeId>& pinning) {
-  for (const RangeId range : pinning) {
+void LogTruncation::truncate_follower_logs(const std::vector<RangeId>& ranges_pinning_log) {
+  for (const RangeId range : ranges_pinning_log) {
     Replica* replica = ranges_.find(range);
     if (replica != nullptr && replica->core().role() != consensus::Role::kLeader)
       replica->log_compactor().discard_all_flushed();
@@ -46,18 +46,19 @@ void LogTruncation::truncate_follower_logs(const std::vector<RangeId>& pinning) 
 
 // After a restart, the gap between the tablet and the shortened log still shows that the replica is corrupt. The
 // waiting time counts from the corruption. If it counted from when the log is too large, the disk could fill meanwhile.
-void LogTruncation::truncate_corrupt_logs(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
-                                          const NodeState& node, Instant now) {
+void LogTruncation::truncate_corrupt_logs(const std::vector<RangeId>& damaged,
+                                          const std::vector<RangeId>& ranges_pinning_log, const NodeState& node,
+                                          Instant now) {
   const auto may_shorten = [&](RangeId range) {
     Replica* replica = ranges_.find(range);
     return replica != nullptr && replica->core().damaged() && !replica->applier().changes_tablet() &&
-           replica->core().first_index() <= replica->applied() && is_dispensable(*replica, node);
+           replica->core().first_index() <= replica->applied() && has_quorum_without_replica(*replica, node);
   };
   std::erase_if(dispensable_since_, [&](const auto& entry) { return !may_shorten(entry.first); });
   for (const RangeId range : damaged) {
     if (!may_shorten(range)) continue;
     const Instant since = dispensable_since_.try_emplace(range, now).first->second;
-    if (now < since + kAwaitHealthReports || std::ranges::count(pinning, range) == 0) continue;
+    if (now < since + kAwaitHealthReports || std::ranges::count(ranges_pinning_log, range) == 0) continue;
     Replica& replica = *ranges_.find(range);
     replica.step(consensus::Compact{replica.applied()});
   }
@@ -70,7 +71,7 @@ bool LogTruncation::rewrite_entries_pinning_log(const std::vector<RangeId>& pinn
     Replica* replica = ranges_.find(range);
     if (replica == nullptr || replica->applier().changes_tablet()) continue;
     if (replica->core().first_index() <= replica->applied()) continue;
-    if (replica->log_driver().rewrite_entries() && ++rewritten == kFlushesAtOnce) break;
+    if (replica->log_driver().reappend_entries_to_shared_log() && ++rewritten == kFlushesAtOnce) break;
   }
   if (rewritten == 0) rewrite_at_ = now + kPauseAfterFutileRewrite;
   return rewritten != 0;

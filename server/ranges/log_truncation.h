@@ -25,13 +25,14 @@ class LogTruncation {
   void flush_in_turn(const std::vector<RangeId>& ranges) { waiting_.insert(ranges.begin(), ranges.end()); }
   // `pinning` names the ranges that hold the shared log above its budget. They are flushed first, and their logs keep
   // nothing for followers.
-  void tick(const std::vector<RangeId>& pinning);
-  // `pinning` names the ranges that keep the shared log larger than the room on the disk. Those that other nodes lead
-  // drop the flushed entries that they have kept for the case that they lead next.
-  void truncate_follower_logs(const std::vector<RangeId>& pinning);
-  // `pinning` names the ranges that keep the shared log too large. A corrupt replica among them cannot flush. It drops
-  // its applied entries once the range has been able to do without it for a while. Every tick has to call this.
-  void truncate_corrupt_logs(const std::vector<RangeId>& damaged, const std::vector<RangeId>& pinning,
+  void flush_tablets_pinning_log(const std::vector<RangeId>& pinning);
+  // `ranges_pinning_log` names the ranges that keep the shared log larger than the room on the disk. Those that other
+  // nodes lead drop the flushed entries that they have kept for the case that they lead next.
+  void truncate_follower_logs(const std::vector<RangeId>& ranges_pinning_log);
+  // `ranges_pinning_log` names the ranges that keep the shared log too large. A corrupt replica among them cannot
+  // flush. It drops its applied entries once the range has been able to do without it for a while. Every tick has to
+  // call this.
+  void truncate_corrupt_logs(const std::vector<RangeId>& damaged, const std::vector<RangeId>& ranges_pinning_log,
                              const NodeState& node, Instant now);
   // `pinning` names the ranges that keep the shared log too large. No flush helps those that wait for a majority or a
   // snapshot, so their unapplied entries are written again at its end. True: the log has new records.

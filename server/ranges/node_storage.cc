@@ -16,8 +16,8 @@ NodeStorage::NodeStorage(const DataPlanePart& part, const DataPlaneEnvironment& 
 }
 
 NodeStorage::~NodeStorage() = default;
-void NodeStorage::adopt(std::unique_ptr<storage::SharedLog> log) { log_ = std::move(log); }
-void NodeStorage::adopt(std::unique_ptr<storage::TabletStore> store) { store_ = std::move(store); }
+void NodeStorage::set_shared_log(std::unique_ptr<storage::SharedLog> log) { log_ = std::move(log); }
+void NodeStorage::set_tablet_store(std::unique_ptr<storage::TabletStore> store) { store_ = std::move(store); }
 
 Result<void> NodeStorage::create_folders() const {
   for (const std::string& dir : {paths_.log, paths_.manifest, paths_.sstables, paths_.snapshots}) {
@@ -40,7 +40,7 @@ bool NodeStorage::log_moves() const {
          (!log_->writing() && !log_->has_room());
 }
 
-void NodeStorage::on_log_durable(LogPosition position) {
+void NodeStorage::run_tasks_awaiting_durability(LogPosition position) {
   if (position > seen_durable_) {
     seen_durable_ = position;
     durable_moved_ = loop_.now();

@@ -27,8 +27,8 @@ class NodeStorage : DataPlanePart {
   ~NodeStorage();
 
   Result<void> create_folders() const;
-  void adopt(std::unique_ptr<storage::SharedLog> log);
-  void adopt(std::unique_ptr<storage::TabletStore> store);
+  void set_shared_log(std::unique_ptr<storage::SharedLog> log);
+  void set_tablet_store(std::unique_ptr<storage::TabletStore> store);
   bool has_log() const { return log_ != nullptr; }
   bool is_open() const { return store_ != nullptr; }
   storage::SharedLog& log() const { return *log_; }
@@ -38,7 +38,7 @@ class NodeStorage : DataPlanePart {
 
   // `task` runs once the log is durable up to its present end, and never inside this call.
   void when_log_durable(Task task);
-  void on_log_durable(LogPosition position);
+  void run_tasks_awaiting_durability(LogPosition position);
   bool log_moves() const;  // False: records have waited for the disk for seconds.
   bool log_rests() const { return loop_.now() > durable_moved_ + 3 * kSecond; }
   void watch_log_from_now() { durable_moved_ = loop_.now(); }

@@ -36,7 +36,7 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   log_env.claim = [this](uint64_t bytes, storage::DiskUse use) { return node_host_.claim_disk(bytes, use); };
   log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { log_truncation_.flush_in_turn(ranges); };
   CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
-  storage_.adopt(std::move(recovered));
+  storage_.set_shared_log(std::move(recovered));
   repairs_.log_damaged = recovery.set_aside;
   if (recovery.suspect) {
     loop_.note(LogLevel::kError, fmt::format("the log is corrupt below what was acknowledged: {}. It is kept in {}/{}, "
@@ -62,12 +62,12 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   store_env.on_flushed = [this](RangeId range) {
     if (loop_.stopped()) return;
     if (Replica* replica = ranges_.find(range)) {
-      replica->log_compactor().compact();
-      replica_host_.touch(*replica);  // A split or merge may be waiting for this flush.
+      replica->log_compactor().discard_unneeded_entries();
+      replica_host_.schedule_replica(*replica);  // A split or merge may be waiting for this flush.
     }
     host_.tablet_flushed();
   };
-  store_env.on_corruption = [this](RangeId range, const Error& error) { repairs_.tablet_damaged(range, error); };
+  store_env.on_corruption = [this](RangeId range, const Error& error) { repairs_.mark_replica_corrupt(range, error); };
   store_env.on_fatal = [this](const Error& error) { env_.fatal(error); };
   store_env.on_missing = [this](RangeId range, const std::string& path, const Result<void>& rewritten) {
     const std::string outcome = rewritten ? "The node still had it open, and has written it again"
@@ -85,85 +85,85 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   options.open_tables_max = node_.options.open_tables_at_start;
   options.expiry = &row_expiry;
   options.expired_grace_ms = kExpiredGraceMs;
-  options.classify = &classify_row;
-  options.has_weight = &row_has_weight;
-  options.families = row_families();
-  options.keeps_expired =
-      true;  // This is the safe default until apply_time_settings() has applied the keyspace's settings.
+  options.classify = &classify_row_for_key_stats;
+  options.has_weight = &is_counted_in_size_limit;
+  options.families = row_family_classifiers();
+  // This is the safe default until apply_retention_and_windows() has applied the keyspace's settings.
+  options.keeps_expired = true;
   CAIRN_TRY(auto opened,
             storage::TabletStore::open(store_env, paths.manifest, paths.sstables, paths.snapshots, options));
-  storage_.adopt(std::move(opened));
-  return ranges_.recover(recovery);
+  storage_.set_tablet_store(std::move(opened));
+  return ranges_.recover_all_replicas(recovery);
 }
 
-void RangeStore::tick(Instant now) {
-  ranges_.tick();
+void RangeStore::run_periodic_tasks(Instant now) {
+  ranges_.reconcile_and_refresh_tick_set();
   snapshots_.tick(now);
-  convergent_.tick(now);
+  convergent_.run_periodic_tasks(now);
   storage::SharedLog& log = storage_.log();
   // Once the disk reserve for deletions is used up, the log keeps nothing for followers that lag.
   const uint64_t budget = node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0;
   const uint64_t room = node_host_.room_without(0);
-  log_truncation_.tick(log.pinning_groups(budget));
+  log_truncation_.flush_tablets_pinning_log(log.pinning_groups(budget));
   log_truncation_.truncate_follower_logs(log.pinning_groups(room));
   const std::vector<RangeId> pinning = log.pinning_groups(std::min(budget, room));
-  log_truncation_.truncate_corrupt_logs(repairs_.damaged(), pinning, node_, now);
+  log_truncation_.truncate_corrupt_logs(repairs_.ranges_awaiting_repair(), pinning, node_, now);
   if (log_truncation_.rewrite_entries_pinning_log(pinning, now)) log.flush();
   if (!log.has_room()) log.flush();  // Makes the log check for free space again.
 }
 
-void RangeStore::stop() {
+void RangeStore::stop_all_replicas() {
   convergent_.stop();
   for (const auto& [range, replica] : ranges_.all()) replica->abandon();
 }
 
 // ---- peers ----
 
-void RangeStore::liveness_changed(NodeId peer, bool newly_connected) {
+void RangeStore::notify_replicas_of_liveness(NodeId peer, bool newly_connected) {
   ranges_.stir();
-  convergent_.liveness_changed(peer, newly_connected);
+  convergent_.on_peer_liveness_changed(peer, newly_connected);
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 
 // Replicas need no notification, because consensus resends what is not acknowledged. After kUnsent, a snapshot transfer
-// ends by its timeout. For the other causes, RangeRouter::peer_lost() notifies the eventually consistent ranges, in
-// order with the commands that it reroutes.
-void RangeStore::peer_lost(const PeerLoss& loss) {
+// ends by its timeout. For the other causes, RangeRouter::cancel_work_with_lost_peer() notifies the eventually
+// consistent ranges, in order with the commands that it reroutes.
+void RangeStore::on_peer_connection_lost(const PeerLoss& loss) {
   if (loss.cause != PeerLoss::Cause::kUnsent) {
     if (loss.bulk) snapshots_.peer_lost(loss.peer);
   } else if (loss.concerns_commands()) {
-    convergent_.peer_lost(loss.peer);
+    convergent_.fail_requests_to_peer(loss.peer);
   }
 }
 
 // ---- replicas ----
 
-void RangeStore::replica_added(Replica& replica) {
-  apply_time_settings(replica);
-  if (!is_default(replica.keyspace())) apply_storage_settings(replica);
+void RangeStore::apply_settings_to_new_replica(Replica& replica) {
+  apply_retention_and_windows(replica);
+  if (!is_default(replica.keyspace())) apply_strategy_and_compression(replica);
   apply_durability(replica);
 }
 
-void RangeStore::replica_removed(RangeId range) {
-  repairs_.forget(range);
-  convergent_.forget(range);
+void RangeStore::drop_state_of_removed_replica(RangeId range) {
+  repairs_.drop_repair_state(range);
+  convergent_.remove_local_replica(range);
 }
 
-void RangeStore::snapshot_installed(const Replica& replica) {
+void RangeStore::on_snapshot_installed(const Replica& replica) {
   loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
-  if (repairs_.mended(replica.range())) repairs_.count_repaired(replica.range());
+  if (repairs_.mended(replica.range())) repairs_.increment_repair_counters(replica.range());
   if (replica.range() == kSystemRange) node_host_.system_replaced();
 }
 
-void RangeStore::renew(RangeId range) {
+void RangeStore::destroy_replica_for_rebuild(RangeId range) {
   if (ranges_.find(range)->applier().changes_tablet()) return;
-  repairs_.count_repaired(range);
+  repairs_.increment_repair_counters(range);
   ranges_.destroy(range);
 }
 
 // ---- settings ----
 
-void RangeStore::directory_changed() {
+void RangeStore::reconcile_with_directory() {
   ranges_.stir();
   if (node_.directory_loaded) {
     for (const auto& [id, replica] : ranges_.all()) apply_durability(*replica);
@@ -174,14 +174,14 @@ void RangeStore::directory_changed() {
     // partitioned.
     if (!first) flush_system_range();
   }
-  ranges_.reconcile();
+  ranges_.reconcile_with_directory();
 }
 
 void RangeStore::flush_system_range() {
   if (Replica* system = ranges_.find(kSystemRange)) system->tablet().flush();
 }
 
-void RangeStore::options_changed() {
+void RangeStore::apply_changed_options() {
   if (!storage_.is_open()) return;
   apply_keyspace_settings();
   storage_.store().set_scrub_rate(node_.options.store.scrub_bytes_per_second);
@@ -190,7 +190,7 @@ void RangeStore::options_changed() {
 
 void RangeStore::apply_keyspace_settings() {
   // Set the time windows first, because a new strategy picks a compaction at once.
-  for (const auto& [id, replica] : ranges_.all()) apply_time_settings(*replica);
+  for (const auto& [id, replica] : ranges_.all()) apply_retention_and_windows(*replica);
   const storage::StrategyKind wanted = node_.compaction_strategy();
   storage::Tablet* system = storage_.store().find(kSystemRange);
   if (storage_.store().strategy() != wanted) storage_.store().set_strategy(wanted);
@@ -201,7 +201,7 @@ void RangeStore::apply_keyspace_settings() {
   if (system != nullptr) system->set_compression(node_.options.store.compression);
   if (node_.directory.keyspaces().size() == 1) return;
   for (const auto& [id, replica] : ranges_.all()) {
-    if (!is_default(replica->keyspace())) apply_storage_settings(*replica);
+    if (!is_default(replica->keyspace())) apply_strategy_and_compression(*replica);
   }
 }
 
@@ -209,18 +209,18 @@ void RangeStore::apply_durability(Replica& replica) {
   if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
 }
 
-void RangeStore::apply_time_settings(Replica& replica) {
+void RangeStore::apply_retention_and_windows(Replica& replica) {
   if (replica.range() == kSystemRange) return replica.tablet().keep_expired(false);
   const uint64_t import = host_.accepted_import_id(replica);
-  // With a feed, DueKeys::protect_from_compaction() decides again at the next entry.
+  // With a feed, DueKeys::keep_expired_rows_for_feed() decides again at the next entry.
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded || Feed::decode(replica.shape().feed).is_on());
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
   replica.set_retention({record.retention_ms, import, replica.retention().cache});
-  replica.tablet().set_windows(windows_of(replica.keyspace(), record));
+  replica.tablet().set_windows(compaction_time_windows_of(replica.keyspace(), record));
 }
 
 // Applies the keyspace's storage settings. Without them, a tablet uses those of the keyspace `default`.
-void RangeStore::apply_storage_settings(Replica& replica) {
+void RangeStore::apply_strategy_and_compression(Replica& replica) {
   replica.tablet().set_strategy(node_.compaction_strategy(replica.keyspace()));
   replica.tablet().set_compression(node_.compression(replica.keyspace()));
 }

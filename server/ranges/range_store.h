@@ -36,22 +36,22 @@ class RangeStore : DataPlanePart {
       : DataPlanePart(part), env_(env), node_host_(node_host), host_(host), replica_host_(replica_host) {}
 
   Result<void> open(storage::DurableWriter& writer);  // Recovers the log, the tablets and the replicas.
-  void end_turn() { convergent_.end_turn(); }
-  void tick(Instant now);
-  void stop();  // Ends all leaderships, which hand their waiting commands back.
+  void end_turn() { convergent_.flush_outgoing_frames(); }
+  void run_periodic_tasks(Instant now);
+  void stop_all_replicas();  // Ends all leaderships, which hand their waiting commands back.
 
-  void options_changed();
-  void apply_keyspace_settings();  // Gives each tablet the strategy, compression and retention of its keyspace.
-  void directory_changed();        // Makes the replicas match the directory. Call apply_keyspace_settings() first.
+  void apply_changed_options();
+  void apply_keyspace_settings();   // Gives each tablet the strategy, compression and retention of its keyspace.
+  void reconcile_with_directory();  // Makes the replicas match the directory. Call apply_keyspace_settings() first.
   void flush_system_range();
-  void liveness_changed(NodeId peer, bool newly_connected);
-  void peer_lost(const PeerLoss& loss);
-  bool owes_peers() { return convergent_.owes_peers(); }
+  void notify_replicas_of_liveness(NodeId peer, bool newly_connected);
+  void on_peer_connection_lost(const PeerLoss& loss);
+  bool owes_peers() { return convergent_.has_unanswered_peer_commands(); }
 
-  void replica_added(Replica& replica);
-  void replica_removed(RangeId range);
-  void snapshot_installed(const Replica& replica);
-  void renew(RangeId range);  // See ConvergentHost::renew().
+  void apply_settings_to_new_replica(Replica& replica);
+  void drop_state_of_removed_replica(RangeId range);
+  void on_snapshot_installed(const Replica& replica);
+  void destroy_replica_for_rebuild(RangeId range);  // See ConvergentHost::renew().
 
   NodeStorage& storage() { return storage_; }
   const NodeStorage& storage() const { return storage_; }
@@ -63,8 +63,8 @@ class RangeStore : DataPlanePart {
   SplitsAndMerges& splits_and_merges() { return splits_and_merges_; }
 
  private:
-  void apply_storage_settings(Replica& replica);
-  void apply_time_settings(Replica& replica);
+  void apply_strategy_and_compression(Replica& replica);
+  void apply_retention_and_windows(Replica& replica);
   void apply_durability(Replica& replica);
 
   const DataPlaneEnvironment& env_;
@@ -79,7 +79,7 @@ class RangeStore : DataPlanePart {
   Ranges ranges_{*this, storage_, replica_host_, host_, convergent_, repairs_, splits_and_merges_};
   SplitsAndMerges splits_and_merges_{*this, storage_, ranges_, replica_host_};
   LogTruncation log_truncation_{ranges_};
-  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as directory_changed() has last seen them.
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as reconcile_with_directory() has last seen them.
 };
 
 }  // namespace cairn::server

@@ -28,7 +28,7 @@ constexpr size_t kReplicasATurn = 64;  // The most replicas that one manifest ed
 constexpr size_t kIdleATick = 32;
 constexpr size_t kIdleAQuietTick = 4;
 
-std::string encoded(const sharding::RangeDescriptor& range) {
+std::string encoded_range_descriptor(const sharding::RangeDescriptor& range) {
   std::string out;
   sharding::encode(out, range);
   return out;
@@ -36,7 +36,7 @@ std::string encoded(const sharding::RangeDescriptor& range) {
 
 // Whether the message is a reply. Replies count only from the configured replica, whereas other messages may come from
 // a newer replica on the same node.
-bool is_answer(const consensus::Message& message) {
+bool is_consensus_reply(const consensus::Message& message) {
   return std::holds_alternative<consensus::AppendReply>(message) ||
          std::holds_alternative<consensus::VoteReply>(message) ||
          std::holds_alternative<consensus::SuspectReply>(message) ||
@@ -64,16 +64,16 @@ Replica* Ranges::find(RangeId range) const {
   return found == by_id_.end() ? nullptr : found->second;
 }
 
-Replica* Ranges::at(KeyPlace place, std::string_view key) const {
+Replica* Ranges::find_replica_for_key(KeyPlace place, std::string_view key) const {
   if (!is_ordered(place.keyspace)) return at(place);
   const std::optional<RangeId> range = map_.locate(place, key);
   Replica* replica = range ? find(*range) : nullptr;
   return replica != nullptr && !replica->blank() ? replica : nullptr;
 }
 
-bool Ranges::established(const Replica& replica) const {
+bool Ranges::is_replica_established(const Replica& replica) const {
   const RangeId range = replica.range();
-  return range == kSystemRange || (!replica.blank() && !newborn_.contains(range) && !is_replaced(replica));
+  return range == kSystemRange || (!replica.blank() && !newborn_.contains(range) && !is_replaced_by_merge(replica));
 }
 
 // ---- periodic work ----
@@ -95,9 +95,9 @@ std::vector<Replica*> Ranges::replicas_to_tick(RangeId after) const {
   return replicas;
 }
 
-void Ranges::tick() {
-  if (reconciled_ == 0) reconcile();
-  drop_tablets();
+void Ranges::reconcile_and_refresh_tick_set() {
+  if (reconciled_ == 0) reconcile_with_directory();
+  drop_removed_replicas_tablets();
   if (replicas_.size() <= kIdleATick && attended_.size() == replicas_.size()) return;
   for (auto at = attended_.begin(); at != attended_.end();) {
     Replica& replica = *find(at->first);
@@ -116,10 +116,10 @@ void Ranges::tick() {
 
 // ---- messages ----
 
-ReplicaId Ranges::replica_id(RangeId range, NodeId node, const consensus::Message& message) const {
+ReplicaId Ranges::destination_replica_id(RangeId range, NodeId node, const consensus::Message& message) const {
   const Replica* replica = find(range);
   const consensus::Member* member = replica != nullptr ? replica->core().configuration().find(node) : nullptr;
-  if (member != nullptr && !is_answer(message)) return member->replica;
+  if (member != nullptr && !is_consensus_reply(message)) return member->replica;
   const auto heard = heard_.find({range, node});
   return std::max(member != nullptr ? member->replica : ReplicaId{},
                   heard != heard_.end() ? heard->second : ReplicaId{});
@@ -132,14 +132,14 @@ Replica* Ranges::find_message_recipient(NodeId from, const ConsensusFrame& frame
   if (row != nullptr && row->has_removed(from, frame.from)) return nullptr;
   const consensus::Member* member = replica->core().configuration().find(from);
   if (member != nullptr && member->replica == frame.from) return replica;
-  if (member != nullptr && (frame.from < member->replica || is_answer(message))) return nullptr;
+  if (member != nullptr && (frame.from < member->replica || is_consensus_reply(message))) return nullptr;
   ReplicaId& heard = heard_[{frame.range, from}];
   heard = std::max(heard, frame.from);
   return heard == frame.from ? replica : nullptr;
 }
 
 // Tells the replica which members were removed. It may lag so far that it still follows one of them.
-void Ranges::notify_of_removed_members(Replica& replica) {
+void Ranges::report_removed_members_to_core(Replica& replica) {
   const sharding::RangeDescriptor* row = node_.directory.find_range(replica.range());
   if (row == nullptr || row->serial == 0 || replica.convergent()) return;
   std::map<NodeId, ReplicaId> newest;
@@ -170,8 +170,8 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_consensus_core(const shar
                               std::move(state));
 }
 
-Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
-                     storage::Tablet& tablet) {
+Replica& Ranges::construct_and_register_replica(const sharding::RangeDescriptor& range, ReplicaId id,
+                                                consensus::RecoveredState state, storage::Tablet& tablet) {
   state.damaged = tablet.stats().corrupt;
   if (consensus::is_convergent(range.keyspace_id)) state.start_configuration = voters_only({{node_.identity.node, id}});
   auto core = make_consensus_core(range, id, std::move(state));
@@ -181,11 +181,13 @@ Replica& Ranges::add(const sharding::RangeDescriptor& range, ReplicaId id, conse
   // An eventually consistent replica applies at once too. It has no appends to send first, and a consistent snapshot
   // needs a moment when all is applied.
   if (consensus::is_convergent(range.keyspace_id)) options.applied_at_once_max = ~uint64_t{0};
-  auto replica = std::make_unique<Replica>(host_, range.id, id, encoded(range), std::move(core), tablet, options);
+  auto replica =
+      std::make_unique<Replica>(host_, range.id, id, encoded_range_descriptor(range), std::move(core), tablet, options);
   Replica& added = *(replicas_[range.id] = std::move(replica));
   by_id_[range.id.value] = &added;
-  events_.replica_added(added);
-  if (added.convergent()) convergent_.add(added, range.is_first() && id == range.replica_on(node_.identity.node));
+  events_.on_replica_added(added);
+  if (added.convergent())
+    convergent_.add_local_replica(added, range.is_first() && id == range.replica_on(node_.identity.node));
   added.step(consensus::TimeReached{});
   return added;
 }
@@ -208,7 +210,7 @@ void Ranges::reset_state_after_log_loss(RangeId range, const storage::Tablet& ta
 }
 
 Result<Replica*> Ranges::start_new_replica(const sharding::RangeDescriptor& range, ReplicaId id) {
-  storage_.log().create_group(range.id, id, encoded(range));
+  storage_.log().create_group(range.id, id, encoded_range_descriptor(range));
   consensus::RecoveredState state;
   if (range.is_first() || CAIRN_PLANTED("blank-is-voter")) state.start_configuration = voters_only(range.members);
   const bool outlived_its_log = prepared_.erase(range.id) == 0 && storage_.store().find(range.id) != nullptr;
@@ -216,7 +218,7 @@ Result<Replica*> Ranges::start_new_replica(const sharding::RangeDescriptor& rang
   // A corrupt log may have held this replica's votes and entries. It starts as suspect, so that it cannot vote twice.
   const bool convergent = consensus::is_convergent(range.keyspace_id);
   if ((repairs_.log_damaged && !convergent) || outlived_its_log) reset_state_after_log_loss(range.id, *tablet, state);
-  return &add(range, id, std::move(state), *tablet);
+  return &construct_and_register_replica(range, id, std::move(state), *tablet);
 }
 
 bool Ranges::may_create_replica(const sharding::RangeDescriptor& range) const {
@@ -229,10 +231,10 @@ bool Ranges::may_create_replica(const sharding::RangeDescriptor& range) const {
 }
 
 void Ranges::record_descriptor_in_log(const sharding::RangeDescriptor& range) {
-  storage_.log().create_group(range.id, range.replica_on(node_.identity.node), encoded(range));
+  storage_.log().create_group(range.id, range.replica_on(node_.identity.node), encoded_range_descriptor(range));
 }
 
-void Ranges::add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth birth) {
+void Ranges::add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth initial_role) {
   storage::Tablet& tablet = *storage_.store().find(range.id);
   consensus::RecoveredState state;
   state.start_index = state.applied = range.begins_at;
@@ -241,15 +243,17 @@ void Ranges::add_from_split_or_merge(const sharding::RangeDescriptor& range, Bir
   state.time_ms = tablet.flushed().time_ms;
   storage_.log().compact_to(range.id, {range.begins_at, range.begins_term, state.start_configuration.encode()});
   if (repairs_.log_damaged) reset_state_after_log_loss(range.id, tablet, state);
-  Replica& born = add(range, range.replica_on(node_.identity.node), std::move(state), tablet);
-  if (birth == Birth::kInherits) born.step(consensus::Inherit{});
+  Replica& born =
+      construct_and_register_replica(range, range.replica_on(node_.identity.node), std::move(state), tablet);
+  if (initial_role == Birth::kInherits) born.step(consensus::Inherit{});
   newborn_.insert(range.id);
   loop_.run_after(kNewbornFor, [this, id = range.id] { newborn_.erase(id); });
-  if (birth != Birth::kFollows) campaign(range.id, loop_.now() + node_.options.raft.election_timeout);
+  if (initial_role != Birth::kFollows)
+    campaign_until_leader_known(range.id, loop_.now() + node_.options.raft.election_timeout);
 }
 
 // Repeats until all replicas know their leader, because messages to a replica that does not exist yet are lost.
-void Ranges::campaign(RangeId range, Instant until) {
+void Ranges::campaign_until_leader_known(RangeId range, Instant until) {
   Replica* replica = find(range);
   if (replica == nullptr || loop_.now() >= until) return;
   const consensus::Status status = replica->core().status();
@@ -261,18 +265,18 @@ void Ranges::campaign(RangeId range, Instant until) {
   } else if (status.term == replica->shape().begins_term) {
     replica->step(consensus::Campaign{});
   }
-  loop_.run_after(kCampaignPause, [this, range, until] { campaign(range, until); });
+  loop_.run_after(kCampaignPause, [this, range, until] { campaign_until_leader_known(range, until); });
 }
 
 // Creates the local replica for a descriptor that the system range has applied. Does nothing if the log already has a
 // record or a tombstone of that replica.
-Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
+Result<void> Ranges::create_replica_if_needed(const sharding::RangeDescriptor& row) {
   if (!may_create_replica(row) || splits_and_merges_.try_create_by_local_merge(row)) return {};
   // If the parent range is here, its split will create this replica without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
     return other.range() != kSystemRange && !other.blank() && other.shape().generation < row.generation &&
-           other.shape().overlaps(row) && !is_replaced(other);
+           other.shape().overlaps(row) && !is_replaced_by_merge(other);
   };
   if (row.generation > 1 && std::ranges::any_of(replicas_, is_parent)) return {};
   ReplicaId id = row.replica_on(node_.identity.node);
@@ -294,7 +298,7 @@ Result<void> Ranges::create(const sharding::RangeDescriptor& row) {
 }
 
 // The first ranges of a keyspace may be thousands. One edit of the manifest makes the tablets of many.
-Result<bool> Ranges::prepare_tablets() {
+Result<bool> Ranges::create_initial_tablet_batch() {
   std::vector<RangeId> ranges;
   for (const auto& [id, row] : node_.directory.ranges()) {
     if (!row.is_first() || !may_create_replica(row)) continue;
@@ -323,7 +327,7 @@ Result<void> Ranges::begin_system() {
 // ---- replicas that go ----
 
 // Whether the replica's range has been merged into a new one.
-bool Ranges::is_replaced(const Replica& replica) const {
+bool Ranges::is_replaced_by_merge(const Replica& replica) const {
   const sharding::RangeDescriptor& shape = replica.shape();
   if (node_.directory.find_range(shape.id) != nullptr) return false;
   const auto* now = node_.directory.range_map().span_at_start(shape);
@@ -356,10 +360,10 @@ bool Ranges::is_obsolete(const Replica& replica) const {
     if (!row.overlaps(replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
     return find(row.id) == nullptr || find(row.id)->blank();
   };
-  return is_replaced(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
+  return is_replaced_by_merge(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
 }
 
-void Ranges::destroy_all(std::span<const RangeId> ranges) {
+void Ranges::destroy_replicas(std::span<const RangeId> ranges) {
   std::vector<std::unique_ptr<Replica>> leaving;
   for (const RangeId range : ranges) {
     CAIRN_ASSERT_MSG(by_id_.contains(range.value), "a replica is destroyed once");
@@ -372,17 +376,17 @@ void Ranges::destroy_all(std::span<const RangeId> ranges) {
   for (const auto& replica : leaving) {
     const RangeId range = replica->range();
     replica->abandon();
-    events_.replica_removed(*replica);
+    events_.on_replica_removed(*replica);
     storage_.log().tombstone_group(range, replica->id());
     tombstones_[range] = replica->id();
     dropping_[range] = storage_.log().end();
     loop_.note(LogLevel::kInfo, range, "replica removed");
   }
-  storage_.when_log_durable(loop_.unless_stopped([this] { drop_tablets(); }));
+  storage_.when_log_durable(loop_.unless_stopped([this] { drop_removed_replicas_tablets(); }));
 }
 
 // Drops tablets in batches, with one manifest edit for each batch.
-void Ranges::drop_tablets() {
+void Ranges::drop_removed_replicas_tablets() {
   std::vector<RangeId> ranges;
   for (const auto& [range, position] : dropping_) {
     if (position <= storage_.log().durable() && ranges.size() < kReplicasATurn) ranges.push_back(range);
@@ -395,27 +399,27 @@ void Ranges::drop_tablets() {
   }
   for (const RangeId range : ranges) dropping_.erase(range);
   reconciled_ = 0;
-  if (ranges.size() == kReplicasATurn) loop_.run_later([this] { drop_tablets(); });
+  if (ranges.size() == kReplicasATurn) loop_.run_later([this] { drop_removed_replicas_tablets(); });
 }
 
 // ---- the whole ----
 
-void Ranges::reconcile() {
+void Ranges::reconcile_with_directory() {
   if (!node_.directory_loaded || reconciled_ == node_.directory.ranges_version()) return;
   reconciled_ = node_.directory.ranges_version();
   std::vector<RangeId> needless;
   for (const auto& [id, replica] : replicas_) {
     if (!is_obsolete(*replica)) {
-      notify_of_removed_members(*replica);
+      report_removed_members_to_core(*replica);
     } else if (replica->applier().changes_tablet()) {
       reconciled_ = 0;
     } else {
       needless.push_back(id);
     }
   }
-  if (!needless.empty()) destroy_all(std::span(needless).first(std::min(needless.size(), kReplicasATurn)));
-  if (needless.size() > kReplicasATurn) return descriptors_changed();
-  const auto prepared = prepare_tablets();
+  if (!needless.empty()) destroy_replicas(std::span(needless).first(std::min(needless.size(), kReplicasATurn)));
+  if (needless.size() > kReplicasATurn) return rebuild_map_and_reconcile_later();
+  const auto prepared = create_initial_tablet_batch();
   if (!prepared && prepared.error().code != ErrorCode::kNoSpace) {
     return storage_.env().fatal(with_context(prepared.error(), "creating replicas"));
   }
@@ -424,8 +428,8 @@ void Ranges::reconcile() {
   const bool more = prepared && *prepared;
   for (const auto& [id, row] : node_.directory.ranges()) {
     const bool late = prepared_.empty() && (more || loop_.now() > until) && replicas_.size() > had;
-    if (late && may_create_replica(row)) return descriptors_changed();
-    const auto created = create(row);
+    if (late && may_create_replica(row)) return rebuild_map_and_reconcile_later();
+    const auto created = create_replica_if_needed(row);
     if (created) continue;
     reconciled_ = 0;
     if (created.error().code == ErrorCode::kNoSpace) break;
@@ -435,10 +439,10 @@ void Ranges::reconcile() {
   rebuild_range_map();
 }
 
-void Ranges::descriptors_changed() {
+void Ranges::rebuild_map_and_reconcile_later() {
   rebuild_range_map();
   reconciled_ = 0;
-  loop_.run_later([this] { reconcile(); });
+  loop_.run_later([this] { reconcile_with_directory(); });
 }
 
 void Ranges::rebuild_range_map() {

@@ -39,9 +39,9 @@ struct ConsensusFrame;
 class RangeObserver {
  public:
   virtual ~RangeObserver() = default;
-  virtual void replica_added(Replica& replica) = 0;
-  virtual void replica_removed(Replica& replica) = 0;  // The replica is about to be destroyed.
-  virtual void snapshot_installed(Replica& replica) = 0;
+  virtual void on_replica_added(Replica& replica) = 0;
+  virtual void on_replica_removed(Replica& replica) = 0;  // The replica is about to be destroyed.
+  virtual void on_snapshot_installed(Replica& replica) = 0;
   // `changed` is sorted, and names the ranges that have lost slots.
   virtual void ranges_changed(const std::vector<RangeId>& changed) = 0;
 };
@@ -56,11 +56,12 @@ class Ranges : DataPlanePart {
   ~Ranges();
 
   // The log decides which replicas exist and what they hold; the manifest is brought in line before any tablet is used.
-  Result<void> recover(storage::LogRecovery& recovery);
-  Result<void> begin_system();  // Makes the replica of the system range, unless there is one.
-  void reconcile();             // Creates and destroys replicas until they match the directory.
-  void descriptors_changed();   // Call it when the bounds of a local replica have changed, before any command runs.
-  void tick();
+  Result<void> recover_all_replicas(storage::LogRecovery& recovery);
+  Result<void> begin_system();      // Makes the replica of the system range, unless there is one.
+  void reconcile_with_directory();  // Creates and destroys replicas until they match the directory.
+  // Call it when the bounds of a local replica have changed, before any command runs.
+  void rebuild_map_and_reconcile_later();
+  void reconcile_and_refresh_tick_set();
 
   const Replicas& all() const { return replicas_; }
   storage::TabletStore& store() const { return storage_.store(); }  // Requires: there is a replica.
@@ -75,9 +76,9 @@ class Ranges : DataPlanePart {
     return nullptr;
   }
   // Finds the local replica of a key, also in an ordered keyspace.
-  Replica* at(KeyPlace place, std::string_view key) const;
+  Replica* find_replica_for_key(KeyPlace place, std::string_view key) const;
   // Whether the replica has had the time to learn its leader, and is not about to be destroyed.
-  bool established(const Replica& replica) const;
+  bool is_replica_established(const Replica& replica) const;
   // Whether the range's metadata still lists this convergent replica. False: the replica was removed, although its node
   // may have got a new replica of the range.
   bool is_listed_in_descriptor(const Replica& replica, const sharding::RangeDescriptor& row) const;
@@ -90,7 +91,7 @@ class Ranges : DataPlanePart {
   void stir() { hurried_ = replicas_.size(); }
 
   // The replica of the range on another node that a message is for; 0: not known yet.
-  ReplicaId replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
+  ReplicaId destination_replica_id(RangeId range, NodeId node, const consensus::Message& message) const;
   // Returns the local replica that a consensus message is for. Null: the message is to be dropped, because the range is
   // unknown, or its sender or receiver is a replica that has been removed or replaced.
   Replica* find_message_recipient(NodeId from, const ConsensusFrame& frame, const consensus::Message& message);
@@ -98,11 +99,11 @@ class Ranges : DataPlanePart {
   // Whether this node may create its replica of the range: no replica, tombstone or tablet that is being dropped stands
   // in the way.
   bool may_create_replica(const sharding::RangeDescriptor& range) const;
-  void record_descriptor_in_log(
-      const sharding::RangeDescriptor& range);  // Writes a new replica into the log, before its tablet is made.
+  // Writes a new replica into the log, before its tablet is made.
+  void record_descriptor_in_log(const sharding::RangeDescriptor& range);
   enum class Birth : uint8_t { kFollows, kCampaigns, kInherits };
   // Starts a replica whose tablet a split or merge has made.
-  void add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth birth);
+  void add_from_split_or_merge(const sharding::RangeDescriptor& range, Birth initial_role);
   // A tablet that a split or merge has made does not know its number of keys at first. Until KeyCounter has counted
   // them, its entry here has the keys of its parents. After a split the left half stands for both.
   struct InheritedKeys {
@@ -110,31 +111,31 @@ class Ranges : DataPlanePart {
     storage::RowSum sum;
   };
   std::map<RangeId, InheritedKeys>& inherited_keys() { return inherited_keys_; }
-  void destroy(RangeId range) { destroy_all({&range, 1}); }
+  void destroy(RangeId range) { destroy_replicas({&range, 1}); }
 
  private:
   // ranges_recovery.cc
   Result<void> resume_snapshot_install(RangeId range, const storage::RecoveredGroup& group);
-  void recover_from_states(storage::LogRecovery& recovery);
-  Result<void> recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery);
+  void recover_splits_and_merges(storage::LogRecovery& recovery);
+  Result<void> recover_replica(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery);
 
   // ranges.cc
   std::unique_ptr<consensus::ReplicatedLog> make_consensus_core(const sharding::RangeDescriptor& range, ReplicaId id,
                                                                 consensus::RecoveredState state);
-  Replica& add(const sharding::RangeDescriptor& range, ReplicaId id, consensus::RecoveredState state,
-               storage::Tablet& tablet);
+  Replica& construct_and_register_replica(const sharding::RangeDescriptor& range, ReplicaId id,
+                                          consensus::RecoveredState state, storage::Tablet& tablet);
   void reset_state_after_log_loss(RangeId range, const storage::Tablet& tablet, consensus::RecoveredState& state);
   // Starts a replica that the log does not know yet.
   Result<Replica*> start_new_replica(const sharding::RangeDescriptor& range, ReplicaId id);
-  Result<void> create(const sharding::RangeDescriptor& row);
-  Result<bool> prepare_tablets();  // True: more tablets are to be made.
-  void campaign(RangeId range, Instant until);
-  bool is_replaced(const Replica& replica) const;
+  Result<void> create_replica_if_needed(const sharding::RangeDescriptor& row);
+  Result<bool> create_initial_tablet_batch();  // True: more tablets are to be made.
+  void campaign_until_leader_known(RangeId range, Instant until);
+  bool is_replaced_by_merge(const Replica& replica) const;
   bool is_obsolete(const Replica& replica) const;
-  void notify_of_removed_members(Replica& replica);
+  void report_removed_members_to_core(Replica& replica);
   bool needs_ticks(const Replica& replica) const;
-  void destroy_all(std::span<const RangeId> ranges);
-  void drop_tablets();
+  void destroy_replicas(std::span<const RangeId> ranges);
+  void drop_removed_replicas_tablets();
   void rebuild_range_map();
 
   NodeStorage& storage_;
@@ -149,7 +150,7 @@ class Ranges : DataPlanePart {
   Replicas replicas_;
   sharding::RangeMap map_;
   std::vector<std::pair<KeyspaceId, LocalReplicaBySlot>> by_place_;
-  // The version of the directory's ranges that the replicas match. 0: reconcile() has work left.
+  // The version of the directory's ranges that the replicas match. 0: reconcile_with_directory() has work left.
   uint64_t reconciled_ = 0;
   std::map<RangeId, ReplicaId> tombstones_;
   // These tablets are dropped when the log is durable up to the given position.

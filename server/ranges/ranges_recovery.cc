@@ -39,7 +39,7 @@ Result<void> Ranges::resume_snapshot_install(RangeId range, const storage::Recov
 }
 
 // A split or merge is decided by its edit of the manifest. The records that follow it may be missing from the log.
-void Ranges::recover_from_states(storage::LogRecovery& recovery) {
+void Ranges::recover_splits_and_merges(storage::LogRecovery& recovery) {
   for (const RangeId id : storage_.store().tablets()) {
     const std::string& bytes = storage_.store().find(id)->state();
     const auto state = sharding::decode_range_descriptor(bytes);
@@ -68,7 +68,7 @@ void Ranges::recover_from_states(storage::LogRecovery& recovery) {
   }
 }
 
-Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery) {
+Result<void> Ranges::recover_replica(RangeId id, storage::RecoveredGroup& group, const storage::LogRecovery& recovery) {
   const auto descriptor = sharding::decode_range_descriptor(group.descriptor);
   if (!descriptor) {
     return Error{ErrorCode::kCorruption, fmt::format("the create record of range {} is malformed", id.value)};
@@ -126,19 +126,19 @@ Result<void> Ranges::recover_group(RangeId id, storage::RecoveredGroup& group, c
     }
     reset_state_after_log_loss(id, *tablet, state);
   }
-  add(*descriptor, group.replica, std::move(state), *tablet);
+  construct_and_register_replica(*descriptor, group.replica, std::move(state), *tablet);
   return {};
 }
 
-Result<void> Ranges::recover(storage::LogRecovery& recovery) {
+Result<void> Ranges::recover_all_replicas(storage::LogRecovery& recovery) {
   started_at_ = loop_.now();
   // List the snapshots left by the previous process before any replica can create new ones.
   const std::string& snap_dir = storage_.paths().snapshots;
   CAIRN_TRY(const auto leftovers, storage_.env().fs->list(snap_dir));
-  recover_from_states(recovery);
+  recover_splits_and_merges(recovery);
   for (auto& [id, group] : recovery.groups) {
     if (group.tombstone.value != 0) tombstones_[id] = group.tombstone;
-    if (!group.descriptor.empty()) CAIRN_TRY_VOID(recover_group(id, group, recovery));
+    if (!group.descriptor.empty()) CAIRN_TRY_VOID(recover_replica(id, group, recovery));
   }
   for (RangeId id : storage_.store().tablets()) {
     // A tablet without a replica was being destroyed, or its creation never became durable. It is kept if a corrupt log
@@ -148,7 +148,7 @@ Result<void> Ranges::recover(storage::LogRecovery& recovery) {
   }
   for (const std::string& name : leftovers)
     CAIRN_TRY_VOID(storage::remove_tree(*storage_.env().fs, join_path(snap_dir, name)));
-  CAIRN_TRY_VOID(repairs_.find_leftovers());
+  CAIRN_TRY_VOID(repairs_.find_quarantined_files());
   return repairs_.keeps_files() ? Result<void>{} : storage_.store().collect_garbage();
 }
 

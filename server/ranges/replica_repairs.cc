@@ -24,7 +24,7 @@ constexpr Duration kRepairPause = kSecond;  // The pause between two requests fo
 constexpr Duration kPeersWithin = 5 * kSecond;
 }  // namespace
 
-void ReplicaRepairs::tablet_damaged(RangeId range, const Error& error) {
+void ReplicaRepairs::mark_replica_corrupt(RangeId range, const Error& error) {
   Replica* replica = ranges_.find(range);
   if (loop_.stopped() || replica == nullptr) return;
   loop_.note(LogLevel::kError, range, to_string(error));
@@ -40,23 +40,23 @@ void ReplicaRepairs::tick() {
     ask_at = at + kRepairPause;
     snapshots_.ask(*replica, replica->core().leader());
   }
-  for (const Replica* replica : ranges_.replicas_to_tick()) check_replica_for_damage(*replica);
-  if ((log_damaged || !manifests_.empty()) && all_repaired()) remove_leftovers();
+  for (const Replica* replica : ranges_.replicas_to_tick()) track_and_log_corruption(*replica);
+  if ((log_damaged || !manifests_.empty()) && is_every_replica_repaired()) remove_quarantined_files();
 }
 
-std::vector<RangeId> ReplicaRepairs::damaged() const {
+std::vector<RangeId> ReplicaRepairs::ranges_awaiting_repair() const {
   const auto ranges = std::views::keys(asked_);
   return {ranges.begin(), ranges.end()};
 }
 
-void ReplicaRepairs::forget(RangeId range) {
+void ReplicaRepairs::drop_repair_state(RangeId range) {
   asked_.erase(range);
   suspect_.erase(range);
   lonely_since_.erase(range);
   hopeless_.erase(range);
 }
 
-void ReplicaRepairs::check_replica_for_damage(const Replica& replica) {
+void ReplicaRepairs::track_and_log_corruption(const Replica& replica) {
   const auto& core = replica.core();
   // If the log was lost too, the corruption was found before the replica existed, so it is reported here.
   if (core.damaged() && asked_.try_emplace(replica.range(), 0).second) {
@@ -65,7 +65,7 @@ void ReplicaRepairs::check_replica_for_damage(const Replica& replica) {
   if (core.suspect()) {
     suspect_.insert(replica.range());
   } else if (!suspect_.empty() && suspect_.erase(replica.range()) > 0) {
-    count_repaired(replica.range());
+    increment_repair_counters(replica.range());
   }
   if (!core.suspect() && !core.damaged()) return;
   const auto members = core.configuration().members();
@@ -80,7 +80,7 @@ void ReplicaRepairs::check_replica_for_damage(const Replica& replica) {
                          node_.options.data_dir));
 }
 
-bool ReplicaRepairs::all_repaired() const {
+bool ReplicaRepairs::is_every_replica_repaired() const {
   if (!node_.directory_loaded || node_.directory.ranges().empty()) return false;
   const auto whole = [](const auto& entry) {
     return !entry.second->core().suspect() && !entry.second->core().damaged();
@@ -92,7 +92,7 @@ bool ReplicaRepairs::all_repaired() const {
   });
 }
 
-Result<void> ReplicaRepairs::find_leftovers() {
+Result<void> ReplicaRepairs::find_quarantined_files() {
   storage::FileSystem& fs = *storage_.env().fs;
   const std::string& folder = storage_.paths().manifest;
   CAIRN_TRY(const auto names, fs.list(folder));
@@ -108,7 +108,7 @@ Result<void> ReplicaRepairs::find_leftovers() {
 }
 
 // The corrupt manifests are removed last. After a crash in between, they show that the other files are leftovers.
-void ReplicaRepairs::remove_leftovers() {
+void ReplicaRepairs::remove_quarantined_files() {
   loop_.note(LogLevel::kInfo, "every replica is repaired: the corrupt files are removed");
   std::vector<std::string> files = std::exchange(orphans_, {});
   files.insert(files.end(), manifests_.begin(), manifests_.end());
@@ -127,9 +127,9 @@ void ReplicaRepairs::remove_leftovers() {
                                     });
 }
 
-void ReplicaRepairs::count_repaired(RangeId range) {
+void ReplicaRepairs::increment_repair_counters(RangeId range) {
   counters_.repairs.add_owned();
-  ++counters_of(range).repairs;
+  ++keyspace_counters_for_range(range).repairs;
 }
 
 }  // namespace cairn::server

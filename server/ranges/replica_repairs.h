@@ -19,30 +19,30 @@ class ReplicaRepairs : DataPlanePart {
   ReplicaRepairs(const DataPlanePart& part, NodeStorage& storage, Ranges& ranges, Snapshots& snapshots)
       : DataPlanePart(part), storage_(storage), ranges_(ranges), snapshots_(snapshots) {}
 
-  void tablet_damaged(RangeId range, const Error& error);
+  void mark_replica_corrupt(RangeId range, const Error& error);
   void tick();  // Asks the leaders for snapshots of the corrupt replicas, until these are installed.
   // Notes that a snapshot was installed. True: it was asked for as a repair.
   bool mended(RangeId range) { return asked_.erase(range) > 0; }
 
-  std::vector<RangeId> damaged() const;  // The replicas that wait for such a snapshot.
+  std::vector<RangeId> ranges_awaiting_repair() const;  // The replicas that wait for such a snapshot.
 
-  void forget(RangeId range);  // The range's replica is being destroyed.
+  void drop_repair_state(RangeId range);  // The range's replica is being destroyed.
 
   // Looks for manifests that were set aside as corrupt. Call it once at the start, when the replicas exist and nothing
   // was written yet.
-  Result<void> find_leftovers();
+  Result<void> find_quarantined_files();
   // True: SSTables that only a corrupt manifest names must not be deleted yet.
   bool keeps_files() const { return !manifests_.empty(); }
 
   // True if the shared log was corrupt and has been replaced by a new one. Replicas that the new log does not know may
   // have existed in the old one.
   bool log_damaged = false;
-  void count_repaired(RangeId range);
+  void increment_repair_counters(RangeId range);
 
  private:
-  void check_replica_for_damage(const Replica& replica);
-  bool all_repaired() const;
-  void remove_leftovers();
+  void track_and_log_corruption(const Replica& replica);
+  bool is_every_replica_repaired() const;
+  void remove_quarantined_files();
 
   NodeStorage& storage_;
   Ranges& ranges_;

@@ -226,7 +226,7 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
                                                  : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
-  if (own_bytes > 0 && is_dispensable(replica, node_) && gains &&
+  if (own_bytes > 0 && has_quorum_without_replica(replica, node_) && gains &&
       storage_.store().space()->discard_tablet_data(
           range, "this stale replica was dropped to free space for a snapshot on the full disk")) {
     replica.step(consensus::Damaged{});
@@ -347,7 +347,7 @@ void Snapshots::installed(uint64_t key, const Result<void>& result) {
   const SnapshotBeginFrame& begin = incoming_.at(key).begin;
   if (Replica* replica = ranges_.find(begin.range)) {
     replica->applier().end_install(true, begin.position, begin.configuration);
-    events_.snapshot_installed(*replica);
+    events_.on_snapshot_installed(*replica);
   }
   metrics_.received.add_owned();
   end_incoming(key, "");

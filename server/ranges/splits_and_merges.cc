@@ -14,7 +14,7 @@ namespace {
 using Birth = Ranges::Birth;
 constexpr Duration kMergeAgainAfter = kSecond;
 
-storage::Reshape::Child child_of(const sharding::RangeDescriptor& range) {
+storage::Reshape::Child make_reshape_child(const sharding::RangeDescriptor& range) {
   storage::Reshape::Child child{range.id, {}};
   sharding::encode(child.state, range);
   return child;
@@ -33,14 +33,14 @@ Birth initial_role_after_split(const sharding::RangeDescriptor& right, const con
 }
 }  // namespace
 
-void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& order,
-                            const storage::AppliedPosition& at) {
+void SplitsAndMerges::split_local_replica(Replica& parent, const sharding::RangeDescriptor& order,
+                                          const storage::AppliedPosition& at) {
   auto [left, right] = sharding::after_split(order, at.index, at.term);
   // If the split is replayed after a repair, the right half may exist here already, or may have moved away.
   const bool both = ranges_.may_create_replica(right) && storage_.store().find(right.id) == nullptr;
-  storage::Reshape what{{left.id}, right.start_key, {child_of(left)}, at};
+  storage::Reshape what{{left.id}, right.start_key, {make_reshape_child(left)}, at};
   if (both) {
-    what.children.push_back(child_of(right));
+    what.children.push_back(make_reshape_child(right));
     ranges_.record_descriptor_in_log(right);
   }
   auto done = loop_.unless_stopped([this, &parent, right = std::move(right), both, began = loop_.now(),
@@ -55,8 +55,8 @@ void SplitsAndMerges::split(Replica& parent, const sharding::RangeDescriptor& or
       ranges_.inherited_keys()[right.id] = {right.generation, {}};
       ranges_.add_from_split_or_merge(right, initial_role_after_split(right, parent.core()));
     }
-    ranges_.descriptors_changed();
-    host_.touch(parent);
+    ranges_.rebuild_map_and_reconcile_later();
+    host_.schedule_replica(parent);
     loop_.note(LogLevel::kInfo, parent.range(),
                fmt::format("{} are range {} now, after {} us", sharding::bounds_text(right), right.id.value,
                            (loop_.now() - began) / kMicrosecond));
@@ -82,7 +82,8 @@ bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor&
   for (Replica* parent : parents) parent->applier().begin_reshape();
   ranges_.record_descriptor_in_log(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
-  storage::Reshape what{{parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {child_of(row)}, at};
+  storage::Reshape what{
+      {parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {make_reshape_child(row)}, at};
   const storage::RowSum keys = key_counts_of_parent(ranges_, *parents[0]) + key_counts_of_parent(ranges_, *parents[1]);
   storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row, keys]() mutable {
     storage_.store().reshape(std::move(what), loop_.unless_stopped([this, row, keys](const Result<void>& result) {
@@ -101,7 +102,7 @@ void SplitsAndMerges::on_local_merge_finished(const sharding::RangeDescriptor& r
     ranges_.add_from_split_or_merge(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
     ranges_.destroy(left);
     ranges_.destroy(right);
-    ranges_.descriptors_changed();
+    ranges_.rebuild_map_and_reconcile_later();
     return loop_.note(LogLevel::kInfo,
                       fmt::format("ranges {} and {} are range {} now", left.value, right.value, row.id.value));
   }
@@ -111,7 +112,7 @@ void SplitsAndMerges::on_local_merge_finished(const sharding::RangeDescriptor& r
   loop_.run_after(kMergeAgainAfter, [this, id = row.id, damaged = result.error().code == ErrorCode::kCorruption] {
     merges_.erase(id);
     if (damaged) merges_[id] = Merge::kDamaged;  // The merged replica will start empty, and get a snapshot.
-    ranges_.descriptors_changed();
+    ranges_.rebuild_map_and_reconcile_later();
   });
 }
 

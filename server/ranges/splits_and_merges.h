@@ -14,7 +14,7 @@ class SplitsAndMerges : DataPlanePart {
       : DataPlanePart(part), storage_(storage), ranges_(ranges), host_(host) {}
 
   // Splits the parent's tablet as the planned split in `order` says. `at` is the position of the log entry that splits.
-  void split(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
+  void split_local_replica(Replica& parent, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at);
   // Whether the local replica of the range `row` is to come from merging two local replicas. The call may begin that
   // merge.
   bool try_create_by_local_merge(const sharding::RangeDescriptor& row);

@@ -29,7 +29,7 @@ bool StaleCopy::is_time_to_offer_snapshot(const Facts& facts) {
   return round_.has_value();
 }
 
-StaleCopy::Step StaleCopy::next(const Facts& facts) {
+StaleCopy::Step StaleCopy::choose_next_step(const Facts& facts) {
   if (!is_time_to_offer_snapshot(facts)) return Step::kWait;
   if (facts.flushed < *round_) return Step::kFlush;
   if (facts.refused_bytes) {
@@ -45,7 +45,7 @@ StaleCopy::Step StaleCopy::next(const Facts& facts) {
   return Step::kWait;
 }
 
-void StaleCopy::on_snapshot_offered(const Facts& facts) {
+void StaleCopy::record_snapshot_offer(const Facts& facts) {
   stale_bytes_ = facts.bytes;
   offered_at_ = facts.now;
   guess_ends_ = facts.now + kGuessLasts;
@@ -53,7 +53,7 @@ void StaleCopy::on_snapshot_offered(const Facts& facts) {
   round_at_ = facts.now + kRoundOfBusyRangeEvery;
 }
 
-void StaleCopy::compacted(const Facts& before, bool succeeded, Instant now) {
+void StaleCopy::record_compaction_result(const Facts& before, bool succeeded, Instant now) {
   if (succeeded) {
     compacted_for_ = before.live_bytes;
   } else {

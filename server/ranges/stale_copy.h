@@ -31,9 +31,9 @@ class StaleCopy {
   };
 
   // Returns the same step until it is reported as done, so the caller may postpone it.
-  Step next(const Facts& facts);
-  void on_snapshot_offered(const Facts& facts);
-  void compacted(const Facts& before, bool succeeded, Instant now);
+  Step choose_next_step(const Facts& facts);
+  void record_snapshot_offer(const Facts& facts);
+  void record_compaction_result(const Facts& before, bool succeeded, Instant now);
 
  private:
   bool is_time_to_offer_snapshot(const Facts& facts);

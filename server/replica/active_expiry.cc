@@ -16,7 +16,7 @@ bool ActiveExpiry::delete_due_keys(size_t keys_max) {
   runner_.write_stager().reclaim_orphaned_rows();
   if (replica_.retention.import != 0 || runner_.participant().write_holder() != 0) return false;
   DueKeys& due = replica_.due_keys;
-  const bool more = due.refill(batches_.turn_ms(), keys_max);
+  const bool more = due.refill_from_tablet_if_empty(batches_.turn_ms(), keys_max);
   if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))
     reset_clock_to_wall_time();
   // With a retention period, empty entries advance the time of an idle range, so that its replicas drop old files. This
@@ -49,7 +49,7 @@ void ActiveExpiry::reset_clock_to_wall_time() {
   runner_.write([](RowView& rows) { rows.remove(kProbeRow); }, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
 }
 
-void ActiveExpiry::delete_overdue_fields(WaitingCommand& waiting, std::string_view meta_key) {
+void ActiveExpiry::delete_expired_fields_and_retry(WaitingCommand& waiting, std::string_view meta_key) {
   const sharding::DecodedKey key = *sharding::decode_row_key(meta_key);
   const std::string_view argv[] = {kExpireDueCommand.name, key.user_key};
   std::string unused;

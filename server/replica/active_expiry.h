@@ -25,7 +25,7 @@ class ActiveExpiry {
   bool delete_due_keys(size_t keys_max);
   // Helps a command that has met a hash with too many expired fields to delete at once. Deletes one batch of them, and
   // then runs the command again. The command holds the key meanwhile.
-  void delete_overdue_fields(WaitingCommand& waiting, std::string_view meta_key);
+  void delete_expired_fields_and_retry(WaitingCommand& waiting, std::string_view meta_key);
 
  private:
   void reset_clock_to_wall_time();

@@ -31,7 +31,7 @@ bool runs_scripts(const WaitingCommand& waiting) { return (waiting.command.spec(
 // Only the event loop can register a blocked client, so a blocking command that has found nothing runs there again. A
 // read with CLAIM is the exception, because each wake-up would take as long again. The client's node repeats it
 // instead.
-bool must_block_on_loop(const WaitingCommand& waiting) {
+bool must_rerun_to_block_client(const WaitingCommand& waiting) {
   if (!is_attempt(*waiting.command.spec()) || waiting.detached->reply().starts_with(verdict_text(Verdict::kReply)))
     return false;
   std::vector<std::string_view> argv;
@@ -39,7 +39,7 @@ bool must_block_on_loop(const WaitingCommand& waiting) {
   return !attempt || !attempt->wait.recheck_interval();
 }
 
-std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& partners) {
+std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& held_keys) {
   const bool unnamed_keys =
       is_exec(*call.spec) || reads_by_pattern(*call.spec) || (call.spec->flags & kRunsScripts) != 0;
   std::vector<std::string> prefixes;
@@ -49,7 +49,7 @@ std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames
   };
   for_each_key(*call.spec, call.argv, add);
   const bool walks = prefixes.empty();
-  std::ranges::for_each(partners, add);
+  std::ranges::for_each(held_keys, add);
   return unnamed_keys || walks || prefixes.size() > kPinnedKeysMax ? std::vector<std::string>(1) : prefixes;
 }
 
@@ -78,7 +78,7 @@ void evaluate_with_memory_retries(ReplicaHost& host, const ReplyTarget& target,
     };
     memory.budget().queue_for_command_memory(memory.wanted_bytes(), host.loop().unless_stopped(start));
   };
-  host.loop().run_long_command([command] { command->evaluate_and_prepare_next_piece(); }, evaluated);
+  host.loop().run_command_in_background([command] { command->evaluate_and_prepare_next_piece(); }, evaluated);
 }
 }  // namespace
 
@@ -91,7 +91,8 @@ bool BackgroundCommands::is_too_large_for_loop(const CommandCall& call) const {
 }
 
 bool BackgroundCommands::may_list_keys_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const {
-  return unapplied_ == 0 && !runner_.participant().has_intents() && queues_.last_before(waiting, &sender) == nullptr;
+  return unapplied_ == 0 && !runner_.participant().has_intents() &&
+         queues_.find_preceding_command(waiting, &sender) == nullptr;
 }
 
 BackgroundCommands::Validated* BackgroundCommands::find_validated(const WaitingCommand& waiting) {
@@ -103,7 +104,7 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
   replica_.trace_wait(waiting.command.target(), "a background thread to evaluate the command");
   waiting.waits_for = WaitsFor::kBackground;
   std::vector<std::string_view> argv;
-  if (!runs_scripts(waiting) && !has_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
+  if (!runs_scripts(waiting) && !has_sort_key_patterns(*waiting.command.spec(), waiting.command.call(argv).argv)) {
     // The background thread reads only the tablet, so the earlier writes have to be applied first.
     return batches_.after(batches_.newest(),
                           runner_.with_waiting(waiting.id, this, &BackgroundCommands::pin_rows_and_evaluate));
@@ -112,7 +113,7 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
   validated.is_script = runs_scripts(waiting);
   const ReplyAddress* only_of = validated.wants_hold ? nullptr : &waiting.command.target();
   if (const WaitingCommand* earlier =
-          validated.wants_hold || waiting.lists_keys ? queues_.last_before(&waiting, only_of) : nullptr) {
+          validated.wants_hold || waiting.lists_keys ? queues_.find_preceding_command(&waiting, only_of) : nullptr) {
     waiting.state.turn = {};  // Release the reserved memory, which the earlier command may be waiting for.
     return queues_.wait_behind(waiting, *earlier);
   }
@@ -133,13 +134,14 @@ void BackgroundCommands::detach(WaitingCommand& waiting) {
 void BackgroundCommands::begin_validated_run(WaitingCommand& waiting) {
   Validated& validated = validated_.at(waiting.id);
   CAIRN_ASSERT(validated.run == 0);
-  validated.run = written_.begin_run();
+  validated.run = written_.begin_tracking_writes();
   validated.run_began = replica_.loop.now();
-  validated.pin_is_complete =
-      !runner_.participant().has_intents() && queues_.last_before(&waiting, &waiting.command.target()) == nullptr;
+  validated.pin_is_complete = !runner_.participant().has_intents() &&
+                              queues_.find_preceding_command(&waiting, &waiting.command.target()) == nullptr;
   if (validated.wants_hold && !CAIRN_PLANTED("long-script-starves")) {
-    CAIRN_ASSERT_MSG(queues_.last_before(&waiting) == nullptr, "the write hold would stop an earlier command");
-    runner_.participant().set_write_holder(waiting.id);
+    CAIRN_ASSERT_MSG(queues_.find_preceding_command(&waiting) == nullptr,
+                     "the write hold would stop an earlier command");
+    runner_.participant().set_range_write_lock_holder(waiting.id);
     replica_.metrics.write_holds.add_owned();
   }
   batches_.after(batches_.newest(), runner_.with_waiting(waiting.id, this, &BackgroundCommands::pin_rows_and_evaluate));
@@ -149,21 +151,21 @@ void BackgroundCommands::end_validated_run(const WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || validated->run == 0) return;
   validated->earlier_runs = validated->run_time(replica_.loop.now());
-  written_.end_run(std::exchange(validated->run, 0));
+  written_.end_tracking_writes(std::exchange(validated->run, 0));
   validated->thread.reset();
-  end_write_hold(waiting);
+  release_range_write_lock(waiting);
 }
 
-void BackgroundCommands::end_write_hold(const WaitingCommand& waiting) {
+void BackgroundCommands::release_range_write_lock(const WaitingCommand& waiting) {
   if (runner_.participant().write_holder() != waiting.id) return;
-  runner_.participant().set_write_holder(0);
+  runner_.participant().set_range_write_lock_holder(0);
   for (const uint64_t id : std::exchange(behind_hold_, {})) ready_.push_back(id);
 }
 
 void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(!waiting.detached, "a command would have two evaluations at once");
   // A FLUSHDB or SWAPDB has come in between, and may not be applied yet.
-  if (runner_.is_outdated(waiting)) return runner_.start_again(waiting);
+  if (runner_.is_evaluation_outdated(waiting)) return runner_.start_again(waiting);
   runner_.begin_turn();
   std::vector<std::string_view> argv;
   // With the same random seed, a repeated script usually uses the same keys, which it holds from its last run.
@@ -176,7 +178,7 @@ void BackgroundCommands::pin_rows_and_evaluate(WaitingCommand& waiting) {
                                      replica_.shape,
                                      replica_.host.level(),
                                      replica_.retention,
-                                     runner_.evaluator().indexes()};
+                                     runner_.evaluator().current_index_catalog()};
   const CommandCall call = waiting.command.call(argv);
   if (replica_.uses.active()) replica_.uses.note(call, (call.spec->flags & kWrite) != 0);
   // With several databases, the row keys are known only during the evaluation, so the whole tablet is pinned.
@@ -209,27 +211,27 @@ void BackgroundCommands::read_without_holding_keys(WaitingCommand& waiting) {
     if (const auto& error = command->pinned().error()) command->reply() = read_error_reply(*error);
     host.metrics().lookups.add(command->lookups());
     host.replies().deliver(target, command->reply());
-    host.loop().run_long_command([command] { std::string().swap(command->reply()); }, [] {});
+    host.loop().run_command_in_background([command] { std::string().swap(command->reply()); }, [] {});
   };
   evaluate_with_memory_retries(replica_.host, waiting.command.target(), std::exchange(waiting.detached, nullptr), done);
-  runner_.finish(waiting);
+  runner_.remove_command_and_run_next(waiting);
 }
 
 void BackgroundCommands::run_background_step(WaitingCommand& waiting) {
   Task work = [command = waiting.detached] { command->evaluate_and_prepare_next_piece(); };
-  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::on_step_done);
+  Task done = runner_.with_waiting(waiting.id, this, &BackgroundCommands::route_background_result);
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !validated->thread)
-    return replica_.loop.run_long_command(std::move(work), std::move(done));
+    return replica_.loop.run_command_in_background(std::move(work), std::move(done));
   replica_.metrics.script_runs.add_owned();
-  replica_.loop.run_long_script(std::move(validated->thread), std::move(work), std::move(done));
+  replica_.loop.run_on_script_thread(std::move(validated->thread), std::move(work), std::move(done));
 }
 
-void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
+void BackgroundCommands::route_background_result(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (const auto& error = command.pinned().error()) {
     replica_.tablet.report(command.pinned());
-    return runner_.fetch_failed(waiting, *error);
+    return runner_.fail_command_on_read_error(waiting, *error);
   }
   Validated* validated = find_validated(waiting);
   if (command.counted_memory().must_wait()) {
@@ -241,7 +243,7 @@ void BackgroundCommands::on_step_done(WaitingCommand& waiting) {
   waiting.databases |= command.database_use().entered;
   waiting.maps_databases = command.database_use().mapped;
   if (!(validated != nullptr ? validate_used_keys(waiting, *validated) : verify_keys_held_or_restart(waiting))) return;
-  if (command.leader_wanted() || must_block_on_loop(waiting)) {
+  if (command.leader_wanted() || must_rerun_to_block_client(waiting)) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
   }
@@ -253,10 +255,11 @@ void BackgroundCommands::discard_evaluation(WaitingCommand& waiting) {
   end_validated_run(waiting);
   if (!waiting.detached) return;
   waiting.maps_databases = false;
-  runner_.write_stager().abandon(waiting);
+  runner_.write_stager().mark_staged_rows_abandoned(waiting);
   waiting.detached->cancel();
   // Destroy the evaluation in the background, because it may have millions of rows to free.
-  replica_.loop.run_long_command([detached = std::move(waiting.detached)]() mutable { detached.reset(); }, [] {});
+  replica_.loop.run_command_in_background([detached = std::move(waiting.detached)]() mutable { detached.reset(); },
+                                          [] {});
 }
 
 void BackgroundCommands::end(WaitingCommand& waiting) {
@@ -269,11 +272,11 @@ void BackgroundCommands::note_effects(std::string_view operations) {
   for (storage::Op op; reader.next(op);) written_.record_write(sharding::key_prefix_of(op.key));
 }
 
-void BackgroundCommands::record_staged_write(std::string_view rows_prefix) {
+void BackgroundCommands::note_staged_write_for_validation(std::string_view rows_prefix) {
   if (validates_any()) written_.record_staged_write(sharding::key_prefix_of(rows_prefix));
 }
 
-void BackgroundCommands::propose_ready() {
+void BackgroundCommands::propose_finished_evaluations() {
   for (; !ready_.empty(); ready_.pop_front()) {
     WaitingCommand* waiting = queues_.find(ready_.front());
     if (waiting != nullptr && !try_propose_effects(*waiting)) return;
@@ -284,7 +287,7 @@ void BackgroundCommands::propose_ready() {
 // snapshot has locked the range.
 bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
-  if (runner_.is_outdated(waiting)) {
+  if (runner_.is_evaluation_outdated(waiting)) {
     runner_.start_again(waiting);
     return true;
   }
@@ -300,7 +303,7 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
     if (call.place.needs_all_keys) count_if_crossing(replica_.load, call, command.has_crossed_slots(), {});
     const bool at_once = leaves || batches_.settle_read(call, reply, 0, waiting.order, 0, command.take_notices()) ==
                                        ReplyDelivery::kWritten;
-    at_once ? runner_.reply_and_finish(waiting, bytes) : runner_.finish(waiting);
+    at_once ? runner_.reply_and_finish(waiting, bytes) : runner_.remove_command_and_run_next(waiting);
     return true;
   }
   if (const uint64_t holder = runner_.participant().write_holder(); holder != 0 && holder != waiting.id) {
@@ -311,13 +314,14 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
   batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
-  if (batches_.has_open() || batches_.must_wait_for_log(size + command.feed_bytes() + 4 * BlockingReceipts::kReplyMax))
+  if (batches_.has_open() ||
+      batches_.must_wait_for_log(size + command.total_feed_notice_bytes() + 4 * BlockingReceipts::kReplyMax))
     return false;
   if (!batches_.is_import_fence_unchanged(command.fence())) {
-    runner_.start_again_later(waiting);
+    runner_.restart_after_pending_writes(waiting);
     return true;
   }
-  if (!validate_listing(waiting)) return true;
+  if (!validate_key_listing_or_retry(waiting)) return true;
 
   // This schedules another end_turn(). Before the checks above, that would make a waiting command spin.
   runner_.begin_turn();
@@ -340,13 +344,13 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
   const uint64_t batch = runner_.evaluator().pending().batch_number();
   const bool served = is_attempt(*call.spec) && command.reply().starts_with(verdict_text(Verdict::kReply));
   if (const auto attempt = served ? Attempt::parse(call.argv) : std::nullopt)
-    replica_.receipts.add(attempt->ticket, command.reply(), batch);
+    replica_.receipts.add_to_open_batch(attempt->ticket, command.reply(), batch);
   ReplyGate::Reply reply(call.target, std::move(command.reply()), waiting.order);
-  end_write_hold(waiting);
+  release_range_write_lock(waiting);
   ++unapplied_;
   batches_.after(batch, [this] { --unapplied_; });
-  batches_.after(batch, runner_.with_waiting(waiting.id, &runner_, &CommandRunner::finish));
-  batches_.propose(call, command.effects().take(), std::move(reply), waiting.proposed);
+  batches_.after(batch, runner_.with_waiting(waiting.id, &runner_, &CommandRunner::remove_command_and_run_next));
+  batches_.propose_as_separate_entry(call, command.effects().take(), std::move(reply), waiting.proposed);
   return true;
 }
 
@@ -356,13 +360,13 @@ bool BackgroundCommands::validate_used_keys(WaitingCommand& waiting, Validated& 
   const KeyNames keys = command.take_used_keys();
   waiting.lists_keys = waiting.lists_keys || command.listed_keys;
   // A run that changes nothing needs no validation: it is linearized at the moment when its rows were pinned.
-  if (validated.pin_is_complete && command.effects().empty() && !command.sends_messages()) return true;
-  if (!validate_listing(waiting)) return false;
+  if (validated.pin_is_complete && command.effects().empty() && !command.has_pubsub_messages()) return true;
+  if (!validate_key_listing_or_retry(waiting)) return false;
   std::string prefix;
   const bool stale = std::ranges::any_of(keys, [&](const std::string& key) {
     prefix.clear();
     sharding::append_key_prefix(prefix, replica_.shape.keyspace_id, sharding::key_slot(key), key);
-    return !queues_.holds(waiting, key) && written_.was_written(prefix, validated.run);
+    return !queues_.holds(waiting, key) && written_.was_written_since(prefix, validated.run);
   });
   if (!stale && runner_.participant().write_holder() == waiting.id) {
     for (const std::string& key : keys) runner_.participant().break_shared_locks(key);
@@ -370,18 +374,18 @@ bool BackgroundCommands::validate_used_keys(WaitingCommand& waiting, Validated& 
   const bool claimed = runner_.claim_keys(waiting, keys, true);
   if (claimed && (!stale || CAIRN_PLANTED("long-script-unchecked"))) return true;
   if (++validated.failed_runs >= kRunsWithoutHold) validated.wants_hold = true;
-  if (claimed) runner_.start_again_later(waiting);
+  if (claimed) runner_.restart_after_pending_writes(waiting);
   return false;
 }
 
 // A command that has listed keys, as KEYS does, conflicts with any write, and holding keys cannot protect it. So this
 // check is repeated when its effects enter the log. False: the command runs again.
-bool BackgroundCommands::validate_listing(WaitingCommand& waiting) {
+bool BackgroundCommands::validate_key_listing_or_retry(WaitingCommand& waiting) {
   Validated* validated = find_validated(waiting);
   if (validated == nullptr || !waiting.detached->listed_keys || CAIRN_PLANTED("listing-unchecked")) return true;
   if (validated->pin_is_complete && !written_.any_was_written(validated->run)) return true;
   if (++validated->failed_runs >= kRunsWithoutHold || validated->pin_is_complete) validated->wants_hold = true;
-  runner_.start_again_later(waiting);
+  runner_.restart_after_pending_writes(waiting);
   return false;
 }
 
@@ -391,7 +395,7 @@ bool BackgroundCommands::verify_keys_held_or_restart(WaitingCommand& waiting) {
   const KeyNames keys = waiting.detached->take_used_keys();
   if (std::ranges::includes(waiting.partners, keys)) return true;
   waiting.partners.insert(keys.begin(), keys.end());
-  if (runner_.claim_keys(waiting, keys)) runner_.start_again_later(waiting);
+  if (runner_.claim_keys(waiting, keys)) runner_.restart_after_pending_writes(waiting);
   return false;
 }
 
@@ -400,10 +404,10 @@ size_t BackgroundCommands::script_count() const {
 }
 
 // Scripts whose effects are already in the log cannot be killed, and finish normally.
-size_t BackgroundCommands::end_scripts(Duration least, std::string_view reply) {
+size_t BackgroundCommands::end_scripts(Duration min_run_time, std::string_view reply) {
   std::vector<uint64_t> ids;
   for (const auto& [id, script] : validated_) {
-    if (script.is_script && script.run_time(replica_.loop.now()) >= least && !queues_.find(id)->proposed)
+    if (script.is_script && script.run_time(replica_.loop.now()) >= min_run_time && !queues_.find(id)->proposed)
       ids.push_back(id);
   }
   // In reverse order, so that removing one script does not start another that is about to be killed.

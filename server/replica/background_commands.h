@@ -31,18 +31,19 @@ class BackgroundCommands {
   void discard_evaluation(WaitingCommand& waiting);  // Cancels the background evaluation of the command, if it has one.
   void end(WaitingCommand& waiting);
   bool has_ready() const { return !ready_.empty(); }
-  void propose_ready();
+  void propose_finished_evaluations();
 
   // Whether a script on the event loop may list keys, which requires that all earlier writes are visible there.
   // `waiting` is null if it has not had to wait.
   bool may_list_keys_on_loop(const WaitingCommand* waiting, const ReplyAddress& sender) const;
   bool validates_any() const { return written_.has_runs(); }
   void note_effects(std::string_view operations);  // Notes which keys a command has written. Requires validates_any().
-  void record_staged_write(
-      std::string_view rows_prefix);  // Notes that a command has taken this version of a key for its rows.
+  // Notes that a command has taken this version of a key for its rows.
+  void note_staged_write_for_validation(std::string_view rows_prefix);
   size_t script_count() const;
-  // Answers with `reply` the scripts that have run for `least` and have no effects in the log. Returns their number.
-  size_t end_scripts(Duration least, std::string_view reply);
+  // Answers with `reply` the scripts that have run for `min_run_time` and have no effects in the log. Returns their
+  // number.
+  size_t end_scripts(Duration min_run_time, std::string_view reply);
   void enforce_script_timeouts();  // Logs the scripts that run for long, and ends those that exceed their time.
 
  private:
@@ -66,12 +67,12 @@ class BackgroundCommands {
   Validated* find_validated(const WaitingCommand& waiting);
   void begin_validated_run(WaitingCommand& waiting);
   void end_validated_run(const WaitingCommand& waiting);
-  void end_write_hold(const WaitingCommand& waiting);
+  void release_range_write_lock(const WaitingCommand& waiting);
   void pin_rows_and_evaluate(WaitingCommand& waiting);
   void read_without_holding_keys(WaitingCommand& waiting);
-  void on_step_done(WaitingCommand& waiting);
+  void route_background_result(WaitingCommand& waiting);
   bool validate_used_keys(WaitingCommand& waiting, Validated& validated);
-  bool validate_listing(WaitingCommand& waiting);
+  bool validate_key_listing_or_retry(WaitingCommand& waiting);
   bool verify_keys_held_or_restart(WaitingCommand& waiting);
   bool try_propose_effects(WaitingCommand& waiting);
 

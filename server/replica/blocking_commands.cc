@@ -8,7 +8,7 @@ namespace cairn::server {
 namespace {
 constexpr size_t kWakesAtOnce = 1000;  // After this many woken clients, the event loop does other work.
 
-bool found_nothing(const Evaluation& result, std::string_view reply) {
+bool is_empty_blocking_result(const Evaluation& result, std::string_view reply) {
   return result.outcome == Evaluation::Outcome::kReplied && reply == verdict_text(Verdict::kNothing);
 }
 bool has_consumed_element(const Evaluation& result, std::string_view reply) {
@@ -44,12 +44,12 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
   bool were_empty = false;
   if (Waiter* earlier = waiters_.find(ticket.client)) {
     if (earlier->ticket.command == ticket.command) {  // The new attempt inherits the place in the queue.
-      were_empty = waiters_.has_found_nothing(*earlier);
+      were_empty = waiters_.has_only_known_empty_keys(*earlier);
       ticket.waited = ticket.waited || were_empty;
       ticket.arrival_us = earlier->ticket.arrival_us;
       ticket.unserved_to = BlockingTicket::kNeverServed;
     }
-    waiters_.dismiss(*earlier, replica_.tablet.applied().index);
+    waiters_.remove_with_retry_reply(*earlier, replica_.tablet.applied().index);
   }
   if (!replica_.receipts.complete_for(ticket)) return answer(verdict_text(Verdict::kUnknown));
   if (ticket.arrival_us == 0)
@@ -62,14 +62,14 @@ ReplyDelivery BlockingCommands::evaluate(CommandRunner& runner, const CommandCal
     return answer(verdict_text(Verdict::kNothing), runner.batches().newest());
   const Evaluation result = runner.run_evaluator(call, reply, waiting);
   const std::string_view text = std::string_view(reply.buffer()).substr(start);
-  if (waits && found_nothing(result, text)) {
+  if (waits && is_empty_blocking_result(result, text)) {
     // XREADGROUP may have created its consumer without finding entries. The reply at its timeout waits for that write.
     if (result.effect_bytes > 0) replica_.admission.wrote(replica_.self, result.effect_bytes);
     reply.rollback(start);
     return add_waiter(call, *attempt, Keys::kEmpty, reply);
   }
   if (has_consumed_element(result, text))
-    replica_.receipts.add(ticket, text, runner.evaluator().pending().batch_number());
+    replica_.receipts.add_to_open_batch(ticket, text, runner.evaluator().pending().batch_number());
   return runner.conclude(call, reply, start, result, waiting);
 }
 
@@ -109,12 +109,12 @@ ReplyDelivery BlockingCommands::evaluate_for_woken_client(CommandRunner& runner,
     return ReplyDelivery::kDeferred;
   }
   if (result.outcome != Evaluation::Outcome::kReplied) return runner.conclude(call, reply, 0, result, waiting);
-  if (found_nothing(result, text)) {
+  if (is_empty_blocking_result(result, text)) {
     waiter->keys.at(std::string(wake.wait.keys[0])).woken = false;
     return ReplyDelivery::kDeferred;
   }
   if (has_consumed_element(result, text))
-    replica_.receipts.add(waiter->ticket, text, runner.evaluator().pending().batch_number());
+    replica_.receipts.add_to_open_batch(waiter->ticket, text, runner.evaluator().pending().batch_number());
   const OwnedCommand attempt = waiters_.remove(*waiter);
   std::vector<std::string_view> argv;
   if (runner.conclude(attempt.call(argv), reply, 0, result, nullptr) == ReplyDelivery::kWritten)
@@ -122,16 +122,16 @@ ReplyDelivery BlockingCommands::evaluate_for_woken_client(CommandRunner& runner,
   return ReplyDelivery::kDeferred;
 }
 
-void BlockingCommands::serve_woken(CommandRunner& runner) {
+void BlockingCommands::serve_woken_clients(CommandRunner& runner) {
   serving_ = true;
-  answer_dismissed();
+  reply_to_removed_waiters();
   // The command is copied, because its evaluation may remove the waiter. Consecutive keys of one waiter share the copy.
   OwnedCommand command;
   std::vector<std::string_view> argv;
   CommandCall call;
   std::optional<Attempt> attempt;
   for (size_t served = 0; served < kWakesAtOnce && runner.leads(); ++served) {
-    const auto [waiter, key] = waiters_.next_woken();
+    const auto [waiter, key] = waiters_.pop_woken_waiter();
     if (waiter == nullptr) break;
     if (!attempt || attempt->ticket.client != waiter->ticket.client ||
         attempt->ticket.attempt != waiter->ticket.attempt) {
@@ -148,20 +148,20 @@ void BlockingCommands::serve_woken(CommandRunner& runner) {
     runner.execute({&kWakeCommand, words, call.place, call.proto, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, reply);
   }
   serving_ = false;
-  if (waiters_.has_work() && runner.leads()) runner.run_ready_later();
+  if (waiters_.has_work() && runner.leads()) runner.schedule_ready_commands();
 }
 
-void BlockingCommands::answer_dismissed() {
+void BlockingCommands::reply_to_removed_waiters() {
   for (const auto& [target, reply] : waiters_.take_dismissed()) replica_.replies.deliver(target, reply);
 }
 
 void BlockingCommands::dismiss(NodeId node) {
-  waiters_.dismiss_all(replica_.tablet.applied().index, node);
+  waiters_.remove_all_with_retry_reply(replica_.tablet.applied().index, node);
   if (waiters_.has_work()) replica_.touch();
 }
 
 void BlockingCommands::expire_waiters() {
-  waiters_.expire(replica_.loop.now(), replica_.tablet.applied().index);
+  waiters_.expire_waiters_and_attempts(replica_.loop.now(), replica_.tablet.applied().index);
   if (waiters_.has_work()) replica_.touch();
 }
 

@@ -26,14 +26,14 @@ class BlockingCommands {
   // Serves the woken waiters. It runs right after the command that has changed their key, so that the push and the pop
   // share a log entry.
   void serve(CommandRunner& runner) {
-    if (waiters_.has_work() && !serving_) serve_woken(runner);
+    if (waiters_.has_work() && !serving_) serve_woken_clients(runner);
   }
   // If `call` says that a blocked client has gone, that client's queued attempts take no element any more.
   // The runner calls this while a long script holds all writes, because `call` itself may then wait for a long time.
   void withdraw_early(const CommandCall& call);
-  void dismiss(NodeId node);  // Removes the waiters of a node that is lost.
-  void expire_waiters();      // Removes the waiters whose nodes have not renewed them in time.
-  void answer_dismissed();    // Tells the nodes of removed waiters to try again.
+  void dismiss(NodeId node);        // Removes the waiters of a node that is lost.
+  void expire_waiters();            // Removes the waiters whose nodes have not renewed them in time.
+  void reply_to_removed_waiters();  // Tells the nodes of removed waiters to try again.
 
  private:
   ReplyDelivery evaluate_for_woken_client(CommandRunner& runner, const CommandCall& call, const Attempt& wake,
@@ -41,7 +41,7 @@ class BlockingCommands {
   using Keys = BlockedClientQueues::Keys;
 
   ReplyDelivery add_waiter(const CommandCall& call, const Attempt& attempt, Keys keys, RespWriter& reply);
-  void serve_woken(CommandRunner& runner);
+  void serve_woken_clients(CommandRunner& runner);
 
   ReplicaState& replica_;
   const Term term_;

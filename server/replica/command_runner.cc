@@ -35,18 +35,18 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
 
-void CommandRunner::end(ReplyGate::Leftovers& left) {
-  replica_.receipts.forget_pending();
-  replica_.write_receipts.forget_pending();
+void CommandRunner::stop_and_collect_unproposed(ReplyGate::Leftovers& leftovers) {
+  replica_.receipts.drop_unapplied_receipts();
+  replica_.write_receipts.drop_unapplied_receipts();
   ++replica_.leaderships;  // This invalidates every WATCH that began under this runner.
   ++replica_.evaluations;
   life_.end();
   for (auto& [id, waiting] : queues_.take_all()) {
     background_.end(waiting);
-    if (!waiting.proposed) left.again.push_back({waiting.order, std::move(waiting.command)});
+    if (!waiting.proposed) leftovers.again.push_back({waiting.order, std::move(waiting.command)});
   }
-  internal_.end(left);
-  participant_.end(left);
+  internal_.end(leftovers);
+  participant_.hand_over_key_change_waiters(leftovers);
 }
 
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
@@ -57,7 +57,7 @@ bool CommandRunner::log_is_full() const {
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
-bool CommandRunner::idle() const {
+bool CommandRunner::is_idle() const {
   return queues_.all().empty() && write_stager_.swept() && participant_.idle() &&
          batches_.feed().has_current_settings() && replica_.tablet.row_sum().expiring == 0 &&
          (replica_.shape.index_version == 0 || maintained_ == index_state());
@@ -86,11 +86,11 @@ void CommandRunner::send_queue_keepalives() {
 }
 
 void CommandRunner::continue_waiting_work() {
-  if (has_ready()) run_ready();
-  background_.propose_ready();
+  if (has_ready()) run_ready_commands();
+  background_.propose_finished_evaluations();
   if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();
-  if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admits_writes(replica_.self) &&
-      replica_.admission.has_memory_for_large())
+  if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admit_or_hold_writes(replica_.self) &&
+      replica_.admission.has_memory_for_large_write())
     resume_held();
   write_stager_.advance_staged_writes();
   participant_.retry_lock_waiters();
@@ -111,7 +111,7 @@ WaitingCommand* CommandRunner::enqueue(const CommandCall& call, RespWriter& repl
   return waiting;
 }
 
-bool CommandRunner::is_outdated(const WaitingCommand& waiting) const {
+bool CommandRunner::is_evaluation_outdated(const WaitingCommand& waiting) const {
   const DatabaseChangeTracker& epochs = evaluator_.epochs();
   return epochs.changed_since(waiting.databases, waiting.data_epoch) ||
          (waiting.maps_databases && epochs.last() != waiting.data_epoch);
@@ -121,7 +121,7 @@ bool CommandRunner::is_outdated(const WaitingCommand& waiting) const {
 // wait behind a FLUSHDB or SWAPDB, and runs again afterwards.
 bool CommandRunner::drop_outdated_state(WaitingCommand& waiting) {
   if (waiting.data_epoch == evaluator_.epochs().last()) return true;
-  const bool voided = is_outdated(waiting), overtaken = waiting.data_epoch == 0;
+  const bool voided = is_evaluation_outdated(waiting), overtaken = waiting.data_epoch == 0;
   waiting.data_epoch = evaluator_.epochs().last();
   waiting.state.fetched.forget(kDatabasesRow);
   if (!voided) return true;
@@ -133,17 +133,17 @@ bool CommandRunner::drop_outdated_state(WaitingCommand& waiting) {
 bool CommandRunner::claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated) {
   if (CAIRN_PLANTED("script-ignores-queues")) return true;
   const bool locked = std::ranges::any_of(keys, [&](const std::string& key) { return participant_.locks(key); });
-  const CommandQueues::Claim claim = queues_.claim(waiting, keys);
+  const CommandQueues::Claim claim = queues_.claim_additional_keys(waiting, keys);
   if (!locked && (claim == CommandQueues::Claim::kFree || (validated && claim == CommandQueues::Claim::kOvertook)))
     return true;
   if (locked) waiting.data_epoch = 0;
-  start_again_later(waiting);
+  restart_after_pending_writes(waiting);
   return false;
 }
 
 // Runs the command again once all pending writes are applied. Those of a background command are not in the overlay, so
 // they are visible only then.
-void CommandRunner::start_again_later(WaitingCommand& waiting) {
+void CommandRunner::restart_after_pending_writes(WaitingCommand& waiting) {
   waiting.waits_for = WaitsFor::kBatch;
   replica_.loop.run_later(life_.guard([this, id = waiting.id] {
     batches_.after(batches_.newest(), with_waiting(id, this, &CommandRunner::start_again));
@@ -169,7 +169,7 @@ void CommandRunner::await_memory(WaitingCommand& waiting, uint64_t bytes) {
       }));
 }
 
-void CommandRunner::fetch_failed(WaitingCommand& waiting, const Error& error) {
+void CommandRunner::fail_command_on_read_error(WaitingCommand& waiting, const Error& error) {
   // A replica with corrupt files is about to give up its leadership, and the next leader will run the command.
   const bool damage = error.code == ErrorCode::kCorruption;
   if (damage && replica_.core().configuration().voters.size() > 1) return;
@@ -186,41 +186,41 @@ void CommandRunner::start_again(WaitingCommand& waiting) {
   background_.discard_evaluation(waiting);
   waiting.waits_for = WaitsFor::kNothing;
   queues_.make_ready(waiting.id);
-  run_ready();
+  run_ready_commands();
 }
 
 // Runs the ready commands in a loop with a time limit. Each one may unblock the next, and thousands may wait for one
 // key, so recursion would overflow the stack. During a leadership transfer they all stay queued. If one were rerouted
 // alone and the transfer failed, it would return behind later commands of its connection.
-void CommandRunner::run_ready() {
+void CommandRunner::run_ready_commands() {
   if (running_ready_ || later_) return;
   running_ready_ = true;
   const Instant began = replica_.loop.now();
   for (size_t run = 0; queues_.any_ready() && (leads() || CAIRN_PLANTED("one-command-handed-back")); ++run) {
     if (run == kCommandsAtOnce || replica_.loop.now() - began > kSliceMax) {
-      run_ready_later();
+      schedule_ready_commands();
       break;
     }
-    if (WaitingCommand* waiting = queues_.take_ready()) run_one(*waiting);
+    if (WaitingCommand* waiting = queues_.pop_ready_command()) evaluate_waiting_command(*waiting);
     leadership_.blocking().serve(*this);
   }
   running_ready_ = false;
 }
 
-void CommandRunner::run_ready_later() {
+void CommandRunner::schedule_ready_commands() {
   if (std::exchange(later_, true)) return;
   replica_.loop.run_later(life_.guard([this] {
     later_ = false;
     replica_.touch();
-    run_ready();
+    run_ready_commands();
   }));
 }
 
-void CommandRunner::run_one(WaitingCommand& waiting) {
+void CommandRunner::evaluate_waiting_command(WaitingCommand& waiting) {
   if (CAIRN_PLANTED("one-command-handed-back") && !leads()) {
     std::vector<std::string_view> argv;
     const OwnedCommand command = std::move(waiting.command);
-    finish(waiting);
+    remove_command_and_run_next(waiting);
     replica_.replies.redispatch(command.call(argv), replica_.range);
     return;
   }
@@ -231,25 +231,25 @@ void CommandRunner::run_one(WaitingCommand& waiting) {
   if (broken_off) write_stager_.discard_chunks(waiting);
   std::vector<std::string_view> argv;
   const CommandCall call = waiting.command.call(argv);
-  if (participant_.holds_back(call, &waiting)) return participant_.wait_for_lock(waiting);
+  if (participant_.holds_back(call, &waiting)) return participant_.wait_for_lock_or_fail(waiting);
   if (counts_keys(call)) {
     internal_.count_keys(call);
-    return ended() ? void() : finish(waiting);
+    return ended() ? void() : remove_command_and_run_next(waiting);
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
   // A command whose long strings are already in the log only writes references, so it does not count as large.
   const bool hold_back =
-      waiting.state.chunked.empty() ? must_throttle(call) : !replica_.admission.admits_writes(replica_.self);
+      waiting.state.chunked.empty() ? must_throttle(call) : !replica_.admission.admit_or_hold_writes(replica_.self);
   if (hold_back) return queues_.hold(waiting, WaitsFor::kAdmission);
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
-  if (waiting.state.overdue) return expiry_.delete_overdue_fields(waiting, *waiting.state.overdue);
+  if (waiting.state.overdue) return expiry_.delete_expired_fields_and_retry(waiting, *waiting.state.overdue);
   if (!waiting.state.on_loop && background_.is_too_large_for_loop(call)) return background_.detach(waiting);
   std::string bytes;
   RespWriter reply(bytes, call.proto);
   const bool replied = evaluate(call, reply, &waiting) == ReplyDelivery::kWritten;
   if (ended()) return;
   if (replied) return reply_and_finish(waiting, bytes);
-  if (waiting.waits_for == WaitsFor::kNothing) finish(waiting);
+  if (waiting.waits_for == WaitsFor::kNothing) remove_command_and_run_next(waiting);
 }
 
 NoRoom no_room(const ReplicaState& replica) {
@@ -278,17 +278,17 @@ bool CommandRunner::must_throttle(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
   // On a full disk, a script may be what deletes data. So it is not throttled then, just like other deletions.
   const auto may_wait = [&] { return can_store() || needs_room(call); };
-  if (!replica_.admission.admits_writes(replica_.self)) return may_wait();
+  if (!replica_.admission.admit_or_hold_writes(replica_.self)) return may_wait();
   size_t bytes = 0;
   for (const std::string_view argument : call.argv) bytes += argument.size();
-  return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large() && may_wait();
+  return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large_write() && may_wait();
 }
 
 void CommandRunner::resume_held() {
   // A large write may be held again at once. It keeps its place before the writes that were not tried.
   for (size_t left = queues_.held(WaitsFor::kAdmission); left > 0 && queues_.held(WaitsFor::kAdmission) > 0; --left) {
-    if (can_store() && !replica_.admission.admits_writes(replica_.self)) {
-      queues_.rotate_held(left);
+    if (can_store() && !replica_.admission.admit_or_hold_writes(replica_.self)) {
+      queues_.rotate_admission_queue(left);
       break;
     }
     WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission);
@@ -304,7 +304,7 @@ void CommandRunner::resume_held() {
 void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
-    if (replica_.loop.now() - began > kSliceMax) return run_ready_later();
+    if (replica_.loop.now() - began > kSliceMax) return schedule_ready_commands();
     if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLog)) start_again(*waiting);
   }
 }
@@ -314,18 +314,18 @@ void CommandRunner::reply_and_finish(WaitingCommand& waiting, std::string_view r
   const uint64_t id = waiting.id;
   replica_.replies.deliver(ReplyTarget(waiting.command.target()), reply);
   // The receiver may have run a command that ended the leadership.
-  if (WaitingCommand* answered = queues_.find(id)) finish(*answered);
+  if (WaitingCommand* answered = queues_.find(id)) remove_command_and_run_next(*answered);
 }
 
-void CommandRunner::finish(WaitingCommand& waiting) {
+void CommandRunner::remove_command_and_run_next(WaitingCommand& waiting) {
   write_stager_.discard_chunks(waiting);
   background_.end(waiting);
   queues_.remove(waiting);
-  run_ready();
+  run_ready_commands();
 }
 
 void CommandRunner::withdraw(const ClosedClients& clients) {
-  const std::vector<uint64_t> ids = queues_.abandoned_by(clients);
+  const std::vector<uint64_t> ids = queues_.commands_of_closed_clients(clients);
   if (ids.empty()) return;
   const std::string error = error_reply(kClientClosed);
   // In reverse order, so that removing one command does not start another that is about to be withdrawn.
@@ -333,10 +333,10 @@ void CommandRunner::withdraw(const ClosedClients& clients) {
     WaitingCommand* waiting = queues_.find(id);
     if (waiting == nullptr) continue;  // leadership was lost meanwhile
     const ReplyTarget target = waiting->command.target();
-    finish(*waiting);
+    remove_command_and_run_next(*waiting);
     replica_.replies.deliver(target, error);
   }
-  queues_.forget_removed();
+  queues_.prune_removed_command_ids();
 }
 
 }  // namespace cairn::server

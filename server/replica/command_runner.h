@@ -40,15 +40,16 @@ class CommandRunner {
   void write(const std::function<void(RowView&)>& effects, const ReplyTarget& target);
   void resume_held();
   void withdraw(const ClosedClients& clients);
-  bool idle() const;
+  bool is_idle() const;
   Replica::Backlog backlog() const;
   std::string waiting_text() const;
 
   bool has_ready() const { return queues_.any_ready(); }  // True: some waiting command may be able to run.
-  void send_queue_keepalives();  // Tells other nodes, once a second, that their commands still wait here.
-  void continue_waiting_work();  // Continues the work that has waited for the end of the event loop's iteration.
-  void run_ready_later();        // Lets the ready commands run in a later iteration of the event loop.
-  void end(ReplyGate::Leftovers& left);  // Ends the runner, and adds the commands without effects to `left`.
+  void send_queue_keepalives();    // Tells other nodes, once a second, that their commands still wait here.
+  void continue_waiting_work();    // Continues the work that has waited for the end of the event loop's iteration.
+  void schedule_ready_commands();  // Lets the ready commands run in a later iteration of the event loop.
+  // Ends the runner, and adds the commands without effects to `leftovers`.
+  void stop_and_collect_unproposed(ReplyGate::Leftovers& leftovers);
   bool ended() const { return life_.over(); }
   bool leads() const;
   bool can_store() const { return no_room(replica_) == NoRoom::kNone; }
@@ -71,7 +72,7 @@ class CommandRunner {
   void send_back(const CommandCall& call, std::string& reply, const WaitingCommand* waiting);
 
   // True: a FLUSHDB, a SWAPDB or another command has outdated what the waiting command has read or written so far.
-  bool is_outdated(const WaitingCommand& waiting) const;
+  bool is_evaluation_outdated(const WaitingCommand& waiting) const;
   // True: no transaction has locked the key, and no waiting command but `waiting`, which may be null, holds it.
   bool is_free(std::string_view key, const WaitingCommand* waiting) const {
     return queues_.may_use(waiting, key) && !participant_.locks(key);
@@ -81,14 +82,15 @@ class CommandRunner {
   // written since the command read it, so only earlier commands count.
   bool claim_keys(WaitingCommand& waiting, const KeyNames& keys, bool validated = false);
   void start_again(WaitingCommand& waiting);
-  void start_again_later(WaitingCommand& waiting);
+  void restart_after_pending_writes(WaitingCommand& waiting);
   // Waits until the memory budget grants `bytes`. The command then runs again, on the loop or in the background as
   // before.
   void await_memory(WaitingCommand& waiting, uint64_t bytes);
-  void fetch_failed(WaitingCommand& waiting, const Error& error);
+  void fail_command_on_read_error(WaitingCommand& waiting, const Error& error);
   void refuse_for_disk_space(WaitingCommand& waiting);
   void reply_and_finish(WaitingCommand& waiting, std::string_view reply);
-  void finish(WaitingCommand& waiting);  // Removes the command from the queues without answering it.
+  // Removes the command from the queues without answering it.
+  void remove_command_and_run_next(WaitingCommand& waiting);
   // Returns a task that calls `step` of `part` with the waiting command `id`, if that command still waits by then.
   template <class Part>
   Task with_waiting(uint64_t id, Part* part, void (Part::*step)(WaitingCommand&)) {
@@ -109,8 +111,8 @@ class CommandRunner {
   std::array<uint64_t, 3> index_state() const;
   WaitingCommand* enqueue(const CommandCall& call, RespWriter& reply);
   bool drop_outdated_state(WaitingCommand& waiting);
-  void run_ready();
-  void run_one(WaitingCommand& waiting);
+  void run_ready_commands();
+  void evaluate_waiting_command(WaitingCommand& waiting);
   // True: the write has to wait, because flushes or the feed lag, or because it is large and memory is short.
   bool must_throttle(const CommandCall& call);
   void resume_waiting_for_log();

@@ -12,7 +12,7 @@ constexpr uint64_t kEntriesPending = 6;  // The most uncommitted entries with ch
 }  // namespace
 
 void LargeWriteStager::begin() {
-  if (!CAIRN_PLANTED("chunks-are-not-listed")) scan_.begin();
+  if (!CAIRN_PLANTED("chunks-are-not-listed")) scan_.start_if_needed();
   delete_abandoned_rows();
 }
 
@@ -20,7 +20,8 @@ void LargeWriteStager::add_chunks(WaitingCommand& waiting) {
   queues_.set_chunked_bytes(waiting,
                             waiting.chunked_bytes + runner_.evaluator().move_wanted_chunks_into(waiting.state));
   if (!CAIRN_PLANTED("chunks-share-a-version")) {
-    for (const LongString& text : waiting.state.chunked) runner_.background().record_staged_write(text.rows_prefix());
+    for (const LongString& text : waiting.state.chunked)
+      runner_.background().note_staged_write_for_validation(text.rows_prefix());
   }
   waiting.waits_for = WaitsFor::kChunks;
   chunking_.push_back(waiting.id);
@@ -31,25 +32,27 @@ void LargeWriteStager::advance_staged_writes() {
     if (WaitingCommand* waiting = queues_.find(id)) runner_.start_again(*waiting);
   }
   if (has_work() && runner_.leads()) delete_abandoned_rows();
-  while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memory() &&
+  while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memtable_capacity() &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
-    if (WaitingCommand* waiting = front_if_runnable(chunking_)) propose_chunks(*waiting);
+    if (WaitingCommand* waiting = runnable_front_or_dequeue(chunking_)) propose_chunks(*waiting);
   }
   while (!bulk_.empty()) {
     const bool possible = runner_.leads() && runner_.can_store();
-    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admits_writes(replica_.self))) return;
-    if (WaitingCommand* waiting = front_if_runnable(bulk_)) propose_piece(*waiting);
+    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admit_or_hold_writes(replica_.self)))
+      return;
+    if (WaitingCommand* waiting = runnable_front_or_dequeue(bulk_)) propose_next_bulk_batch(*waiting);
   }
 }
 
 // Returns the first command of the queue if it may continue. Otherwise removes it, restarts or refuses it, and returns
 // null.
-WaitingCommand* LargeWriteStager::front_if_runnable(LazyQueue<uint64_t>& line) {
-  WaitingCommand* waiting = queues_.find(line.front());
-  const bool valid = waiting != nullptr && runner_.leads() &&
-                     (!runner_.is_outdated(*waiting) || (&line == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
+WaitingCommand* LargeWriteStager::runnable_front_or_dequeue(LazyQueue<uint64_t>& queue) {
+  WaitingCommand* waiting = queues_.find(queue.front());
+  const bool valid =
+      waiting != nullptr && runner_.leads() &&
+      (!runner_.is_evaluation_outdated(*waiting) || (&queue == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
   if (valid && runner_.can_store()) return waiting;
-  line.pop_front();
+  queue.pop_front();
   const bool refused = runner_.leads() && !runner_.can_store();
   if (waiting != nullptr) refused ? runner_.refuse_for_disk_space(*waiting) : runner_.start_again(*waiting);
   return nullptr;
@@ -66,7 +69,7 @@ void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
   auto text = std::ranges::find_if_not(waiting.state.chunked, &LongString::complete);
   while (text != waiting.state.chunked.end() && bytes < kChunksPerEntry * chunk_bytes) {
     if (lists) open_chunks_.insert(text->rows_prefix());
-    bytes += text->put_chunk(batch, chunk_bytes);
+    bytes += text->put_next_chunk(batch, chunk_bytes);
     if (text->complete()) ++text;
   }
   if (open_chunks_.size() != listed_before) store_unfinished_prefixes(batch);
@@ -82,7 +85,7 @@ void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
   });
 }
 
-void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
+void LargeWriteStager::propose_next_bulk_batch(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(loaded_, "the list of unfinished bulk rows would be overwritten unread");
   bulk_.pop_front();
   storage::WriteBatch& batch = runner_.open_batch();
@@ -91,7 +94,8 @@ void LargeWriteStager::propose_piece(WaitingCommand& waiting) {
   if (open_.try_emplace(waiting.id, command.bulk_prefixes()).second) {
     store_unfinished_prefixes(batch);
     if (!CAIRN_PLANTED("bulk-rows-share-a-version")) {
-      for (const std::string& prefix : command.bulk_prefixes()) runner_.background().record_staged_write(prefix);
+      for (const std::string& prefix : command.bulk_prefixes())
+        runner_.background().note_staged_write_for_validation(prefix);
     }
   }
   batch.append(command.piece());
@@ -119,11 +123,11 @@ void LargeWriteStager::discard_chunks(WaitingCommand& waiting) {
   waiting.state.owners.clear();
 }
 
-void LargeWriteStager::mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& last) {
-  if (open_.erase(waiting.id) != 0) store_unfinished_prefixes(last);
+void LargeWriteStager::mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& final_batch) {
+  if (open_.erase(waiting.id) != 0) store_unfinished_prefixes(final_batch);
 }
 
-void LargeWriteStager::abandon(const WaitingCommand& waiting) {
+void LargeWriteStager::mark_staged_rows_abandoned(const WaitingCommand& waiting) {
   if (auto prefixes = open_.extract(waiting.id)) abandoned_.merge(prefixes.mapped());
 }
 
@@ -133,7 +137,7 @@ void LargeWriteStager::delete_abandoned_rows() {
 
 void LargeWriteStager::reclaim_orphaned_rows() {
   delete_abandoned_rows();
-  scan_.advance();
+  scan_.scan_next_page_if_due();
 }
 
 Prefixes LargeWriteStager::unfinished_write_prefixes() const {
@@ -154,7 +158,7 @@ void LargeWriteStager::store_unfinished_prefixes(storage::WriteBatch& batch) con
   row.empty() ? batch.remove(kOpenPrefixesRow) : batch.put(kOpenPrefixesRow, row);
 }
 
-void LargeWriteStager::decode_unfinished_prefixes(std::string_view row) {
+void LargeWriteStager::load_abandoned_prefixes(std::string_view row) {
   loaded_ = true;
   for (Decoder in(row); in.ok() && !in.at_end();) {
     if (const std::string_view prefix = in.bytes(); !prefix.empty()) abandoned_.emplace(prefix);
@@ -167,7 +171,7 @@ bool LargeWriteStager::ensure_unfinished_prefixes_loaded() {
   const storage::Lookup row = may_exist ? replica_.tablet.get(kOpenPrefixesRow) : storage::Lookup();
   loading_ = row.state == storage::Lookup::State::kNeedsDisk;
   if (!loading_) {
-    decode_unfinished_prefixes(row.state == storage::Lookup::State::kFound ? row.value : "");
+    load_abandoned_prefixes(row.state == storage::Lookup::State::kFound ? row.value : "");
     return true;
   }
   storage::FetchRequest request;
@@ -175,10 +179,10 @@ bool LargeWriteStager::ensure_unfinished_prefixes_loaded() {
   replica_.tablet.fetch(std::move(request), life_.guard([this](Result<storage::FetchResult> result) {
     loading_ = false;
     replica_.touch();
-    if (result) return decode_unfinished_prefixes(result->rows[0].value_or(""));
+    if (result) return load_abandoned_prefixes(result->rows[0].value_or(""));
     for (LazyQueue<uint64_t>* line : {&chunking_, &bulk_}) {
       for (const uint64_t id : std::exchange(*line, {})) {
-        if (WaitingCommand* waiting = queues_.find(id)) runner_.fetch_failed(*waiting, result.error());
+        if (WaitingCommand* waiting = queues_.find(id)) runner_.fail_command_on_read_error(*waiting, result.error());
       }
     }
   }));

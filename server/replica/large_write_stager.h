@@ -20,7 +20,7 @@ class LargeWriteStager {
   LargeWriteStager(ReplicaState& replica, CommandRunner& runner, CommandQueues& queues, const Lifetime& life)
       : replica_(replica), runner_(runner), queues_(queues), life_(life) {}
 
-  void begin();  // See OrphanedChunkScan::begin().
+  void begin();  // See OrphanedChunkScan::start_if_needed().
   // Queues the long strings of the last evaluation. The command holds its keys and waits until they are applied.
   void add_chunks(WaitingCommand& waiting);
   // Queues the next part of a long command's large result for the log. The command makes another when this one is
@@ -30,11 +30,11 @@ class LargeWriteStager {
   // effects.
   void keep_used_chunks(const WaitingCommand& waiting);
   void discard_chunks(WaitingCommand& waiting);  // Deletes the chunks of the command that no row is going to name.
-  // Takes the row prefixes of a long command off the stored list of unfinished writes, in the command's `last` log
-  // entry.
-  void mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& last);
+  // Takes the row prefixes of a long command off the stored list of unfinished writes, in the command's `final_batch`
+  // log entry.
+  void mark_write_finished(const WaitingCommand& waiting, storage::WriteBatch& final_batch);
   // Lets delete_abandoned_rows() delete the rows that a cancelled command has already written.
-  void abandon(const WaitingCommand& waiting);
+  void mark_staged_rows_abandoned(const WaitingCommand& waiting);
   void advance_staged_writes();  // Proposes the next chunks and pieces, as far as memory and the log allow.
 
   // Reads the list of unfinished large writes that earlier leaders have left. False: it has not come from disk yet.
@@ -49,10 +49,10 @@ class LargeWriteStager {
   bool swept() const { return loaded_ && abandoned_.empty() && !scan_.has_work(); }
 
  private:
-  WaitingCommand* front_if_runnable(LazyQueue<uint64_t>& line);
+  WaitingCommand* runnable_front_or_dequeue(LazyQueue<uint64_t>& queue);
   void propose_chunks(WaitingCommand& waiting);
-  void propose_piece(WaitingCommand& waiting);
-  void decode_unfinished_prefixes(std::string_view row);
+  void propose_next_bulk_batch(WaitingCommand& waiting);
+  void load_abandoned_prefixes(std::string_view row);
   void store_unfinished_prefixes(storage::WriteBatch& batch) const;
 
   ReplicaState& replica_;

@@ -15,9 +15,9 @@ constexpr Duration kAfterTransfer = 2 * kSecond;  // Transfers are spaced out, b
 
 // Callers retry this at the end of every event loop iteration. begin_turn() schedules another such end, so it is called
 // only if the feed has written something. Otherwise the loop would spin.
-bool prepare_feed(CommandRunner& runner, bool hands_over) {
+bool sync_feed_state_into_batch(CommandRunner& runner, bool is_leader_transfer) {
   const size_t open_bytes = runner.batches().open_bytes();
-  const bool is_prepared = runner.batches().feed().sync_stored_state(hands_over);
+  const bool is_prepared = runner.batches().feed().sync_stored_state(is_leader_transfer);
   if (runner.batches().open_bytes() != open_bytes) runner.begin_turn();
   return is_prepared;
 }
@@ -57,35 +57,35 @@ void Leadership::step(const consensus::Input& input) {
 bool Leadership::prepare_feed_for_transfer() {
   if (replica_.shape.feed.empty() || closing_ || replica_.shape.order.kind == OrderKind::kFreeze) return true;
   if (!may_propose()) return !replica_.succession.is_unsettled;
-  return prepare_feed(*runner_, true);
+  return sync_feed_state_into_batch(*runner_, true);
 }
 
-void Leadership::end_turn(bool gather) {
+void Leadership::end_turn(bool keep_batching) {
   runner_->continue_waiting_work();
-  if (!gather || gate_.rule().mode == Durability::kMemory) batches().propose_open();
+  if (!keep_batching || gate_.rule().mode == Durability::kMemory) batches().propose_open();
   if (gate_.has_custom_durability()) gate_.release_durable_writes();
   if (transfer_) step(*transfer_);
-  batches().end_turn();
+  batches().end_turn_and_confirm_reads();
 }
 
 void Leadership::tick() {
   given_up_.clear();
   (void)applier_.intents();
-  runner_->participant().tick();
+  runner_->participant().expire_locks_and_waiters();
   if (transfer_ || (gate_.has_custom_durability() && gate_.holds_writes())) {
     gate_.fail_timed_out_replies();
     replica_.touch();
   }
   // Resumes the commands that waited during a failed leadership transfer.
   if (runner_->has_ready() && leads()) replica_.touch();
-  runner_->evaluator().vectors()->trim(replica_.loop.now());
+  runner_->evaluator().vectors()->evict_under_memory_pressure(replica_.loop.now());
   runner_->send_queue_keepalives();
   runner_->background().enforce_script_timeouts();
   blocking_.expire_waiters();
 }
 
 bool Leadership::idle() const {
-  return given_up_.empty() && !gate_.holds_writes() && !transfer_ && blocking_.idle() && runner_->idle();
+  return given_up_.empty() && !gate_.holds_writes() && !transfer_ && blocking_.idle() && runner_->is_idle();
 }
 
 void Leadership::give_up_pending() {
@@ -97,31 +97,31 @@ void Leadership::give_up_pending() {
 
 // Whoever gets a reply may send the next command at once. So the replies leave last.
 void Leadership::end(bool same_term) {
-  ReplyGate::Leftovers left = gate_.end_leadership(same_term);
+  ReplyGate::Leftovers left = gate_.take_replies_at_leadership_end(same_term);
   gate_.confirm_round(replica_.last_round);
-  runner_->end(left);
-  blocking_.waiters().dismiss_all(replica_.tablet.applied().index);
+  runner_->stop_and_collect_unproposed(left);
+  blocking_.waiters().remove_all_with_retry_reply(replica_.tablet.applied().index);
   if (same_term) given_up_.push_back(std::exchange(runner_, std::make_unique<CommandRunner>(replica_, *this)));
   if (!same_term) transfer_.reset();
   gate_.reroute_or_fail_leftovers(left);
-  blocking_.answer_dismissed();
+  blocking_.reply_to_removed_waiters();
 }
 
 // Takes the next step of a move, split or merge that the system range has ordered (docs/design/replication.md). The
 // order is first written to the range's own log, so every later leader continues it and none follows an older one.
-void Leadership::pursue(const sharding::RangeDescriptor& row) {
+void Leadership::pursue(const sharding::RangeDescriptor& descriptor) {
   const sharding::RangeDescriptor& shape = replica_.shape;
   if (!may_propose() || applier_.changes_tablet() || replica_.tablet.applied().index < shape_proposed_) return;
-  if (row.generation != shape.generation) return;
-  if (row.serial > shape.serial) {
-    if (row.order.kind == OrderKind::kFreeze || row.fenced != shape.fenced ||
-        row.index_version != shape.index_version || row.feed != shape.feed)
-      return drain_and_propose_descriptor({ShapeEntry::Step::kTakeOrder, row});
+  if (descriptor.generation != shape.generation) return;
+  if (descriptor.serial > shape.serial) {
+    if (descriptor.order.kind == OrderKind::kFreeze || descriptor.fenced != shape.fenced ||
+        descriptor.index_version != shape.index_version || descriptor.feed != shape.feed)
+      return drain_and_propose_descriptor({ShapeEntry::Step::kTakeOrder, descriptor});
     closing_ = false;
-    return propose_descriptor_change({ShapeEntry::Step::kTakeOrder, row});
+    return propose_descriptor_change({ShapeEntry::Step::kTakeOrder, descriptor});
   }
   if (shape.order.kind == OrderKind::kMove && !replica_.convergent()) advance_replica_move();
-  if (shape.order.kind == OrderKind::kSplit) prepare_split();
+  if (shape.order.kind == OrderKind::kSplit) flush_then_propose_split();
 }
 
 void Leadership::advance_replica_move() {
@@ -136,7 +136,7 @@ void Leadership::advance_replica_move() {
   step(*input);
 }
 
-void Leadership::prepare_split() {
+void Leadership::flush_then_propose_split() {
   if (!closing_) {
     if (!runner_->can_store() || !applier_.shape_flushed()) return;
     if (replica_.tablet.stats().memtable_bytes > kPreparedMemtableBytes && preparations_++ < kPreparingFlushesMax)
@@ -149,7 +149,7 @@ void Leadership::prepare_split() {
 // are rerouted, and their partial large writes are deleted.
 void Leadership::drain_and_propose_descriptor(const ShapeEntry& entry) {
   if (!runner_->write_stager().ensure_unfinished_prefixes_loaded()) return;
-  if (!replica_.shape.feed.empty() && !prepare_feed(*runner_, transfer_.has_value())) return;
+  if (!replica_.shape.feed.empty() && !sync_feed_state_into_batch(*runner_, transfer_.has_value())) return;
   if (!CAIRN_PLANTED("split-with-intent") && !runner_->participant().try_drain_transactions()) return;
   closing_ = true;
   batches().propose_open();

@@ -30,11 +30,11 @@ class Leadership {
 
   // The functions from here to pursue() do the work of the Replica functions that replica.h describes.
   void step(const consensus::Input& input);
-  void end_turn(bool gather);
+  void end_turn(bool keep_batching);
   void tick();
   bool idle() const;
   void give_up_pending();
-  void pursue(const sharding::RangeDescriptor& row);
+  void pursue(const sharding::RangeDescriptor& descriptor);
 
   // Answers every waiting command, or hands it on. With `same_term` a new runner begins.
   void end(bool same_term = false);
@@ -42,7 +42,7 @@ class Leadership {
  private:
   void advance_replica_move();
   bool prepare_feed_for_transfer();  // False: the transfer has to wait.
-  void prepare_split();
+  void flush_then_propose_split();
   void drain_and_propose_descriptor(const ShapeEntry& entry);
   void propose_descriptor_change(const ShapeEntry& entry);
 

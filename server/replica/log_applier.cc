@@ -11,7 +11,7 @@ constexpr Duration kAfterFailedSplit = 500 * kMillisecond;
 
 // Returns the first operations of an entry that can be applied separately. `count` is the maximum on input and the
 // actual number on output. A CLEAR is never separated from the operations after it.
-std::string_view first_part(std::string_view operations, size_t& count) {
+std::string_view leading_batch_operations(std::string_view operations, size_t& count) {
   storage::BatchReader reader(operations);
   storage::Op op;
   size_t found = 0;
@@ -26,7 +26,7 @@ std::string_view first_part(std::string_view operations, size_t& count) {
 
 LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
     : replica_(replica), leadership_(leadership), blank_(!replica.shape.is_first() && !replica.convergent()) {
-  adopt_tablet_state();
+  load_descriptor_from_tablet();
   replica_.clock.followed(replica_.tablet.applied().time_ms, replica_.loop.now());
 }
 
@@ -39,10 +39,10 @@ void LogApplier::committed(const std::vector<consensus::Entry>& entries) {
                             entry.payload.size() <= replica_.options.applied_whole_max;
     if (unhindered && deferred_ == 0 && entry.payload.size() <= replica_.options.applied_at_once_max) {
       size_t all = ~size_t{0};
-      (void)apply_part(entry, all);
+      (void)apply_next_part_of_entry(entry, all);
       continue;
     }
-    if (leadership_) leadership_->batches().on_entry_committed(entry.index);
+    if (leadership_) leadership_->batches().mark_batch_committed_at(entry.index);
     if (unhindered) ++deferred_;
     unapplied_.push_back(entry);
   }
@@ -56,12 +56,12 @@ void LogApplier::apply_later() {
 }
 
 // Applies all deferred entries. With a limit, entries could be committed faster than they are applied.
-void LogApplier::apply_deferred() {
+void LogApplier::apply_deferred_entries() {
   CAIRN_ASSERT(deferred_ <= unapplied_.size());
   const Instant began = replica_.loop.now();
   for (; deferred_ > 0; --deferred_, unapplied_.pop_front()) {
     size_t all = ~size_t{0};
-    (void)apply_part(consensus::Entry(unapplied_.front()), all);
+    (void)apply_next_part_of_entry(consensus::Entry(unapplied_.front()), all);
   }
   replica_.metrics.apply_duration.record_owned(replica_.loop.now() - began);
 }
@@ -69,22 +69,22 @@ void LogApplier::apply_deferred() {
 void LogApplier::apply_next_slice() {
   applying_later_ = false;
   if (changes_tablet()) return;  // Applying resumes when the change of the tablet has finished.
-  if (deferred_ > 0) apply_deferred();
+  if (deferred_ > 0) apply_deferred_entries();
   size_t left = replica_.options.operations_at_once;
   bool held = false;  // True: a split entry cannot be applied yet.
   while (!unapplied_.empty() && left > 0 && !held) {
     const consensus::Entry entry = unapplied_.front();
-    const bool done = apply_part(entry, left);
+    const bool done = apply_next_part_of_entry(entry, left);
     if (done) unapplied_.pop_front();
     held = !done && entry.type == consensus::EntryType::kShape;
   }
   if (!held) apply_later();
   replica_.touch();
-  if (replica_.log.report_applied()) replica_.log.process_core_output();
+  if (replica_.log.report_applied_index_to_core()) replica_.log.process_core_output();
 }
 
 // Applies the next part of an entry, and subtracts its operations from `operations_left`. True: the entry is complete.
-bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_left) {
+bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t& operations_left) {
   storage::AppliedPosition position = replica_.tablet.applied();
   if (entry.index <= position.index) return true;  // The tablet has this entry already, as in a replay after a restart.
   position.index = entry.index;
@@ -96,39 +96,41 @@ bool LogApplier::apply_part(const consensus::Entry& entry, size_t& operations_le
   if (entry.type == consensus::EntryType::kData) {
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
     if (!replica_.shape.feed.empty()) [[unlikely]]
-      replica_.due_keys.protect_from_compaction(position.time_ms);
+      replica_.due_keys.keep_expired_rows_for_feed(position.time_ms);
     if (!leadership_ || entry.term != leadership_->term())
       replica_.clock.followed(position.time_ms, replica_.loop.now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
   // The marker of a consistent snapshot is not stored as a row, so it causes no additional SSTable.
-  const std::optional<CutMark> cut = cut_marked_by(data->operations);
+  const std::optional<CutMark> cut = decode_snapshot_marker(data->operations);
   const std::string_view operations = cut ? "" : data->operations.substr(part_place_);
   size_t count = operations_left;
   const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
-  const std::string_view part = whole ? operations : first_part(operations, count);
+  const std::string_view part = whole ? operations : leading_batch_operations(operations, count);
   const bool last = part.size() == operations.size();
   if (const auto applied = replica_.tablet.apply_part(position, part, parts_applied_, last); !applied) {
     parts_applied_ = part_place_ = 0;
     return skip_entry_and_fail_replica(applied.error());
   }
   replica_.intents.update_from_applied_writes(part);
-  if (const auto expiring = replica_.expiring_keys.lock()) expiring->applied(part);
+  if (const auto expiring = replica_.expiring_keys.lock()) expiring->update_from_applied_writes(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
   // The number of operations in a whole entry is estimated from its size.
   operations_left -= std::min(operations_left, whole ? part.size() / 64 + 1 : count);
   parts_applied_ = last ? 0 : parts_applied_ + count;
   part_place_ = last ? 0 : part_place_ + part.size();
   if (last) {
-    replica_.receipts.applied(entry.index, position.time_ms, data->receipts);
-    replica_.write_receipts.applied(entry.index, position.time_ms, data->write_receipts);
+    replica_.receipts.store_applied_receipts(entry.index, position.time_ms, data->receipts);
+    replica_.write_receipts.store_applied_receipts(entry.index, position.time_ms, data->write_receipts);
     replica_.metrics.entries_applied.add_owned();
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-      traced.applied(replica_.range, entry.index);
-    if (cut && cut->fence_index.value != 0) replica_.host.on_fence_seen_in_log(replica_.self, cut->fence_index);
-    if (cut && sound()) replica_.host.on_marker_applied(replica_.self, cut->cut);
+      traced.record_entry_applied(replica_.range, entry.index);
+    if (cut && cut->fence_index.value != 0)
+      replica_.host.block_writes_if_metadata_lags(replica_.self, cut->fence_index);
+    if (cut && sound()) replica_.host.snapshot_replica_at_marker(replica_.self, cut->cut);
   }
-  if (leadership_) leadership_->batches().applied(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
+  if (leadership_)
+    leadership_->batches().record_apply_progress(entry.index, last ? SIZE_MAX : kBatchHeader + part_place_);
   return last;
 }
 
@@ -143,12 +145,12 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
     if (!sound() || replica_.loop.now() < reshape_at_) return false;
     reshape_at_ = replica_.loop.now() + kAfterFailedSplit;
     begin_reshape();
-    replica_.host.split(replica_.self, shape->range, position);
+    replica_.host.apply_range_split(replica_.self, shape->range, position);
     return false;
   }
   const auto applied = replica_.tablet.apply_state(position, std::string(entry.payload.view().substr(1)));
   if (!applied) return skip_entry_and_fail_replica(applied.error());
-  adopt_tablet_state();
+  load_descriptor_from_tablet();
   shape_index_ = entry.index;
   merge_flushes_ = 0;
   if (replica_.shape.order.kind != sharding::RangeOrder::Kind::kMove) replica_.tablet.flush();
@@ -161,11 +163,11 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
 bool LogApplier::skip_entry_and_fail_replica(const Error& error) {
   skipped_ = true;
   replica_.write_receipts.missed_up_to(replica_.core().commit_index());
-  replica_.host.replica_failed(replica_.self, error);
+  replica_.host.schedule_replica_repair(replica_.self, error);
   return true;
 }
 
-void LogApplier::adopt_tablet_state() {
+void LogApplier::load_descriptor_from_tablet() {
   auto state = sharding::decode_range_descriptor(replica_.tablet.state());
   if (!state) return;
   replica_.shape = std::move(*state);
@@ -195,7 +197,7 @@ const Intents* LogApplier::intents() {
     return &intents;
   }
   replica_.tablet.fetch({{}, {page}, nullptr}, replica_.life.guard([this, load](Result<storage::FetchResult> result) {
-    if (!result) return replica_.intents.known() ? void() : replica_.intents.forget();
+    if (!result) return replica_.intents.known() ? void() : replica_.intents.reset_to_unloaded();
     replica_.intents.end_load(load, result->prefixes.front());
     if (leadership_) replica_.host.status_changed(replica_.self);
   }));
@@ -213,21 +215,21 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   apply_later();
   if (!ok) return;
   parts_applied_ = part_place_ = 0;
-  replica_.intents.forget();
+  replica_.intents.reset_to_unloaded();
   skipped_ = false;
-  adopt_tablet_state();
-  if (!replica_.shape.feed.empty()) replica_.due_keys.protect_from_compaction(position.time_ms);
+  load_descriptor_from_tablet();
+  if (!replica_.shape.feed.empty()) replica_.due_keys.keep_expired_rows_for_feed(position.time_ms);
   replica_.receipts.missed_up_to(position.index);
   replica_.write_receipts.missed_up_to(position.index);
   replica_.clock.followed(position.time_ms, replica_.loop.now());
-  replica_.log.snapshot_installed(
+  replica_.log.report_snapshot_installed(
       {.index = position.index, .term = position.term, .configuration = configuration, .time_ms = position.time_ms});
 }
 
 void LogApplier::end_reshape() {
   reshaping_ = false;
   const uint64_t generation = replica_.shape.generation;
-  adopt_tablet_state();
+  load_descriptor_from_tablet();
   if (replica_.shape.generation != generation) {
     reshape_at_ = 0;
     replica_.due_keys.clear();

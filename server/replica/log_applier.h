@@ -56,18 +56,18 @@ class LogApplier {
   bool is_prepared_for_merge() const { return merge_flushes_ == kPreparingFlushesMax && shape_flushed(); }
 
  private:
-  void apply_deferred();
+  void apply_deferred_entries();
   void apply_next_slice();
-  bool apply_part(const consensus::Entry& entry, size_t& operations_left);
+  bool apply_next_part_of_entry(const consensus::Entry& entry, size_t& operations_left);
   bool apply_descriptor_change(const consensus::Entry& entry, const storage::AppliedPosition& position);
   bool skip_entry_and_fail_replica(const Error& error);
-  void adopt_tablet_state();
+  void load_descriptor_from_tablet();
 
   ReplicaState& replica_;
   const std::unique_ptr<Leadership>& leadership_;
   LazyQueue<consensus::Entry> unapplied_;  // The committed entries that wait, the oldest first.
-  size_t deferred_ =
-      0;  // This many entries at the front of unapplied_ wait only for the end of an event loop iteration.
+  // This many entries at the front of unapplied_ wait only for the end of an event loop iteration.
+  size_t deferred_ = 0;
   size_t parts_applied_ = 0;  // How many operations of the first waiting entry are applied.
   size_t part_place_ = 0;     // How many bytes of that entry's operations are applied.
   bool applying_later_ = false;

@@ -26,7 +26,7 @@ std::string skip_rows_without_references(std::string_view row_key) {
 }
 }  // namespace
 
-storage::RowPage OrphanedChunkFinder::page(std::string start_after, std::string end) {
+storage::RowPage OrphanedChunkFinder::make_page_request(std::string start_after, std::string end) {
   return {.prefix = {},
           .start_after = std::move(start_after),
           .rows_max = kScanPageRows,
@@ -37,7 +37,7 @@ storage::RowPage OrphanedChunkFinder::page(std::string start_after, std::string 
           .written_from_ms = storage::kNoBlocks};
 }
 
-void OrphanedChunkFinder::add_row(std::string_view row_key, std::string_view value) {
+void OrphanedChunkFinder::track_chunks_and_references(std::string_view row_key, std::string_view value) {
   const std::string_view key_prefix = sharding::key_prefix_of(row_key);
   if (key_prefix.empty() || key_prefix.size() == row_key.size()) return;
   if (key_prefix != key_prefix_) {

@@ -22,8 +22,8 @@ class OrphanedChunkFinder {
   explicit OrphanedChunkFinder(uint64_t last_version) : last_version_(last_version) {}
 
   // Returns a request for the rows between the two keys, which leaves out what the finder does not need.
-  static storage::RowPage page(std::string start_after, std::string end);
-  void add_row(std::string_view row_key, std::string_view value);
+  static storage::RowPage make_page_request(std::string start_after, std::string end);
+  void track_chunks_and_references(std::string_view row_key, std::string_view value);
   void end_of_rows() { collect_orphans_of_key(nullptr); }
   // Returns the row prefix of each orphaned value that was found since the last call.
   std::vector<std::string> take_prefixes() { return std::exchange(prefixes_, {}); }

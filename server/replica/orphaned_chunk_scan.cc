@@ -14,7 +14,7 @@ constexpr std::string_view kAfterAllKeys = "\xff\xff\xff\xff";
 constexpr Duration kPauseBetweenScanPages = 20 * kMillisecond;  // All ranges of a node share this pace.
 }  // namespace
 
-void OrphanedChunkScan::begin() {
+void OrphanedChunkScan::start_if_needed() {
   const uint64_t last_version = replica_.tablet.applied().version_counter;
   if (has_given_versions(last_version) && !replica_.convergent()) finder_.emplace(last_version);
 }
@@ -23,35 +23,36 @@ void OrphanedChunkScan::begin() {
 // scanned.
 bool OrphanedChunkScan::has_work() const { return finder_ && replica_.host.level() >= kListedChunksLevel; }
 
-void OrphanedChunkScan::advance() {
+void OrphanedChunkScan::scan_next_page_if_due() {
   if (!has_work() || reading_) return;
   if (end_.empty()) return load_scan_progress();
   // An entry that is applied in parts may have written its chunks, but not yet the row that refers to them.
-  if (replica_.loop.now() >= replica_.metrics.next_scan_page_at && replica_.self.applier().may_follow()) read_page();
+  if (replica_.loop.now() >= replica_.metrics.next_scan_page_at && replica_.self.applier().may_follow())
+    read_page_and_delete_orphans();
 }
 
 void OrphanedChunkScan::load_scan_progress() {
   const storage::Lookup row = replica_.tablet.get(kScannedFromRow);
-  if (row.state == storage::Lookup::State::kFound) return set_scanned_from(row.value);
-  if (row.state != storage::Lookup::State::kNeedsDisk) return set_scanned_from(std::nullopt);
+  if (row.state == storage::Lookup::State::kFound) return set_scan_end_or_finish(row.value);
+  if (row.state != storage::Lookup::State::kNeedsDisk) return set_scan_end_or_finish(std::nullopt);
   reading_ = true;
   replica_.tablet.fetch({{std::string(kScannedFromRow)}, {}, nullptr},
                         life_.guard([this](const Result<storage::FetchResult>& result) {
                           reading_ = false;
-                          if (result) set_scanned_from(result->rows.front());
+                          if (result) set_scan_end_or_finish(result->rows.front());
                         }));
 }
 
-void OrphanedChunkScan::set_scanned_from(std::optional<std::string_view> key) {
+void OrphanedChunkScan::set_scan_end_or_finish(std::optional<std::string_view> key) {
   if (key && *key <= replica_.shape.start_key) return finder_.reset();
   end_ = key.value_or(kAfterAllKeys);
 }
 
 // A page that cannot be read or used now is read again later.
-void OrphanedChunkScan::read_page() {
+void OrphanedChunkScan::read_page_and_delete_orphans() {
   reading_ = true;
   replica_.metrics.next_scan_page_at = replica_.loop.now() + kPauseBetweenScanPages;
-  const storage::RowPage page = OrphanedChunkFinder::page(position_, end_);
+  const storage::RowPage page = OrphanedChunkFinder::make_page_request(position_, end_);
   replica_.tablet.fetch({{}, {page}, nullptr}, life_.guard([this, page](const Result<storage::FetchResult>& result) {
     reading_ = false;
     if (result && runner_.leads()) delete_orphans_in_page(page, *result);
@@ -61,7 +62,7 @@ void OrphanedChunkScan::read_page() {
 void OrphanedChunkScan::delete_orphans_in_page(const storage::RowPage& page, const storage::FetchResult& result) {
   CAIRN_ASSERT(finder_ && page.start_after == position_);
   const auto& rows = result.prefixes.front();
-  for (const auto& [key, value] : rows) finder_->add_row(key, value);
+  for (const auto& [key, value] : rows) finder_->track_chunks_and_references(key, value);
   if (!rows.empty()) position_ = rows.back().first;
   if (rows.empty()) finder_->end_of_rows();
   for (const std::string& prefix : finder_->take_prefixes()) {

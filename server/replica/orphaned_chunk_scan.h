@@ -21,14 +21,15 @@ class OrphanedChunkScan {
   OrphanedChunkScan(ReplicaState& replica, CommandRunner& runner, const Lifetime& life)
       : replica_(replica), runner_(runner), life_(life) {}
 
-  void begin();    // Requires: the tablet has all entries of earlier leaders, and this one has evaluated no command.
-  void advance();  // Takes the next step, if one is due.
+  // Requires: the tablet has all entries of earlier leaders, and this one has evaluated no command.
+  void start_if_needed();
+  void scan_next_page_if_due();  // Takes the next step, if one is due.
   bool has_work() const;
 
  private:
   void load_scan_progress();
-  void set_scanned_from(std::optional<std::string_view> key);
-  void read_page();
+  void set_scan_end_or_finish(std::optional<std::string_view> key);
+  void read_page_and_delete_orphans();
   void delete_orphans_in_page(const storage::RowPage& page, const storage::FetchResult& result);
 
   ReplicaState& replica_;

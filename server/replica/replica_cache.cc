@@ -7,21 +7,23 @@
 
 namespace cairn::server {
 
-void ReplicaCache::apply_eviction_policy(CacheState state, KeyUseTable& uses) {
+void ReplicaCache::set_eviction_policy(CacheState state, KeyUseTable& uses) {
   replica_.retention.cache = state;
   replica_.uses.set_table_and_policy(tracks_uses(state.policy) ? &uses : nullptr, replica_.shape.keyspace_id,
                                      state.policy);
 }
 
-void ReplicaCache::set_full(bool full) { replica_.retention.cache.full = full; }
+void ReplicaCache::set_keyspace_full(bool full) { replica_.retention.cache.full = full; }
 
 void ReplicaCache::attach_expiring_keys(const std::shared_ptr<ExpiringKeys>& keys) { replica_.expiring_keys = keys; }
 
-uint64_t ReplicaCache::use_hash(std::string_view key) const { return replica_.uses.hash_of(key); }
+uint64_t ReplicaCache::access_table_hash(std::string_view key) const { return replica_.uses.hash_of(key); }
 
-KeyUse ReplicaCache::use_of(uint64_t use_hash) const { return replica_.uses.use_by_key_hash(use_hash); }
+KeyUse ReplicaCache::access_stats_by_hash(uint64_t use_hash) const {
+  return replica_.uses.access_stats_by_hash(use_hash);
+}
 
-void ReplicaCache::prefetch_use(std::string_view key) const { replica_.uses.prefetch(key); }
+void ReplicaCache::prefetch_access_stats(std::string_view key) const { replica_.uses.prefetch(key); }
 
 bool ReplicaCache::is_evictable_now(std::string_view key) const {
   if (leadership_ == nullptr) return false;
@@ -29,7 +31,7 @@ bool ReplicaCache::is_evictable_now(std::string_view key) const {
   return runner.is_free(key, nullptr) || (CAIRN_PLANTED("evicts-locked-key") && runner.participant().locks(key));
 }
 
-LogIndex ReplicaCache::answered_index() const {
+LogIndex ReplicaCache::highest_acknowledged_index() const {
   return std::max(replica_.core().commit_index(),
                   leadership_ != nullptr ? leadership_->gate().answered_index() : LogIndex());
 }

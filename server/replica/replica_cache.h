@@ -21,19 +21,19 @@ class ReplicaCache {
   ReplicaCache(ReplicaState& replica, Leadership* leadership) : replica_(replica), leadership_(leadership) {}
 
   // Applies the eviction policy. `uses` is the node's table, which must be allocated under LRU and LFU.
-  void apply_eviction_policy(CacheState state, KeyUseTable& uses);
-  void set_full(bool full);
+  void set_eviction_policy(CacheState state, KeyUseTable& uses);
+  void set_keyspace_full(bool full);
   // While `keys` lives, it is told of every entry that the replica applies.
   void attach_expiring_keys(const std::shared_ptr<ExpiringKeys>& keys);
   // These three functions require that the policy tracks uses.
-  uint64_t use_hash(std::string_view key) const;
-  KeyUse use_of(uint64_t use_hash) const;
-  void prefetch_use(std::string_view key) const;
+  uint64_t access_table_hash(std::string_view key) const;
+  KeyUse access_stats_by_hash(uint64_t use_hash) const;
+  void prefetch_access_stats(std::string_view key) const;
 
   // Whether the key could be evicted at once: no transaction has locked it, and no command waits with it.
   bool is_evictable_now(std::string_view key) const;
   // Every write that has got its reply is in the tablet once this index is applied.
-  LogIndex answered_index() const;
+  LogIndex highest_acknowledged_index() const;
 
  private:
   ReplicaState& replica_;

@@ -55,7 +55,8 @@ void RowFetcher::read_from_disk(uint64_t id, storage::FetchRequest request, Memo
       [this, id, asked = std::move(asked), memory = std::move(memory)](Result<storage::FetchResult> result) mutable {
         const bool pages = !asked.prefixes.empty();
         memory = {};
-        if (WaitingCommand* waiting = queues_.find(id)) fetch_done(*waiting, std::move(asked), std::move(result));
+        if (WaitingCommand* waiting = queues_.find(id))
+          restart_with_fetched_rows(*waiting, std::move(asked), std::move(result));
         if (!pages || runner_.ended()) return;
         CAIRN_ASSERT(page_fetches_ > 0 && page_fetches_ <= kPageFetchesMax);
         --page_fetches_;
@@ -67,10 +68,10 @@ void RowFetcher::read_from_disk(uint64_t id, storage::FetchRequest request, Memo
   replica_.tablet.fetch(std::move(request), std::move(done));
 }
 
-void RowFetcher::fetch_done(WaitingCommand& waiting, storage::FetchRequest request,
-                            Result<storage::FetchResult> result) {
+void RowFetcher::restart_with_fetched_rows(WaitingCommand& waiting, storage::FetchRequest request,
+                                           Result<storage::FetchResult> result) {
   waiting.waits_for = WaitsFor::kNothing;
-  if (!result) return runner_.fetch_failed(waiting, result.error());
+  if (!result) return runner_.fail_command_on_read_error(waiting, result.error());
   replica_.trace(waiting.command.target(), {TraceStepKind::kReadFromDisk});
   waiting.state.fetched.add(std::move(request.rows), request.prefixes, std::move(*result));
   if (waiting.state.fetched.too_large()) return runner_.reply_and_finish(waiting, kTooMuchFetched);

@@ -24,7 +24,8 @@ class RowFetcher {
  private:
   void start_or_queue_fetch(uint64_t id, storage::FetchRequest request);
   void read_from_disk(uint64_t id, storage::FetchRequest request, MemoryReservation memory);
-  void fetch_done(WaitingCommand& waiting, storage::FetchRequest request, Result<storage::FetchResult> result);
+  void restart_with_fetched_rows(WaitingCommand& waiting, storage::FetchRequest request,
+                                 Result<storage::FetchResult> result);
 
   ReplicaState& replica_;
   CommandRunner& runner_;

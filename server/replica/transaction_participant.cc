@@ -33,11 +33,11 @@ constexpr std::string_view kUndecided =
     "-CLUSTERDOWN a transaction across ranges is in the way, and another of its ranges has no leader; the command was "
     "not applied\r\n";
 
-LockMode mode_of(const TransactionStep& step) {
+LockMode requested_lock_mode(const TransactionStep& step) {
   return std::min(static_cast<LockMode>(Decoder(step.body).u8()), LockMode::kWholeRange);
 }
 
-const char* purpose_of(LockMode mode) {
+const char* describe_lock_mode(LockMode mode) {
   if (mode == LockMode::kWholeRange) return "and all the rest of the range";
   return mode == LockMode::kShared ? "for reading" : "for writing";
 }
@@ -46,20 +46,20 @@ bool is_lock_step(const CommandCall& call) {
   return call.spec == &kLockStep && call.argv.size() >= TransactionStep::kWords;
 }
 
-bool only_reads(const CommandCall& call) {
-  if (is_lock_step(call)) return mode_of(TransactionStep::of(call.argv)) == LockMode::kShared;
+bool is_read_or_shared_lock(const CommandCall& call) {
+  if (is_lock_step(call)) return requested_lock_mode(TransactionStep::of(call.argv)) == LockMode::kShared;
   return (call.spec->flags & (kReadOnly | kRunsScripts)) == kReadOnly && !follows_rules(*call.spec, call.argv);
 }
 
 // The attempt of a blocked client mostly finds nothing, and its timeout must hold. It waits only when it would take an
 // element (Evaluation::Outcome::kWouldWrite).
-bool wants_to_write(const CommandCall& call) {
+bool is_write_or_exclusive_lock(const CommandCall& call) {
   if (is_attempt(*call.spec)) return false;
-  return is_lock_step(call) ? !only_reads(call) : (call.spec->flags & kWrite) != 0;
+  return is_lock_step(call) ? !is_read_or_shared_lock(call) : (call.spec->flags & kWrite) != 0;
 }
 
 // A request may lock the whole range if it is first in the queue, and no other command or transaction is in progress.
-bool is_range_free(const CommandQueues& queues, const LockTable& locks, const WaitingCommand* step) {
+bool can_lock_whole_range(const CommandQueues& queues, const LockTable& locks, const WaitingCommand* step) {
   const auto is_under_way = [](const auto& other) {
     return other.second.waits_for != WaitsFor::kLock && other.second.waits_for != WaitsFor::kNothing;
   };
@@ -83,7 +83,7 @@ ReplyDelivery write_step_reply(RespWriter& reply, std::string_view text) {
   return ReplyDelivery::kWritten;
 }
 
-NodeId origin_of(std::string_view transaction) { return {Decoder(transaction).varint()}; }
+NodeId coordinator_of_transaction(std::string_view transaction) { return {Decoder(transaction).varint()}; }
 
 }  // namespace
 
@@ -98,16 +98,16 @@ void TransactionParticipant::begin() {
       decisions_[id] = {record.keys.front(), record.others, now, due};
       continue;
     }
-    Holder& holder = locks_.add({id, {}, LockMode::kExclusive, due});
+    Holder& holder = locks_.add_holder({id, {}, LockMode::kExclusive, due});
     for (const std::string& key : record.keys) locks_.lock_key(holder, key);
     convert_locks_to_intent(holder, record.others.front());
   }
 }
 
-void TransactionParticipant::end(ReplyGate::Leftovers& left) {
-  change_waiters_.expire(kNever);
+void TransactionParticipant::hand_over_key_change_waiters(ReplyGate::Leftovers& leftovers) {
+  change_waiters_.expire_waiters_and_reservations(kNever);
   for (KeyChangeWaiters::Woken& change_waiter : change_waiters_.take_woken())
-    left.again.push_back({runner_.batches().next_order(), std::move(change_waiter.command)});
+    leftovers.again.push_back({runner_.batches().next_order(), std::move(change_waiter.command)});
 }
 
 // ---- commands that wait for transactions ----
@@ -118,9 +118,9 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blo
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
   if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
   if (is_locked_for_snapshot() && spec.place != CommandPlace::kHome)
-    return only_reads(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
-  if (write_holder_ != 0 && spec.place != CommandPlace::kHome && wants_to_write(call)) return Obstacle{};
-  if (&spec == &kFlushGenerationCommand || changes_databases(spec, call.argv)) {
+    return is_read_or_shared_lock(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
+  if (write_holder_ != 0 && spec.place != CommandPlace::kHome && is_write_or_exclusive_lock(call)) return Obstacle{};
+  if (&spec == &kFlushGenerationCommand || is_database_swap_or_flush(spec, call.argv)) {
     if (CAIRN_PLANTED("clear-drops-intent") || try_drain_transactions()) return std::nullopt;
     Instant since = oldest_intent_time(UINT64_MAX);
     for (const auto& [id, decision] : decisions_) since = std::min(since, decision.since);
@@ -129,8 +129,8 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blo
   // A transaction that wants the whole range waits for earlier writes, and those may be waiting for the feed.
   if (spec.place == CommandPlace::kHome || &spec == &feeds::kTakeCommand) return std::nullopt;
   if (has_earlier_range_lock_request(waiting)) return Obstacle{};
-  if (is_lock_step(call) && mode_of(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
-    if (is_range_free(queues_, locks_, waiting)) return std::nullopt;
+  if (is_lock_step(call) && requested_lock_mode(TransactionStep::of(call.argv)) == LockMode::kWholeRange) {
+    if (can_lock_whole_range(queues_, locks_, waiting)) return std::nullopt;
     if (waiting != nullptr) whole_waiter_ = waiting->id;
     return Obstacle{oldest_intent_time(UINT64_MAX)};
   }
@@ -141,7 +141,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blo
 std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_key_lock_conflict(
     const CommandCall& call, const WaitingCommand* waiting) {
   const CommandSpec& spec = *call.spec;
-  const bool reads = only_reads(call);
+  const bool reads = is_read_or_shared_lock(call);
   // RowView::use_key() explains why a read with additional keys cannot share locks.
   const bool shares = reads && (waiting == nullptr || waiting->partners.empty());
   bool names_keys = false;
@@ -153,7 +153,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_key
       found = {holder->intent_since, std::string(key)};
     if (!found && change_waiters_.is_reserved(key)) found = {kNever, std::string(key)};
   };
-  if (is_lock_step(call)) (void)redeem_reservations(call);
+  if (is_lock_step(call)) (void)consume_key_reservations(call);
   for_each_key(spec, call.argv, look_at);
   if (waiting != nullptr) std::ranges::for_each(queues_.keys_of(*waiting), look_at);
   const bool walks = !names_keys && reads && !is_exec(spec);
@@ -178,7 +178,7 @@ bool TransactionParticipant::has_earlier_range_lock_request(const WaitingCommand
   return whole_waiter_ != 0 && (waiting == nullptr || whole_waiter_ < waiting->id);
 }
 
-void TransactionParticipant::wait_for_lock(WaitingCommand& waiting) {
+void TransactionParticipant::wait_for_lock_or_fail(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
   const Obstacle found = find_blocking_lock(waiting.command.call(argv), &waiting).value_or(Obstacle{});
   if (found.since != kNever && replica_.loop.now() >= found.since + replica_.host.wait_for_leader())
@@ -203,7 +203,7 @@ void TransactionParticipant::await_release(WaitingCommand& waiting) {
 void TransactionParticipant::retry_lock_waiters() {
   const WaitingCommand* whole = has_earlier_range_lock_request(nullptr) ? queues_.find(whole_waiter_) : nullptr;
   const bool whole_is_free =
-      whole != nullptr && whole->waits_for == WaitsFor::kLock && is_range_free(queues_, locks_, whole);
+      whole != nullptr && whole->waits_for == WaitsFor::kLock && can_lock_whole_range(queues_, locks_, whole);
   if (std::exchange(released_, false) || whole_is_free) {
     for (size_t left = queues_.held(WaitsFor::kLock); left > 0 && queues_.held(WaitsFor::kLock) > 0; --left) {
       if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLock)) runner_.start_again(*waiting);
@@ -214,10 +214,10 @@ void TransactionParticipant::retry_lock_waiters() {
     replica_.replies.deliver(change_waiter.target(), reserved ? kKeyReserved : kStepDone);
 }
 
-void TransactionParticipant::tick() {
+void TransactionParticipant::expire_locks_and_waiters() {
   const Instant now = replica_.loop.now();
-  release_if([&](const Holder& holder) { return now >= holder.lease_end; });
-  change_waiters_.expire(now);
+  release_unprepared_locks_if([&](const Holder& holder) { return now >= holder.lease_end; });
+  change_waiters_.expire_waiters_and_reservations(now);
   // Reset the backoff if try_drain_transactions() has not been called for a long time.
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;
   prune_lock_requests(now);
@@ -260,7 +260,8 @@ void TransactionParticipant::try_lock_without_waiting(WaitingCommand& waiting) {
   RespWriter reply(bytes, call.proto);
   runner_.begin_turn();
   const bool replied = lock_keys_and_read(call, reply, nullptr) == ReplyDelivery::kWritten;
-  if (WaitingCommand* left = queues_.find(id)) replied ? runner_.reply_and_finish(*left, bytes) : runner_.finish(*left);
+  if (WaitingCommand* left = queues_.find(id))
+    replied ? runner_.reply_and_finish(*left, bytes) : runner_.remove_command_and_run_next(*left);
 }
 
 bool TransactionParticipant::try_drain_transactions() {
@@ -269,7 +270,7 @@ bool TransactionParticipant::try_drain_transactions() {
   if (!holds_nothing() && now >= drains_until_ + drain_time_) {
     drain_time_ = drain_time_ == 0 ? kFirstDrain : std::min(2 * drain_time_, kLongestDrain);
     drains_until_ = now + drain_time_;
-    release_if([](const Holder& /*holder*/) { return true; });
+    release_unprepared_locks_if([](const Holder& /*holder*/) { return true; });
   }
   if (holds_nothing()) drains_until_ = drain_time_ = 0;
   return holds_nothing();
@@ -284,22 +285,22 @@ ReplyDelivery TransactionParticipant::evaluate(const CommandCall& call, RespWrit
   switch (call.spec->step_kind) {
     case StepKind::kLock: return lock_keys_and_read(call, reply, waiting);
     case StepKind::kRead: return read_locked_rows(call, reply, waiting);
-    case StepKind::kPrepare: return prepare(call, reply, waiting);
+    case StepKind::kPrepare: return write_intent_or_commit(call, reply, waiting);
     case StepKind::kResolve: return commit_or_abort_intent(call, reply, waiting);
-    case StepKind::kForget: return forget_decisions(call, reply, waiting);
-    case StepKind::kRelease: return give_up_locks(call, reply);
+    case StepKind::kForget: return delete_commit_decisions(call, reply, waiting);
+    case StepKind::kRelease: return release_locks_or_report_outcome(call, reply);
     case StepKind::kRenew: return write_step_reply(reply, renew_lock_lease(step));
     case StepKind::kListen: return await_key_change(call, reply);
-    case StepKind::kDrain: return write_step_reply(reply, drain_for_snapshot(step));
-    case StepKind::kMark: return write_step_reply(reply, write_snapshot_marker(step));
+    case StepKind::kDrain: return write_step_reply(reply, drain_transactions_for_snapshot(step));
+    case StepKind::kMark: return write_step_reply(reply, lock_and_write_snapshot_marker(step));
     case StepKind::kUnmark: return release_snapshot_lock(call, reply);
     case StepKind::kNone: break;
   }
   return write_step_reply(reply, kLocksLost);
 }
 
-ReplyDelivery TransactionParticipant::forget_decisions(const CommandCall& call, RespWriter& reply,
-                                                       WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::delete_commit_decisions(const CommandCall& call, RespWriter& reply,
+                                                              WaitingCommand* waiting) {
   for (const std::string_view id : TransactionStep::of(call.argv).keys) decisions_.erase(std::string(id));
   released_ = true;
   const size_t start = reply.size();
@@ -308,26 +309,26 @@ ReplyDelivery TransactionParticipant::forget_decisions(const CommandCall& call, 
 
 // Handles a release by the coordinator, or another node's question to the anchor (the range that records the decision)
 // whether the transaction has committed.
-ReplyDelivery TransactionParticipant::give_up_locks(const CommandCall& call, RespWriter& reply) {
+ReplyDelivery TransactionParticipant::release_locks_or_report_outcome(const CommandCall& call, RespWriter& reply) {
   const CommandSpec* spec = call.spec;
   const TransactionStep step = TransactionStep::of(call.argv);
   if (spec == &kReleaseStep) advance_script_clock(step);
-  const Holder* holder = spec == &kReleaseStep ? holder_of(step) : locks_.find(step.id);
+  const Holder* holder = spec == &kReleaseStep ? find_holder_by_step_token(step) : locks_.find(step.id);
   const bool in_memory = holder != nullptr && holder->intent_order == 0;
   const uint64_t seen_batch = in_memory ? holder->seen_batch : 0;
   // The anchor decides only while it has its locks. So once they are gone, the absence of a decision is final.
-  if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release(*holder);
+  if (in_memory && (spec == &kReleaseStep || !CAIRN_PLANTED("abort-without-fence"))) release_locks(*holder);
   if (in_memory) replica_.trace(call.target, {TraceStepKind::kUnlocked});
   if (spec == &kAskAnchorStep)
-    return reply_once_confirmed(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted,
-                                runner_.batches().newest());
+    return reply_after_leadership_check(call, reply, decisions_.contains(step.id) ? kCommitted : kAborted,
+                                        runner_.batches().newest());
   if (killed_.contains(step.id)) return write_step_reply(reply, kScriptKilled);
   if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return write_step_reply(reply, kLocksLost);
-  return reply_once_confirmed(call, reply, kStepDone, seen_batch);
+  return reply_after_leadership_check(call, reply, kStepDone, seen_batch);
 }
 
-ReplyDelivery TransactionParticipant::reply_once_confirmed(const CommandCall& call, RespWriter& reply,
-                                                           std::string_view text, uint64_t seen_batch) {
+ReplyDelivery TransactionParticipant::reply_after_leadership_check(const CommandCall& call, RespWriter& reply,
+                                                                   std::string_view text, uint64_t seen_batch) {
   const size_t start = reply.size();
   reply.raw(text);
   return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
@@ -341,21 +342,22 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
     const auto fences = [&](const std::string& prefix) { return key.starts_with(prefix); };
     if (std::ranges::any_of(replica_.shape.fenced, fences)) return write_step_reply(reply, error_reply(kFenced));
   }
-  Holder* holder = step.token.empty() ? locks_.find(step.id) : holder_of(step);
+  Holder* holder = step.token.empty() ? locks_.find(step.id) : find_holder_by_step_token(step);
   if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return write_step_reply(reply, kLocksLost);
   const Instant now = replica_.loop.now();
-  const LockMode mode = holder != nullptr ? holder->mode : mode_of(step);
+  const LockMode mode = holder != nullptr ? holder->mode : requested_lock_mode(step);
   if ((holder == nullptr && now < drains_until_) || !can_grant_locks(call, mode, holder)) {
     replica_.trace(call.target, {TraceStepKind::kLocksTaken});
     return write_step_reply(reply, kKeysTaken);
   }
-  if (holder == nullptr) holder = &locks_.add({std::string(step.id), next_lock_token(), mode});
+  if (holder == nullptr) holder = &locks_.add_holder({std::string(step.id), next_lock_token(), mode});
   holder->lease_end =
       std::max(holder->lease_end, (waiting != nullptr ? last_renewed_at(step.id, waiting->arrived) : now) + kLockLease);
   if (holder->keys.empty()) holder->keys.reserve(step.keys.size());
   for (const std::string_view key : step.keys) locks_.lock_key(*holder, key);
   if (!step.keys.empty())
-    replica_.trace(call.target, {.kind = TraceStepKind::kLocked, .why = purpose_of(mode), .first = step.keys.size()});
+    replica_.trace(call.target,
+                   {.kind = TraceStepKind::kLocked, .why = describe_lock_mode(mode), .first = step.keys.size()});
 
   // Continue as a plain read of rows, which bypasses the key queues. Commands in those queues may be waiting for the
   // locks just taken.
@@ -375,25 +377,25 @@ Instant TransactionParticipant::last_renewed_at(std::string_view id, Instant arr
 // Whether the locks can be granted now. A kLockStep has waited in the queues, so its keys are known to be free.
 bool TransactionParticipant::can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder) {
   if (call.spec == &kLockStep || (holder != nullptr && mode == LockMode::kWholeRange)) return true;
-  const KeyNames redeemed = redeem_reservations(call);  // The commands that wait for these keys have not begun.
+  const KeyNames redeemed = consume_key_reservations(call);  // The commands that wait for these keys have not begun.
   if (mode == LockMode::kWholeRange || (holder == nullptr && has_earlier_range_lock_request(nullptr))) return false;
   if (holder == nullptr && write_holder_ != 0 && mode != LockMode::kShared) return false;
   return std::ranges::all_of(TransactionStep::of(call.argv).keys, [&](std::string_view key) {
-    if (holder != nullptr && locks_.has(*holder, key)) return true;
+    if (holder != nullptr && locks_.has_lock_on_key(*holder, key)) return true;
     const bool is_next = redeemed.contains(key) || (queues_.may_use(nullptr, key) && !change_waiters_.is_reserved(key));
     return is_next && locks_.conflicting_holder(key, mode == LockMode::kShared, holder) == nullptr;
   });
 }
 
 // Only a blocked client's attempt can use a reservation. Such a request is recognized by its `watches` flag.
-KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
+KeyNames TransactionParticipant::consume_key_reservations(const CommandCall& call) {
   const TransactionStep step = TransactionStep::of(call.argv);
   KeyNames redeemed;
   if (!change_waiters_.any_reserved() || !RowRequest::decode(step.body).value_or(RowRequest()).watches) return redeemed;
   const auto origin = Decoder(step.id).number<NodeIdTag>();
   for (const std::string_view key : step.keys) {
     if (!change_waiters_.end_reservations(key, origin)) continue;
-    if (!queues_.is_in_use(key)) redeemed.emplace(key);
+    if (!queues_.has_started_command_on_key(key)) redeemed.emplace(key);
     released_ = true;
     replica_.touch();
   }
@@ -403,10 +405,10 @@ KeyNames TransactionParticipant::redeem_reservations(const CommandCall& call) {
 // The reply waits neither for a commit nor for a leadership check. The transaction's last step in this range does both.
 ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, RespWriter& reply,
                                                        WaitingCommand* waiting) {
-  Holder* holder = holder_of(TransactionStep::of(call.argv));
+  Holder* holder = find_holder_by_step_token(TransactionStep::of(call.argv));
   if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const size_t start = reply.size();
-  reply.raw(RowAnswer::head(holder->token, runner_.evaluator().version_counter()));
+  reply.raw(RowAnswer::encode_header(holder->token, runner_.evaluator().version_counter()));
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome == Evaluation::Outcome::kReplied) {
     holder->seen_batch = std::max(holder->seen_batch, result.seen_batch);
@@ -417,12 +419,13 @@ ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, 
   return runner_.conclude(call, reply, start, result, waiting);
 }
 
-ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
+ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& call, RespWriter& reply,
+                                                             WaitingCommand* waiting) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const auto request = PrepareRequest::decode(step.body);
   if (killed_.contains(step.id) && !CAIRN_PLANTED("killed-script-commits"))
     return write_step_reply(reply, kScriptKilled);
-  Holder* holder = holder_of(step);
+  Holder* holder = find_holder_by_step_token(step);
   if (!request || holder == nullptr || holder->intent_order != 0 || holder->mode == LockMode::kShared ||
       holder->keys.empty() || used_outdated_indexes(step))
     return write_step_reply(reply, kLocksLost);
@@ -449,7 +452,7 @@ ReplyDelivery TransactionParticipant::prepare(const CommandCall& call, RespWrite
   } else {
     const Instant now = replica_.loop.now();
     if (!others.empty()) decisions_[holder->id] = {holder->keys.front(), std::move(others), now, now + kLockLease};
-    release(*holder);
+    release_locks(*holder);
   }
   return runner_.conclude(call, reply, start, result, waiting);
 }
@@ -463,9 +466,9 @@ void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
 
 // Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
 bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
-  const auto indexes = runner_.evaluator().indexes();
+  const auto indexes = runner_.evaluator().current_index_catalog();
   if (!indexes || numeric_step_argument(step, StepWord::kCatalogVersion) >= indexes->version) return false;
-  if (indexes->has(search::Scope::kGlobal)) return true;
+  if (indexes->has_index_with_scope(search::Scope::kGlobal)) return true;
   const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
   storage::BatchReader reader(effects);
   for (storage::Op op{}; reader.next(op);) {
@@ -478,15 +481,15 @@ ReplyDelivery TransactionParticipant::commit_or_abort_intent(const CommandCall& 
                                                              WaitingCommand* waiting) {
   const Holder* holder = locks_.find(TransactionStep::of(call.argv).id);
   if (holder == nullptr || holder->intent_order == 0) {
-    if (holder != nullptr) release(*holder);
+    if (holder != nullptr) release_locks(*holder);
     // A killed script has prepared no writes in this range.
     if (killed_.contains(TransactionStep::of(call.argv).id)) return write_step_reply(reply, kScriptKilled);
-    return reply_once_confirmed(call, reply, kStepDone, runner_.batches().newest());
+    return reply_after_leadership_check(call, reply, kStepDone, runner_.batches().newest());
   }
   const size_t start = reply.size();
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome == Evaluation::Outcome::kReplied) {
-    release(*holder);
+    release_locks(*holder);
     replica_.trace(call.target, {TraceStepKind::kResolved});
   }
   return runner_.conclude(call, reply, start, result, waiting);
@@ -499,8 +502,9 @@ ReplyDelivery TransactionParticipant::await_key_change(const CommandCall& call, 
   released_ = released_ || change_waiters_.any_reserved();
   replica_.touch();
   if (changed) return ReplyDelivery::kWritten;
-  return change_waiters_.add(call, replica_.loop.now() + kChangeWaitTime) ? ReplyDelivery::kDeferred
-                                                                          : write_step_reply(reply, kStepDone);
+  return change_waiters_.register_or_replace_waiter(call, replica_.loop.now() + kChangeWaitTime)
+             ? ReplyDelivery::kDeferred
+             : write_step_reply(reply, kStepDone);
 }
 
 std::string_view TransactionParticipant::renew_lock_lease(const TransactionStep& step) {
@@ -518,33 +522,33 @@ std::string_view TransactionParticipant::renew_lock_lease(const TransactionStep&
 
 // ---- cuts ----
 
-std::string_view TransactionParticipant::drain_for_snapshot(const TransactionStep& step) {
+std::string_view TransactionParticipant::drain_transactions_for_snapshot(const TransactionStep& step) {
   drains_until_ = std::max(drains_until_, replica_.loop.now() + snapshot_lock_duration_of(step));
-  release_if([](const Holder& holder) { return !holder.of_cut; });
+  release_unprepared_locks_if([](const Holder& holder) { return !holder.of_cut; });
   return locks_.empty() ? kStepDone : kKeysTaken;
 }
 
 // Locks the range for a consistent snapshot, and writes its marker to the log. This reads no rows, so it need not wait
 // for running commands. They are held back when they try to write.
-std::string TransactionParticipant::write_snapshot_marker(const TransactionStep& step) {
+std::string TransactionParticipant::lock_and_write_snapshot_marker(const TransactionStep& step) {
   ProposalBatcher& batches = runner_.batches();
   // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
   // the backup taken before the restore.
   const LogIndex fence_index = fence_index_of(step);
-  if (fence_index.value != 0) replica_.host.on_fence_seen_in_log(replica_.self, fence_index);
-  if (drain_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
+  if (fence_index.value != 0) replica_.host.block_writes_if_metadata_lags(replica_.self, fence_index);
+  if (drain_transactions_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
   const std::string token = next_lock_token();
   const Instant lease_end = replica_.loop.now() + snapshot_lock_duration_of(step);
-  Holder& holder = locks_.add({std::string(step.id), token, LockMode::kWholeRange, lease_end});
+  Holder& holder = locks_.add_holder({std::string(step.id), token, LockMode::kWholeRange, lease_end});
   holder.of_cut = true;
   holder.seen_batch = runner_.evaluator().pending().batch_number();
   MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
   for (const consensus::Member& member : replica_.core().configuration().members()) {
     if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);
   }
-  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(mark_row_of(step.id, fence_index)); });
+  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(snapshot_marker_row_key(step.id, fence_index)); });
   batches.propose_open();
   if (runner_.leads() && !batches.has_open()) return answer.encode();
   note_write();
@@ -560,14 +564,14 @@ ReplyDelivery TransactionParticipant::release_snapshot_lock(const CommandCall& c
   if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const bool held = holder->token == step.token;
   const uint64_t mark_batch = holder->seen_batch;
-  release(*holder);
-  return held ? reply_once_confirmed(call, reply, kStepDone, mark_batch) : write_step_reply(reply, kLocksLost);
+  release_locks(*holder);
+  return held ? reply_after_leadership_check(call, reply, kStepDone, mark_batch) : write_step_reply(reply, kLocksLost);
 }
 
 void TransactionParticipant::note_write() {
   CAIRN_ASSERT_MSG(!is_locked_for_snapshot() || locks_.of_whole_range()->intent_order == 0,
                    "the locks of an intent would lapse");
-  if (is_locked_for_snapshot()) release(*locks_.of_whole_range());
+  if (is_locked_for_snapshot()) release_locks(*locks_.of_whole_range());
 }
 
 // ---- holders ----
@@ -579,7 +583,7 @@ std::string TransactionParticipant::next_lock_token() {
   return token;
 }
 
-LockTable::Holder* TransactionParticipant::holder_of(const TransactionStep& step) {
+LockTable::Holder* TransactionParticipant::find_holder_by_step_token(const TransactionStep& step) {
   Holder* holder = locks_.find(step.id);
   return holder != nullptr && holder->token == step.token ? holder : nullptr;
 }
@@ -593,16 +597,16 @@ void TransactionParticipant::convert_locks_to_intent(Holder& holder, std::string
   holder.anchor = anchor;
 }
 
-void TransactionParticipant::release(const Holder& holder) {
-  locks_.remove(holder);
+void TransactionParticipant::release_locks(const Holder& holder) {
+  locks_.remove_holder_and_locks(holder);
   released_ = true;
   replica_.touch();
 }
 
 template <class Test>
-void TransactionParticipant::release_if(Test test) {
+void TransactionParticipant::release_unprepared_locks_if(Test test) {
   for (auto next = locks_.holders().begin(); next != locks_.holders().end();) {
-    if (const Holder& holder = (next++)->second; holder.intent_order == 0 && test(holder)) release(holder);
+    if (const Holder& holder = (next++)->second; holder.intent_order == 0 && test(holder)) release_locks(holder);
   }
 }
 
@@ -612,17 +616,17 @@ void TransactionParticipant::note_effects(const CommandCall& call, std::string_v
   if (!change_waiters_.empty())
     change_waiters_.wake_waiters_of_written_keys(
         operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
-  if (is_locked_for_snapshot() && !only_reads(call) && !is_transaction_step(*call.spec)) note_write();
+  if (is_locked_for_snapshot() && !is_read_or_shared_lock(call) && !is_transaction_step(*call.spec)) note_write();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }
 
 void TransactionParticipant::break_shared_locks(std::string_view key) {
   for (const Holder* holder = locks_.conflicting_holder(key, false);
        holder != nullptr && holder->mode == LockMode::kShared; holder = locks_.conflicting_holder(key, false))
-    release(*holder);
+    release_locks(*holder);
 }
 
-void TransactionParticipant::set_write_holder(uint64_t id) {
+void TransactionParticipant::set_range_write_lock_holder(uint64_t id) {
   CAIRN_ASSERT_MSG((id == 0) != (write_holder_ == 0), "a range has one write hold at a time");
   write_holder_ = id;
   released_ = released_ || id == 0;
@@ -630,14 +634,17 @@ void TransactionParticipant::set_write_holder(uint64_t id) {
 }
 
 void TransactionParticipant::drop_origin(NodeId node) {
-  release_if([&](const Holder& holder) { return origin_of(holder.id) == node; });
-  for (auto& [id, holder] : locks_.holders()) holder.lease_end = origin_of(id) == node ? 0 : holder.lease_end;
-  for (auto& [id, decision] : decisions_) decision.due = origin_of(id) == node ? 0 : decision.due;
+  release_unprepared_locks_if([&](const Holder& holder) { return coordinator_of_transaction(holder.id) == node; });
+  for (auto& [id, holder] : locks_.holders())
+    holder.lease_end = coordinator_of_transaction(id) == node ? 0 : holder.lease_end;
+  for (auto& [id, decision] : decisions_) decision.due = coordinator_of_transaction(id) == node ? 0 : decision.due;
 }
 
-bool TransactionParticipant::node_blocks_waiting_commands(NodeId node) const {
+bool TransactionParticipant::has_waiters_blocked_by_node(NodeId node) const {
   if (queues_.held(WaitsFor::kLock) == 0) return false;
-  const auto is_its = [node](const Holder* holder) { return holder != nullptr && origin_of(holder->id) == node; };
+  const auto is_its = [node](const Holder* holder) {
+    return holder != nullptr && coordinator_of_transaction(holder->id) == node;
+  };
   const auto is_locked_by_it = [&](const std::string& key) { return is_its(locks_.conflicting_holder(key, false)); };
   return std::ranges::any_of(queues_.all(), [&](const auto& entry) {
     const WaitingCommand& waiting = entry.second;
@@ -658,7 +665,7 @@ size_t TransactionParticipant::kill_scripts() {
   return killed;
 }
 
-std::vector<TransactionParticipant::Overdue> TransactionParticipant::take_overdue() {
+std::vector<TransactionParticipant::Overdue> TransactionParticipant::collect_overdue_transactions() {
   std::vector<Overdue> overdue;
   const Instant now = replica_.loop.now();
   for (auto& [id, holder] : locks_.holders()) {

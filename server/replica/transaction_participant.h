@@ -12,8 +12,8 @@
 // 1. Both leaders lock their key, and answer with its rows and a token.
 // 2. Range 4 gets the prepare step, and commits an intent that holds a = 1. GET a waits from the lock on.
 // 3. Range 9 gets the prepare step, and commits b = 2 and the decision in one entry. Then node 1 dies.
-// 4. Nobody renews the lease in range 4, so take_overdue() reports the intent. IntentResolver asks range 9, hears
-//    "committed", and resolves the intent. Range 4 writes a = 1 and unlocks, and the GET answers 1.
+// 4. Nobody renews the lease in range 4, so collect_overdue_transactions() reports the intent. IntentResolver asks
+//    range 9, hears "committed", and resolves the intent. Range 4 writes a = 1 and unlocks, and the GET answers 1.
 // Had node 1 died before step 3, range 9 would have answered "aborted", and range 4 would have dropped the intent.
 #pragma once
 
@@ -46,7 +46,7 @@ class TransactionParticipant {
 
   void begin();  // Takes over the prepared transactions and commit decisions that earlier leaders have left.
   // Hands the requests of blocked clients that wait for a key to change on to the next leader.
-  void end(ReplyGate::Leftovers& left);
+  void hand_over_key_change_waiters(ReplyGate::Leftovers& leftovers);
   bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
   bool idle() const {
     return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken() && killed_.empty();
@@ -73,11 +73,11 @@ class TransactionParticipant {
   // The id of the long command that blocks all other writes (the write hold), or 0. Reads continue, and so do
   // transactions that already have locks here, so the holder's run still has to be validated.
   uint64_t write_holder() const { return write_holder_; }
-  void set_write_holder(uint64_t id);
+  void set_range_write_lock_holder(uint64_t id);
   void break_shared_locks(std::string_view key);  // The readers that lose their locks begin again.
   // Makes the command wait for a lock. It gets an error instead if a prepared or decided transaction has blocked it for
   // as long as the setting cluster.wait_for_leader.
-  void wait_for_lock(WaitingCommand& waiting);
+  void wait_for_lock_or_fail(WaitingCommand& waiting);
   void await_release(WaitingCommand& waiting);  // The command is tried again when a lock or the write hold has ended.
 
   // Runs one step of a transaction or of a cluster-wide snapshot.
@@ -88,20 +88,20 @@ class TransactionParticipant {
 
   void retry_lock_waiters();  // Runs at the end of an event loop iteration, and tries the commands again whose locks
                               // may be free.
-  void tick();                // Ends the locks and waits whose time is over.
+  void expire_locks_and_waiters();  // Ends the locks and waits whose time is over.
   // Refuses new transactions for a while, and drops the locks of those that have not prepared their writes. True: no
   // lock or decision is left. A split, a freeze or a flush calls this again and again until it is true.
   bool try_drain_transactions();
   // Reports that a node which coordinates transactions is lost. Its unprepared transactions lose their locks, and
-  // take_overdue() reports the prepared and the decided ones.
+  // collect_overdue_transactions() reports the prepared and the decided ones.
   void drop_origin(NodeId node);
   // Whether a transaction that `node` coordinates has a lock for which a command of another node waits.
-  bool node_blocks_waiting_commands(NodeId node) const;
+  bool has_waiters_blocked_by_node(NodeId node) const;
   // Marks the transactions that run a long script and have not prepared, and returns their number. None of them
   // commits.
   size_t kill_scripts();
   // Returns the transactions whose coordinator is silent. Each is returned again every second until it is finished.
-  std::vector<Overdue> take_overdue();
+  std::vector<Overdue> collect_overdue_transactions();
 
  private:
   using Holder = LockTable::Holder;
@@ -128,28 +128,29 @@ class TransactionParticipant {
   void try_lock_without_waiting(WaitingCommand& waiting);
   Instant last_renewed_at(std::string_view id, Instant arrived) const;
   bool can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder);
-  KeyNames redeem_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
+  KeyNames consume_key_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
   ReplyDelivery read_locked_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  ReplyDelivery prepare(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery write_intent_or_commit(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void advance_script_clock(const TransactionStep& step);
   bool used_outdated_indexes(const TransactionStep& step);
   ReplyDelivery commit_or_abort_intent(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  ReplyDelivery forget_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
-  ReplyDelivery give_up_locks(const CommandCall& call, RespWriter& reply);
-  std::string_view drain_for_snapshot(const TransactionStep& step);
-  std::string write_snapshot_marker(const TransactionStep& step);
+  ReplyDelivery delete_commit_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  ReplyDelivery release_locks_or_report_outcome(const CommandCall& call, RespWriter& reply);
+  std::string_view drain_transactions_for_snapshot(const TransactionStep& step);
+  std::string lock_and_write_snapshot_marker(const TransactionStep& step);
   ReplyDelivery release_snapshot_lock(const CommandCall& call, RespWriter& reply);
   ReplyDelivery await_key_change(const CommandCall& call, RespWriter& reply);
   std::string_view renew_lock_lease(const TransactionStep& step);
-  ReplyDelivery reply_once_confirmed(const CommandCall& call, RespWriter& reply, std::string_view text,
-                                     uint64_t seen_batch);
+  ReplyDelivery reply_after_leadership_check(const CommandCall& call, RespWriter& reply, std::string_view text,
+                                             uint64_t seen_batch);
 
   std::string next_lock_token();
-  Holder* holder_of(const TransactionStep& step);  // Null: the step's token names no locks of this leader.
+  // Null: the step's token names no locks of this leader.
+  Holder* find_holder_by_step_token(const TransactionStep& step);
   void convert_locks_to_intent(Holder& holder, std::string_view anchor);
-  void release(const Holder& holder);
+  void release_locks(const Holder& holder);
   template <class Test>
-  void release_if(Test test);  // Releases the holders that pass the test, except those with an intent.
+  void release_unprepared_locks_if(Test test);  // Releases the holders that pass the test, except those with an intent.
 
   ReplicaState& replica_;
   CommandRunner& runner_;

@@ -26,64 +26,67 @@ constexpr std::string_view kReplyTooLongForPeer =
     "the one that leads the key's range, cannot take: ask the other node, or for the reply in parts\r\n";
 }  // namespace
 
-void ForwardedCommandServer::connection_lost(NodeId peer, Channel channel) {
+void ForwardedCommandServer::drop_connection_state(NodeId peer, Channel channel) {
   if (channel == Channel::kLarge) {
-    long_replies_.forget(peer);
+    long_replies_.drop_replies_to_peer(peer);
   } else if (channel == Channel::kData) {
-    refused_.forget(peer);
+    refused_.clear_refusals_of_node(peer);
     deferred_forwards_.erase(peer);
-    texts_.forget(peer);
+    texts_.drop_texts_of_peer(peer);
     account_script_memory();
   }
 }
 
 // Large replies must not pile up for a peer faster than it takes them.
-bool ForwardedCommandServer::must_defer(NodeId from) const {
+bool ForwardedCommandServer::has_excess_reply_backlog(NodeId from) const {
   return deferred_forwards_.contains(from) || sender_.queued(relay_.first_hop_for_reply(from)) > kReplyQueueMax ||
          long_replies_.bytes() > kReplyBytesMax;
 }
 
-void ForwardedCommandServer::on_forward(const PeerIdentity& from, const SharedBytes& bytes) {
+void ForwardedCommandServer::dispatch_or_defer_frame(const PeerIdentity& from, const SharedBytes& bytes) {
   const auto kind = static_cast<FrameKind>(frame_kind(bytes.view()));
-  bool defers = must_defer(from.node);
-  if (kind == FrameKind::kWithdraw) return defers ? defer(from, bytes) : on_withdraw(from, bytes);
+  bool defers = has_excess_reply_backlog(from.node);
+  if (kind == FrameKind::kWithdraw)
+    return defers ? queue_frame_for_retry(from, bytes) : cancel_closed_client_commands(from, bytes);
   relay_.forget_features_if_restarted(from);
-  if (kind != FrameKind::kCommandBundle) return defers ? defer(from, bytes) : handle_frame(from, bytes.view());
+  if (kind != FrameKind::kCommandBundle)
+    return defers ? queue_frame_for_retry(from, bytes) : run_command_or_cache_script(from, bytes.view());
   uint64_t looked_at = answered_bytes_;
   for_each_bundled(bytes.view(), [&](std::string_view frame) {
     if (!defers && answered_bytes_ - looked_at > kAnsweredBetweenLooks) {
       looked_at = answered_bytes_;
-      defers = must_defer(from.node);
+      defers = has_excess_reply_backlog(from.node);
     }
-    if (!defers) return handle_frame(from, frame);
-    defer(from, bytes.slice(static_cast<size_t>(frame.data() - bytes.view().data()), frame.size()));
+    if (!defers) return run_command_or_cache_script(from, frame);
+    queue_frame_for_retry(from, bytes.slice(static_cast<size_t>(frame.data() - bytes.view().data()), frame.size()));
   });
 }
 
-void ForwardedCommandServer::defer(const PeerIdentity& from, SharedBytes bytes) {
+void ForwardedCommandServer::queue_frame_for_retry(const PeerIdentity& from, SharedBytes bytes) {
   deferred_forwards_[from.node].emplace_back(from, std::move(bytes));
   if (std::exchange(deferred_armed_, true)) return;
   loop_.run_after(kReplyQueueLook, [this] {
     deferred_armed_ = false;
     for (const auto& [node, frames] : std::exchange(deferred_forwards_, {})) {
-      for (const auto& [sender, frame] : frames) on_forward(sender, frame);
+      for (const auto& [sender, frame] : frames) dispatch_or_defer_frame(sender, frame);
     }
   });
 }
 
 // Refuses a forwarded command, which its origin will retry. Later commands of the same connection are refused too, to
 // keep their order.
-void ForwardedCommandServer::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
+void ForwardedCommandServer::refuse_command_and_stream(const ReplyTarget& target, RangeId range, NodeId leader) {
   refused_.mark_stream_refused(target, range);
-  if (target.trace != 0) loop_.traces().add_reply(target.trace, TraceStepKind::kRefused, target.node, target.id);
+  if (target.trace != 0)
+    loop_.traces().record_forwarded_reply(target.trace, TraceStepKind::kRefused, target.node, target.id);
   relay_.send_reply(target.node, {target.id, ForwardReplyFrame::Status::kRefused, leader, {}});
 }
 
-void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedBytes& bytes) {
+void ForwardedCommandServer::cancel_closed_client_commands(const PeerIdentity& from, const SharedBytes& bytes) {
   const auto frame = WithdrawFrame::decode(bytes.view());
   if (!frame) return;
   range_router_.withdraw(from.node, frame->session, frame->gone);
-  if (frame->gone) long_replies_.forget(from.node, frame->session);
+  if (frame->gone) long_replies_.drop_replies_to_session(from.node, frame->session);
   const auto deferred = deferred_forwards_.find(from.node);
   if (deferred == deferred_forwards_.end()) return;
   if (frame->gone) {
@@ -98,34 +101,35 @@ void ForwardedCommandServer::on_withdraw(const PeerIdentity& from, const SharedB
   }
 }
 
-void ForwardedCommandServer::handle_frame(const PeerIdentity& from, std::string_view bytes) {
+void ForwardedCommandServer::run_command_or_cache_script(const PeerIdentity& from, std::string_view bytes) {
   const auto kind = static_cast<FrameKind>(frame_kind(bytes));
-  if (kind == FrameKind::kForwardWithoutTexts) return handle_frame_without_texts(from, bytes);
+  if (kind == FrameKind::kForwardWithoutTexts) return restore_script_texts_and_run(from, bytes);
   if (kind == FrameKind::kScriptText) {
-    if (const auto text = ScriptTextFrame::decode(bytes)) texts_.add(from.node, *text);
+    if (const auto text = ScriptTextFrame::decode(bytes)) texts_.cache_script_text(from.node, *text);
     return account_script_memory();
   }
   ForwardFrame frame;
   frame.argv.swap(spare_argv_);
-  if (frame.read(bytes)) run_forward(from, frame, nullptr);
+  if (frame.read(bytes)) run_forwarded_command(from, frame, nullptr);
   if (frame.argv.capacity() <= kSpareArgumentsMax) spare_argv_.swap(frame.argv);
 }
 
-void ForwardedCommandServer::handle_frame_without_texts(const PeerIdentity& from, std::string_view bytes) {
+void ForwardedCommandServer::restore_script_texts_and_run(const PeerIdentity& from, std::string_view bytes) {
   const auto outer = ForwardWithoutTextsFrame::decode(bytes);
   const auto frame = outer ? ForwardFrame::decode(outer->inner) : std::nullopt;
   if (!frame) return;
   const std::shared_ptr<LongCommand> whole = texts_.restore_script_texts(from.node, frame->argv, outer->gaps);
-  run_forward(from, *frame, &whole);
+  run_forwarded_command(from, *frame, &whole);
 }
 
 void ForwardedCommandServer::account_script_memory() {
   node_.memory->reserve(texts_memory_, MemoryConsumer::kConnections, texts_.bytes());
 }
 
-// `whole` is null if the frame has all words. It points to null if a text is missing, and then the command is refused.
-void ForwardedCommandServer::run_forward(const PeerIdentity& from, const ForwardFrame& frame,
-                                         const std::shared_ptr<LongCommand>* whole) {
+// `restored_command` is null if the frame has all words. It points to null if a text is missing, and then the command
+// is refused.
+void ForwardedCommandServer::run_forwarded_command(const PeerIdentity& from, const ForwardFrame& frame,
+                                                   const std::shared_ptr<LongCommand>* restored_command) {
   const ReplyTarget target{{ReplyTarget::Kind::kPeer, from.node, frame.request, frame.session, frame.epoch},
                            frame.consistency,
                            frame.terms.has_value(),
@@ -134,9 +138,10 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const Forward
   Replica* replica = ranges_.find(frame.range);
   KeyPlace place{replica != nullptr ? replica->keyspace() : KeyspaceId{}, frame.slot, frame.database};
   place.needs_all_keys = frame.needs_all_keys;
-  const bool lacks_text = whole != nullptr && !*whole;
-  const Argv argv = whole == nullptr || lacks_text ? frame.argv : (*whole)->argv();
-  const CommandCall call{find_any_command(argv.front()), argv, place, frame.proto, target, whole};
+  const bool lacks_text = restored_command != nullptr && !*restored_command;
+  const Argv argv = restored_command == nullptr || lacks_text ? frame.argv : (*restored_command)->argv();
+  const CommandCall call{
+      find_client_or_internal_command(argv.front()), argv, place, frame.proto, target, restored_command};
   if (target.trace != 0 && call.spec != nullptr) [[unlikely]] {
     loop_.traces().add_arrival(target.trace, frame.range, from.node, call_noun(*call.spec),
                                message_id(TracedMessage::kCommand, frame.request));
@@ -148,12 +153,12 @@ void ForwardedCommandServer::run_forward(const PeerIdentity& from, const Forward
   const bool barred = leads && frame.terms && !replica->admits(target, frame.terms->term, frame.terms->floor);
   range_router_.run_or_refuse_forwarded(
       frame.range, replica, call,
-      refused_.is_stream_refused(target, frame.range) || barred || lacks_text || may_be_abandoned(call));
+      refused_.is_stream_refused(target, frame.range) || barred || lacks_text || is_write_after_process_stall(call));
 }
 
 // After this process has stalled, a WithdrawFrame for the write may still be unread in the socket. So the write is
 // refused, and its origin sends it again only if the client still waits.
-bool ForwardedCommandServer::may_be_abandoned(const CommandCall& call) {
+bool ForwardedCommandServer::is_write_after_process_stall(const CommandCall& call) {
   if (call.spec == nullptr || (call.spec->flags & kWrite) == 0) return false;
   (void)standstill_.look(loop_.now());
   return standstill_.has_backlog();
@@ -173,15 +178,15 @@ void ForwardedCommandServer::send_term_and_commit_index(const Replica& leader, N
   send_along_reply_route(origin, KnownLogFrame{leader.range(), core.term(), commit}.encode());
 }
 
-void ForwardedCommandServer::answer(const ReplyTarget& target, std::string_view reply) {
+void ForwardedCommandServer::send_reply_to_origin(const ReplyTarget& target, std::string_view reply) {
   if (target.trace != 0) [[unlikely]]
-    loop_.traces().add_reply(target.trace, TraceStepKind::kReplySent, target.node, target.id);
+    loop_.traces().record_forwarded_reply(target.trace, TraceStepKind::kReplySent, target.node, target.id);
   answered_bytes_ += reply.size();
   const bool pieces = reply.size() > LargeReplySender::kPieceBytes && relay_.supports_reply_pieces(target.node);
   if (pieces && reply.size() <= kReplyBytesMax) {
-    long_replies_.add(target.node, target.sequence, target.id, std::string(reply));
+    long_replies_.queue_reply(target.node, target.sequence, target.id, std::string(reply));
     node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
-    if (!long_replies_armed_) send_long_replies();
+    if (!long_replies_armed_) send_large_reply_fragments();
     return;
   }
   static const std::string kTooLong = error_reply(kReplyTooLong);
@@ -198,14 +203,15 @@ void ForwardedCommandServer::send_queued_keepalive(const ReplyTarget& target) {
 }
 
 // Sends as many fragments of large replies as the send queues allow, and sets a timer for the rest.
-void ForwardedCommandServer::send_long_replies() {
-  long_replies_.send_next([this](NodeId to) { return sender_.queued(relay_.first_hop_for_reply(to), Channel::kLarge); },
-                          [this](NodeId to, std::string frame) {
-                            relay_.send({to, relay_.first_hop_for_reply(to), true}, std::move(frame));
-                          });
+void ForwardedCommandServer::send_large_reply_fragments() {
+  long_replies_.send_next_fragments(
+      [this](NodeId to) { return sender_.queued(relay_.first_hop_for_reply(to), Channel::kLarge); },
+      [this](NodeId to, std::string frame) {
+        relay_.send({to, relay_.first_hop_for_reply(to), true}, std::move(frame));
+      });
   node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
   long_replies_armed_ = !long_replies_.empty();
-  if (long_replies_armed_) loop_.run_after(kLongReplyLook, [this] { send_long_replies(); });
+  if (long_replies_armed_) loop_.run_after(kLongReplyLook, [this] { send_large_reply_fragments(); });
 }
 
 void ForwardedCommandServer::send_along_reply_route(NodeId to, std::string frame) {

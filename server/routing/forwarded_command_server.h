@@ -22,28 +22,29 @@ class ForwardedCommandServer : DataPlanePart {
       : DataPlanePart(part), range_router_(range_router), ranges_(ranges), relay_(relay) {}
 
   // Takes a command, a bundle of commands, or the text of a script.
-  void on_forward(const PeerIdentity& from, const SharedBytes& bytes);
-  void on_withdraw(const PeerIdentity& from, const SharedBytes& bytes);
+  void dispatch_or_defer_frame(const PeerIdentity& from, const SharedBytes& bytes);
+  void cancel_closed_client_commands(const PeerIdentity& from, const SharedBytes& bytes);
   void tick() { (void)standstill_.look(loop_.now()); }
-  void connection_lost(NodeId peer, Channel channel);
-  void answer(const ReplyTarget& target, std::string_view reply);
+  void drop_connection_state(NodeId peer, Channel channel);
+  void send_reply_to_origin(const ReplyTarget& target, std::string_view reply);
   void send_queued_keepalive(const ReplyTarget& target);  // See ReplicaReplies::send_queued_keepalive().
-  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  void refuse_command_and_stream(const ReplyTarget& target, RangeId range, NodeId leader);
   // Refuses the later commands that the same connection has forwarded for this range. It sends no answer itself.
   void refuse_behind(const ReplyTarget& target, RangeId range) { refused_.mark_stream_refused(target, range); }
   bool owes_answers() const { return !deferred_forwards_.empty() || !long_replies_.empty(); }
 
  private:
-  bool must_defer(NodeId from) const;
-  void defer(const PeerIdentity& from, SharedBytes bytes);
-  void handle_frame(const PeerIdentity& from, std::string_view bytes);
-  void handle_frame_without_texts(const PeerIdentity& from, std::string_view bytes);
-  void run_forward(const PeerIdentity& from, const ForwardFrame& frame, const std::shared_ptr<LongCommand>* whole);
+  bool has_excess_reply_backlog(NodeId from) const;
+  void queue_frame_for_retry(const PeerIdentity& from, SharedBytes bytes);
+  void run_command_or_cache_script(const PeerIdentity& from, std::string_view bytes);
+  void restore_script_texts_and_run(const PeerIdentity& from, std::string_view bytes);
+  void run_forwarded_command(const PeerIdentity& from, const ForwardFrame& frame,
+                             const std::shared_ptr<LongCommand>* restored_command);
   void account_script_memory();
-  bool may_be_abandoned(const CommandCall& call);
+  bool is_write_after_process_stall(const CommandCall& call);
   void send_term_and_commit_index(const Replica& leader, NodeId origin, const ForwardFrame::Terms* known = nullptr);
   void send_along_reply_route(NodeId to, std::string frame);
-  void send_long_replies();
+  void send_large_reply_fragments();
 
   RangeRouter& range_router_;
   Ranges& ranges_;

@@ -22,11 +22,11 @@ class WrittenRows {
  public:
   enum class Share : uint8_t { kNone, kPart, kAll };
   void add(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
-    auto [start, end] = bounds_of(keyspace, span);
+    auto [start, end] = row_key_bounds_of_span(keyspace, span);
     by_end_.emplace(std::move(end), std::move(start));
   }
   Share share_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) const {
-    const auto [start, end] = bounds_of(keyspace, span);
+    const auto [start, end] = row_key_bounds_of_span(keyspace, span);
     auto next = by_end_.upper_bound(start);
     if (next == by_end_.end() || next->second >= end) return Share::kNone;
     std::string_view reached = start;
@@ -48,8 +48,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
   void begin() {
     CAIRN_ASSERT_MSG(open_ == 0, "a round begins only when the last one has ended");
     if (!writes_) replies_.clear();
-    error_ = range_router_.ranges_known(keyspace_) ? "" : kReshaped;
-    if (range_router_.deleted(keyspace_)) error_ = kKeyspaceDeleted;
+    error_ = range_router_.has_complete_range_map(keyspace_) ? "" : kReshaped;
+    if (range_router_.is_keyspace_deleted(keyspace_)) error_ = kKeyspaceDeleted;
     std::vector<sharding::RangeMap::Span> spans;
     for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace_)) {
       const WrittenRows::Share written = written_.share_of(keyspace_, span);
@@ -86,7 +86,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     const CommandCall call =
         call_of(part, argv, [self = shared_from_this(), span](std::string_view reply) { self->take(span, reply); });
     const bool of_client = question_.call.target.kind == ReplyTarget::Kind::kSession;
-    range_router_.route(stream_of(of_client ? question_.call.target : call.target), span.range, call, deadline_);
+    range_router_.run_locally_or_forward(stream_of(of_client ? question_.call.target : call.target), span.range, call,
+                                         deadline_);
   }
 
   void queue(ChainPointer chain) {
@@ -116,7 +117,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
       self->take_page(chain, reply);
     });
     ++pages_open_;
-    range_router_.route(stream_of(call.target), range_router_.range_at(call).value_or(kAnyRange), call);
+    range_router_.run_locally_or_forward(stream_of(call.target), range_router_.range_at(call).value_or(kAnyRange),
+                                         call);
   }
 
   void take_page(const ChainPointer& chain, std::string_view reply) {
@@ -169,7 +171,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     if (--open_ > 0) return;
     if (error_.empty()) return question_.done(replies_, {});
     // The keyspace is gone, so partial effects do not matter.
-    if (range_router_.deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);
+    if (range_router_.is_keyspace_deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);
     if (paged_ || outcome_of(error_) != Outcome::kRangeChanged || !learns_of_changes() ||
         !range_router_.awaited(question_.call.target))
       return question_.done(replies_,
@@ -198,7 +200,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
 };
 }  // namespace
 
-std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
+std::pair<std::string, std::string> row_key_bounds_of_span(KeyspaceId keyspace, const sharding::RangeMap::Span& span) {
   if (is_ordered(keyspace)) return {span.start_key, span.end_key};
   return {sharding::slot_bound(keyspace, span.first_slot), sharding::slot_bound(keyspace, span.last_slot + 1)};
 }

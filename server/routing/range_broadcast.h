@@ -39,7 +39,7 @@ struct RangeBroadcast {
   bool repeatable = false;  // The write may run twice, so it is asked again like a read.
 };
 // The row keys that bound a span: the first is included, the second is not.
-std::pair<std::string, std::string> bounds_of(KeyspaceId keyspace, const sharding::RangeMap::Span& span);
+std::pair<std::string, std::string> row_key_bounds_of_span(KeyspaceId keyspace, const sharding::RangeMap::Span& span);
 void broadcast_to_ranges(const Loop& loop, const Ranges& ranges, RangeRouter& range_router, RangeBroadcast question);
 
 }  // namespace cairn::server

@@ -22,7 +22,7 @@ constexpr Duration kStallMin = 5 * kSecond;
 constexpr size_t kSpareReplyMax = 64U << 10U;
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
 
-void count_indeterminate(std::string_view reply, IndeterminateMetrics& metrics) {
+void record_indeterminate_metrics(std::string_view reply, IndeterminateMetrics& metrics) {
   const Outcome outcome = outcome_of(reply);
   if (outcome == Outcome::kShortOfCopies) metrics.durability.add_owned();
   if (outcome == Outcome::kUnknown) (tells_of_silence(reply) ? metrics.no_majority : metrics.cannot_tell).add_owned();
@@ -44,15 +44,16 @@ RangeRouter::RangeRouter(const DataPlanePart& part, Ranges& ranges, ConvergentRa
 
 // ---- routing commands ----
 
-bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
+bool RangeRouter::route_client_command(const CommandCall& call, RespWriter& reply) {
   const uint64_t session = call.target.id;
   const KeyPlace place = call.place;
-  Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, ordering_key(call)) : ranges_.at(place);
+  Replica* replica =
+      is_ordered(place.keyspace) ? ranges_.find_replica_for_key(place, ordering_key(call)) : ranges_.at(place);
   const bool reading = replica != nullptr && follower_reads_.busy(session, replica->range());
   if (replica != nullptr && replica->leads() && !reading && !forwarding_.busy(session, replica->range())) {
     counters_.commands_local.add_owned();
     follower_reads_.passed_by(session, replica->range());
-    return run_here(*replica, call, reply);
+    return run_on_replica(*replica, call, reply);
   }
   if (replica != nullptr) {
     // A leader that takes no commands just now may still have earlier ones of this connection in its queues. A read
@@ -69,57 +70,60 @@ bool RangeRouter::execute(const CommandCall& call, RespWriter& reply) {
     return false;
   }
   if (replica == nullptr) replica = ranges_.find(*range);
-  if (replica != nullptr && replica->leads()) return route(session, *range, call, reply);
+  if (replica != nullptr && replica->leads()) return run_locally_or_forward(session, *range, call, reply);
   forwarding_.add_located(session, *range, call);
   return false;
 }
 
 std::string RangeRouter::convergent_admission_error(CommandCall& call) {
-  return convergent_.admission_error(call, range_at(call).value_or(kAnyRange));
+  return convergent_.check_mergeable_and_pin_session(call, range_at(call).value_or(kAnyRange));
 }
 
-bool RangeRouter::execute_convergent(const CommandCall& call, RespWriter& reply) {
+bool RangeRouter::route_convergent_command(const CommandCall& call, RespWriter& reply) {
   const uint64_t session = call.target.id;
   const RangeId range = range_at(call).value_or(kAnyRange);
-  if (!forwarding_.busy(session, range) && !leads(range) && convergent_.is_behind(call) &&
-      convergent_.execute(call, range))
+  if (!forwarding_.busy(session, range) && !leads(range) && convergent_.has_earlier_call_on_key(call) &&
+      convergent_.try_coordinate_command(call, range))
     return false;
-  return route(session, range, call, reply);
+  return run_locally_or_forward(session, range, call, reply);
 }
 
-bool RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline) {
+bool RangeRouter::run_locally_or_forward(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply,
+                                         Instant deadline) {
   Replica* replica = ranges_.find(range);
-  if (can_run_locally(replica, call) && !forwarding_.busy(stream, range)) return run_here(*replica, call, reply);
+  if (can_run_locally(replica, call) && !forwarding_.busy(stream, range)) return run_on_replica(*replica, call, reply);
   forwarding_.add(stream, range, call, deadline);
   return false;
 }
 
-void RangeRouter::route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline) {
+void RangeRouter::run_locally_or_forward(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline) {
   std::string bytes;
   RespWriter reply(bytes, call.proto);
-  if (route(stream, range, call, reply, deadline)) deliver(call.target, bytes);
+  if (run_locally_or_forward(stream, range, call, reply, deadline)) deliver(call.target, bytes);
 }
 
 void RangeRouter::run_or_refuse_forwarded(RangeId range, Replica* replica, const CommandCall& call,
                                           bool behind_refusal) {
   if (call.spec == nullptr || behind_refusal || !can_run_locally(replica, call))
-    return refuse(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
+    return refuse_with_leader_hint(call.target, range, replica != nullptr ? replica->core().leader() : NodeId{});
   std::string bytes = std::move(spare_reply_);
   bytes.clear();
-  if (RespWriter reply(bytes, call.proto); run_here(*replica, call, reply)) deliver(call.target, bytes);
+  if (RespWriter reply(bytes, call.proto); run_on_replica(*replica, call, reply)) deliver(call.target, bytes);
   if (bytes.capacity() <= kSpareReplyMax) spare_reply_ = std::move(bytes);
 }
 
-void RangeRouter::refuse(const ReplyTarget& target, RangeId range, NodeId leader) {
-  peer_commands_.refuse(target, range, is_convergent(range) ? convergent_.alternative_coordinator(range) : leader);
+void RangeRouter::refuse_with_leader_hint(const ReplyTarget& target, RangeId range, NodeId leader) {
+  peer_commands_.refuse_command_and_stream(target, range,
+                                           is_convergent(range) ? convergent_.alternative_coordinator(range) : leader);
 }
 
 void RangeRouter::ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline) {
   call.target.reply_to(register_reply_callback(std::move(done)));
-  route(stream_of(call.target), range, call, deadline);
+  run_locally_or_forward(stream_of(call.target), range, call, deadline);
 }
 
-void RangeRouter::ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument) {
+void RangeRouter::send_command_to_leader(const CommandSpec& spec, RangeId range, ReplyDone done,
+                                         std::string_view argument) {
   const std::string_view argv[] = {spec.name, argument};
   ask({&spec, Argv(argv).first(argument.empty() ? 1 : 2), {}, 2, {}}, range, std::move(done));
 }
@@ -132,15 +136,16 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   if (target.kind == Kind::kPeer) {
     // A leader also returns commands while it logs a split or a similar change. It names itself, so that the origin
     // does not conclude that the range has no leader.
-    if (is_elected(range)) return refuse(target, range, node_.identity.node);
-    return refuse(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
+    if (is_elected_leader(range)) return refuse_with_leader_hint(target, range, node_.identity.node);
+    return refuse_with_leader_hint(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   }
   if (target.kind == Kind::kStep || call.spec == &kEvictCommand) return deliver(target, kCallbackLost);
   forwarding_.note_leader_search(target);
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
 }
 
-void RangeRouter::doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) {
+void RangeRouter::resolve_in_doubt_write(const CommandCall& call, RangeId range, const InDoubtWrite& doubt,
+                                         std::string reply) {
   // The next leader measures the range and evicts anew.
   if (call.spec == &kEvictCommand) return deliver(call.target, kCallbackLost);
   if (awaited(call.target))
@@ -165,21 +170,22 @@ bool RangeRouter::can_run_locally(const Replica* replica, const CommandCall& cal
   if (replica == nullptr) return false;
   if (!replica->convergent()) return replica->leads() && is_within_bounds(*replica, call);
   const RangeId range = replica->range();
-  return call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.coordinates(range) : leads(range);
+  return call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.can_coordinate(range) : leads(range);
 }
 
-bool RangeRouter::is_elected(RangeId range) const {
+bool RangeRouter::is_elected_leader(RangeId range) const {
   const Replica* replica = ranges_.find(range);
   return replica != nullptr && !replica->convergent() && replica->is_elected();
 }
 
 bool RangeRouter::is_behind(const OwnedCommand& command) const {
   std::vector<std::string_view> argv;
-  return command.target().kind == ReplyTarget::Kind::kSession && convergent_.is_behind(command.call(argv));
+  return command.target().kind == ReplyTarget::Kind::kSession &&
+         convergent_.has_earlier_call_on_key(command.call(argv));
 }
 
 bool RangeRouter::counts_as_led(RangeId range) const {
-  if (is_elected(range)) return true;
+  if (is_elected_leader(range)) return true;
   if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
   if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges()) return true;
@@ -199,11 +205,12 @@ bool RangeRouter::is_convergent(RangeId range) const {
 
 bool RangeRouter::execute_here(RangeId range, const CommandCall& call, std::string& bytes) {
   RespWriter reply(bytes, call.proto);
-  return run_here(*ranges_.find(range), call, reply);
+  return run_on_replica(*ranges_.find(range), call, reply);
 }
 
-[[gnu::always_inline]] inline bool RangeRouter::run_here(Replica& replica, const CommandCall& call, RespWriter& reply) {
-  if (replica.convergent() && convergent_.execute(call, replica.range())) return false;
+[[gnu::always_inline]] inline bool RangeRouter::run_on_replica(Replica& replica, const CommandCall& call,
+                                                               RespWriter& reply) {
+  if (replica.convergent() && convergent_.try_coordinate_command(call, replica.range())) return false;
   const bool replied = replica.execute(call, reply);
   if (call.served_at != nullptr) *call.served_at = replica.served_at();
   if (replied) return true;
@@ -246,7 +253,7 @@ NodeId RangeRouter::leader_of(RangeId range) {
 }
 
 void RangeRouter::learn_leader(RangeId range, NodeId leader) {
-  if (is_convergent(range)) return convergent_.on_coordinator_refused(range, leader);
+  if (is_convergent(range)) return convergent_.record_coordinator_hint(range, leader);
   if (leader.value != 0 && leader != node_.identity.node) {
     leader_hints_[range] = leader;
   } else {
@@ -254,34 +261,34 @@ void RangeRouter::learn_leader(RangeId range, NodeId leader) {
   }
 }
 
-std::optional<RangeId> RangeRouter::range_at(KeyPlace place, std::string_view key) const {
+std::optional<RangeId> RangeRouter::find_range_for_key(KeyPlace place, std::string_view key) const {
   const Replica* replica = ranges_.at(place);
   return replica != nullptr ? replica->range() : ranges_.map().locate(place, key);
 }
 
-bool RangeRouter::ranges_known(KeyspaceId keyspace) const {
+bool RangeRouter::has_complete_range_map(KeyspaceId keyspace) const {
   return node_.directory_loaded && ranges_.map().covers(keyspace);
 }
 
-bool RangeRouter::deleted(KeyspaceId keyspace) const {
+bool RangeRouter::is_keyspace_deleted(KeyspaceId keyspace) const {
   return !is_default(keyspace) && node_.directory_loaded && node_.directory.deleted(keyspace);
 }
 
-bool RangeRouter::has_sole_range(KeyspaceId keyspace) const {
+bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {
   const auto spans = ranges_.map().spans(keyspace);
-  if (spans.size() != 1 || sharding_bits(keyspace) != 0 || !ranges_known(keyspace)) return false;
+  if (spans.size() != 1 || sharding_bits(keyspace) != 0 || !has_complete_range_map(keyspace)) return false;
   const Replica* replica = ranges_.at({keyspace, 0});
   return replica == nullptr || replica->shape().has_all_slots();
 }
 
 Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
   if (range == kSystemRange) return {.range = range};
-  if (deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
+  if (is_keyspace_deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
   if (!goes_by_slot(*command.spec())) {
-    const bool gone = ranges_known() && !ranges_.map().has(range);
+    const bool gone = has_complete_range_map() && !ranges_.map().has(range);
     return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
   }
-  const std::optional<RangeId> now = range_at(command.place(), command.key());
+  const std::optional<RangeId> now = find_range_for_key(command.place(), command.key());
   if (!now) return {Destination::Kind::kUnknown};
   if (has_split(command.place()))
     return {command.spec() == &kAttemptCommand ? Destination::Kind::kReshaped : Destination::Kind::kSplit, *now};
@@ -306,13 +313,13 @@ bool RangeRouter::awaited(const ReplyAddress& address) const {
 void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
   switch (target.kind) {
     case ReplyTarget::Kind::kSession:
-      if (reply.starts_with('-')) count_indeterminate(reply, counters_.indeterminate);
+      if (reply.starts_with('-')) record_indeterminate_metrics(reply, counters_.indeterminate);
       leaves_slot(reply) ? hold_behind(target, {}) : forwarding_.go_on_behind(target);
       return hub_.deliver(target.id, target.sequence, reply, target.replied_at);
     case ReplyTarget::Kind::kPeer:
       hub_.peers->flush_notices_before_reply(target.node);
-      return peer_commands_.answer(target, reply);
-    case ReplyTarget::Kind::kStep: return convergent_.step_done(target.id, reply);
+      return peer_commands_.send_reply_to_origin(target, reply);
+    case ReplyTarget::Kind::kStep: return convergent_.complete_row_step(target.id, reply);
     case ReplyTarget::Kind::kCallback:
       if (const auto done = callbacks_.extract(target.id)) done.mapped()(reply);
   }
@@ -320,21 +327,21 @@ void RangeRouter::deliver(const ReplyTarget& target, std::string_view reply) {
 
 // ---- events ----
 
-void RangeRouter::session_closed(uint64_t session) {
+void RangeRouter::cancel_commands_of_session(uint64_t session) {
   forwarding_.session_closed(session);
   follower_reads_.session_closed(session);
-  convergent_.session_closed(session);
+  convergent_.erase_session_state(session);
   withdraw({}, session, true);
 }
 
-void RangeRouter::withdraw_closed() {
+void RangeRouter::cancel_closed_client_commands() {
   while (!withdrawn_.empty()) {
     const ClosedClients clients = std::exchange(withdrawn_, {});
     for (const auto& [range, replica] : ranges_.all()) replica->withdraw(clients);
   }
 }
 
-void RangeRouter::leader_changed(const Replica& replica) {
+void RangeRouter::record_leader_and_retry_forwards(const Replica& replica) {
   if (replica.convergent()) return forwarding_.pump_later(0);
   if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
   if (replica.core().leader().value != 0) {
@@ -344,7 +351,7 @@ void RangeRouter::leader_changed(const Replica& replica) {
   forwarding_.pump_later(0);
 }
 
-void RangeRouter::ranges_changed(const std::vector<RangeId>& changed) {
+void RangeRouter::invalidate_routes_of_ranges(const std::vector<RangeId>& changed) {
   forwarding_.ranges_changed(changed);
   for (const RangeId range : changed) {
     for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.connections().outdate(session, range);
@@ -361,21 +368,21 @@ void RangeRouter::invalidate_remote_log_positions() {
   }
 }
 
-void RangeRouter::replica_removed(RangeId range) {
+void RangeRouter::drop_hint_and_retry_reads(RangeId range) {
   if (last_leader(range) == node_.identity.node) leader_hints_.erase(range);
   follower_reads_.applied(range);
 }
 
 // Cancels the blocking commands of the peer's clients. Otherwise they would pop elements that cannot be delivered.
-void RangeRouter::peer_lost(NodeId peer) {
+void RangeRouter::cancel_work_with_lost_peer(NodeId peer) {
   for (const auto& [range, replica] : ranges_.all()) replica->dismiss_waiters(peer);
   forwarding_.peer_lost(peer);
-  convergent_.peer_lost(peer);
+  convergent_.fail_requests_to_peer(peer);
 }
 
 // Commands that have waited in a stalled replica are rerouted with an expired deadline, so that they do not wait a
 // second time.
-void RangeRouter::tick() {
+void RangeRouter::run_periodic_tasks() {
   peer_commands_.tick();
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
   for (Replica* replica : ranges_.replicas_to_tick()) {
@@ -392,7 +399,7 @@ void RangeRouter::tick() {
   follower_reads_.expire();
 }
 
-void RangeRouter::fail_all() {
+void RangeRouter::fail_commands_for_shutdown() {
   follower_reads_.fail_all(kShuttingDown);
   forwarding_.fail_all(kShuttingDown);
 }

@@ -25,13 +25,13 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
               Resume resume);
 
   // These two take the commands of this node's clients that CommandRouter has admitted, as CommandSink::execute() does.
-  bool execute(const CommandCall& call, RespWriter& reply);
-  bool execute_convergent(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
+  bool route_client_command(const CommandCall& call, RespWriter& reply);
+  bool route_convergent_command(const CommandCall& call, RespWriter& reply);  // Requires: the call has a range.
   // Returns why an eventually consistent keyspace refuses the command, or nothing. It may choose the consistency of the
   // call.
   std::string convergent_admission_error(CommandCall& call);
   // Runs the call here or forwards it, after the earlier calls with the same `stream`. Its reply goes to deliver().
-  void route(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
+  void run_locally_or_forward(uint64_t stream, RangeId range, const CommandCall& call, Instant deadline = kNever);
   // The call of a peer runs here, or is refused. `replica` is the local one of the range, or null.
   void run_or_refuse_forwarded(RangeId range, Replica* replica, const CommandCall& call, bool behind_refusal);
   // Sends the call to the leader of the range. `done` gets the reply once, and inside this call only if this node
@@ -39,10 +39,11 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   void ask(CommandCall call, RangeId range, ReplyDone done, Instant deadline = kNever);
   // Asks the leader of the range that has the call's slot or key. `done` gets its reply once.
   void ask(const CommandCall& call, ReplyDone done) { ask(call, range_at(call).value_or(kAnyRange), std::move(done)); }
-  void ask_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
+  void send_command_to_leader(const CommandSpec& spec, RangeId range, ReplyDone done, std::string_view argument = {});
   // ReplicaReplies, with deliver() below
   void redispatch(const CommandCall& call, RangeId range) override;
-  void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) override;
+  void resolve_in_doubt_write(const CommandCall& call, RangeId range, const InDoubtWrite& doubt,
+                              std::string reply) override;
   void hold_behind(const ReplyTarget& script, RangeId range) override;
   void send_queued_keepalive(const ReplyTarget& target) override { peer_commands_.send_queued_keepalive(target); }
 
@@ -55,33 +56,36 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // Notes that a client has closed its connection. The commands of all such clients leave the replicas together, at the
   // end of this iteration of the event loop.
   void withdraw(NodeId node, uint64_t session, bool gone) { withdrawn_[{node, session}] |= gone; }
-  void withdraw_closed();
-  void session_closed(uint64_t session);
+  void cancel_closed_client_commands();
+  void cancel_commands_of_session(uint64_t session);
 
   // None: this node does not know the range yet, or its keyspace is deleted. For `key` see ordering_key().
-  std::optional<RangeId> range_at(KeyPlace place, std::string_view key) const;
-  std::optional<RangeId> range_at(const CommandCall& call) const { return range_at(call.place, ordering_key(call)); }
-  bool ranges_known(KeyspaceId keyspace = {}) const;
-  bool deleted(KeyspaceId keyspace) const;
-  bool has_sole_range(KeyspaceId keyspace) const;  // Whether it is a hash keyspace in which one range has all slots.
+  std::optional<RangeId> find_range_for_key(KeyPlace place, std::string_view key) const;
+  std::optional<RangeId> range_at(const CommandCall& call) const {
+    return find_range_for_key(call.place, ordering_key(call));
+  }
+  bool has_complete_range_map(KeyspaceId keyspace = {}) const;
+  bool is_keyspace_deleted(KeyspaceId keyspace) const;
+  // Whether it is a hash keyspace in which one range has all slots.
+  bool is_single_range_keyspace(KeyspaceId keyspace) const;
   // Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
-  bool has_split(KeyPlace place) const { return place.needs_all_keys && !has_sole_range(place.keyspace); }
+  bool has_split(KeyPlace place) const { return place.needs_all_keys && !is_single_range_keyspace(place.keyspace); }
   // The last leader of the range that this node has heard of, or 0.
   NodeId last_leader(RangeId range) const {
     const auto hint = leader_hints_.find(range);
     return hint != leader_hints_.end() ? hint->second : NodeId{};
   }
 
-  void leader_changed(const Replica& replica);
-  void ranges_changed(const std::vector<RangeId>& changed);
-  void replica_removed(RangeId range);
-  void peer_lost(NodeId peer);
+  void record_leader_and_retry_forwards(const Replica& replica);
+  void invalidate_routes_of_ranges(const std::vector<RangeId>& changed);
+  void drop_hint_and_retry_reads(RangeId range);
+  void cancel_work_with_lost_peer(NodeId peer);
   // Marks the known term and commit index as outdated for each range without a local replica, so that they are learned
   // anew before the next write. A replica that has just started cannot tell the outcome of earlier writes.
   void invalidate_remote_log_positions();
-  void tick();
-  void fail_all();                // At shutdown, this answers the waiting commands of clients with an error.
-  void fail_pending_callbacks();  // At shutdown, this fails the calls that the node itself has made.
+  void run_periodic_tasks();
+  void fail_commands_for_shutdown();  // At shutdown, this answers the waiting commands of clients with an error.
+  void fail_pending_callbacks();      // At shutdown, this fails the calls that the node itself has made.
 
   Forwarding& forwarding() { return forwarding_; }
   FollowerReads& follower_reads() { return follower_reads_; }
@@ -98,7 +102,7 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
   void learn_leader(RangeId range, NodeId leader) override;
-  void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.begin(std::move(inquiry)); }
+  void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.schedule_outcome_query(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
   // Whether the local replica, which may be null, can run the call: it has the keys, and leads or coordinates the
@@ -106,11 +110,13 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool can_run_locally(const Replica* replica, const CommandCall& call);
   // Runs the call on the local replica, and returns false if the reply comes later. A waiting call of a client that has
   // closed its connection is withdrawn.
-  bool run_here(Replica& replica, const CommandCall& call, RespWriter& reply);
-  bool route(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply, Instant deadline = kNever);
-  void refuse(const ReplyTarget& target, RangeId range, NodeId leader);
+  bool run_on_replica(Replica& replica, const CommandCall& call, RespWriter& reply);
+  bool run_locally_or_forward(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply,
+                              Instant deadline = kNever);
+  void refuse_with_leader_hint(const ReplyTarget& target, RangeId range, NodeId leader);
   bool is_convergent(RangeId range) const;
-  bool is_elected(RangeId range) const;  // This node is the leader of the range, even if it takes no commands just now.
+  // This node is the leader of the range, even if it takes no commands just now.
+  bool is_elected_leader(RangeId range) const;
 
   Ranges& ranges_;
   ConvergentRanges& convergent_;

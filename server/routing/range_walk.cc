@@ -44,7 +44,7 @@ bool RangeWalk::hold_reply(uint64_t bytes) {
   return false;
 }
 
-bool RangeWalk::hold_reply_without_turn(uint64_t bytes) {
+bool RangeWalk::reserve_reply_memory_or_fail(uint64_t bytes) {
   memory_.turn() = {};
   MemoryBudget& budget = memory_.budget();
   if (budget.try_reserve(without_turn_, MemoryConsumer::kQueries, 2 * bytes)) return true;
@@ -53,29 +53,29 @@ bool RangeWalk::hold_reply_without_turn(uint64_t bytes) {
   return false;
 }
 
-void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone next) {
-  CommandCall call{find_any_command(argv[0]), argv, place, 2, {}};
+void RangeWalk::send(Argv argv, KeyPlace place, ReplyDone on_reply) {
+  CommandCall call{find_client_or_internal_command(argv[0]), argv, place, 2, {}};
   call.target.trace = trace_;
   // The client's consistency level does not apply in an eventually consistent keyspace, where one replica serves each
   // page.
   if (place.keyspace == place_.keyspace && !consensus::is_convergent(place.keyspace))
     call.target.consistency = consistency_;
-  ask_(call, [this, self = shared_from_this(), next = std::move(next)](std::string_view reply) {
+  ask_(call, [this, self = shared_from_this(), on_reply = std::move(on_reply)](std::string_view reply) {
     // The range has split or merged, and the local range map is outdated.
     const bool changed = outcome_of(reply) == Outcome::kRangeChanged;
     ask_until_ = changed ? std::min(ask_until_, loop_.now() + kRangesChangeMax) : kNever;
     if (changed && loop_.now() < ask_until_) return void(loop_.run_after(kRangesChangePause, [self] { self->ask(); }));
-    reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(error_of_parts(reply, false)) : next(reply);
+    reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") ? done_(error_of_parts(reply, false)) : on_reply(reply);
   });
 }
 
-std::string RangeWalk::cursor_key(uint64_t cursor) const {
+std::string RangeWalk::cursor_storage_key(uint64_t cursor) const {
   return std::to_string(place_.keyspace.value) + ":" + std::to_string(cursor);
 }
 
 void RangeWalk::keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t)> next) {
   const uint64_t cursor = kept_cursor(slot, loop_.random());
-  const std::string key = cursor_key(cursor);
+  const std::string key = cursor_storage_key(cursor);
   const std::array<std::string_view, 6> argv{"SET", key, position, "NX", "EX", kCursorLifeSeconds};
   send(argv, {kCursorKeyspace, sharding::key_slot(key)},
        [this, slot, position, cursor, next = std::move(next)](std::string_view reply) {
@@ -84,7 +84,7 @@ void RangeWalk::keep_position(uint16_t slot, const std::string& position, std::f
 }
 
 void RangeWalk::find_position(uint64_t cursor, ReplyDone next) {
-  const std::string key = cursor_key(cursor);
+  const std::string key = cursor_storage_key(cursor);
   const std::array<std::string_view, 2> argv{"GET", key};
   send(argv, {kCursorKeyspace, sharding::key_slot(key)}, [this, next = std::move(next)](std::string_view reply) {
     const ReplyHead position = take_head(reply);

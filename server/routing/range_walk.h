@@ -39,10 +39,10 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   bool hold_reply(uint64_t bytes);
   // Like hold_reply(), but never queues for memory. It is for a walk whose own commands may queue there, and would be
   // blocked by it. Returns false if the walk has failed.
-  bool hold_reply_without_turn(uint64_t bytes);
-  // Sends one command, whose reply goes to `next`. An error ends the walk instead, and after a change of the range
+  bool reserve_reply_memory_or_fail(uint64_t bytes);
+  // Sends one command, whose reply goes to `on_reply`. An error ends the walk instead, and after a change of the range
   // ask() is called again.
-  void send(Argv argv, KeyPlace place, ReplyDone next);
+  void send(Argv argv, KeyPlace place, ReplyDone on_reply);
   // Stores a position that does not fit into a cursor's number, for an hour, in the keyspace `cursors`. `next` gets a
   // cursor of that slot which names it.
   void keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t cursor)> next);
@@ -60,7 +60,7 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   std::string pattern_ = "*", type_;
 
  private:
-  std::string cursor_key(uint64_t cursor) const;
+  std::string cursor_storage_key(uint64_t cursor) const;
 
   const Ask ask_;
   const Consistency consistency_;

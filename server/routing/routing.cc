@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-void Routing::liveness_changed(NodeId peer, bool newly_connected) {
+void Routing::update_reachability_and_announce(NodeId peer, bool newly_connected) {
   relay_.set_reachable(peer, node_.peer(peer).reachable);
   if (!newly_connected) return;
   sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
@@ -14,7 +14,7 @@ void Routing::liveness_changed(NodeId peer, bool newly_connected) {
 }
 
 // Per-connection state is dropped only when the connection breaks, not when the peer merely stops answering.
-void Routing::peer_lost(const PeerLoss& loss) {
+void Routing::propagate_peer_loss(const PeerLoss& loss) {
   const NodeId peer = loss.peer;
   if (!loss.concerns_commands()) return;
   const auto for_lost_channels = [&](const auto& tell) {
@@ -23,29 +23,29 @@ void Routing::peer_lost(const PeerLoss& loss) {
   };
   switch (loss.cause) {
     case PeerLoss::Cause::kUnreachable:
-      router_.peer_lost(peer);
-      relay_.peer_lost(peer);
+      router_.cancel_work_with_lost_peer(peer);
+      relay_.notify_origins_of_lost_peer(peer);
       return;
     case PeerLoss::Cause::kDisconnected:
-      relay_.peer_lost(peer);
+      relay_.notify_origins_of_lost_peer(peer);
       for_lost_channels([&](Channel channel) {
-        relay_.connection_lost(peer, channel);
-        router_.peer_commands().connection_lost(peer, channel);
+        relay_.reset_feature_announcements(peer, channel);
+        router_.peer_commands().drop_connection_state(peer, channel);
       });
-      router_.peer_lost(peer);
+      router_.cancel_work_with_lost_peer(peer);
       return;
     case PeerLoss::Cause::kUnsent:
-      for_lost_channels([&](Channel channel) { relay_.connection_lost(peer, channel); });
+      for_lost_channels([&](Channel channel) { relay_.reset_feature_announcements(peer, channel); });
       if (loop_.stopped()) return;
       for_lost_channels([&](Channel channel) { router_.forwarding().peer_unsent(peer, channel == Channel::kLarge); });
       return;
   }
 }
 
-bool Routing::owes_peers() {
+bool Routing::must_await_peers_before_exit() {
   return router_.peer_commands().owes_answers() || std::ranges::any_of(node_.liveness, [this](const auto& entry) {
            const auto& [node, report] = entry;
-           return report.liveness.reachable && relay_.understands(node, UnderstandsFrame::kLeaving) &&
+           return report.liveness.reachable && relay_.supports_feature(node, UnderstandsFrame::kLeaving) &&
                   !node_.leaving.noted(node);
          });
 }

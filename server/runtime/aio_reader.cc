@@ -12,12 +12,12 @@
 
 namespace cairn::server {
 
-std::unique_ptr<AioReader> AioReader::create(EventLoop& loop, storage::AsyncReader& otherwise) {
+std::unique_ptr<AioReader> AioReader::create(EventLoop& loop, storage::AsyncReader& fallback) {
   aio_context_t context = 0;
   if (::syscall(SYS_io_setup, kInFlightMax, &context) != 0) return nullptr;
   const int event_descriptor = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (event_descriptor >= 0)
-    return std::unique_ptr<AioReader>(new AioReader(loop, otherwise, context, event_descriptor));
+    return std::unique_ptr<AioReader>(new AioReader(loop, fallback, context, event_descriptor));
   ::syscall(SYS_io_destroy, context);
   return nullptr;
 }
@@ -39,11 +39,11 @@ void AioReader::read(const storage::File& file, uint64_t offset, std::span<char>
   loop_.post([this, alive = alive_] {
     if (!*alive) return;
     submit_posted_ = false;
-    submit();
+    submit_queued_reads();
   });
 }
 
-void AioReader::submit() {
+void AioReader::submit_queued_reads() {
   while (!waiting_.empty() && !free_slots_.empty()) {
     std::vector<iocb> requests(std::min(waiting_.size(), free_slots_.size()));
     std::vector<iocb*> pointers;
@@ -66,7 +66,7 @@ void AioReader::submit() {
     }
     const auto taken = ::syscall(SYS_io_submit, context_, pointers.size(), pointers.data());
     for (auto at = static_cast<size_t>(std::max<int64_t>(taken, 0)); at < requests.size(); ++at)
-      read_by_fallback(take(requests[at].aio_data));
+      read_by_fallback(take_read_and_free_slot(requests[at].aio_data));
   }
 }
 
@@ -75,13 +75,13 @@ void AioReader::await_completions() {
                           [this, alive = alive_](const boost::system::error_code& error) {
                             if (!*alive || error) return;
                             loop_.note_awake();
-                            handle_completed_reads();
+                            reap_completed_reads();
                             await_completions();
                           });
 }
 
 // A failed or short read is repeated by the fallback reader, which reports the proper error.
-void AioReader::handle_completed_reads() {
+void AioReader::reap_completed_reads() {
   eventfd_t signalled = 0;
   (void)::eventfd_read(completions_.native_handle(), &signalled);
   std::array<io_event, kInFlightMax> events{};
@@ -89,13 +89,13 @@ void AioReader::handle_completed_reads() {
   const auto count = ::syscall(SYS_io_getevents, context_, 0, events.size(), events.data(), &at_once);
   std::vector<std::pair<Read, int64_t>> ended;
   for (const io_event& event : std::span(events).first(static_cast<size_t>(std::max<int64_t>(count, 0))))
-    ended.emplace_back(take(event.data), event.res);
-  submit();  // Keep the disk busy while the callbacks run.
+    ended.emplace_back(take_read_and_free_slot(event.data), event.res);
+  submit_queued_reads();  // Keep the disk busy while the callbacks run.
   for (auto& [read, result] : ended)
     std::cmp_equal(result, read.out.size()) ? read.done(read.out.size()) : read_by_fallback(std::move(read));
 }
 
-AioReader::Read AioReader::take(size_t slot) {
+AioReader::Read AioReader::take_read_and_free_slot(size_t slot) {
   free_slots_.push_back(slot);
   return std::exchange(slots_[slot], {});
 }

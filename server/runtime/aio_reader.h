@@ -18,9 +18,9 @@ namespace cairn::server {
 // `done`.
 class AioReader final : public storage::AsyncReader {
  public:
-  // Null: the kernel refuses AIO. `otherwise` serves the reads that the kernel does not begin at once, and outlives
+  // Null: the kernel refuses AIO. `fallback` serves the reads that the kernel does not begin at once, and outlives
   // this.
-  static std::unique_ptr<AioReader> create(EventLoop& loop, storage::AsyncReader& otherwise);
+  static std::unique_ptr<AioReader> create(EventLoop& loop, storage::AsyncReader& fallback);
   ~AioReader() override;
   AioReader(const AioReader&) = delete;
   AioReader& operator=(const AioReader&) = delete;
@@ -37,10 +37,10 @@ class AioReader final : public storage::AsyncReader {
   static constexpr size_t kInFlightMax = 128;
 
   AioReader(EventLoop& loop, storage::AsyncReader& otherwise, aio_context_t context, int event_descriptor);
-  void submit();
+  void submit_queued_reads();
   void await_completions();
-  void handle_completed_reads();
-  Read take(size_t slot);
+  void reap_completed_reads();
+  Read take_read_and_free_slot(size_t slot);
   void read_by_fallback(Read read) { otherwise_.read(*read.file, read.offset, read.out, std::move(read.done)); }
 
   EventLoop& loop_;

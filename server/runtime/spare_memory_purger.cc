@@ -46,7 +46,7 @@ void refresh_allocator_stats() {
 uint64_t allocator_page_bytes() { return read_mallctl("arenas.page").value_or(0); }
 
 // 4096 stands for all arenas (MALLCTL_ARENAS_ALL).
-AllocatorFacts read_allocator_facts() {
+AllocatorFacts read_jemalloc_stats() {
   refresh_allocator_stats();
   return {.allocated = read_mallctl("stats.allocated").value_or(0),
           .active = read_mallctl("stats.active").value_or(0),
@@ -71,7 +71,7 @@ std::vector<size_t> sizes_within_purged_extents(unsigned arena) {
 }
 
 // Allocates the purged extents without touching them. Each round takes more than a third of what is left.
-std::vector<void*> claim_purged_extents() {
+std::vector<void*> allocate_purged_extents() {
   std::vector<void*> claimed;
   const unsigned arenas = read_mallctl<unsigned>("arenas.narenas").value_or(0);
   for (int round = 0; round < kClaimRounds; ++round) {
@@ -92,7 +92,7 @@ std::vector<void*> claim_purged_extents() {
 AllocatorFacts allocator_facts() {
   if (mallctl == nullptr) return {};
   const std::lock_guard lock(frozen_facts_mutex);
-  return frozen_facts ? *frozen_facts : read_allocator_facts();
+  return frozen_facts ? *frozen_facts : read_jemalloc_stats();
 }
 
 void allow_huge_pages(bool allowed) {
@@ -100,7 +100,7 @@ void allow_huge_pages(bool allowed) {
 }
 
 // jemalloc does so in each arena whose unused pages decay at all, however slowly. server/main.cc turns decay off.
-void give_large_allocations_back_at_once() {
+void enable_eager_large_extent_purge() {
   if (mallctl == nullptr) return;
   ssize_t decay_ms = ssize_t{24} * 3600 * 1000;
   (void)mallctl("arenas.dirty_decay_ms", nullptr, nullptr, &decay_ms, sizeof decay_ms);  // This is for later arenas.
@@ -108,21 +108,21 @@ void give_large_allocations_back_at_once() {
     (void)mallctl(fmt::format("arena.{}.dirty_decay_ms", arena).c_str(), nullptr, nullptr, &decay_ms, sizeof decay_ms);
 }
 
-void give_memory_back() {
+void release_unused_memory_to_os() {
   if (mallctl != nullptr) (void)mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
 }
 
 // A page that was allocated and freed counts as dirty again, so the next purge includes it.
-void give_refilled_pages_back() {
+void release_refilled_pages_to_os() {
   if (mallctl == nullptr) return;
   {
     const std::lock_guard lock(frozen_facts_mutex);
     if (frozen_facts) return;
-    frozen_facts = read_allocator_facts();
+    frozen_facts = read_jemalloc_stats();
   }
-  give_memory_back();
-  for (void* memory : claim_purged_extents()) dallocx(memory, kNoThreadCache);
-  give_memory_back();
+  release_unused_memory_to_os();
+  for (void* memory : allocate_purged_extents()) dallocx(memory, kNoThreadCache);
+  release_unused_memory_to_os();
   const std::lock_guard lock(frozen_facts_mutex);
   frozen_facts.reset();
 }

@@ -74,11 +74,11 @@ struct AllocatorFacts {
 };
 AllocatorFacts allocator_facts();
 // Returns the allocator's unused memory to the system. Any thread may call it; it takes some milliseconds per 100 MiB.
-void give_memory_back();
+void release_unused_memory_to_os();
 // From now on, each allocation of 8 MiB or more goes back to the system at the moment when it is freed.
-void give_large_allocations_back_at_once();
+void enable_eager_large_extent_purge();
 // The kernel fills the holes of huge pages again, and the allocator never purges a page twice. This gives such pages
 // back. It lasts only while huge pages are not allowed. Any thread; takes some milliseconds.
-void give_refilled_pages_back();
+void release_refilled_pages_to_os();
 
 }  // namespace cairn::server

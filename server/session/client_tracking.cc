@@ -10,11 +10,13 @@ namespace cairn::server {
 namespace {
 
 // A notice names the writing connection only on that connection's node, so the node part of the id is ignored.
-bool is_writer(uint64_t session, uint64_t writer) { return writer != 0 && own_part_of(session) == own_part_of(writer); }
+bool is_writing_session(uint64_t session, uint64_t writer) {
+  return writer != 0 && own_part_of(session) == own_part_of(writer);
+}
 NodeId node_of_session(uint64_t session) { return NodeId{session >> kSessionBits}; }
 
 // Encodes an invalidation. RESP2 has no push replies, so there it is a pub/sub message.
-std::string invalidation(int proto, Argv keys) {
+std::string encode_invalidation_message(int proto, Argv keys) {
   std::string text;
   RespWriter push(text, proto);
   push.push(proto == 3 ? 2 : 3);
@@ -31,7 +33,7 @@ std::vector<std::string_view> sorted_keys(const ClientTracking::Change& change) 
   return keys;
 }
 
-Argv with_prefix(Argv sorted, std::string_view prefix) {
+Argv sorted_keys_with_prefix(Argv sorted, std::string_view prefix) {
   const auto first = std::ranges::lower_bound(sorted, prefix);
   return {first, std::partition_point(first, sorted.end(), [&](auto key) { return key.starts_with(prefix); })};
 }
@@ -53,7 +55,7 @@ std::optional<Argv> filter_readable_keys(const Session& session, Argv keys, std:
 }
 
 // Returns the user's name as notices carry it, which is empty for `default`.
-std::string user_of(const Session* session) {
+std::string user_name_for_notice(const Session* session) {
   return session == nullptr || session->client().login.user->name == acl::kDefaultName
              ? ""
              : session->client().login.user->name;
@@ -70,7 +72,7 @@ void record_read_in_flight(ClientTracking::Mode& mode, Session& session, uint64_
   mode.reading[order.emplace_back(hash_of_key(key), sequence).first] = sequence;
 }
 
-uint64_t last_read_of(const ClientTracking::Mode& mode, Argv keys) {
+uint64_t last_inflight_read_sequence(const ClientTracking::Mode& mode, Argv keys) {
   uint64_t sequence = 0;
   for (const std::string_view key : keys) {
     if (const auto read = mode.reading.find(hash_of_key(key)); read != mode.reading.end())
@@ -86,13 +88,13 @@ ClientTracking::Mode* ClientTracking::find(uint64_t session) {
   return found == modes_.end() ? nullptr : &found->second;
 }
 
-bool ClientTracking::is_remote(uint64_t session) const {
+bool ClientTracking::is_session_on_other_node(uint64_t session) const {
   const NodeId node = node_of_session(session);
   return node.value != 0 && node != hub_.peers->self();
 }
 
 // A connection that is tracked already keeps its prefixes.
-void ClientTracking::start(uint64_t session, Mode mode) {
+void ClientTracking::enable_for_session(uint64_t session, Mode mode) {
   for (const std::string& prefix : mode.prefixes) prefixes_[prefix].insert(session);
   if (Mode* earlier = find(session)) {
     mode.prefixes.merge(earlier->prefixes);
@@ -100,17 +102,17 @@ void ClientTracking::start(uint64_t session, Mode mode) {
     mode.reading = std::move(earlier->reading);
     mode.reading_order = std::move(earlier->reading_order);
   }
-  if (is_remote(mode.redirect)) {
-    hub_.peers->tell(node_of_session(mode.redirect), {.kind = Notice::Kind::kRedirect,
-                                                      .name = user_of(hub_.find(session)),
-                                                      .sender = session,
-                                                      .number = mode.redirect});
+  if (is_session_on_other_node(mode.redirect)) {
+    hub_.peers->queue_notice(node_of_session(mode.redirect), {.kind = Notice::Kind::kRedirect,
+                                                              .name = user_name_for_notice(hub_.find(session)),
+                                                              .sender = session,
+                                                              .number = mode.redirect});
   }
   modes_[session] = std::move(mode);
-  hub_.peers->listen(Topic::kChanges, {}, modes_.size());
+  hub_.peers->announce_subscriber_count(Topic::kChanges, {}, modes_.size());
 }
 
-void ClientTracking::stop(uint64_t session) {
+void ClientTracking::disable_for_session(uint64_t session) {
   const auto mode = modes_.extract(session);
   if (!mode) return;
   for (const std::string& prefix : mode.mapped().prefixes) {
@@ -118,16 +120,17 @@ void ClientTracking::stop(uint64_t session) {
     if (prefixes_[prefix].empty()) prefixes_.erase(prefix);
   }
   if (modes_.empty()) invalidate_all_clients();
-  hub_.peers->listen(Topic::kChanges, {}, modes_.size());
+  hub_.peers->announce_subscriber_count(Topic::kChanges, {}, modes_.size());
 }
 
 // Nobody tracks what the target has cached any more.
-void ClientTracking::on_session_closed(uint64_t session) {
+void ClientTracking::disable_and_invalidate_redirect(uint64_t session) {
   targets_.erase(session);
   if (const Mode* mode = find(session); mode != nullptr && mode->redirect != 0) {
-    hub_.listeners.post({.kind = Notice::Kind::kRedirectedAll, .sender = session, .number = mode->redirect});
+    hub_.listeners.queue_for_delivery(
+        {.kind = Notice::Kind::kRedirectedAll, .sender = session, .number = mode->redirect});
   }
-  stop(session);
+  disable_for_session(session);
 }
 
 void ClientTracking::track_key_read(uint64_t session, uint64_t sequence, std::string_view key) {
@@ -147,15 +150,15 @@ void ClientTracking::track_key_read(uint64_t session, uint64_t sequence, std::st
   auto victim = entry;
   for (int i = 0; i < 2; ++i) {
     if (++victim == readers_.end()) victim = readers_.begin();
-    hub_.listeners.post({.kind = Notice::Kind::kChanged, .name = victim->first});
+    hub_.listeners.queue_for_delivery({.kind = Notice::Kind::kChanged, .name = victim->first});
   }
 }
 
-void ClientTracking::handle_notice(const Notice& notice) {
+void ClientTracking::apply_invalidation_or_redirect(const Notice& notice) {
   const auto answer_broken = [&] {
-    if (!is_remote(notice.sender)) return redirect_broken(notice.sender, notice.number);
-    hub_.peers->tell(node_of_session(notice.sender),
-                     {.kind = Notice::Kind::kRedirectBroken, .sender = notice.sender, .number = notice.number});
+    if (!is_session_on_other_node(notice.sender)) return mark_and_report_broken_redirect(notice.sender, notice.number);
+    hub_.peers->queue_notice(node_of_session(notice.sender),
+                             {.kind = Notice::Kind::kRedirectBroken, .sender = notice.sender, .number = notice.number});
   };
   switch (notice.kind) {
     case Notice::Kind::kChanged:
@@ -164,16 +167,19 @@ void ClientTracking::handle_notice(const Notice& notice) {
       for (const uint64_t target : targets_) send_to_redirect_target(target, {});
       return invalidate_all_clients();
     case Notice::Kind::kRightsChanged:
-      if (Session* session = tracks(notice.number) ? hub_.find(notice.number) : nullptr) invalidate(*session, {}, true);
+      if (Session* session = tracks(notice.number) ? hub_.find(notice.number) : nullptr)
+        send_invalidation(*session, {}, true);
       return;
-    case Notice::Kind::kRedirectBroken: return redirect_broken(notice.sender, notice.number);
+    case Notice::Kind::kRedirectBroken: return mark_and_report_broken_redirect(notice.sender, notice.number);
     case Notice::Kind::kRedirect:
-      if (const Session* target = hub_.find(notice.number); target == nullptr || user_of(target) != notice.name)
+      if (const Session* target = hub_.find(notice.number);
+          target == nullptr || user_name_for_notice(target) != notice.name)
         return answer_broken();
       targets_.insert(notice.number);
       return;
     default:
-      if (is_remote(notice.number)) return hub_.peers->tell(node_of_session(notice.number), notice);
+      if (is_session_on_other_node(notice.number))
+        return hub_.peers->queue_notice(node_of_session(notice.number), notice);
       std::vector<std::string_view> keys;
       if (notice.kind == Notice::Kind::kRedirectedKey) keys = {notice.name};
       if (notice.kind == Notice::Kind::kRedirectedKeys && !read_words(notice.data, keys)) return;
@@ -182,8 +188,8 @@ void ClientTracking::handle_notice(const Notice& notice) {
 }
 
 // With NOLOOP a connection may cache what it has written.
-bool ClientTracking::skips_invalidation(uint64_t session, const Change& change) const {
-  return is_writer(session, change.writer) && (change.writer_told || modes_.at(session).no_loop);
+bool ClientTracking::should_skip_own_write(uint64_t session, const Change& change) const {
+  return is_writing_session(session, change.writer) && (change.writer_told || modes_.at(session).no_loop);
 }
 
 void ClientTracking::invalidate_changed_keys(const Change& change) {
@@ -192,12 +198,12 @@ void ClientTracking::invalidate_changed_keys(const Change& change) {
   const std::vector<std::string_view> all = sorted_keys(change);
   std::vector<std::string_view> kept;
   for (const auto& [prefix, sessions] : prefixes_) {
-    const Keys keys = with_prefix(all, prefix);
+    const Keys keys = sorted_keys_with_prefix(all, prefix);
     if (keys.empty()) continue;
     for (const uint64_t id : sessions) {
       Session* session = hub_.find(id);
-      if (session == nullptr || skips_invalidation(id, change)) continue;
-      if (const auto named = filter_readable_keys(*session, keys, kept)) invalidate(*session, *named, true);
+      if (session == nullptr || should_skip_own_write(id, change)) continue;
+      if (const auto named = filter_readable_keys(*session, keys, kept)) send_invalidation(*session, *named, true);
     }
   }
 }
@@ -219,9 +225,10 @@ bool ClientTracking::invalidate_writer_cache(const Change& change) {
   const std::vector<std::string_view> all = sorted_keys(change);
   std::vector<std::string_view> kept;
   for (const std::string& prefix : mode->prefixes) {
-    const Keys keys = with_prefix(all, prefix);
+    const Keys keys = sorted_keys_with_prefix(all, prefix);
     if (const auto named = filter_readable_keys(*session, keys, kept))
-      session->pushes().send_behind(last_read_of(*mode, keys), invalidation(3, *named));
+      session->pushes().send_after_reply(last_inflight_read_sequence(*mode, keys),
+                                         encode_invalidation_message(3, *named));
   }
   return true;
 }
@@ -231,7 +238,7 @@ void ClientTracking::invalidate_key_read_by_writer(Session& session, const std::
   if (entry == readers_.end() || !entry->second.contains(session.id())) return;
   const uint64_t sequence = entry->second.at(session.id());
   const std::string_view keys[] = {key};
-  session.pushes().send_behind(sequence, invalidation(3, keys));
+  session.pushes().send_after_reply(sequence, encode_invalidation_message(3, keys));
   // invalidate_key_for_readers() removes an empty entry.
   if (!session.pushes().owes_reply(sequence)) reads_ -= entry->second.erase(session.id());
 }
@@ -241,7 +248,7 @@ void ClientTracking::invalidate_flushing_clients() {
   for (auto& [id, mode] : modes_) {
     Session* session = mode.flush && mode.redirect == 0 ? hub_.find(id) : nullptr;
     if (session == nullptr || !session->pushes().owes_reply(*mode.flush)) continue;
-    invalidate(*session, {}, false);
+    send_invalidation(*session, {}, false);
     ++mode.told_all;
   }
 }
@@ -256,10 +263,10 @@ void ClientTracking::invalidate_key_for_readers(const std::string& key, const Ch
     Session* session = hub_.find(id);
     const Mode* mode = find(id);
     if (session == nullptr || mode == nullptr || mode->broadcast) return true;
-    if (skips_invalidation(id, change)) return false;
+    if (should_skip_own_write(id, change)) return false;
     const bool reading = session->pushes().owes_reply(sequence);
     const std::string_view keys[] = {key};
-    invalidate(*session, keys, reading);
+    send_invalidation(*session, keys, reading);
     return !reading;
   });
   if (!entry->second.empty()) return;
@@ -268,7 +275,8 @@ void ClientTracking::invalidate_key_for_readers(const std::string& key, const Ch
 }
 
 void ClientTracking::invalidate_after_acl_change(const Session& session) {
-  if (tracks(session.id())) hub_.listeners.post({.kind = Notice::Kind::kRightsChanged, .number = session.id()});
+  if (tracks(session.id()))
+    hub_.listeners.queue_for_delivery({.kind = Notice::Kind::kRightsChanged, .number = session.id()});
 }
 
 void ClientTracking::invalidate_all_clients() {
@@ -280,33 +288,34 @@ void ClientTracking::invalidate_all_clients() {
       --mode.told_all;
       continue;
     }
-    invalidate(*session, {}, false);
+    send_invalidation(*session, {}, false);
     if (session->outstanding_commands() == 0) continue;
     reading = true;
-    if (mode.redirect == 0) invalidate(*session, {}, true);
+    if (mode.redirect == 0) send_invalidation(*session, {}, true);
   }
   if (reading) return;
   readers_ = {};
   reads_ = key_bytes_ = 0;
 }
 
-void ClientTracking::invalidate(Session& session, Keys keys, bool behind_replies) {
+void ClientTracking::send_invalidation(Session& session, Keys keys, bool behind_replies) {
   const uint64_t target = modes_.at(session.id()).redirect;
   if (target == 0) {
-    if (session.client().proto == 3) session.pushes().send(invalidation(3, keys), behind_replies);
+    if (session.client().proto == 3)
+      session.pushes().send_or_disconnect_on_overflow(encode_invalidation_message(3, keys), behind_replies);
     return;
   }
   Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
-  if (keys.empty()) return handle_notice(notice);
-  if (keys.size() > 1 && (!is_remote(target) || hub_.peers->level() >= kJoinedNoticesLevel)) {
+  if (keys.empty()) return apply_invalidation_or_redirect(notice);
+  if (keys.size() > 1 && (!is_session_on_other_node(target) || hub_.peers->cluster_level() >= kJoinedNoticesLevel)) {
     notice.kind = Notice::Kind::kRedirectedKeys;
     append_words(notice.data, keys);
-    return handle_notice(notice);
+    return apply_invalidation_or_redirect(notice);
   }
   notice.kind = Notice::Kind::kRedirectedKey;
   for (const std::string_view key : keys) {
     notice.name = key;
-    handle_notice(notice);
+    apply_invalidation_or_redirect(notice);
   }
 }
 
@@ -314,11 +323,11 @@ bool ClientTracking::send_to_redirect_target(uint64_t target, Keys keys) {
   Session* session = hub_.find(target);
   if (session == nullptr) return false;
   if (session->client().proto == 3 || session->client().subscribed)
-    session->pushes().send(invalidation(session->client().proto, keys), true);
+    session->pushes().send_or_disconnect_on_overflow(encode_invalidation_message(session->client().proto, keys), true);
   return true;
 }
 
-void ClientTracking::redirect_broken(uint64_t id, uint64_t target) {
+void ClientTracking::mark_and_report_broken_redirect(uint64_t id, uint64_t target) {
   Mode* mode = find(id);
   Session* session = hub_.find(id);
   if (mode == nullptr || session == nullptr || mode->redirect != target) return;
@@ -329,7 +338,7 @@ void ClientTracking::redirect_broken(uint64_t id, uint64_t target) {
   push.push(2);
   push.bulk("tracking-redir-broken");
   push.integer(static_cast<int64_t>(target));
-  session->pushes().send(text, true);
+  session->pushes().send_or_disconnect_on_overflow(text, true);
 }
 
 }  // namespace cairn::server

@@ -59,10 +59,10 @@ class ClientTracking {
   void set_bytes_max(uint64_t bytes) { bytes_max_ = bytes; }  // Bounds the memory of the table of readers.
   Mode* find(uint64_t session);                               // Returns null if the connection does not track.
   bool tracks(uint64_t session) const { return modes_.contains(session); }
-  void start(uint64_t session, Mode mode);
-  void stop(uint64_t session);
-  void on_session_closed(uint64_t session);
-  bool is_remote(uint64_t session) const;  // Whether the id belongs to a connection of another node.
+  void enable_for_session(uint64_t session, Mode mode);
+  void disable_for_session(uint64_t session);
+  void disable_and_invalidate_redirect(uint64_t session);
+  bool is_session_on_other_node(uint64_t session) const;  // Whether the id belongs to a connection of another node.
 
   // Notes that the command with this sequence is about to read the key.
   void track_key_read(uint64_t session, uint64_t sequence, std::string_view key);
@@ -72,7 +72,7 @@ class ClientTracking {
   }
   // Invalidates all that the connection has cached, because its user or the user's rights have changed.
   void invalidate_after_acl_change(const Session& session);
-  void handle_notice(const Notice& notice);
+  void apply_invalidation_or_redirect(const Notice& notice);
   void invalidate_changed_keys(const Change& change);
   // A connection hears of its own write before its next reply, so these two are called at once, also during a command.
   // invalidate_writer_cache() returns false if it leaves the writing connection to the ordinary invalidation.
@@ -86,14 +86,14 @@ class ClientTracking {
   using Keys = std::span<const std::string_view>;  // An empty span stands for all keys.
   using Readers = std::map<uint64_t, uint64_t>;    // Maps a connection to the sequence of its last read of a key.
 
-  bool skips_invalidation(uint64_t session, const Change& change) const;
+  bool should_skip_own_write(uint64_t session, const Change& change) const;
   void invalidate_key_for_readers(const std::string& key, const Change& change);
   void invalidate_key_read_by_writer(Session& session, const std::string& key);
   void invalidate_all_clients();
-  void invalidate(Session& session, Keys keys, bool behind_replies);
+  void send_invalidation(Session& session, Keys keys, bool behind_replies);
   // Sends an invalidation to the target of a redirect. Returns false if there is no such connection.
   bool send_to_redirect_target(uint64_t target, Keys keys);
-  void redirect_broken(uint64_t session, uint64_t target);
+  void mark_and_report_broken_redirect(uint64_t session, uint64_t target);
 
   SessionHub& hub_;
   std::map<uint64_t, Mode> modes_;

@@ -11,7 +11,7 @@
 namespace cairn::server {
 namespace {
 
-std::array<int, 2> major_and_minor(std::string_view version) {
+std::array<int, 2> parse_major_minor_version(std::string_view version) {
   std::array<int, 2> numbers{};  // A part that is no number stays 0.
   const char* end = version.data() + version.size();
   const char* dot = std::from_chars(version.data(), end, numbers[0]).ptr;
@@ -21,11 +21,12 @@ std::array<int, 2> major_and_minor(std::string_view version) {
 
 }  // namespace
 
-bool ClusterClientDetector::asked(std::string_view host, std::string_view library, Instant now, uint64_t map) {
+bool ClusterClientDetector::asked(std::string_view host, std::string_view library, Instant now, uint64_t map_version) {
   if (library.empty()) return false;
   const auto [found, is_new] = clients_.try_emplace({std::string(host), std::string(library)});
   found->second.asked = now;
-  const bool tell = std::exchange(found->second.map, map) != map || is_new || now >= found->second.told + kTellPause;
+  const bool tell =
+      std::exchange(found->second.map, map_version) != map_version || is_new || now >= found->second.told + kTellPause;
   if (tell) found->second.told = now;
   if (clients_.size() > kMax) {
     clients_.erase(std::ranges::min_element(clients_, {}, [](const auto& client) { return client.second.asked; }));
@@ -74,7 +75,8 @@ void suggest_standalone_mode(const ClientState& client, CommandSink& sink) {
 // second time and get each message twice. Each gets the signal that makes it move to the new owner. Older versions
 // of node-redis ignore theirs.
 MovedChannel moved_channel_handling(const ClientState& client) {
-  if (client.library_name.starts_with("node-redis") && major_and_minor(client.library_version) >= std::array{6, 3})
+  if (client.library_name.starts_with("node-redis") &&
+      parse_major_minor_version(client.library_version) >= std::array{6, 3})
     return MovedChannel::kUnsubscribe;
   return client.library_name.starts_with("ioredis") ? MovedChannel::kDisconnect : MovedChannel::kKeep;
 }

@@ -43,9 +43,9 @@ class ClusterClientDetector {
   static constexpr Duration kTellPause = kSecond;
   static constexpr size_t kMax = 10'000;  // Above this many clients, the one that asked longest ago is forgotten.
 
-  // Notes that a library has asked some node for the map, and got version `map`. Returns whether the other nodes are to
-  // be told. A library without a name is not remembered.
-  bool asked(std::string_view host, std::string_view library, Instant now, uint64_t map);
+  // Notes that a library has asked some node for the map, and got version `map_version`. Returns whether the other
+  // nodes are to be told. A library without a name is not remembered.
+  bool asked(std::string_view host, std::string_view library, Instant now, uint64_t map_version);
   // Sets the version of the map that this node advertises. Nodes learn of a new version at different times.
   void set_map(uint64_t version) { map_ = version; }
   uint64_t map() const { return map_; }

@@ -18,7 +18,7 @@ namespace {
 constexpr size_t kScansAtOnce = 16;
 
 // Returns the consistency level that a CAIRN.WITH asks for, or nothing if the prefix is invalid or misplaced.
-std::optional<Consistency> prefixed_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
+std::optional<Consistency> parse_cairn_with_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
   if (argv.size() < 3 || sink.level() < kConsistencyLevel) return std::nullopt;
   const Invocation next = look_up(argv.subspan(2));
   const CommandSpec* inner = behind_token(next).value_or(next).spec;
@@ -29,14 +29,16 @@ std::optional<Consistency> prefixed_consistency(const ClientState& client, const
 }
 
 // A prefix that is misplaced is not taken off. It then runs as a command of its own, and answers an error.
-[[gnu::noinline]] CommandPrefixes prefixes_of(const ClientState& client, CommandSink& sink, Invocation command) {
+[[gnu::noinline]] CommandPrefixes parse_trace_and_with_prefixes(const ClientState& client, CommandSink& sink,
+                                                                Invocation command) {
   CommandPrefixes prefixes;
   if (is_trace(*command.spec)) {
-    if (!command.has_arity() || !trace_objection(command, client, sink).empty()) return prefixes;
+    if (!command.has_arity() || !untraceable_command_error(command, client, sink).empty()) return prefixes;
     prefixes = {.traces = true, .words = 1};
     command = behind_prefix(command);
   }
-  if (is_prefix(command) && !is_once(*command.spec)) prefixes.with = prefixed_consistency(client, sink, command.argv);
+  if (is_prefix(command) && !is_once(*command.spec))
+    prefixes.with = parse_cairn_with_consistency(client, sink, command.argv);
   if (prefixes.with) prefixes.words += 2;
   return prefixes;
 }
@@ -47,7 +49,7 @@ bool client_pause_applies_to(SessionHub& hub, const CommandSpec& spec, Argv argv
 }
 
 // Requires: the command has its arity.
-bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& command) {
+bool is_held_by_client_pause(SessionHub& hub, const ClientState& client, const Invocation& command) {
   const auto holds = [&](const QueuedCommand& queued) {
     std::vector<std::string_view> words;
     return hub.pauses(*queued.spec) && read_words(queued.words, words) &&
@@ -58,7 +60,7 @@ bool is_paused(SessionHub& hub, const ClientState& client, const Invocation& com
 }
 
 // A subscriber of RESP2 could not tell other replies from messages.
-bool subscribers_may_run(const CommandSpec& spec) {
+bool is_allowed_in_subscriber_mode(const CommandSpec& spec) {
   return spec.session == SessionCommand::kPing || spec.session == SessionCommand::kSubscription ||
          spec.session == SessionCommand::kQuit || spec.session == SessionCommand::kReset;
 }
@@ -67,7 +69,7 @@ bool subscribers_may_run(const CommandSpec& spec) {
 [[gnu::cold]] bool is_allowed_on_sentinel_port(const CommandSpec& spec) {
   constexpr auto kNames =
       std::to_array<std::string_view>({"SENTINEL", "AUTH", "HELLO", "INFO", "ROLE", "CLIENT", "COMMAND"});
-  return subscribers_may_run(spec) || std::ranges::count(kNames, spec.name) != 0;
+  return is_allowed_in_subscriber_mode(spec) || std::ranges::count(kNames, spec.name) != 0;
 }
 
 std::string unknown_command_text(Argv argv) {
@@ -86,8 +88,8 @@ std::string unknown_command_text(Argv argv) {
 // FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
 // refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
 // key.
-bool needs_metadata(const ClientState& client, CommandSink& sink, const SessionHub& hub, const Invocation& command,
-                    const CommandPrefixes& prefixes) {
+bool needs_current_cluster_metadata(const ClientState& client, CommandSink& sink, const SessionHub& hub,
+                                    const Invocation& command, const CommandPrefixes& prefixes) {
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
   if (spec.form == CommandForm::kFunction) return true;
@@ -110,32 +112,33 @@ void strip_idempotency_token(IncomingCommand& incoming) {
 
 auto CommandAdmission::check(IncomingCommand& incoming) -> Verdict {
   Verdict verdict = check_pipeline_order(incoming.command);
-  if (verdict == kRun) verdict = check_prefixes(incoming);
+  if (verdict == kRun) verdict = strip_prefixes_or_wait(incoming);
   if (verdict == kRun) verdict = check_command_exists(incoming);
   if (verdict == kRun) verdict = check_client_still_waits();
   if (verdict == kRun) verdict = check_users_are_current(incoming.command);
   if (verdict == kRun) verdict = check_client_pause(incoming);
   if (verdict == kRun) verdict = check_metadata_is_current(incoming);
   if (verdict == kRun) verdict = check_database_has_keyspace(incoming);
-  if (verdict == kRun) verdict = check_trace_can_begin(incoming);
-  return verdict == kRun ? check_allowed(incoming) : verdict;
+  if (verdict == kRun) verdict = begin_trace_or_refuse(incoming);
+  return verdict == kRun ? check_syntax_and_permissions(incoming) : verdict;
 }
 
 // None of these checks waits.
-[[gnu::always_inline]] inline auto CommandAdmission::check_allowed(const IncomingCommand& incoming) -> Verdict {
+[[gnu::always_inline]] inline auto CommandAdmission::check_syntax_and_permissions(const IncomingCommand& incoming)
+    -> Verdict {
   Verdict verdict = check_subcommand_and_arity(incoming.command);
   if (verdict == kRun) verdict = check_authenticated(incoming.command);
   if (verdict == kRun) verdict = check_sentinel_port(incoming.command);
   if (verdict == kRun) verdict = check_acl(incoming.received);
   if (verdict == kRun) verdict = check_cluster_level(incoming);
   if (verdict == kRun) verdict = check_subscriber_mode(incoming.command);
-  if (verdict == kRun) verdict = check_prefix_fits_command(incoming);
+  if (verdict == kRun) verdict = check_once_and_trace_usage(incoming);
   return verdict;
 }
 
-[[gnu::cold]] auto CommandAdmission::check_queued(IncomingCommand& incoming) -> Verdict {
+[[gnu::cold]] auto CommandAdmission::check_inherited_multi_command(IncomingCommand& incoming) -> Verdict {
   strip_idempotency_token(incoming);
-  return check_command_exists(incoming) == kRun ? check_allowed(incoming) : kRefuse;
+  return check_command_exists(incoming) == kRun ? check_syntax_and_permissions(incoming) : kRefuse;
 }
 
 auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
@@ -160,10 +163,10 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 }
 
 // Takes the prefixes off the command. A trace captures the connection's output, so it waits for all earlier replies.
-[[gnu::always_inline]] inline auto CommandAdmission::check_prefixes(IncomingCommand& incoming) -> Verdict {
+[[gnu::always_inline]] inline auto CommandAdmission::strip_prefixes_or_wait(IncomingCommand& incoming) -> Verdict {
   if (incoming.command.spec == nullptr || incoming.command.spec->session != SessionCommand::kWith) [[likely]]
     return kRun;
-  sender_.set_prefixes(prefixes_of(client_, sink_, incoming.received));
+  sender_.set_prefixes(parse_trace_and_with_prefixes(client_, sink_, incoming.received));
   if (sender_.prefixes().traces && !replies_.empty()) {
     sender_.await_replies();
     return kWait;
@@ -175,29 +178,29 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_command_exists(IncomingCommand& incoming) -> Verdict {
   if (incoming.command.spec != nullptr) return kRun;
-  if (!client_gave_up_) check_trace_can_begin(incoming);  // CAIRN.TRACE shows this error as the command's reply.
-  return refuse(kNoSuchCommand, unknown_command_text(incoming.command.argv));
+  if (!client_gave_up_) begin_trace_or_refuse(incoming);  // CAIRN.TRACE shows this error as the command's reply.
+  return record_refusal(kNoSuchCommand, unknown_command_text(incoming.command.argv));
 }
 
 // A client that has given up on this node may have written newer values through another one, which an old command
 // would overwrite.
 [[gnu::always_inline]] inline auto CommandAdmission::check_client_still_waits() -> Verdict {
-  return client_gave_up_ ? refuse(kUnavailable, kClientClosed) : kRun;
+  return client_gave_up_ ? record_refusal(kUnavailable, kClientClosed) : kRun;
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_users_are_current(const Invocation& command) -> Verdict {
   if (!hub_.users.in_doubt() && !client_.login.provisional) return kRun;
-  const std::string_view error = login_.await_users(command, postponed_);
+  const std::string_view error = login_.postpone_until_users_current(command, postponed_);
   if (postponed_) return kWait;
-  return error.empty() ? kRun : refuse(kUnavailable, error);
+  return error.empty() ? kRun : record_refusal(kUnavailable, error);
 }
 
 // A token is stored even if its command only reads, so such a command is paused like an EXEC.
 [[gnu::always_inline]] inline auto CommandAdmission::check_client_pause(const IncomingCommand& incoming) -> Verdict {
-  if (!hub_.paused() || !passes_local_checks(incoming.command)) return kRun;
+  if (!hub_.paused() || !passes_arity_auth_port_checks(incoming.command)) return kRun;
   const bool token_is_paused = incoming.has_token && hub_.pauses(kExecCommand);
-  if (!token_is_paused && !is_paused(hub_, client_, incoming.command)) return kRun;
-  return client_ended_ ? refuse(kUnavailable, kClientClosed) : postpone();
+  if (!token_is_paused && !is_held_by_client_pause(hub_, client_, incoming.command)) return kRun;
+  return client_ended_ ? record_refusal(kUnavailable, kClientClosed) : postpone();
 }
 
 // The metadata are the cluster's function libraries and its list of keyspaces. A node that still loads its data has no
@@ -205,52 +208,54 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 [[gnu::always_inline]] inline auto CommandAdmission::check_metadata_is_current(const IncomingCommand& incoming)
     -> Verdict {
   const Invocation& command = incoming.command;
-  const bool needed = needs_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
+  const bool needed = needs_current_cluster_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
                       (incoming.has_token && !hub_.keyspaces.known);
-  if (!needed || command.spec->level > sink_.level() || !passes_local_checks(command) || hub_.shared == nullptr)
+  if (!needed || command.spec->level > sink_.level() || !passes_arity_auth_port_checks(command) ||
+      hub_.shared == nullptr)
     return kRun;
-  const ClusterWideValues::Currency currency = hub_.shared->currency();
+  const ClusterWideValues::Currency currency = hub_.shared->check_freshness_and_renew_lease();
   if (currency == ClusterWideValues::Currency::kCurrent) return kRun;
   if (currency == ClusterWideValues::Currency::kAsking) return postpone();
-  return refuse(
+  return record_refusal(
       kUnavailable,
       "CLUSTERDOWN this node cannot tell whether its functions and keyspaces are current; the command was not applied");
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_database_has_keyspace(const IncomingCommand& incoming)
     -> Verdict {
-  return lazy_keyspaces_.concern(*incoming.command.spec) ? await_keyspace(incoming) : kRun;
+  return lazy_keyspaces_.concern(*incoming.command.spec) ? ensure_keyspace_or_postpone(incoming) : kRun;
 }
 
 // This comes after all checks that wait, because a command that is checked again would begin a second trace.
-[[gnu::always_inline]] inline auto CommandAdmission::check_trace_can_begin(IncomingCommand& incoming) -> Verdict {
+[[gnu::always_inline]] inline auto CommandAdmission::begin_trace_or_refuse(IncomingCommand& incoming) -> Verdict {
   if (!sender_.prefixes().traces) [[likely]]
     return kRun;
   incoming.traced = true;
-  const std::string_view error = sender_.traced().begin();
-  return error.empty() ? kRun : refuse(kUnavailable, error);
+  const std::string_view error = sender_.traced().begin_trace_and_capture_output();
+  return error.empty() ? kRun : record_refusal(kUnavailable, error);
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_subcommand_and_arity(const Invocation& command) -> Verdict {
-  if (!command.known()) return refuse(kNotAllowed, unknown_subcommand_text(*command.spec, command.argv[1]));
-  return command.has_arity() ? kRun : refuse(kNotAllowed, wrong_arity_text(command));
+  if (!command.known()) return record_refusal(kNotAllowed, unknown_subcommand_text(*command.spec, command.argv[1]));
+  return command.has_arity() ? kRun : record_refusal(kNotAllowed, wrong_arity_text(command));
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_authenticated(const Invocation& command) -> Verdict {
-  if (client_.authenticated || login_.default_is_open() || (command.spec->flags & kNoAuth) != 0) return kRun;
-  return refuse(kNotAllowed, "NOAUTH Authentication required.");
+  if (client_.authenticated || login_.is_default_user_passwordless() || (command.spec->flags & kNoAuth) != 0)
+    return kRun;
+  return record_refusal(kNotAllowed, "NOAUTH Authentication required.");
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_sentinel_port(const Invocation& command) -> Verdict {
   if (!client_.sentinel_port || is_allowed_on_sentinel_port(*command.spec)) return kRun;
-  return refuse(kNotAllowed,
-                "ERR this is a Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME tells where to send other commands");
+  return record_refusal(
+      kNotAllowed, "ERR this is a Sentinel port; SENTINEL GET-MASTER-ADDR-BY-NAME tells where to send other commands");
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_acl(const Invocation& received) -> Verdict {
   if (!client_.login.restricted) return kRun;
-  const std::string error = login_.denial_of(received);
-  return error.empty() ? kRun : refuse(kNotAllowed, error);
+  const std::string error = login_.check_acl_and_log_denial(received);
+  return error.empty() ? kRun : record_refusal(kNotAllowed, error);
 }
 
 // During a rolling upgrade, a command or option is refused until every node knows it.
@@ -258,42 +263,43 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   const CommandSpec& spec = *incoming.command.spec;
   const CommandSpec& newest = incoming.has_token && kTokensLevel > spec.level ? *incoming.with_token().spec : spec;
   if (newest.level > kFirstLevel && newest.level > sink_.level()) {
-    return refuse(kNotAllowed, sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
-                                                  : needs_level(newest.name, newest.level));
+    return record_refusal(kNotAllowed, sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
+                                                          : needs_level(newest.name, newest.level));
   }
   if (spec.older_words_max != 0 && incoming.command.argv.size() > spec.older_words_max &&
       sink_.level() < kLaterCommandsLevel)
-    return refuse(kNotAllowed, needs_level(std::string(spec.name) + " with an option", kLaterCommandsLevel));
+    return record_refusal(kNotAllowed, needs_level(std::string(spec.name) + " with an option", kLaterCommandsLevel));
   return kRun;
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_subscriber_mode(const Invocation& command) -> Verdict {
-  if (!client_.subscribed || client_.proto != 2 || subscribers_may_run(*command.spec)) return kRun;
-  return refuse(kNotAllowed,
-                "ERR Can't execute '" + full_name(*command.spec, command.subcommand) +
-                    "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");
+  if (!client_.subscribed || client_.proto != 2 || is_allowed_in_subscriber_mode(*command.spec)) return kRun;
+  return record_refusal(
+      kNotAllowed, "ERR Can't execute '" + full_name(*command.spec, command.subcommand) +
+                       "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context");
 }
 
 // Not every command can have a token. A misplaced CAIRN.TRACE is still in front of its command here, and must not be
 // queued in a MULTI.
-[[gnu::always_inline]] inline auto CommandAdmission::check_prefix_fits_command(const IncomingCommand& incoming)
+[[gnu::always_inline]] inline auto CommandAdmission::check_once_and_trace_usage(const IncomingCommand& incoming)
     -> Verdict {
   const Invocation& command = incoming.command;
   if (incoming.has_token) {
     const std::string error = token_usage_error(incoming.with_token().argv[1], command, client_.transaction.open());
-    if (!error.empty()) return refuse(kNotAllowed, error);
+    if (!error.empty()) return record_refusal(kNotAllowed, error);
   }
   if (client_.transaction.open() && is_trace(*command.spec))
-    return refuse(kNotAllowed, trace_objection(command, client_, sink_));
+    return record_refusal(kNotAllowed, untraceable_command_error(command, client_, sink_));
   return kRun;
 }
 
 // Postpones the command while the system range creates or looks up the keyspace of its database. A command that the
 // ACL denies must not create one, so it goes on to its refusal.
-auto CommandAdmission::await_keyspace(const IncomingCommand& incoming) -> Verdict {
-  if (!passes_local_checks(incoming.command) || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr) return kRun;
+auto CommandAdmission::ensure_keyspace_or_postpone(const IncomingCommand& incoming) -> Verdict {
+  if (!passes_arity_auth_port_checks(incoming.command) || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr)
+    return kRun;
   if (client_.login.restricted && guard_of(client_, sink_).find_denial(incoming.received)) return kRun;
-  lazy_keyspaces_.follow_keyspaces([this](const Invocation& queued) {
+  lazy_keyspaces_.switch_to_created_keyspaces([this](const Invocation& queued) {
     replies_.set_muted(true);  // The client has received QUEUED for it already.
     transactions_.queue(queued);
     replies_.set_muted(client_.replies_off);
@@ -303,11 +309,11 @@ auto CommandAdmission::await_keyspace(const IncomingCommand& incoming) -> Verdic
   const std::optional<std::string_view> error = lazy_keyspaces_.ensure_keyspace_for(
       incoming.command, input, *hub_.shared, [&hub = hub_, id = client_.id] { hub.resume(id); });
   if (!error) return postpone();
-  return error->empty() ? kRun : refuse(kUnavailable, *error);
+  return error->empty() ? kRun : record_refusal(kUnavailable, *error);
 }
 
 // A command that will be refused whatever the state of the cluster is gets its error at once.
-bool CommandAdmission::passes_local_checks(const Invocation& command) {
+bool CommandAdmission::passes_arity_auth_port_checks(const Invocation& command) {
   return check_subcommand_and_arity(command) == kRun && check_authenticated(command) == kRun &&
          check_sentinel_port(command) == kRun;
 }
@@ -317,7 +323,7 @@ auto CommandAdmission::postpone() -> Verdict {
   return kWait;
 }
 
-[[gnu::cold]] auto CommandAdmission::refuse(Refusal::Cause cause, std::string_view error) -> Verdict {
+[[gnu::cold]] auto CommandAdmission::record_refusal(Refusal::Cause cause, std::string_view error) -> Verdict {
   refusal_ = {cause, std::string(error)};
   return kRefuse;
 }

@@ -58,7 +58,7 @@ class CommandAdmission {
   Verdict check(IncomingCommand& incoming);
   // Checks a command of an open MULTI that this session takes over from another one. The client has received QUEUED
   // for it already, so it never waits.
-  Verdict check_queued(IncomingCommand& incoming);
+  Verdict check_inherited_multi_command(IncomingCommand& incoming);
   // Checks a command again that was admitted and then held behind earlier replies. Meanwhile its user may have lost a
   // permission, or its client may have given up.
   Verdict recheck_held_command(const Barrier& held);
@@ -81,27 +81,27 @@ class CommandAdmission {
   using enum Refusal::Cause;
 
   Verdict check_pipeline_order(const Invocation& command);
-  Verdict check_prefixes(IncomingCommand& incoming);
+  Verdict strip_prefixes_or_wait(IncomingCommand& incoming);
   Verdict check_command_exists(IncomingCommand& incoming);
   Verdict check_client_still_waits();
   Verdict check_users_are_current(const Invocation& command);
   Verdict check_client_pause(const IncomingCommand& incoming);
   Verdict check_metadata_is_current(const IncomingCommand& incoming);
   Verdict check_database_has_keyspace(const IncomingCommand& incoming);
-  Verdict check_trace_can_begin(IncomingCommand& incoming);
-  Verdict check_allowed(const IncomingCommand& incoming);
+  Verdict begin_trace_or_refuse(IncomingCommand& incoming);
+  Verdict check_syntax_and_permissions(const IncomingCommand& incoming);
   Verdict check_subcommand_and_arity(const Invocation& command);
   Verdict check_authenticated(const Invocation& command);
   Verdict check_sentinel_port(const Invocation& command);
   Verdict check_acl(const Invocation& received);
   Verdict check_cluster_level(const IncomingCommand& incoming);
   Verdict check_subscriber_mode(const Invocation& command);
-  Verdict check_prefix_fits_command(const IncomingCommand& incoming);
+  Verdict check_once_and_trace_usage(const IncomingCommand& incoming);
 
-  Verdict await_keyspace(const IncomingCommand& incoming);
-  bool passes_local_checks(const Invocation& command);
+  Verdict ensure_keyspace_or_postpone(const IncomingCommand& incoming);
+  bool passes_arity_auth_port_checks(const Invocation& command);
   Verdict postpone();
-  Verdict refuse(Refusal::Cause cause, std::string_view error);
+  Verdict record_refusal(Refusal::Cause cause, std::string_view error);
 
   ClientState& client_;
   CommandSink& sink_;

@@ -64,7 +64,7 @@ bool CommandDispatcher::handle(const Invocation& parsed, size_t input_bytes) {
   run_or_refuse(incoming, verdict);
   if (incoming.traced) [[unlikely]] {
     sender_.await_replies();
-    sender_.traced().dispatched();
+    sender_.traced().mark_dispatched();
   }
   if (shared) shared.reset();
   return true;
@@ -76,7 +76,7 @@ bool CommandDispatcher::handle_held() {
   const Barrier held = sender_.lift_barrier();
   if (verdict == Verdict::kRun) {
     const std::vector<std::string_view> argv(held.words.begin(), held.words.end());
-    dispatch({held.spec, nullptr, argv});
+    dispatch_with_accounting({held.spec, nullptr, argv});
     return true;
   }
   scatter_.cancel();
@@ -89,7 +89,7 @@ bool CommandDispatcher::handle_held() {
 [[gnu::cold]] void CommandDispatcher::queue_again(const Invocation& queued) {
   client_.skip_next = !client_.replies_off;
   IncomingCommand incoming(queued, 0);
-  run_or_refuse(incoming, admission_.check_queued(incoming));
+  run_or_refuse(incoming, admission_.check_inherited_multi_command(incoming));
 }
 
 void CommandDispatcher::stop_blocking() {
@@ -105,10 +105,10 @@ std::string CommandDispatcher::last_command_name() const {
 [[gnu::always_inline]] inline void CommandDispatcher::run_or_refuse(const IncomingCommand& incoming, Verdict verdict) {
   replies_.set_muted(client_.replies_off || std::exchange(client_.skip_next, false));
   if (stats_ != nullptr) stats_->commands.add_owned();
-  verdict == Verdict::kRun ? run(incoming) : refuse(incoming.command);
+  verdict == Verdict::kRun ? run_admitted_command(incoming) : reply_with_admission_error(incoming.command);
 }
 
-[[gnu::cold]] void CommandDispatcher::refuse(const Invocation& command) {
+[[gnu::cold]] void CommandDispatcher::reply_with_admission_error(const Invocation& command) {
   using Cause = CommandAdmission::Refusal::Cause;
   const auto [cause, error] = admission_.take_refusal();
   if (cause == Cause::kNoSuchCommand) {
@@ -129,7 +129,7 @@ std::string CommandDispatcher::last_command_name() const {
   sender_.refuse(std::string(kExecDiscarded) + error.substr(error.starts_with("ERR ") ? 4 : 0));
 }
 
-[[gnu::always_inline]] inline void CommandDispatcher::run(const IncomingCommand& incoming) {
+[[gnu::always_inline]] inline void CommandDispatcher::run_admitted_command(const IncomingCommand& incoming) {
   const Invocation& command = incoming.command;
   const CommandSpec& spec = *command.spec;
   const SessionCommand own = spec.session;
@@ -149,16 +149,16 @@ std::string CommandDispatcher::last_command_name() const {
     apply_client_reply_mode(client_, replies_, command.argv[2]);
   if (own == SessionCommand::kReset && std::exchange(client_.replies_off, false)) replies_.set_muted(false);
   if (own == SessionCommand::kSubscription) replies_.set_muted(false);  // Its confirmations are pushes.
-  incoming.has_token ? dispatch(incoming.with_token()) : dispatch(command);
+  incoming.has_token ? dispatch_with_accounting(incoming.with_token()) : dispatch_with_accounting(command);
 }
 
-void CommandDispatcher::dispatch(const Invocation& command) {
+void CommandDispatcher::dispatch_with_accounting(const Invocation& command) {
   accounts_.set_dispatched(&command);
-  send_by_kind(command);
+  route_by_command_kind(command);
   accounts_.set_dispatched(nullptr);
 }
 
-[[gnu::always_inline]] inline void CommandDispatcher::send_by_kind(const Invocation& command) {
+[[gnu::always_inline]] inline void CommandDispatcher::route_by_command_kind(const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
@@ -168,14 +168,14 @@ void CommandDispatcher::dispatch(const Invocation& command) {
   if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swapdb(spec, argv);
   if (command.subcommand != nullptr && runs_in_range(command, client_, sink_))
     return send_subcommand(command, sender_, replies_);
-  if (((spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait) && blocks(spec, argv)) {
-    sender_.send_blocking(spec, argv);
+  if (((spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait) && is_valid_blocking_call(spec, argv)) {
+    sender_.send_blocking_command(spec, argv);
     if (admission_.client_ended() || !may_block_) stop_blocking();
     return;
   }
   switch (spec.place) {
     case CommandPlace::kRange: return sender_.send_to_range(command);
-    case CommandPlace::kScatter: return scatter_.begin(spec, argv, input_.view());
+    case CommandPlace::kScatter: return scatter_.start_multi_key_command(spec, argv, input_.view());
     case CommandPlace::kEverywhere:
       if (writes_to_importing_keyspace(spec, client_.selected, hub_.keyspaces))
         return sender_.answer_error(kFollowsImport);

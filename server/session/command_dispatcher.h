@@ -8,9 +8,9 @@ namespace cairn::server {
 
 // Asks CommandAdmission about each command, and acts on the verdict. An admitted command is queued if a MULTI is open.
 // Otherwise it is counted, shown to MONITOR, and passed to the part of the session that runs commands of its kind.
-// A command on keys then passes CommandRouter::admit_queue_or_refuse(), RangeRouter::execute() and, on the leader of
-// its range, CommandRunner::execute(). Invariant: no command starts without the verdict kRun. Thread safety: none; part
-// of its session.
+// A command on keys then passes CommandRouter::admit_queue_or_refuse(), RangeRouter::route_client_command() and, on the
+// leader of its range, CommandRunner::execute(). Invariant: no command starts without the verdict kRun. Thread safety:
+// none; part of its session.
 class CommandDispatcher {
  public:
   // `stats` may be null.
@@ -46,10 +46,10 @@ class CommandDispatcher {
   using Verdict = CommandAdmission::Verdict;
 
   void run_or_refuse(const IncomingCommand& incoming, Verdict verdict);
-  void refuse(const Invocation& command);
-  void run(const IncomingCommand& incoming);
-  void dispatch(const Invocation& command);
-  void send_by_kind(const Invocation& command);
+  void reply_with_admission_error(const Invocation& command);
+  void run_admitted_command(const IncomingCommand& incoming);
+  void dispatch_with_accounting(const Invocation& command);
+  void route_by_command_kind(const Invocation& command);
 
   ClientState& client_;
   CommandSink& sink_;

@@ -46,9 +46,9 @@ void ConnectionCall::answer_later(std::function<void(ReplyDone)> start) const {
   }
 }
 
-void ConnectionCall::answer_after_peers_acknowledge(std::string text, bool alone) const {
+void ConnectionCall::answer_after_peers_acknowledge(std::string text, bool blocks_pipeline) const {
   if (late == nullptr) return reply.raw(text);
-  late->alone = alone;
+  late->alone = blocks_pipeline;
   late->start = [&peers = *hub.peers, text = std::move(text)](ReplyDone done) mutable {
     peers.await_peer_acks([text = std::move(text), done = std::move(done)] { done(text); });
   };

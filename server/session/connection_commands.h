@@ -38,7 +38,7 @@ struct ConnectionCall {
   // answers at once.
   void answer_later(std::function<void(ReplyDone)> start) const;
   // Answers with `text` once the reachable nodes have received what this node has sent them (Peers::await_peer_acks()).
-  void answer_after_peers_acknowledge(std::string text, bool alone) const;
+  void answer_after_peers_acknowledge(std::string text, bool blocks_pipeline) const;
 
   // Whether the reply is to cover the whole cluster. A plain client sees the cluster as one server. A cluster client
   // adds up what the nodes say, so each node tells only its share.

@@ -11,12 +11,12 @@
 
 namespace cairn::server {
 namespace {
-bool writes_or_scripts(const CommandSpec& spec, const SubcommandSpec* subcommand) {
+bool is_write_or_script(const CommandSpec& spec, const SubcommandSpec* subcommand) {
   return ((spec.flags | (subcommand != nullptr ? subcommand->flags : 0)) & kWrite) != 0 ||
          spec.place == CommandPlace::kScript;
 }
 
-DatabaseSet numbers_with_keyspace(const KeyspaceChoices& choices) {
+DatabaseSet databases_with_keyspace(const KeyspaceChoices& choices) {
   DatabaseSet numbers = only_database(0);
   for (const auto& [number, keyspace] : choices.by_number) {
     if (number >= kDatabases) break;
@@ -26,7 +26,7 @@ DatabaseSet numbers_with_keyspace(const KeyspaceChoices& choices) {
 }
 }  // namespace
 
-void LazyKeyspaces::track_vacant_database_in_multi() {
+void LazyKeyspaces::note_uncreated_database_in_multi() {
   if (!client_.transaction.open()) {
     in_transaction_ = 0;
   } else if (is_vacant(selection().keyspace)) {
@@ -34,24 +34,24 @@ void LazyKeyspaces::track_vacant_database_in_multi() {
   }
 }
 
-void LazyKeyspaces::follow_keyspaces(const std::function<void(const Invocation&)>& queue) {
-  track_vacant_database_in_multi();
+void LazyKeyspaces::switch_to_created_keyspaces(const std::function<void(const Invocation&)>& queue) {
+  note_uncreated_database_in_multi();
   const auto found = choices_.by_number.find(client_.selected.number);
   if (is_vacant(client_.selected.keyspace) && found != choices_.by_number.end())
     client_.selected.keyspace = found->second;
   Transaction& transaction = client_.transaction;
   // A transaction with watched keys has its keyspace already, and has refused keys of databases without one.
-  if ((in_transaction_ & numbers_with_keyspace(choices_)) == 0 || transaction.failed() ||
+  if ((in_transaction_ & databases_with_keyspace(choices_)) == 0 || transaction.failed() ||
       !transaction.watched().empty())
     return;
   const Transaction before = std::exchange(transaction, {});
   transaction.begin();
   in_transaction_ = 0;
-  track_vacant_database_in_multi();
+  note_uncreated_database_in_multi();
   std::vector<std::string_view> words;
   for (const QueuedCommand& command : before.commands()) {
     if (read_words(command.words, words)) queue({command.spec, command.subcommand, words});
-    track_vacant_database_in_multi();
+    note_uncreated_database_in_multi();
   }
 }
 
@@ -62,13 +62,13 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by(const Invoc
     return spec.session == SessionCommand::kExec ? keyspace_needed_by_exec() : std::nullopt;
   // FLUSHALL must not miss a keyspace that another node has just written to.
   if (spec.form == CommandForm::kAllKeyspaces)
-    return std::popcount(numbers_with_keyspace(choices_)) == kDatabases ? std::nullopt : std::optional(0U);
+    return std::popcount(databases_with_keyspace(choices_)) == kDatabases ? std::nullopt : std::optional(0U);
   if (!is_vacant(client_.selected.keyspace) || spec.place == CommandPlace::kHome) return std::nullopt;
   if (spec.session == SessionCommand::kWatch) return client_.selected.number;
   if (spec.place == CommandPlace::kConnection && (command.flags() & kInRange) == 0) return std::nullopt;
   if (spec.place == CommandPlace::kEverywhere && spec.name != "FT.CREATE") return 0;  // FLUSHDB too
   const bool waits = (spec.flags & kBlocking) != 0 && parse_blocking_wait(spec, command.argv);
-  return waits || writes_or_scripts(spec, command.subcommand) ? client_.selected.number : 0;
+  return waits || is_write_or_script(spec, command.subcommand) ? client_.selected.number : 0;
 }
 
 std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by_exec() const {
@@ -79,7 +79,7 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by_exec() cons
   for (const QueuedCommand& command : transaction.commands()) {
     if (!command.in_range()) continue;
     in_range = true;
-    needs_leader = needs_leader || command.as_script || writes_or_scripts(*command.spec, command.subcommand) ||
+    needs_leader = needs_leader || command.as_script || is_write_or_script(*command.spec, command.subcommand) ||
                    command.spec->place == CommandPlace::kHome;
     if (is_vacant(command.selected.keyspace)) number = command.selected.number;
   }

@@ -30,14 +30,14 @@ class LazyKeyspaces {
 
   LazyKeyspaces(ClientState& client, const KeyspaceChoices& choices) : client_(client), choices_(choices) {}
 
-  // Returns false if the command needs neither follow_keyspaces() nor ensure_keyspace_for().
+  // Returns false if the command needs neither switch_to_created_keyspaces() nor ensure_keyspace_for().
   bool concern(const CommandSpec& spec) const {
     return is_vacant(client_.selected.keyspace) || is_vacant(selection().keyspace) || in_transaction_ != 0 ||
            question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
   }
   // Switches the connection over to keyspaces that were created meanwhile for its database numbers. The commands of an
   // open transaction were routed when they were queued, so they are passed to `queue` once more.
-  void follow_keyspaces(const std::function<void(const Invocation&)>& queue);
+  void switch_to_created_keyspaces(const std::function<void(const Invocation&)>& queue);
   // Returns an empty text if the command may run, or the error that refuses it, which is valid until the next call.
   // Returns nothing if the command must wait until `resume` is called.
   std::optional<std::string_view> ensure_keyspace_for(const Invocation& command, Input input, ClusterWideValues& shared,
@@ -56,7 +56,7 @@ class LazyKeyspaces {
   const Selection& selection() const {
     return client_.transaction.selected() ? *client_.transaction.selected() : client_.selected;
   }
-  void track_vacant_database_in_multi();
+  void note_uncreated_database_in_multi();
   std::optional<Need> keyspace_needed_by(const Invocation& command) const;
   std::optional<Need> keyspace_needed_by_exec() const;
   bool is_covered_by_last_request(Need need, Input input) const;

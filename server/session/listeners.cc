@@ -34,19 +34,19 @@ void append_quoted(std::string& out, std::string_view word) {
 
 bool Listeners::subscribe(uint64_t session, Topic topic, std::string_view name) {
   if (!subscriptions_.add(session, topic, name)) return false;
-  hub_.peers->listen(topic, name, subscriptions_.listeners(topic, name));
+  hub_.peers->announce_subscriber_count(topic, name, subscriptions_.subscriber_count(topic, name));
   return true;
 }
 
 void Listeners::unsubscribe(uint64_t session, Topic topic, std::string_view name) {
   if (!subscriptions_.of(session, topic).contains(name)) return;
-  hub_.peers->listen(topic, name, subscriptions_.listeners(topic, name) - 1);
+  hub_.peers->announce_subscriber_count(topic, name, subscriptions_.subscriber_count(topic, name) - 1);
   subscriptions_.remove(session, topic, name);
 }
 
 void Listeners::add_monitor(uint64_t session) {
   monitors_.insert(session);
-  hub_.peers->listen(Topic::kCommands, {}, monitors_.size());
+  hub_.peers->announce_subscriber_count(Topic::kCommands, {}, monitors_.size());
 }
 
 void Listeners::forget(uint64_t session) {
@@ -54,13 +54,13 @@ void Listeners::forget(uint64_t session) {
     while (!subscriptions_.of(session, topic).empty())
       unsubscribe(session, topic, *subscriptions_.of(session, topic).begin());
   }
-  if (monitors_.erase(session) != 0) hub_.peers->listen(Topic::kCommands, {}, monitors_.size());
-  tracking.on_session_closed(session);
+  if (monitors_.erase(session) != 0) hub_.peers->announce_subscriber_count(Topic::kCommands, {}, monitors_.size());
+  tracking.disable_and_invalidate_redirect(session);
 }
 
 bool Listeners::acl_allows_subscriptions(const ClientState& client, const acl::User& user) const {
   const std::string_view monitor = "MONITOR";
-  if (client.monitor && acl::find_denial(user.selectors, look_up(Argv(&monitor, 1)), acl::AccessContext(0)))
+  if (client.monitor && acl::find_command_acl_denial(user.selectors, look_up(Argv(&monitor, 1)), acl::AccessContext(0)))
     return false;
   return std::ranges::all_of(std::array{Topic::kChannel, Topic::kPattern, Topic::kShardChannel}, [&](Topic topic) {
     return std::ranges::all_of(subscriptions_.of(client.id, topic), [&](std::string_view name) {
@@ -78,27 +78,27 @@ void Listeners::post_monitor_line(uint64_t wall_us, uint32_t database, std::stri
     }
     append_quoted(line, acl::is_secret(argv, i) ? acl::kRedacted : argv[i]);
   }
-  post({.kind = Notice::Kind::kCommand, .data = std::move(line += "\r\n")});
+  queue_for_delivery({.kind = Notice::Kind::kCommand, .data = std::move(line += "\r\n")});
 }
 
-void Listeners::post(Notice notice, bool foreign) {
+void Listeners::queue_for_delivery(Notice notice, bool from_other_node) {
   if (notice.kind == Notice::Kind::kAllChanged) tracking.invalidate_flushing_clients();
-  inbox_.emplace_back(Posted{std::move(notice), foreign});
+  inbox_.emplace_back(Posted{std::move(notice), from_other_node});
 }
 
-void Listeners::post(ClientTracking::Change change) {
+void Listeners::queue_for_delivery(ClientTracking::Change change) {
   change.writer_told = tracking.invalidate_writer_cache(change);
   inbox_.emplace_back(std::move(change));
 }
 
-void Listeners::post(std::string_view channel, std::string text, SentinelAudience audience) {
+void Listeners::queue_for_delivery(std::string_view channel, std::string text, SentinelAudience audience) {
   Notice message{.kind = Notice::Kind::kMessage, .name = std::string(channel), .data = std::move(text)};
   inbox_.emplace_back(Posted{std::move(message), false, audience});
 }
 
-void Listeners::set_owned_slots(const Slots& own) {
-  const Slots lost = std::exchange(own_slots_, own) & ~own;
-  lost_slots_ = (lost_slots_ & ~own) | lost;
+void Listeners::end_subscriptions_of_lost_slots(const Slots& owned_slots) {
+  const Slots lost = std::exchange(own_slots_, owned_slots) & ~owned_slots;
+  lost_slots_ = (lost_slots_ & ~owned_slots) | lost;
   if (lost.none()) return;
   next_channel_.clear();
   if (!looks_later_) end_moved_shard_subscriptions();
@@ -114,7 +114,7 @@ void Listeners::end_moved_shard_subscriptions() {
     steps += sessions.size();
     const std::string moved = name;  // Copied, because the entry is erased with its last subscriber.
     for (const uint64_t id : std::vector(sessions.begin(), sessions.end())) {
-      if (Session* session = hub_.find(id)) session->pushes().channel_moved(moved);
+      if (Session* session = hub_.find(id)) session->pushes().end_moved_shard_subscription(moved);
     }
   }
   looks_later_ = channel != channels.end();
@@ -135,33 +135,33 @@ void Listeners::deliver_posted_notices() {
     const Posted& posted = std::get<Posted>(inbox_.front());
     const Notice& notice = posted.notice;
     if (notice.kind == Notice::Kind::kMessage || notice.kind == Notice::Kind::kShardMessage) {
-      publish(posted);
+      deliver_to_local_subscribers(posted);
     } else if (notice.kind != Notice::Kind::kCommand) {
-      tracking.handle_notice(notice);
+      tracking.apply_invalidation_or_redirect(notice);
     } else {
       for (const uint64_t id : monitors_) {
-        if (Session* session = hub_.find(id)) session->pushes().send(notice.data, true);
+        if (Session* session = hub_.find(id)) session->pushes().send_or_disconnect_on_overflow(notice.data, true);
       }
     }
   }
 }
 
-void Listeners::publish(const Posted& posted) {
+void Listeners::deliver_to_local_subscribers(const Posted& posted) {
   const Notice& message = posted.notice;
   const bool sharded = message.kind == Notice::Kind::kShardMessage;
   const auto& channels = subscriptions_.names(sharded ? Topic::kShardChannel : Topic::kChannel);
   if (const auto found = channels.find(message.name); found != channels.end()) {
     const std::string_view words[] = {sharded ? "smessage" : "message", message.name, message.data};
-    send_to(found->second, words, posted);
+    push_message_to_sessions(found->second, words, posted);
   }
   if (sharded) return;
   for (const auto& [pattern, sessions] : subscriptions_.names(Topic::kPattern)) {
     const std::string_view words[] = {"pmessage", pattern, message.name, message.data};
-    if (glob_matches(pattern, message.name)) send_to(sessions, words, posted);
+    if (glob_matches(pattern, message.name)) push_message_to_sessions(sessions, words, posted);
   }
 }
 
-void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted) {
+void Listeners::push_message_to_sessions(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted) {
   SharedBytes by_proto[2];
   for (const uint64_t id : sessions) {
     Session* session = hub_.find(id);
@@ -176,7 +176,8 @@ void Listeners::send_to(const Subscriptions::Sessions& sessions, Argv words, con
       for (const std::string_view word : words) push.bulk(word);
       bytes = SharedBytes(std::move(text));
     }
-    session->pushes().send(bytes.view(), true, bytes.size() >= kSharedFrom ? &bytes : nullptr);
+    session->pushes().send_or_disconnect_on_overflow(bytes.view(), true,
+                                                     bytes.size() >= kSharedFrom ? &bytes : nullptr);
   }
 }
 

@@ -42,22 +42,22 @@ class Listeners {
   void post_monitor_line(uint64_t wall_us, uint32_t database, std::string_view client, Argv argv);
 
   // Queues a notice, such as a pub/sub message, for deliver_posted_notices(), which the node calls between commands.
-  // `foreign` means that the notice is about a slot that cluster clients expect on another node, so they do not get it
-  // here.
-  void post(Notice notice, bool foreign = false);
-  void post(ClientTracking::Change change);
+  // `from_other_node` means that the notice is about a slot that cluster clients expect on another node, so they do not
+  // get it here.
+  void queue_for_delivery(Notice notice, bool from_other_node = false);
+  void queue_for_delivery(ClientTracking::Change change);
   // Queues a message of this node's sentinel. It names addresses, so it is only for the connections of one kind.
   struct SentinelAudience {
     ListenerKind kind = {};
     bool patterns = false;  // False: only connections that have subscribed to the very channel get the message.
   };
-  void post(std::string_view channel, std::string text, SentinelAudience audience);
+  void queue_for_delivery(std::string_view channel, std::string text, SentinelAudience audience);
   void deliver_posted_notices();
 
-  // set_owned_slots() names the slots that the slot map now gives to this node. Sessions that subscribe to shard
-  // channels in the slots that the node has lost are informed.
+  // end_subscriptions_of_lost_slots() names the slots that the slot map now gives to this node. Sessions that subscribe
+  // to shard channels in the slots that the node has lost are informed.
   using Slots = std::bitset<sharding::kSlots>;
-  void set_owned_slots(const Slots& own);
+  void end_subscriptions_of_lost_slots(const Slots& owned_slots);
 
   ClientTracking tracking;
 
@@ -69,8 +69,8 @@ class Listeners {
   };
 
   void end_moved_shard_subscriptions();
-  void publish(const Posted& posted);
-  void send_to(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted);
+  void deliver_to_local_subscribers(const Posted& posted);
+  void push_message_to_sessions(const Subscriptions::Sessions& sessions, Argv words, const Posted& posted);
 
   SessionHub& hub_;
   Subscriptions subscriptions_;

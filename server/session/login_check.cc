@@ -25,7 +25,7 @@ bool concerns_only_this_node(const Invocation& command) {
 }
 
 // Whether an AUTH or HELLO names a user other than `default`. Only the system range knows such users.
-bool names_stored_user(const Invocation& login) {
+bool is_non_default_user_login(const Invocation& login) {
   const Argv argv = login.argv;
   if (login.spec->session == SessionCommand::kAuth) return argv.size() == 3 && argv[1] != acl::kDefaultName;
   const auto auth =
@@ -35,16 +35,16 @@ bool names_stored_user(const Invocation& login) {
 
 }  // namespace
 
-bool LoginCheck::default_is_open() const {
+bool LoginCheck::is_default_user_passwordless() const {
   const acl::User& user = *sink_.hub().users.table()->default_user();
-  return user.enabled && user.is_open(node_passwords(sink_));
+  return user.enabled && user.accepts_any_password(node_passwords(sink_));
 }
 
 bool LoginCheck::follow_table() {
   SessionHub& hub = sink_.hub();
   if (client_.login.generation == hub.users.generation()) return true;
   const std::shared_ptr<const acl::User> before = client_.login.user;
-  if (!guard_of(client_, sink_).follow_table()) {
+  if (!guard_of(client_, sink_).refresh_user_from_table()) {
     client_.closing = true;
     return false;
   }
@@ -63,17 +63,18 @@ bool LoginCheck::follow_users() {
   if (!exists || (client_.login.restricted && !sink_.hub().listeners.acl_allows_subscriptions(client_, user))) {
     sink_.hub().listeners.forget(client_.id);
     session_.on_close();
-    sender_.deny_blocked("NOPERM the user of this connection was deleted");
+    sender_.unblock_with_acl_error("NOPERM the user of this connection was deleted");
     return true;
   }
   if (const Barrier& barrier = sender_.waiting(); barrier.kind == Barrier::Kind::kBlocked && client_.login.restricted) {
     const std::vector<std::string_view> argv(barrier.words.begin(), barrier.words.end());
-    if (const std::string error = denial_of({barrier.spec, nullptr, argv}); !error.empty()) sender_.deny_blocked(error);
+    if (const std::string error = check_acl_and_log_denial({barrier.spec, nullptr, argv}); !error.empty())
+      sender_.unblock_with_acl_error(error);
   }
   return true;
 }
 
-std::string_view LoginCheck::await_users(const Invocation& command, bool& postponed) {
+std::string_view LoginCheck::postpone_until_users_current(const Invocation& command, bool& postponed) {
   Users& users = sink_.hub().users;
   if (users.store == nullptr) return {};
   if (!users.in_doubt()) {
@@ -84,10 +85,10 @@ std::string_view LoginCheck::await_users(const Invocation& command, bool& postpo
   const SessionCommand own = command.spec->session;
   const bool is_member = sink_.hub().keyspaces.known,
              logs_in = own == SessionCommand::kAuth || own == SessionCommand::kHello;
-  const bool needs_users = logs_in && (is_member || names_stored_user(command));
+  const bool needs_users = logs_in && (is_member || is_non_default_user_login(command));
   if (!users.stored() && concerns_only_this_node(command) && !needs_users && !users.store->has_lease()) return {};
   if (!checked_) {
-    const UserStore::Standing standing = users.store->standing();
+    const UserStore::Standing standing = users.store->user_table_freshness();
     postponed = standing == UserStore::Standing::kAsking;
     if (postponed) return {};
     if (standing == UserStore::Standing::kOutdated) {
@@ -101,17 +102,17 @@ std::string_view LoginCheck::await_users(const Invocation& command, bool& postpo
   return {};
 }
 
-std::string LoginCheck::denial_of(const Invocation& sent) {
+std::string LoginCheck::check_acl_and_log_denial(const Invocation& sent) {
   const std::optional<acl::Denial> denial = guard_of(client_, sink_).find_denial(sent);
   if (!denial) return {};
-  if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->reply();
+  if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->client_error_text();
   sink_.hub().note_denial({std::string(denial->reason_name()),
                            client_.transaction.open() ? "multi" : "toplevel",
                            denial->object,
                            client_.login.user->name,
                            {}},
                           &session_);
-  return denial->reply();
+  return denial->client_error_text();
 }
 
 }  // namespace cairn::server

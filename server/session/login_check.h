@@ -23,8 +23,8 @@ class LoginCheck {
 
   // New input may have been sent after a revocation, so the table must be checked again.
   void new_input() { checked_ = false; }
-  bool default_is_open() const;
-  bool authenticated() const { return client_.authenticated || default_is_open(); }
+  bool is_default_user_passwordless() const;
+  bool authenticated() const { return client_.authenticated || is_default_user_passwordless(); }
   // Applies a change of the table of users to the connection. True: the connection has output, or wants to close.
   bool follow_users();
   // Looks up the connection's user in the newest table of users. Returns false if its user was deleted; commands that
@@ -32,10 +32,10 @@ class LoginCheck {
   bool follow_table();
   // Sets `postponed`, which makes the command wait, until the node knows its users. Returns why the command is refused,
   // or nothing.
-  std::string_view await_users(const Invocation& command, bool& postponed);
+  std::string_view postpone_until_users_current(const Invocation& command, bool& postponed);
   // Returns the error that denies the command, or an empty text if the user may run it. Requires: the login is
   // restricted.
-  std::string denial_of(const Invocation& sent);
+  std::string check_acl_and_log_denial(const Invocation& sent);
 
  private:
   Session& session_;

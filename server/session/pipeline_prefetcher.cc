@@ -4,7 +4,7 @@
 
 namespace cairn::server {
 namespace {
-[[gnu::always_inline]] inline bool begins_with_key(const CommandSpec* spec) {
+[[gnu::always_inline]] inline bool has_key_as_first_argument(const CommandSpec* spec) {
   return spec != nullptr && spec->place == CommandPlace::kRange && spec->first_key == 1 && !has_subcommands(*spec);
 }
 
@@ -34,7 +34,8 @@ void PipelinePrefetcher::prepare(PreparedRun& run) {
     if (bytes == 0 || word_count > room) break;
     const PreparedRun::Command* before = count > 0 ? &run.commands_[count - 1] : nullptr;
     const CommandSpec* spec = before != nullptr && before->words[0] == words[0] ? before->spec : find_command(words[0]);
-    const uint16_t slot = word_count > 1 && begins_with_key(spec) ? sharding::key_slot(words[1]) : PreparedRun::kNoSlot;
+    const uint16_t slot =
+        word_count > 1 && has_key_as_first_argument(spec) ? sharding::key_slot(words[1]) : PreparedRun::kNoSlot;
     run.commands_[count++] = {rest.data(), bytes, spec, words, static_cast<uint16_t>(word_count), slot};
     words += word_count;
     rest.remove_prefix(bytes);
@@ -54,7 +55,7 @@ bool PipelinePrefetcher::read_blocks_ahead() {
       if (index < words.size()) words[index] = word;
     });
     const CommandSpec* spec = bytes != 0 ? find_command(words[0]) : nullptr;
-    if (spec == nullptr || !begins_with_key(spec)) break;
+    if (spec == nullptr || !has_key_as_first_argument(spec)) break;
     rest.remove_prefix(bytes);
     if (!overwrites_without_reading(*spec)) sink_.read_ahead(places_.of(words[1]), words[1], client_.read_only);
   }

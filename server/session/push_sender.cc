@@ -4,7 +4,8 @@
 
 namespace cairn::server {
 
-void PushSender::send(std::string_view bytes, bool behind_replies, const SharedBytes* shared) {
+void PushSender::send_or_disconnect_on_overflow(std::string_view bytes, bool behind_replies,
+                                                const SharedBytes* shared) {
   if (client_.closing) return;
   const uint64_t limit = hub_.settings.listener_output_hard;
   if (limit != 0 && !output_.empty() && session_.pending_bytes() + bytes.size() > limit) {
@@ -21,12 +22,12 @@ void PushSender::send(std::string_view bytes, bool behind_replies, const SharedB
   hub_.notify_owner(client_.id);
 }
 
-void PushSender::send_behind(uint64_t sequence, std::string_view bytes) {
-  if (sender_.barrier() == Barrier::Kind::kBlocked) return send(bytes, false);
+void PushSender::send_after_reply(uint64_t sequence, std::string_view bytes) {
+  if (sender_.barrier() == Barrier::Kind::kBlocked) return send_or_disconnect_on_overflow(bytes, false);
   replies_.append_behind(sequence, bytes);
 }
 
-void PushSender::channel_moved(const std::string& channel) {
+void PushSender::end_moved_shard_subscription(const std::string& channel) {
   const MovedChannel handling = moved_channel_handling(client_);
   if (handling == MovedChannel::kKeep || sink_.redirect_mode() == RedirectMode::kNever || !session_.of_cluster_client())
     return;
@@ -43,7 +44,7 @@ void PushSender::channel_moved(const std::string& channel) {
   notice.bulk("sunsubscribe");
   notice.bulk(channel);
   notice.integer(static_cast<int64_t>(count(Topic::kShardChannel)));
-  send(text, true);
+  send_or_disconnect_on_overflow(text, true);
 }
 
 }  // namespace cairn::server

@@ -27,14 +27,14 @@ class PushSender {
   // Sends a push, at once or behind all outstanding replies. `shared` has the same bytes, or is null. A client with
   // more than client.pubsub_hard_bytes of unread output is disconnected instead.
   // Requires: no command of this connection is running.
-  void send(std::string_view bytes, bool behind_replies, const SharedBytes* shared = nullptr);
+  void send_or_disconnect_on_overflow(std::string_view bytes, bool behind_replies, const SharedBytes* shared = nullptr);
   // Sends an invalidation right behind the reply of `sequence`, or behind the next reply if that one has been sent.
   // Requires: a reply is outstanding.
-  void send_behind(uint64_t sequence, std::string_view bytes);
+  void send_after_reply(uint64_t sequence, std::string_view bytes);
   // Whether the reply of `sequence` has not been sent yet, so that a push could overtake it.
   bool owes_reply(uint64_t sequence) const { return sequence >= replies_.oldest() || sender_.traced().holds(sequence); }
   // Tells a subscriber that the slot of its shard channel has moved to another node. See moved_channel_handling().
-  void channel_moved(const std::string& channel);
+  void end_moved_shard_subscription(const std::string& channel);
 
  private:
   Session& session_;

@@ -28,7 +28,7 @@ void sort_by_slot(const std::vector<uint16_t>& slots, std::vector<uint64_t>& ord
 
 }  // namespace
 
-bool ScatterGather::order_by_slot(Argv keys) {
+bool ScatterGather::group_keys_by_slot(Argv keys) {
   const KeyspaceId keyspace = sender_.places().selection().keyspace;
   if (sender_.places().is_whole(keyspace)) return false;
   slots_.clear();
@@ -40,7 +40,7 @@ bool ScatterGather::order_by_slot(Argv keys) {
 }
 
 // Groups keys that may lie in several keyspaces. In an ordered keyspace, each key becomes its own part.
-bool ScatterGather::order_by_place(Argv keys) {
+bool ScatterGather::group_keys_across_keyspaces(Argv keys) {
   std::map<std::tuple<KeyspaceId, uint16_t, std::string_view>, uint64_t> parts;
   order_.clear();
   for (const std::string_view key : keys) {
@@ -57,7 +57,7 @@ bool ScatterGather::order_by_place(Argv keys) {
 }
 
 // A key may be followed by words that go with it. Where some are missing, one range answers the error.
-Argv ScatterGather::keys_of(const CommandSpec& spec, Argv argv) {
+Argv ScatterGather::keys_of_multi_key_command(const CommandSpec& spec, Argv argv) {
   const auto step = static_cast<size_t>(spec.step);
   if (step == 1) return argv.subspan(1);
   if ((argv.size() - 1) % step != 0) return argv.subspan(1, 1);
@@ -66,18 +66,18 @@ Argv ScatterGather::keys_of(const CommandSpec& spec, Argv argv) {
   return part_argv_;
 }
 
-void ScatterGather::begin(const CommandSpec& spec, Argv argv, std::string_view input) {
+void ScatterGather::start_multi_key_command(const CommandSpec& spec, Argv argv, std::string_view input) {
   if (auto place = held_ ? std::exchange(held_, {}) : sender_.place_for_atomic_multi_key(spec, argv)) {
     const bool runs = sender_.choose_sole_range(*place, argv[1]) || sender_.run_across(spec, argv);
     runs ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
     return;
   }
   const KeyLocator& places = sender_.places();
-  const Argv names = keys_of(spec, argv);
+  const Argv names = keys_of_multi_key_command(spec, argv);
   const size_t keys = names.size();
   const bool by_slot = places.by_slot_alone();
   places_.clear();
-  if (keys == 1 || !(by_slot ? order_by_slot(names) : order_by_place(names))) {
+  if (keys == 1 || !(by_slot ? group_keys_by_slot(names) : group_keys_across_keyspaces(names))) {
     const KeyPlace first = places.of(argv[1]);
     if (!sender_.redirected(spec, first)) sender_.send(spec, argv, first, {{&spec, nullptr, argv}});
     return;

@@ -14,18 +14,19 @@ class ScatterGather {
   ScatterGather(CommandSender& sender, CommandSink& sink, ReplyQueue& replies, CommandAccounting& accounts)
       : sender_(sender), sink_(sink), replies_(replies), accounts_(accounts) {}
 
-  void begin(const CommandSpec& spec, Argv argv, std::string_view input);
+  void start_multi_key_command(const CommandSpec& spec, Argv argv, std::string_view input);
   bool under_way() const { return spec_ != nullptr; }
-  void go_on(Argv argv, std::string_view input);  // Sends more parts. `argv` must be the one that begin() had.
+  // Sends more parts. `argv` must be the one that start_multi_key_command() had.
+  void go_on(Argv argv, std::string_view input);
   void cancel() {
     spec_ = nullptr;
     held_.reset();
   }
 
  private:
-  Argv keys_of(const CommandSpec& spec, Argv argv);
-  bool order_by_slot(Argv keys);  // Sorts the keys into parts. Returns false if one command can take them all.
-  bool order_by_place(Argv keys);
+  Argv keys_of_multi_key_command(const CommandSpec& spec, Argv argv);
+  bool group_keys_by_slot(Argv keys);  // Sorts the keys into parts. Returns false if one command can take them all.
+  bool group_keys_across_keyspaces(Argv keys);
 
   CommandSender& sender_;
   CommandSink& sink_;
@@ -34,7 +35,8 @@ class ScatterGather {
   const CommandSpec* spec_ = nullptr;
   // Set while the command waits for earlier replies before it runs as one transaction. It says where to send it.
   std::optional<KeyPlace> held_;
-  const char* input_ = nullptr;  // The address of the input at begin(). The buffer may have moved since.
+  // The address of the input at start_multi_key_command(). The buffer may have moved since.
+  const char* input_ = nullptr;
   uint64_t parent_ = 0;
   uint32_t part_ = 0;
   size_t next_ = 0;  // The index in `order_` of the next key to send.

@@ -16,15 +16,15 @@ namespace cairn::server {
 bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   const bool leaves = leaves_slot(bytes);
   if (leaves) queue_script_for_cross_range_retry(sequence, bytes);
-  const bool complete = leaves || deliver_in_place(sequence, bytes, at);
+  const bool complete = leaves || deliver_to_reply_slot(sequence, bytes, at);
   if (!leaving_.empty()) retry_script_across_ranges();
   if (traced_.id() != 0) [[unlikely]]
     traced_.end_if_answered();
   return complete;
 }
 
-[[gnu::always_inline]] inline bool CommandSender::deliver_in_place(uint64_t sequence, std::string_view bytes,
-                                                                   Instant at) {
+[[gnu::always_inline]] inline bool CommandSender::deliver_to_reply_slot(uint64_t sequence, std::string_view bytes,
+                                                                        Instant at) {
   if (hub_.settings.close_if_indeterminate && is_indeterminate(outcome_of(bytes)) && replies_.is_open(sequence)) {
     client_.closing = client_.killed = true;  // The session's owner closes the socket.
     hub_.notify_owner(client_.id);
@@ -101,7 +101,7 @@ bool CommandSender::redirected(const CommandSpec& spec, KeyPlace place) {
   return true;
 }
 
-ReplySlot CommandSender::reply_slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
+ReplySlot CommandSender::reply_slot_with_consistency(const CommandSpec& spec, uint64_t sequence, Instant* served_at) {
   if (&spec == &kPublishCommand)
     return {client_.id, sequence, Consistency::kDefault, traced_.id()};  // A pub/sub message is not replicated.
   const bool writes = (spec.flags & kWrite) != 0;
@@ -114,14 +114,14 @@ ReplySlot CommandSender::reply_slot_for(const CommandSpec& spec, uint64_t sequen
 }
 
 // A script counts as a read of the keys that it names.
-void CommandSender::track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence) {
+void CommandSender::track_reads_for_client_caching(const CommandSpec& spec, Argv argv, uint64_t sequence) {
   ClientTracking& tracking = hub_.listeners.tracking;
   const ClientTracking::Mode* mode = tracking.find(client_.id);
   if (mode == nullptr || !(mode->reads || mode->broadcast) || &spec == &kWatchCommand) return;
   if (is_exec(spec)) {
     std::vector<std::string_view> words;
     for (const std::string_view command : argv.subspan(2)) {
-      if (read_words(command, words)) track_reads(*find_queued_command(words[0]), words, sequence);
+      if (read_words(command, words)) track_reads_for_client_caching(*find_queued_command(words[0]), words, sequence);
     }
   } else if ((spec.flags & (kReadOnly | kRunsScripts)) != 0) {
     for_each_key(spec, argv, [&](std::string_view key) { tracking.track_key_read(client_.id, sequence, key); });
@@ -134,13 +134,13 @@ void CommandSender::hand_over(const CommandSpec& spec, Argv argv, KeyPlace place
   // Otherwise a later command on another key could release or claim the UNIQUE value before this one does.
   if (places_.may_claim_unique(spec, argv, place) && barrier_.kind < Barrier::Kind::kHeld)
     barrier_.kind = Barrier::Kind::kAlone;
-  if (hub_.listeners.tracking.connections() != 0) track_reads(spec, argv, sequence);
+  if (hub_.listeners.tracking.connections() != 0) track_reads_for_client_caching(spec, argv, sequence);
   std::string& target = replies_.target(sequence);
   const size_t start = target.size();
   RespWriter reply(target, client_.proto);
   Instant served_at = 0;
   const bool replied =
-      sink_.execute(spec, argv, place, reply_slot_for(spec, sequence, &served_at), client_.proto, reply);
+      sink_.execute(spec, argv, place, reply_slot_with_consistency(spec, sequence, &served_at), client_.proto, reply);
   const bool leaves = replied && leaves_slot(std::string_view(target).substr(start));
   if (!replied || leaves) {
     if (leaves) queue_script_for_cross_range_retry(sequence, std::string_view(target).substr(start));
@@ -177,10 +177,11 @@ void CommandSender::send_rewritten(const CommandSpec& spec, Argv argv, KeyPlace 
   const uint64_t sequence = open_reply_slot(*account.spec, argv, place.keyspace);
   barrier_ = {.kind = Barrier::Kind::kRewritten, .sequence = sequence, .rewrite = std::move(rewrite)};
   note_written(place);
-  track_reads(spec, argv, sequence);
+  track_reads_for_client_caching(spec, argv, sequence);
   std::string bytes;
   RespWriter reply(bytes, client_.proto);
-  const bool replied = sink_.execute(spec, argv, place, reply_slot_for(spec, sequence), client_.proto, reply);
+  const bool replied =
+      sink_.execute(spec, argv, place, reply_slot_with_consistency(spec, sequence), client_.proto, reply);
   if (replies_.is_open(sequence)) accounts_.answered_later(account, replies_.trace(sequence));
   if (replied) deliver(sequence, bytes);
 }

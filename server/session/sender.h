@@ -83,9 +83,9 @@ class CommandSender {
   void send_to_range(const Invocation& command);
   // A flush with `import` empties a range only while its keyspace follows the import or restore of that number.
   void send_everywhere(const CommandSpec& spec, Argv argv, uint64_t import = 0);
-  void send_blocking(const CommandSpec& spec, Argv argv);
+  void send_blocking_command(const CommandSpec& spec, Argv argv);
   // Withdraws the blocked command, and answers it with `error`. An element that was popped already is still delivered.
-  void deny_blocked(std::string_view error);
+  void unblock_with_acl_error(std::string_view error);
   void send_swapdb(const CommandSpec& spec, Argv argv);
   void send_script(const CommandSpec& spec, Argv argv);
   void send_publish(const CommandSpec& spec, Argv argv);
@@ -114,18 +114,18 @@ class CommandSender {
                       Barrier::Rewrite rewrite);
   // Passes a command to the CommandSink. Its reply goes into the slot `sequence`, which was just opened.
   void hand_over(const CommandSpec& spec, Argv argv, KeyPlace place, uint64_t sequence, const Account& account);
-  // `carried` collects the SHA-1 of each script whose text the transaction has already. That text is left out.
+  // `included_shas` collects the SHA-1 of each script whose text the transaction has already. That text is left out.
   std::string queued_script(const QueuedCommand& command, KeyPlace place,
-                            std::set<std::string, std::less<>>* carried = nullptr);
+                            std::set<std::string, std::less<>>* included_shas = nullptr);
   bool stays_in_slot(const QueuedCommand& script, KeyPlace place, bool runs_alone);
 
  private:
   uint64_t open_reply_slot(const CommandSpec& spec, Argv argv, KeyspaceId keyspace);
-  ReplySlot reply_slot_for(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
-  void track_reads(const CommandSpec& spec, Argv argv, uint64_t sequence);
+  ReplySlot reply_slot_with_consistency(const CommandSpec& spec, uint64_t sequence, Instant* served_at = nullptr);
+  void track_reads_for_client_caching(const CommandSpec& spec, Argv argv, uint64_t sequence);
   std::optional<std::string> resend_script_to_named_slot(std::vector<std::string>& script, KeyPlace place,
                                                          uint64_t sequence, std::string_view reply);
-  bool deliver_in_place(uint64_t sequence, std::string_view bytes, Instant at);
+  bool deliver_to_reply_slot(uint64_t sequence, std::string_view bytes, Instant at);
   void note_written(KeyPlace place) {
     place.slot == kAcrossRanges || place.needs_all_keys ? written_.add_all(place.keyspace) : written_.add(place);
   }
@@ -155,9 +155,10 @@ inline size_t bytes_of(Argv argv) {
   for (const std::string_view argument : argv) bytes += argument.size() + 16;
   return bytes;
 }
-bool blocks(const CommandSpec& spec, Argv argv);
-// Whether the script or function that `word` names, in a command like EVAL or FCALL, is declared not to write.
-bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view word);
+bool is_valid_blocking_call(const CommandSpec& spec, Argv argv);
+// Whether the script or function that `script_sha_or_name` names, in a command like EVAL or FCALL, is declared not to
+// write.
+bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view script_sha_or_name);
 
 // These subcommands run on the leader of a range: MEMORY USAGE, CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
 bool runs_in_range(const Invocation& command, const ClientState& client, CommandSink& sink);

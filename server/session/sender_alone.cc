@@ -22,20 +22,20 @@ std::string_view CopyRequest::parse(Argv argv) {
   return number ? parse_timeout_ms(argv.back(), timeout_ms) : kNotAnInteger;
 }
 
-void CopyRequest::answer(int64_t reached, RespWriter& reply, bool on_own_disk) const {
+void CopyRequest::answer(int64_t acked_replicas, RespWriter& reply, bool on_own_disk) const {
   if (with_local) {
     reply.array(2);
     reply.integer(on_own_disk ? 1 : 0);
   }
-  reply.integer(reached);
+  reply.integer(acked_replicas);
 }
 
-bool blocks(const CommandSpec& spec, Argv argv) {
+bool is_valid_blocking_call(const CommandSpec& spec, Argv argv) {
   return spec.session == SessionCommand::kWait ? CopyRequest().parse(argv).empty()
                                                : parse_blocking_wait(spec, argv).has_value();
 }
 
-void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
+void CommandSender::send_blocking_command(const CommandSpec& spec, Argv argv) {
   const bool for_copies = spec.session == SessionCommand::kWait;
   auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
@@ -56,12 +56,12 @@ void CommandSender::send_blocking(const CommandSpec& spec, Argv argv) {
     }
   } else {
     note_written(*place);
-    sink_.execute(spec, argv, *place, reply_slot_for(spec, sequence), client_.proto, reply);
+    sink_.execute(spec, argv, *place, reply_slot_with_consistency(spec, sequence), client_.proto, reply);
   }
   if (!text.empty()) deliver(sequence, text);
 }
 
-void CommandSender::deny_blocked(std::string_view error) {
+void CommandSender::unblock_with_acl_error(std::string_view error) {
   if (barrier_.kind != Barrier::Kind::kBlocked || !barrier_.denial.empty()) return;
   RespWriter(barrier_.denial, client_.proto).error(error);
   sink_.unblock(client_.id, Unblock::kError);
@@ -84,7 +84,7 @@ bool CommandSender::run_across(const CommandSpec& spec, Argv argv) {
 
 // A command that went to the leader now would overtake the transactions of its connection.
 bool CommandSender::choose_sole_range(KeyPlace& place, std::string_view key) const {
-  if (barrier_.kind == Barrier::Kind::kAcross || !places_.has_sole_range(place.keyspace)) return false;
+  if (barrier_.kind == Barrier::Kind::kAcross || !places_.can_run_in_single_range(place.keyspace)) return false;
   if (place.slot == kAcrossRanges) place.slot = sharding::key_slot(key);
   return place.needs_all_keys = true;
 }
@@ -93,7 +93,7 @@ bool CommandSender::may_pipeline_behind_cross_range(const Invocation& command) c
   if (!command.known() || !command.has_arity()) return false;
   const CommandSpec& spec = *command.spec;
   const auto is_across = [this](std::optional<KeyPlace> place) {
-    return place && place->slot == kAcrossRanges && !places_.has_sole_range(place->keyspace);
+    return place && place->slot == kAcrossRanges && !places_.can_run_in_single_range(place->keyspace);
   };
   if (spec.session == SessionCommand::kExec) return is_across(client_.transaction.place());
   if (spec.session == SessionCommand::kMulti) return true;
@@ -123,7 +123,8 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   const bool by_order = spec.form == CommandForm::kKeyInterval;
   KeyPlace place{by_order ? places_.keyspace_of_bounds(argv[1], argv[2]) : client_.selected.keyspace, 0,
                  client_.selected.database};
-  if (const std::string_view error = by_order ? bounds_error(place.keyspace, argv[1], argv[2]) : ""; !error.empty())
+  if (const std::string_view error = by_order ? key_range_bounds_error(place.keyspace, argv[1], argv[2]) : "";
+      !error.empty())
     return answer_error(error);
   if (spec.form == CommandForm::kClusterScan && is_ordered(place.keyspace))
     return answer_error("ERR an ordered keyspace has no slots: use SCAN or CAIRN.RANGE");
@@ -132,8 +133,8 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = open_reply_slot(spec, argv, place.keyspace);
   if (flushes) hub_.listeners.tracking.flushes(client_.id, sequence);
-  if (spec.form == CommandForm::kScan && reply_slot_for(spec, sequence).consistency == Consistency::kDefault &&
-      traced_.id() == 0) {
+  if (spec.form == CommandForm::kScan &&
+      reply_slot_with_consistency(spec, sequence).consistency == Consistency::kDefault && traced_.id() == 0) {
     std::string& target = replies_.target(sequence);
     const size_t start = target.size();
     if (RespWriter reply(target, client_.proto); sink_.scan_at_once(argv, place, client_.id, reply)) {
@@ -144,7 +145,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
   const std::string number = import != 0 ? std::to_string(import) : "";
   const std::array<std::string_view, 2> fenced{spec.name, number};
-  sink_.execute_everywhere(spec, import != 0 ? Argv(fenced) : argv, place, reply_slot_for(spec, sequence),
+  sink_.execute_everywhere(spec, import != 0 ? Argv(fenced) : argv, place, reply_slot_with_consistency(spec, sequence),
                            client_.proto);
 }
 

@@ -24,9 +24,9 @@ struct FoundProgram {
   const SharedBytes* shared_text = nullptr;
 };
 
-Result<FoundProgram> find_program(SessionHub& hub, const CommandSpec& spec, std::string_view word) {
+Result<FoundProgram> find_script_or_function(SessionHub& hub, const CommandSpec& spec, std::string_view word) {
   if (spec.form == CommandForm::kFunction) {
-    const auto [library, function] = hub.shared->libraries().find(word);
+    const auto [library, function] = hub.shared->libraries().find_function(word);
     if (function == nullptr) return script_error("ERR Function not found");
     return FoundProgram{{library->text, library->sha, function->name}, function->flags};
   }
@@ -37,7 +37,7 @@ Result<FoundProgram> find_program(SessionHub& hub, const CommandSpec& spec, std:
   return FoundProgram{{text, script->sha, {}}, script->flags, text.starts_with("#!"), &script->text};
 }
 
-std::string_view check_key_count(Argv argv, bool function) {
+std::string_view script_numkeys_error(Argv argv, bool function) {
   int64_t keys = 0;
   if (!parse_integer(argv[2], keys)) return function ? "ERR Bad number of keys provided" : kNotAnInteger;
   if (keys > std::ssize(argv) - 3) return "ERR Number of keys can't be greater than number of args";
@@ -51,16 +51,16 @@ struct ResolvedScript {
 };
 
 // `words` point into `argv`, `header` and the hub.
-Result<ResolvedScript> resolve_script(SessionHub& hub, const ClientState& client, const KeyLocator& places,
-                                      const CommandSpec& spec, Argv argv, const Selection& selected,
-                                      KeyspaceId keyspace, uint8_t options, std::string& header,
-                                      std::vector<std::string_view>& words) {
+Result<ResolvedScript> build_internal_script_command(SessionHub& hub, const ClientState& client,
+                                                     const KeyLocator& places, const CommandSpec& spec, Argv argv,
+                                                     const Selection& selected, KeyspaceId keyspace, uint8_t options,
+                                                     std::string& header, std::vector<std::string_view>& words) {
   const bool function = spec.form == CommandForm::kFunction, whole = places.is_whole(keyspace);
-  const std::string_view bad_count = check_key_count(argv, function);
+  const std::string_view bad_count = script_numkeys_error(argv, function);
   // Redis checks the function's name, and the length of a SHA-1, before the number of keys.
   if (!bad_count.empty() && !function && (spec.form != CommandForm::kScriptBySha || argv[1].size() == 40))
     return script_error(bad_count);
-  CAIRN_TRY(const FoundProgram found, find_program(hub, spec, argv[1]));
+  CAIRN_TRY(const FoundProgram found, find_script_or_function(hub, spec, argv[1]));
   if (!bad_count.empty()) return script_error(bad_count);
   if ((found.flags & lua::kNoCluster) != 0 && !whole)
     return script_error("ERR Can not run script on cluster, 'no-cluster' flag is set.");
@@ -105,9 +105,9 @@ std::shared_ptr<LongCommand> command_with_shared_text(Argv words, const SharedBy
 
 }  // namespace
 
-bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view word) {
+bool declares_no_writes(SessionHub& hub, const CommandSpec& spec, std::string_view script_sha_or_name) {
   if (hub.shared == nullptr) return false;
-  const auto found = find_program(hub, spec, word);
+  const auto found = find_script_or_function(hub, spec, script_sha_or_name);
   return found && (found->flags & lua::kNoWrites) != 0;
 }
 
@@ -120,9 +120,9 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   std::string header;
   std::vector<std::string_view> resolved_words;
   const Account account{{&spec, nullptr, argv}};
-  const auto resolved = resolve_script(hub_, client_, places_, spec, argv, places_.selection(),
-                                       place ? place->keyspace : places_.selection().keyspace,
-                                       unplaced ? ScriptCall::kUnplaced : 0, header, resolved_words);
+  const auto resolved = build_internal_script_command(hub_, client_, places_, spec, argv, places_.selection(),
+                                                      place ? place->keyspace : places_.selection().keyspace,
+                                                      unplaced ? ScriptCall::kUnplaced : 0, header, resolved_words);
   if (!resolved) return answer_error(resolved.error().message);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (!keyless && redirected(spec, *place)) return;
@@ -133,7 +133,7 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   if (sole) return send(carrier, words, of_sole_range, account);
   using Reach = CrossSlotScripts::Kind;
   const auto call = places_.joins_ranges(place->keyspace) ? ScriptCall::parse(words) : std::nullopt;
-  const uint64_t identity = call ? call->identity() : 0;
+  const uint64_t identity = call ? call->program_identity_hash() : 0;
   const Reach reach = place->slot == kAcrossRanges ? Reach::kAnySlot
                       : call                       ? hub_.cross_slot_scripts.of(identity)
                                                    : Reach::kOwnSlot;
@@ -167,7 +167,8 @@ void CommandSender::retry_script_across_ranges() {
   std::string bytes;
   RespWriter reply(bytes, in.u8());
   std::vector<std::string_view> words;
-  const CommandSpec* spec = read_words(in.rest(), words) && !words.empty() ? find_any_command(words[0]) : nullptr;
+  const CommandSpec* spec =
+      read_words(in.rest(), words) && !words.empty() ? find_client_or_internal_command(words[0]) : nullptr;
   if (spec == nullptr) {
     reply.error("ERR internal error: the script could not be read");
   } else {
@@ -199,26 +200,28 @@ bool CommandSender::stays_in_slot(const QueuedCommand& script, KeyPlace place, b
   std::vector<std::string_view> argv, words;
   (void)read_words(script.words, argv);
   std::string header;
-  const auto resolved =
-      resolve_script(hub_, client_, places_, *script.spec, argv, script.selected, place.keyspace, 0, header, words);
+  const auto resolved = build_internal_script_command(hub_, client_, places_, *script.spec, argv, script.selected,
+                                                      place.keyspace, 0, header, words);
   const auto call = resolved ? ScriptCall::parse(words) : std::nullopt;
-  if (!call || hub_.cross_slot_scripts.of(call->identity()) == CrossSlotScripts::Kind::kOwnSlot) return true;
-  if (runs_alone) hub_.cross_slot_scripts.stayed(call->identity());
+  if (!call || hub_.cross_slot_scripts.of(call->program_identity_hash()) == CrossSlotScripts::Kind::kOwnSlot)
+    return true;
+  if (runs_alone) hub_.cross_slot_scripts.stayed(call->program_identity_hash());
   return false;
 }
 
 // Encodes a queued script as a part of EXEC. A script that cannot run is encoded as a command that answers its error.
 std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace place,
-                                         std::set<std::string, std::less<>>* carried) {
+                                         std::set<std::string, std::less<>>* included_shas) {
   std::vector<std::string_view> argv, words;
   (void)read_words(command.words, argv);
   std::string header, out;
-  const auto carrier =
-      resolve_script(hub_, client_, places_, *command.spec, argv, command.selected, place.keyspace, 0, header, words);
+  const auto carrier = build_internal_script_command(hub_, client_, places_, *command.spec, argv, command.selected,
+                                                     place.keyspace, 0, header, words);
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};
-  } else if (carried != nullptr && sink_.level() >= kQueuedCommandsLevel && !carried->emplace(carrier->sha).second) {
+  } else if (included_shas != nullptr && sink_.level() >= kQueuedCommandsLevel &&
+             !included_shas->emplace(carrier->sha).second) {
     words[ScriptCall::kTextAt] = {};
   }
   append_words(out, words);
@@ -226,10 +229,10 @@ std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace 
 }
 
 void CommandSender::send_publish(const CommandSpec& spec, Argv argv) {
-  Notice message = message_of(argv);
-  const KeyPlace home{{}, home_slot(message)};
+  Notice message = notice_from_publish_command(argv);
+  const KeyPlace home{{}, message_ordering_slot(message)};
   if (spec.first_key != 0 && redirected(spec, home)) return;
-  hub_.peers->stamp(message, client_.id);
+  hub_.peers->assign_sender_and_sequence(message, client_.id);
   std::string encoded;
   message.encode(encoded);
   const std::string_view words[] = {kPublishCommand.name, encoded};

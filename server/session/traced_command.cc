@@ -11,7 +11,7 @@
 
 namespace cairn::server {
 
-std::string_view trace_objection(const Invocation& trace, const ClientState& client, CommandSink& sink) {
+std::string_view untraceable_command_error(const Invocation& trace, const ClientState& client, CommandSink& sink) {
   if (sink.hub().tracer == nullptr || sink.level() < kTraceLevel) return "ERR this node cannot trace commands yet";
   const CommandSpec* next = behind_prefix(trace).spec;
   const Invocation command = without_prefixes(trace);
@@ -24,9 +24,9 @@ std::string_view trace_objection(const Invocation& trace, const ClientState& cli
   return {};
 }
 
-std::string_view TracedCommand::begin() {
+std::string_view TracedCommand::begin_trace_and_capture_output() {
   CAIRN_ASSERT(id_ == 0 && replies_.empty());
-  id_ = hub_.tracer->begin(client_.id);
+  id_ = hub_.tracer->begin_trace(client_.id);
   if (id_ == 0) return "BUSY this node traces 32 commands already; the command was not applied";
   static_assert(Tracer::kOpenTracesMax == 32);
   dispatching_ = true;
@@ -35,7 +35,7 @@ std::string_view TracedCommand::begin() {
   return {};
 }
 
-void TracedCommand::dispatched() {
+void TracedCommand::mark_dispatched() {
   dispatching_ = false;
   end_if_answered();
 }
@@ -54,7 +54,7 @@ void TracedCommand::end_if_answered() {
   end_of_held_ = sequence + 1;
   if (length < reply.size()) replies_.append_behind(sequence, std::string_view(reply).substr(length));
   reply.resize(length);
-  hub_.tracer->finish(
+  hub_.tracer->collect_trace_and_reply(
       trace, std::move(reply), client_.proto,
       [&hub = hub_, id = client_.id, sequence](std::string_view text) { hub.deliver(id, sequence, text); });
 }

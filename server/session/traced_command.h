@@ -14,7 +14,7 @@ inline constexpr std::string_view kMisplacedTrace =
     "ERR CAIRN.TRACE stands once, before all other prefixes; in a transaction only before EXEC";
 
 // Returns the error for a CAIRN.TRACE that cannot trace its command, or nothing. Requires: is_prefix(trace).
-std::string_view trace_objection(const Invocation& trace, const ClientState& client, CommandSink& sink);
+std::string_view untraceable_command_error(const Invocation& trace, const ClientState& client, CommandSink& sink);
 
 // Invariant: a traced command runs alone. So all that the ReplyQueue gives out meanwhile is its reply, and pushes that
 // follow this reply.
@@ -26,8 +26,8 @@ class TracedCommand {
 
   TraceId id() const { return id_; }  // Returns 0 unless a traced command waits for its reply.
   // Returns an error if the node traces too much already. Requires: the ReplyQueue is empty.
-  std::string_view begin();
-  void dispatched();       // The session has sent the command on its way, or has answered it.
+  std::string_view begin_trace_and_capture_output();
+  void mark_dispatched();  // The session has sent the command on its way, or has answered it.
   void end_if_answered();  // Call this whenever a reply may have become complete.
   // Whether the reply of `sequence` has left the ReplyQueue, but still waits inside the reply of CAIRN.TRACE.
   bool holds(uint64_t sequence) const { return sequence >= first_held_ && replies_.oldest() < end_of_held_; }

@@ -23,14 +23,15 @@ struct Signer {
   EVP_PKEY* key = nullptr;
 };
 
-std::string pem_of(const std::function<int(BIO*)>& write) {
+std::string capture_bio_output(const std::function<int(BIO*)>& write) {
   const Owned<BIO> out(BIO_new(BIO_s_mem()));
   char* data = nullptr;
   const long size = write(out.get()) == 1 ? BIO_get_mem_data(out.get(), &data) : 0;
   return {data, data + size};
 }
 
-Result<KeyPair> make_signed(const std::string& name, Validity validity, const Extensions& extensions, Signer signer) {
+Result<KeyPair> generate_key_and_certificate(const std::string& name, Validity validity, const Extensions& extensions,
+                                             Signer signer) {
   const Owned<EVP_PKEY> key(EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256"));
   const Owned<X509> owner(X509_new());
   const Owned<BIGNUM> serial(BN_new());
@@ -54,12 +55,13 @@ Result<KeyPair> make_signed(const std::string& name, Validity validity, const Ex
   }
   if (!good || X509_sign(made, signer.key, EVP_sha256()) <= 0)
     return Error{ErrorCode::kInvalidArgument, "the certificate cannot be made: " + openssl_reason()};
-  return KeyPair{pem_of([&](BIO* out) { return PEM_write_bio_X509(out, made); }), pem_of([&](BIO* out) {
+  return KeyPair{capture_bio_output([&](BIO* out) { return PEM_write_bio_X509(out, made); }),
+                 capture_bio_output([&](BIO* out) {
                    return PEM_write_bio_PrivateKey(out, key.get(), nullptr, nullptr, 0, nullptr, nullptr);
                  })};
 }
 
-Result<std::string> alternative_names(const std::vector<std::string>& hosts) {
+Result<std::string> format_subject_alt_names(const std::vector<std::string>& hosts) {
   constexpr std::string_view kOfNames = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
   std::vector<std::string> names;
   for (const std::string& host : hosts) {
@@ -81,14 +83,14 @@ Result<std::string> alternative_names(const std::vector<std::string>& hosts) {
 
 }  // namespace
 
-Result<KeyPair> make_authority(Validity validity) {
+Result<KeyPair> generate_self_signed_ca(Validity validity) {
   uint32_t mark = 0;
   RAND_bytes(reinterpret_cast<unsigned char*>(&mark), sizeof mark);
-  return make_signed(fmt::format("Cairn CA {:08x}", mark), validity,
-                     {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
-                      {NID_key_usage, "critical,keyCertSign,cRLSign"},
-                      {NID_subject_key_identifier, "hash"}},
-                     {});
+  return generate_key_and_certificate(fmt::format("Cairn CA {:08x}", mark), validity,
+                                      {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
+                                       {NID_key_usage, "critical,keyCertSign,cRLSign"},
+                                       {NID_subject_key_identifier, "hash"}},
+                                      {});
 }
 
 Result<KeyPair> issue_certificate(const PemFile& bundle, const PemFile& key, const CertificateOrder& order) {
@@ -106,10 +108,11 @@ Result<KeyPair> issue_certificate(const PemFile& bundle, const PemFile& key, con
                         {NID_ext_key_usage, order.hosts.empty() ? "clientAuth" : "serverAuth,clientAuth"},
                         {NID_subject_key_identifier, "hash"},
                         {NID_authority_key_identifier, "keyid,issuer"}};
-  CAIRN_TRY(const std::string names, alternative_names(order.hosts));
+  CAIRN_TRY(const std::string names, format_subject_alt_names(order.hosts));
   if (!names.empty()) extensions.emplace_back(NID_subject_alt_name, names);
-  const Validity validity{order.validity.begins, std::min(order.validity.ends, facts_of(**authority).ends)};
-  return make_signed(order.common_name, validity, extensions, {authority->get(), signing.get()});
+  const Validity validity{order.validity.begins,
+                          std::min(order.validity.ends, extract_certificate_facts(**authority).ends)};
+  return generate_key_and_certificate(order.common_name, validity, extensions, {authority->get(), signing.get()});
 }
 
 }  // namespace cairn::server

@@ -25,7 +25,7 @@ struct CertificateOrder {
 };
 
 // Creates a certificate authority. Its name has a random part, so that a CA bundle can hold several.
-Result<KeyPair> make_authority(Validity validity);
+Result<KeyPair> generate_self_signed_ca(Validity validity);
 // Issues a certificate, signed by the certificate authority in `bundle` that `key` belongs to.
 Result<KeyPair> issue_certificate(const PemFile& bundle, const PemFile& key, const CertificateOrder& order);
 

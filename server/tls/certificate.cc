@@ -19,7 +19,7 @@ namespace {
 constexpr size_t kPemBytesMax = 4u << 20;
 constexpr std::string_view kPemBegin = "-----BEGIN ", kPemEnd = "-----END ";
 
-Error bad_file(const PemFile& file, std::string_view what) {
+Error pem_file_error(const PemFile& file, std::string_view what) {
   return {ErrorCode::kInvalidArgument, fmt::format("{} {}", config::visible(file.path), what)};
 }
 
@@ -32,28 +32,28 @@ size_t count_occurrences(std::string_view text, std::string_view part) {
 // Rejects a truncated PEM file, of which OpenSSL would silently use the complete blocks.
 Result<void> check_not_truncated(const PemFile& file) {
   const std::string_view text = std::string_view(file.text).substr(0, file.text.find_last_not_of(" \t\r\n") + 1);
-  if (text.empty()) return bad_file(file, "is empty: it may be half-written");
+  if (text.empty()) return pem_file_error(file, "is empty: it may be half-written");
   const std::string_view last = text.substr(text.rfind('\n') + 1);
   const bool cut_line = kPemBegin.starts_with(last) || (last.starts_with(kPemEnd) && !last.ends_with("-----"));
   if (cut_line || count_occurrences(text, kPemBegin) != count_occurrences(text, kPemEnd))
-    return bad_file(file, "ends in the middle of a PEM block: it is half-written");
+    return pem_file_error(file, "ends in the middle of a PEM block: it is half-written");
   if (text.contains(kPemBegin)) return {};
-  return bad_file(file, text.starts_with("\x30\x82") || text.starts_with("\x30\x81")
-                            ? "is not PEM, and may be DER or PKCS#12: convert it with openssl"
-                            : "is not PEM: it has no line -----BEGIN");
+  return pem_file_error(file, text.starts_with("\x30\x82") || text.starts_with("\x30\x81")
+                                  ? "is not PEM, and may be DER or PKCS#12: convert it with openssl"
+                                  : "is not PEM: it has no line -----BEGIN");
 }
 
-Owned<BIO> reader_of(const PemFile& file) {
+Owned<BIO> make_memory_bio(const PemFile& file) {
   return Owned<BIO>(BIO_new_mem_buf(file.text.data(), static_cast<int>(file.text.size())));
 }
 
-int no_passphrase(char*, int, int, void*) { return -1; }  // OpenSSL would ask at the terminal
+int refuse_passphrase_prompt(char*, int, int, void*) { return -1; }  // OpenSSL would ask at the terminal
 
 std::string_view bytes_of(const ASN1_STRING* text) {
   return {reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)), static_cast<size_t>(ASN1_STRING_length(text))};
 }
 
-std::string name_text(const X509_NAME* name) {
+std::string format_x509_name(const X509_NAME* name) {
   const Owned<BIO> out(BIO_new(BIO_s_mem()));
   X509_NAME_print_ex(out.get(), name, 0, XN_FLAG_RFC2253 & ~static_cast<unsigned long>(ASN1_STRFLGS_ESC_MSB));
   char* data = nullptr;
@@ -61,7 +61,7 @@ std::string name_text(const X509_NAME* name) {
   return config::visible({data, static_cast<size_t>(size)});
 }
 
-std::string ip_text(std::string_view bytes) {
+std::string format_ip_address_bytes(std::string_view bytes) {
   std::vector<unsigned> parts;
   const size_t width = bytes.size() == 4 ? 1 : 2;
   for (size_t i = 0; i + width <= bytes.size(); i += width) {
@@ -71,7 +71,7 @@ std::string ip_text(std::string_view bytes) {
   return width == 1 ? fmt::format("{}", fmt::join(parts, ".")) : fmt::format("{:x}", fmt::join(parts, ":"));
 }
 
-int64_t seconds_of(const ASN1_TIME* time) {
+int64_t asn1_time_to_unix_seconds(const ASN1_TIME* time) {
   std::tm parts{};
   return ASN1_TIME_to_tm(time, &parts) == 1 ? ::timegm(&parts) : 0;
 }
@@ -88,8 +88,9 @@ Result<PemFile> read_pem_file(const std::string& path) {
     file.text.append(space.data(), static_cast<size_t>(got));
   const int error = errno;
   if (fd >= 0) ::close(fd);
-  if (got < 0) return bad_file(file, std::string("cannot be read: ") + std::strerror(error));
-  if (file.text.size() > kPemBytesMax) return bad_file(file, "is above 4 MiB, so it is no certificate and no key");
+  if (got < 0) return pem_file_error(file, std::string("cannot be read: ") + std::strerror(error));
+  if (file.text.size() > kPemBytesMax)
+    return pem_file_error(file, "is above 4 MiB, so it is no certificate and no key");
   return file;
 }
 
@@ -97,14 +98,14 @@ Result<Certificates> parse_certificates(const PemFile& file) {
   CAIRN_TRY_VOID(check_not_truncated(file));
   const size_t blocks = count_occurrences(file.text, "-----BEGIN CERTIFICATE-----");
   if (blocks == 0)
-    return bad_file(file,
-                    file.text.contains("PRIVATE KEY-----") ? "has a key, but no certificate" : "has no certificate");
-  const Owned<BIO> in = reader_of(file);
+    return pem_file_error(
+        file, file.text.contains("PRIVATE KEY-----") ? "has a key, but no certificate" : "has no certificate");
+  const Owned<BIO> in = make_memory_bio(file);
   Certificates all;
   while (all.size() < blocks) {
-    all.emplace_back(PEM_read_bio_X509(in.get(), nullptr, no_passphrase, nullptr));
+    all.emplace_back(PEM_read_bio_X509(in.get(), nullptr, refuse_passphrase_prompt, nullptr));
     if (!all.back())
-      return bad_file(file, fmt::format("is corrupt in certificate {}: {}", all.size(), openssl_reason()));
+      return pem_file_error(file, fmt::format("is corrupt in certificate {}: {}", all.size(), openssl_reason()));
   }
   return all;
 }
@@ -112,29 +113,29 @@ Result<Certificates> parse_certificates(const PemFile& file) {
 Result<Owned<EVP_PKEY>> parse_private_key(const PemFile& file) {
   CAIRN_TRY_VOID(check_not_truncated(file));
   if (!file.text.contains("PRIVATE KEY-----"))
-    return bad_file(file,
-                    file.text.contains("CERTIFICATE-----") ? "has a certificate, but no key" : "has no private key");
+    return pem_file_error(
+        file, file.text.contains("CERTIFICATE-----") ? "has a certificate, but no key" : "has no private key");
   if (file.text.contains("-----BEGIN ENCRYPTED") || file.text.contains("Proc-Type: 4,ENCRYPTED"))
-    return bad_file(file, "needs a passphrase: write the key without one, by `openssl pkey`");
-  Owned<EVP_PKEY> key(PEM_read_bio_PrivateKey(reader_of(file).get(), nullptr, no_passphrase, nullptr));
-  if (!key) return bad_file(file, "is corrupt: " + openssl_reason());
+    return pem_file_error(file, "needs a passphrase: write the key without one, by `openssl pkey`");
+  Owned<EVP_PKEY> key(PEM_read_bio_PrivateKey(make_memory_bio(file).get(), nullptr, refuse_passphrase_prompt, nullptr));
+  if (!key) return pem_file_error(file, "is corrupt: " + openssl_reason());
   ERR_clear_error();
   return key;
 }
 
-CertificateFacts facts_of(X509& certificate) {
+CertificateFacts extract_certificate_facts(X509& certificate) {
   CertificateFacts facts;
-  facts.subject = name_text(X509_get_subject_name(&certificate));
-  facts.issuer = name_text(X509_get_issuer_name(&certificate));
-  facts.begins = seconds_of(X509_get0_notBefore(&certificate));
-  facts.ends = seconds_of(X509_get0_notAfter(&certificate));
+  facts.subject = format_x509_name(X509_get_subject_name(&certificate));
+  facts.issuer = format_x509_name(X509_get_issuer_name(&certificate));
+  facts.begins = asn1_time_to_unix_seconds(X509_get0_notBefore(&certificate));
+  facts.ends = asn1_time_to_unix_seconds(X509_get0_notAfter(&certificate));
   facts.authority = X509_check_ca(&certificate) != 0;
   const Owned<GENERAL_NAMES> names(
       static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(&certificate, NID_subject_alt_name, nullptr, nullptr)));
   for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {
     const GENERAL_NAME* name = sk_GENERAL_NAME_value(names.get(), i);
     if (name->type == GEN_DNS) facts.names.push_back(config::visible(bytes_of(name->d.dNSName)));
-    if (name->type == GEN_IPADD) facts.names.push_back(ip_text(bytes_of(name->d.iPAddress)));
+    if (name->type == GEN_IPADD) facts.names.push_back(format_ip_address_bytes(bytes_of(name->d.iPAddress)));
   }
   return facts;
 }
@@ -152,7 +153,7 @@ Result<std::string> common_name_of(X509& certificate) {
   return Error{ErrorCode::kInvalidArgument, "has a zero byte or another control character in its common name"};
 }
 
-bool has_name(X509& certificate, const std::string& host) {
+bool x509_matches_host(X509& certificate, const std::string& host) {
   if (host.empty() || host.starts_with('.')) return false;  // OpenSSL would match a leading dot against any subdomain.
   constexpr unsigned kFlags = X509_CHECK_FLAG_NEVER_CHECK_SUBJECT | X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS;
   const int as_address = X509_check_ip_asc(&certificate, host.c_str(), 0);
@@ -160,19 +161,19 @@ bool has_name(X509& certificate, const std::string& host) {
   return X509_check_host(&certificate, host.data(), host.size(), kFlags, nullptr) == 1;
 }
 
-Result<std::vector<CertificateFacts>> certificates_in(const PemFile& file) {
+Result<std::vector<CertificateFacts>> describe_pem_certificates(const PemFile& file) {
   CAIRN_TRY(const Certificates certificates, parse_certificates(file));
   std::vector<CertificateFacts> all;
-  for (const Owned<X509>& certificate : certificates) all.push_back(facts_of(*certificate));
+  for (const Owned<X509>& certificate : certificates) all.push_back(extract_certificate_facts(*certificate));
   return all;
 }
 
 Result<bool> certificate_names_host(const PemFile& file, const std::string& host) {
   CAIRN_TRY(const Certificates certificates, parse_certificates(file));
-  return has_name(*certificates.front(), host);
+  return x509_matches_host(*certificates.front(), host);
 }
 
-std::string utc_text(int64_t seconds) {
+std::string format_utc_timestamp(int64_t seconds) {
   const std::time_t time = seconds;
   std::tm parts{};
   ::gmtime_r(&time, &parts);

@@ -29,10 +29,10 @@ struct CertificateFacts {
   int64_t begins = 0, ends = 0;    // seconds since 1970
   bool authority = false;
 };
-Result<std::vector<CertificateFacts>> certificates_in(const PemFile& file);
+Result<std::vector<CertificateFacts>> describe_pem_certificates(const PemFile& file);
 // Whether the first certificate in the file names `host`.
 Result<bool> certificate_names_host(const PemFile& file, const std::string& host);
 
-std::string utc_text(int64_t seconds);  // "2031-05-17 09:30:00 UTC"
+std::string format_utc_timestamp(int64_t seconds);  // "2031-05-17 09:30:00 UTC"
 
 }  // namespace cairn::server

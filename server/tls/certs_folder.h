@@ -22,10 +22,10 @@ struct CertsFolder {
   bool overwrite = false;
 
   // Creates a certificate authority, and adds it to the CA bundle.
-  Result<Written> create_authority(int64_t lifetime) const;
+  Result<Written> create_ca_and_extend_bundle(int64_t lifetime) const;
   // Creates the node's certificate, which is valid for `hosts`, for loopback, and for connections between nodes.
-  Result<Written> create_node(std::vector<std::string> hosts, int64_t lifetime) const;
-  Result<Written> create_client(const std::string& user, int64_t lifetime) const;
+  Result<Written> create_node_certificate(std::vector<std::string> hosts, int64_t lifetime) const;
+  Result<Written> create_client_certificate(const std::string& user, int64_t lifetime) const;
   // Creates whichever is missing of a certificate authority and the node's certificate.
   Result<Written> create_missing_certificates(std::vector<std::string> hosts, int64_t lifetime) const;
 };

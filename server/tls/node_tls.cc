@@ -23,7 +23,8 @@ config::TlsFiles paths_of(const TlsContext& context) {
 }
 
 // Returns the files and rules for one kind of connection, or nothing if TLS is off for it.
-Result<std::optional<TlsPlan>> plan_for(const config::TlsSettings& settings, TlsUse use, bool serves_clients) {
+Result<std::optional<TlsPlan>> resolve_tls_files_and_rules(const config::TlsSettings& settings, TlsUse use,
+                                                           bool serves_clients) {
   const bool on = use == TlsUse::kClient ? serves_clients
                   : use == TlsUse::kPeer ? settings.peer_step != config::PeerTls::kOff
                                          : settings.admin_mode != config::AdminTls::kOff;
@@ -77,8 +78,9 @@ config::TlsFiles tls_files_of(const config::TlsSettings& settings, TlsUse use) {
 std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries) {
   std::vector<std::string> all;
   for (const TlsExpiry& expiry : expiries) {
-    const std::string text = fmt::format("the {} in {} {} on {}", expiry.authority ? "CA" : "certificate", expiry.path,
-                                         expiry.left_s > 0 ? "expires" : "has expired", utc_text(expiry.ends));
+    const std::string text =
+        fmt::format("the {} in {} {} on {}", expiry.authority ? "CA" : "certificate", expiry.path,
+                    expiry.left_s > 0 ? "expires" : "has expired", format_utc_timestamp(expiry.ends));
     if (expiry.is_soon() && std::ranges::find(all, text) == all.end()) all.push_back(text);
   }
   return all;
@@ -87,7 +89,7 @@ std::vector<std::string> near_ends(const std::vector<TlsExpiry>& expiries) {
 Result<void> NodeTls::configure(const config::TlsSettings& settings, bool serves_clients) {
   std::vector<std::pair<TlsUse, std::shared_ptr<const TlsContext>>> changed;
   for (const TlsUse use : kTlsUses) {
-    CAIRN_TRY(const std::optional<TlsPlan> plan, plan_for(settings, use, serves_clients));
+    CAIRN_TRY(const std::optional<TlsPlan> plan, resolve_tls_files_and_rules(settings, use, serves_clients));
     const auto old = context(use);
     if (plan && old && paths_of(*old) == plan->paths && old->rules() == plan->rules) continue;
     changed.emplace_back(use, nullptr);
@@ -127,7 +129,7 @@ void NodeTls::reload_if_changed(TlsUse use, const Log& log) {
   if (!made)
     return log(LogLevel::kWarn, fmt::format("TLS ({}): the old certificates stay in use: {}", name_of(use), fault));
   log(LogLevel::kInfo, fmt::format("TLS ({}): new certificates are in use; this node's expires on {}", name_of(use),
-                                   utc_text((*made)->certificate_ends().value_or(0))));
+                                   format_utc_timestamp((*made)->certificate_ends().value_or(0))));
 }
 
 std::shared_ptr<const TlsContext> NodeTls::context(TlsUse use) const {
@@ -158,7 +160,7 @@ std::vector<TlsExpiry> NodeTls::expiries() const {
   return all;
 }
 
-bool NodeTls::has_expired(TlsUse use) const {
+bool NodeTls::has_own_certificate_expired(TlsUse use) const {
   const auto used = context(use);
   const auto ends = used ? used->certificate_ends() : std::nullopt;
   return ends && *ends <= now();

@@ -72,7 +72,8 @@ class NodeTls {
   std::shared_ptr<const TlsContext> dialling_context() const;   // null: peers are dialled plain
   config::TlsSettings settings() const;
   std::vector<TlsExpiry> expiries() const;
-  bool has_expired(TlsUse use) const;  // Whether the node's own certificate for this kind of connection has expired.
+  // Whether the node's own certificate for this kind of connection has expired.
+  bool has_own_certificate_expired(TlsUse use) const;
   std::vector<std::string> faults() const;  // Returns the errors of changed certificate files that could not be loaded.
   TlsMetrics& metrics() const { return metrics_; }
 

@@ -40,10 +40,10 @@ inline std::string openssl_reason() {
 Result<Certificates> parse_certificates(const PemFile& file);  // at least one
 Result<Owned<EVP_PKEY>> parse_private_key(const PemFile& file);
 
-CertificateFacts facts_of(X509& certificate);
+CertificateFacts extract_certificate_facts(X509& certificate);
 // Returns the certificate's common name, or an empty text if it has none or several. It fails if the name has control
 // characters.
 Result<std::string> common_name_of(X509& certificate);
-bool has_name(X509& certificate, const std::string& host);  // among its alternative names
+bool x509_matches_host(X509& certificate, const std::string& host);  // among its alternative names
 
 }  // namespace cairn::server

@@ -4,8 +4,8 @@
 
 namespace cairn::server {
 
-Result<void> check_peer_step(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
-                             uint64_t plain_connections) {
+Result<void> check_peer_tls_transition(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
+                                       uint64_t plain_connections) {
   using config::PeerTls;
   const bool up = to > from;
   // This stage is compatible with every stage that a peer can be in.

@@ -22,7 +22,7 @@ inline constexpr std::string_view kStepTooEarly = "the cluster is not ready for 
 
 // Checks that this node may change peer.tls from `from` to `to`. `others` are all other members, and
 // `plain_connections` counts the connections without TLS that they have open to this node.
-Result<void> check_peer_step(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
-                             uint64_t plain_connections);
+Result<void> check_peer_tls_transition(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
+                                       uint64_t plain_connections);
 
 }  // namespace cairn::server

@@ -18,7 +18,7 @@ Error unusable_pem_error(const PemFile& file, std::string_view what) {
   return {ErrorCode::kInvalidArgument, fmt::format("the certificate in {} {}", config::visible(file.path), what)};
 }
 
-void set_protocol(SSL_CTX* context, const TlsRules& rules) {
+void set_tls_protocol_options(SSL_CTX* context, const TlsRules& rules) {
   const bool nodes = !rules.node_names.empty();
   SSL_CTX_set_min_proto_version(context, nodes ? TLS1_3_VERSION : TLS1_2_VERSION);
   SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE |
@@ -36,13 +36,15 @@ void set_protocol(SSL_CTX* context, const TlsRules& rules) {
 
 // Adds the bundle's intermediate CAs to the chain that is sent, as Redis does, because the other side may know only the
 // root.
-void add_intermediates(SSL_CTX* context, const Certificates& chain, const Certificates& bundle, int64_t now) {
+void add_intermediate_cas_to_chain(SSL_CTX* context, const Certificates& chain, const Certificates& bundle,
+                                   int64_t now) {
   constexpr size_t kIntermediatesMax = 8;
   const auto is_root = [](X509* certificate) { return (X509_get_extension_flags(certificate) & EXFLAG_SS) != 0; };
   X509* last = chain.back().get();
   const auto has_signed_last = [&](const Owned<X509>& authority) {
     return X509_check_issued(authority.get(), last) == X509_V_OK &&
-           X509_verify(last, X509_get0_pubkey(authority.get())) == 1 && facts_of(*authority).ends > now;
+           X509_verify(last, X509_get0_pubkey(authority.get())) == 1 &&
+           extract_certificate_facts(*authority).ends > now;
   };
   for (size_t added = 0; added < kIntermediatesMax && !is_root(last); ++added) {
     const auto issuer = std::ranges::find_if(bundle, has_signed_last);
@@ -63,7 +65,7 @@ Result<int64_t> verify_own_certificate(SSL_CTX* context, const TlsFileSet& files
   X509_STORE_CTX_set_time(check.get(), 0, now);
   if (X509_verify_cert(check.get()) == 1) {
     const STACK_OF(X509)* chain = X509_STORE_CTX_get0_chain(check.get());
-    return facts_of(*sk_X509_value(chain, sk_X509_num(chain) - 1)).ends;
+    return extract_certificate_facts(*sk_X509_value(chain, sk_X509_num(chain) - 1)).ends;
   }
   ERR_clear_error();
   const int error = X509_STORE_CTX_get_error(check.get());
@@ -72,7 +74,7 @@ Result<int64_t> verify_own_certificate(SSL_CTX* context, const TlsFileSet& files
                                               ? "is not made for servers (its extended key usage lacks serverAuth)"
                                               : "cannot dial other nodes (its extended key usage lacks clientAuth)");
   }
-  const std::string issuer = facts_of(*own).issuer, bundle = config::visible(files.ca.path);
+  const std::string issuer = extract_certificate_facts(*own).issuer, bundle = config::visible(files.ca.path);
   if (error == X509_V_ERR_CERT_HAS_EXPIRED)
     return unusable_pem_error(files.cert, fmt::format("is from a CA that has expired in {}: {}", bundle, issuer));
   return unusable_pem_error(files.cert, fmt::format("is from an unknown CA, {}, which {} does not have ({})", issuer,
@@ -97,34 +99,34 @@ TlsContext::~TlsContext() { SSL_CTX_free(native_); }
 Result<std::shared_ptr<const TlsContext>> TlsContext::make(TlsFileSet files, TlsRules rules, int64_t now) {
   const std::shared_ptr<TlsContext> context(new TlsContext(std::move(files), std::move(rules)));
   if (context->native_ == nullptr) return Error{ErrorCode::kIoError, "OpenSSL does not start: " + openssl_reason()};
-  set_protocol(context->native_, context->rules_);
+  set_tls_protocol_options(context->native_, context->rules_);
   if (context->rules_.trusts_system) SSL_CTX_set_default_verify_paths(context->native_);
   if (!context->files_.ca.path.empty() && !context->rules_.bundle_only_for_chain)
-    CAIRN_TRY_VOID(context->load_bundle(now));
+    CAIRN_TRY_VOID(context->load_ca_bundle(now));
   if (!context->files_.cert.path.empty()) CAIRN_TRY_VOID(context->load_own_certificate(now));
   ERR_clear_error();
   return std::shared_ptr<const TlsContext>(context);
 }
 
-bool TlsContext::is_for_servers() const {
+bool TlsContext::has_server_certificate_purpose() const {
   return X509_check_purpose(SSL_CTX_get0_certificate(native_), X509_PURPOSE_SSL_SERVER, 0) == 1;
 }
 
-Result<void> TlsContext::load_bundle(int64_t now) {
+Result<void> TlsContext::load_ca_bundle(int64_t now) {
   CAIRN_TRY(const Certificates bundle, parse_certificates(files_.ca));
   X509_STORE* store = SSL_CTX_get_cert_store(native_);
   // The bundle may contain an intermediate CA without its root.
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   int64_t ends = 0;
   for (const Owned<X509>& authority : bundle) {
-    ends = std::max(ends, facts_of(*authority).ends);
+    ends = std::max(ends, extract_certificate_facts(*authority).ends);
     X509_STORE_add_cert(store, authority.get());
     if (rules_.node_names.empty()) SSL_CTX_add_client_CA(native_, authority.get());
   }
   authority_ends_ = ends;
   if (ends > now) return {};
   return Error{ErrorCode::kInvalidArgument, fmt::format("every CA in {} has expired, the last one on {}",
-                                                        config::visible(files_.ca.path), utc_text(ends))};
+                                                        config::visible(files_.ca.path), format_utc_timestamp(ends))};
 }
 
 Result<void> TlsContext::load_own_certificate(int64_t now) {
@@ -138,13 +140,14 @@ Result<void> TlsContext::load_own_certificate(int64_t now) {
                              config::visible(files_.cert.path))};
   }
   for (const Owned<X509>& link : chain) {
-    const CertificateFacts facts = facts_of(*link);
+    const CertificateFacts facts = extract_certificate_facts(*link);
     if (facts.ends <= now)
       return unusable_pem_error(files_.cert,
-                                fmt::format("({}) has expired on {}", facts.subject, utc_text(facts.ends)));
+                                fmt::format("({}) has expired on {}", facts.subject, format_utc_timestamp(facts.ends)));
     if (facts.begins > now) {
-      return unusable_pem_error(files_.cert, fmt::format("({}) is not valid before {}, and the clock here says {}",
-                                                         facts.subject, utc_text(facts.begins), utc_text(now)));
+      return unusable_pem_error(files_.cert,
+                                fmt::format("({}) is not valid before {}, and the clock here says {}", facts.subject,
+                                            format_utc_timestamp(facts.begins), format_utc_timestamp(now)));
     }
     certificate_ends_ = std::min(facts.ends, certificate_ends_.value_or(facts.ends));
     const bool taken = link.get() == &own ? SSL_CTX_use_certificate(native_, &own) == 1 &&
@@ -152,9 +155,10 @@ Result<void> TlsContext::load_own_certificate(int64_t now) {
                                           : SSL_CTX_add1_chain_cert(native_, link.get()) == 1;
     if (!taken) return unusable_pem_error(files_.cert, "is refused by OpenSSL: " + openssl_reason());
   }
-  if (const auto bundle = parse_certificates(files_.ca)) add_intermediates(native_, chain, *bundle, now);
+  if (const auto bundle = parse_certificates(files_.ca)) add_intermediate_cas_to_chain(native_, chain, *bundle, now);
   const std::vector<std::string>& names = rules_.node_names;
-  if (!names.empty() && std::ranges::none_of(names, [&](const std::string& name) { return has_name(own, name); })) {
+  if (!names.empty() &&
+      std::ranges::none_of(names, [&](const std::string& name) { return x509_matches_host(own, name); })) {
     return unusable_pem_error(files_.cert,
                               fmt::format("is not that of a node: it lacks the alternative name {}. `cairnd cert "
                                           "create-node` makes one, and peer.tls_names allows other names",

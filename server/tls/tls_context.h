@@ -48,12 +48,13 @@ class TlsContext {
   // When the authority that signed this side's certificate expires, if the CA bundle has it. Otherwise the latest
   // expiry in the bundle.
   std::optional<int64_t> authority_ends() const { return authority_ends_; }
-  bool is_for_servers() const;  // The key usages of the own certificate allow that. Requires: there is one.
+  // The key usages of the own certificate allow that. Requires: there is one.
+  bool has_server_certificate_purpose() const;
   ssl_ctx_st* native() const { return native_; }
 
  private:
   TlsContext(TlsFileSet files, TlsRules rules);
-  Result<void> load_bundle(int64_t now);
+  Result<void> load_ca_bundle(int64_t now);
   Result<void> load_own_certificate(int64_t now);
 
   const TlsFileSet files_;

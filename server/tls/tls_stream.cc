@@ -15,14 +15,15 @@ namespace {
 // Reading can make output too: answers to a side that asks for new handshakes again and again, and takes none.
 constexpr size_t kUnaskedOutputMax = 64 * 1024;
 
-std::string verification_fault(int error, X509& certificate, TlsFault& fault) {
-  const CertificateFacts facts = facts_of(certificate);
+std::string describe_verification_failure(int error, X509& certificate, TlsFault& fault) {
+  const CertificateFacts facts = extract_certificate_facts(certificate);
   const std::string whose = fmt::format("its certificate ({})", facts.subject);
   switch (error) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
       fault = TlsFault::kExpired;
-      return fmt::format("{} has expired on {}", whose, utc_text(facts.ends));
-    case X509_V_ERR_CERT_NOT_YET_VALID: return fmt::format("{} is not valid before {}", whose, utc_text(facts.begins));
+      return fmt::format("{} has expired on {}", whose, format_utc_timestamp(facts.ends));
+    case X509_V_ERR_CERT_NOT_YET_VALID:
+      return fmt::format("{} is not valid before {}", whose, format_utc_timestamp(facts.begins));
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
@@ -35,7 +36,7 @@ std::string verification_fault(int error, X509& certificate, TlsFault& fault) {
   }
 }
 
-std::string protocol_fault(TlsFault& fault) {
+std::string describe_tls_protocol_failure(TlsFault& fault) {
   const int reason = ERR_GET_REASON(ERR_peek_error());
   const std::string text = openssl_reason();
   switch (reason) {
@@ -88,9 +89,9 @@ struct TlsStream::Callbacks {
     const std::vector<std::string>& node_names = stream.context_->rules().node_names;
     const std::vector<std::string>& names = stream.names_.empty() ? node_names : stream.names_;
     if (const auto name = common_name_of(certificate); !name) return "its certificate " + name.error().message;
-    const auto is_there = [&](const std::string& name) { return has_name(certificate, name); };
+    const auto is_there = [&](const std::string& name) { return x509_matches_host(certificate, name); };
     if ((names.empty() && SSL_is_server(stream.ssl_) == 1) || std::ranges::any_of(names, is_there)) return {};
-    const CertificateFacts facts = facts_of(certificate);
+    const CertificateFacts facts = extract_certificate_facts(certificate);
     if (!node_names.empty())
       return fmt::format("its certificate ({}) is not that of a node: it lacks the name {}", facts.subject,
                          fmt::join(names, " or "));
@@ -105,7 +106,7 @@ struct TlsStream::Callbacks {
     X509* certificate = X509_STORE_CTX_get_current_cert(check);
     if (certificate == nullptr) return 0;
     if (good == 0) {
-      stream.failure_ = verification_fault(X509_STORE_CTX_get_error(check), *certificate, stream.fault_);
+      stream.failure_ = describe_verification_failure(X509_STORE_CTX_get_error(check), *certificate, stream.fault_);
       return 0;
     }
     if (X509_STORE_CTX_get_error_depth(check) > 0) return 1;
@@ -160,11 +161,11 @@ void TlsStream::continue_tls_handshake() {
   if (result == 1) {
     state_ = State::kOpen;
   } else {
-    handle_ssl_error(result);
+    update_state_from_ssl_error(result);
   }
 }
 
-void TlsStream::handle_ssl_error(int result) {
+void TlsStream::update_state_from_ssl_error(int result) {
   const int error = SSL_get_error(ssl_, result);
   if (error == SSL_ERROR_WANT_READ) return;
   if (error == SSL_ERROR_ZERO_RETURN && state_ == State::kOpen) {
@@ -173,19 +174,19 @@ void TlsStream::handle_ssl_error(int result) {
   }
   state_ = State::kFailed;
   if (failure_.empty())
-    failure_ = error == SSL_ERROR_ZERO_RETURN ? "it has given the handshake up" : protocol_fault(fault_);
+    failure_ = error == SSL_ERROR_ZERO_RETURN ? "it has given the handshake up" : describe_tls_protocol_failure(fault_);
   ERR_clear_error();
 }
 
-bool TlsStream::holds_input() const {
+bool TlsStream::has_buffered_input() const {
   return state_ == State::kOpen && (taken_ < input_.size() || SSL_pending(ssl_) > 0);
 }
 
-size_t TlsStream::read(std::span<char> space) {
+size_t TlsStream::read_plaintext(std::span<char> space) {
   size_t filled = 0;
-  while (filled < space.size() && holds_input()) {
+  while (filled < space.size() && has_buffered_input()) {
     size_t got = 0;
-    if (SSL_read_ex(ssl_, space.data() + filled, space.size() - filled, &got) != 1) handle_ssl_error(0);
+    if (SSL_read_ex(ssl_, space.data() + filled, space.size() - filled, &got) != 1) update_state_from_ssl_error(0);
     filled += got;
   }
   if (output_.size() > written_ + written_ / 16 + kUnaskedOutputMax && state_ == State::kOpen) {
@@ -195,7 +196,7 @@ size_t TlsStream::read(std::span<char> space) {
   return filled;
 }
 
-void TlsStream::write(std::string_view bytes) {
+void TlsStream::encrypt_to_output(std::string_view bytes) {
   if (bytes.empty() || state_ == State::kFailed) return;
   size_t taken = 0;
   if (SSL_write_ex(ssl_, bytes.data(), bytes.size(), &taken) == 1) {
@@ -203,15 +204,15 @@ void TlsStream::write(std::string_view bytes) {
     return;
   }
   state_ = State::kFailed;
-  failure_ = protocol_fault(fault_);
+  failure_ = describe_tls_protocol_failure(fault_);
 }
 
-void TlsStream::close() {
+void TlsStream::queue_close_notify() {
   if (state_ != State::kOpen && state_ != State::kEnded) return;
   if ((SSL_get_shutdown(ssl_) & SSL_SENT_SHUTDOWN) == 0 && SSL_shutdown(ssl_) < 0) ERR_clear_error();
 }
 
-size_t TlsStream::sent(size_t bytes) {
+size_t TlsStream::consume_sent_output(size_t bytes) {
   sent_ += bytes;
   if (sent_ < output_.size()) return 0;
   output_.clear();
@@ -219,7 +220,7 @@ size_t TlsStream::sent(size_t bytes) {
   return std::exchange(written_, 0);
 }
 
-void TlsStream::trim() {
+void TlsStream::free_empty_buffers() {
   if (taken_ == input_.size()) {
     std::string().swap(input_);
     taken_ = 0;
@@ -233,7 +234,7 @@ std::string TlsStream::common_name() const {
   return common_name_of(*certificate).value_or("");
 }
 
-std::string TlsStream::exported_key() const {
+std::string TlsStream::export_keying_material() const {
   constexpr std::string_view kLabel = "EXPORTER-cairn-peer";
   std::string key(32, '\0');
   const int done = SSL_export_keying_material(ssl_, reinterpret_cast<unsigned char*>(key.data()), key.size(),

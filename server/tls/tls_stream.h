@@ -44,27 +44,28 @@ class TlsStream {
   const std::string& failure() const { return failure_; }  // A message about the other side: "its certificate ..."
   TlsFault fault() const { return fault_; }
 
-  void feed(std::string_view bytes);   // Adds bytes received from the network.
-  void continue_tls_handshake();       // Advances the handshake as far as the input allows. CPU-intensive.
-  size_t read(std::span<char> space);  // Returns decrypted bytes. If they do not fill `space`, no more are ready.
-  bool holds_input() const;            // read() may give something without feed()
-  void write(std::string_view bytes);  // Encrypts all bytes into output().
-  void close();                        // says that this side sends no more
+  void feed(std::string_view bytes);  // Adds bytes received from the network.
+  void continue_tls_handshake();      // Advances the handshake as far as the input allows. CPU-intensive.
+  // Returns decrypted bytes. If they do not fill `space`, no more are ready.
+  size_t read_plaintext(std::span<char> space);
+  bool has_buffered_input() const;                 // read_plaintext() may give something without feed()
+  void encrypt_to_output(std::string_view bytes);  // Encrypts all bytes into output().
+  void queue_close_notify();                       // says that this side sends no more
 
   std::string_view output() const { return std::string_view(output_).substr(sent_); }  // The bytes to send.
   // Notes that `bytes` of output() have been sent. If that was all of it, this returns how many plaintext bytes of
-  // write() it held, and otherwise 0.
-  size_t sent(size_t bytes);
-  void trim();  // Frees the memory of empty buffers.
+  // encrypt_to_output() it held, and otherwise 0.
+  size_t consume_sent_output(size_t bytes);
+  void free_empty_buffers();  // Frees the memory of empty buffers.
 
   // After the handshake.
-  std::string common_name() const;   // of the other side's verified certificate; empty: none
-  std::string exported_key() const;  // the same on both sides, and on no other connection
+  std::string common_name() const;             // of the other side's verified certificate; empty: none
+  std::string export_keying_material() const;  // the same on both sides, and on no other connection
 
  private:
   struct Callbacks;
   TlsStream(std::shared_ptr<const TlsContext> context, std::vector<std::string> names);
-  void handle_ssl_error(int result);
+  void update_state_from_ssl_error(int result);
 
   const std::shared_ptr<const TlsContext> context_;
   const std::vector<std::string> names_;

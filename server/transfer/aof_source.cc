@@ -11,27 +11,27 @@ namespace {
 constexpr int64_t kBulkBytesMax = int64_t{512} << 20;  // as in Redis
 
 // Reads a RESP header such as "*3\r\n" or "$5\r\n". Truncated input sets no error message.
-int64_t read_count(rdb::Input& in, char kind, int64_t least) {
+int64_t read_resp_length_header(rdb::Input& in, char kind, int64_t min_count) {
   std::string line;
-  while (in.ok() && !line.ends_with("\r\n") && in.need(line.size() < 24 && (line.empty() || line[0] == kind)))
-    line += in.raw(1);
+  while (in.ok() && !line.ends_with("\r\n") && in.fail_unless(line.size() < 24 && (line.empty() || line[0] == kind)))
+    line += in.read_bytes(1);
   int64_t count = 0;
   const bool good = line.size() > 3 && parse_integer(std::string_view(line).substr(1, line.size() - 3), count);
-  return in.need(good && count >= least && count <= kBulkBytesMax) ? count : 0;
+  return in.fail_unless(good && count >= min_count && count <= kBulkBytesMax) ? count : 0;
 }
 
 std::vector<std::string> read_command_words(rdb::Input& in) {
   std::vector<std::string> words;
-  for (int64_t left = read_count(in, '*', 1); left > 0 && in.ok(); --left) {
-    const auto bytes = static_cast<size_t>(read_count(in, '$', 0));
-    if (in.ok()) words.emplace_back(in.raw(bytes));
-    if (in.ok()) in.need(in.raw(2) == "\r\n");
+  for (int64_t left = read_resp_length_header(in, '*', 1); left > 0 && in.ok(); --left) {
+    const auto bytes = static_cast<size_t>(read_resp_length_header(in, '$', 0));
+    if (in.ok()) words.emplace_back(in.read_bytes(bytes));
+    if (in.ok()) in.fail_unless(in.read_bytes(2) == "\r\n");
   }
   return words;
 }
 }  // namespace
 
-Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink) {
+Result<void> read_aof_commands_into_sink(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink) {
   const uint64_t shift = at.offset - in.offset();
   uint64_t database = at.database;
   std::vector<Command> held;
@@ -44,7 +44,7 @@ Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sin
     const auto is = [&](std::string_view name) { return !remark && equals_ignoring_case(command.words[0], name); };
     int64_t number = 0;
     if (in.ok() && is("SELECT"))
-      in.need(command.words.size() == 2 && parse_integer(command.words[1], number) && number >= 0);
+      in.fail_unless(command.words.size() == 2 && parse_integer(command.words[1], number) && number >= 0);
     if (!in.fault().empty())
       return Error{ErrorCode::kCorruption, fmt::format("the command at byte {} is malformed", command.offset)};
     if (!in.ok()) break;
@@ -53,7 +53,8 @@ Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sin
     } else if (is("MULTI") || is("EXEC")) {
       in_transaction = is("MULTI");
     } else if (!remark) {
-      if (const std::string_view warning = rewrite_propagated(command.words); !warning.empty()) sink.warn(warning);
+      if (const std::string_view warning = rewrite_replicated_command(command.words); !warning.empty())
+        sink.warn(warning);
       if (!command.words.empty()) held.push_back(std::move(command));
     }
     if (in_transaction) continue;

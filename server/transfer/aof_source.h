@@ -12,9 +12,9 @@ struct CommandsRead {
   uint64_t database = 0;  // The database that is selected at `offset`.
 };
 
-// Hands the commands of `in` to the sink, each as rewrite_propagated() leaves it. It begins at `at`, where `in` must
-// stand, and advances `at` until `in` ends or `at` has passed `until`. SELECT, MULTI and EXEC do not reach the sink,
-// nor does a command or transaction that is cut off. The input may be any bytes.
-Result<void> read_commands(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink);
+// Hands the commands of `in` to the sink, each as rewrite_replicated_command() leaves it. It begins at `at`, where `in`
+// must stand, and advances `at` until `in` ends or `at` has passed `until`. SELECT, MULTI and EXEC do not reach the
+// sink, nor does a command or transaction that is cut off. The input may be any bytes.
+Result<void> read_aof_commands_into_sink(rdb::Input& in, CommandsRead& at, uint64_t until, Sink& sink);
 
 }  // namespace cairn::server::transfer

@@ -18,14 +18,14 @@ std::vector<Request> commands_for_bitmap(const Piece& piece) {
   const rdb::Value& value = piece.value;
   std::vector<Request> out;
   if (piece.first())
-    out.emplace_back().add({"SETBIT", piece.key.name, std::to_string(8 * value.bitmap_bytes - 1), "0"});
+    out.emplace_back().add_command({"SETBIT", piece.key.name, std::to_string(8 * value.bitmap_bytes - 1), "0"});
   for (size_t i = 0; i < value.items.size(); ++i)
-    out.emplace_back().add({"SETRANGE", piece.key.name, std::to_string(value.offsets[i]), value.items[i]});
+    out.emplace_back().add_command({"SETRANGE", piece.key.name, std::to_string(value.offsets[i]), value.items[i]});
   return out;
 }
 }  // namespace
 
-std::vector<Request> commands_for(const Piece& piece) {
+std::vector<Request> write_commands_for_piece(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const std::string& key = piece.key.name;
   std::vector<Request> out;
@@ -34,33 +34,33 @@ std::vector<Request> commands_for(const Piece& piece) {
   switch (value.type) {
     case ValueType::kString:
       if (value.bitmap_bytes != 0) return commands_for_bitmap(piece);
-      out.emplace_back().add({"SET", key}, value.items);
+      out.emplace_back().add_command({"SET", key}, value.items);
       break;
     case ValueType::kJson:
-    case ValueType::kList: out.emplace_back().add({"RPUSH", key}, value.items); break;
-    case ValueType::kSet: out.emplace_back().add({"SADD", key}, value.items); break;
+    case ValueType::kList: out.emplace_back().add_command({"RPUSH", key}, value.items); break;
+    case ValueType::kSet: out.emplace_back().add_command({"SADD", key}, value.items); break;
     case ValueType::kSortedSet:
       for (size_t i = 0; i < value.items.size(); ++i)
         scored.insert(scored.end(), {score_text(value.scores[i]), value.items[i]});
-      out.emplace_back().add({"ZADD", key}, scored);
+      out.emplace_back().add_command({"ZADD", key}, scored);
       break;
     case ValueType::kHash:
-      out.emplace_back().add({"HSET", key}, value.items);
+      out.emplace_back().add_command({"HSET", key}, value.items);
       for (size_t i = 0; i < value.expiries.size(); ++i) {
         if (value.expiries[i] == 0) continue;
-        out.emplace_back().add(
+        out.emplace_back().add_command(
             {"HPEXPIREAT", key, std::to_string(value.expiries[i]), "FIELDS", "1", value.items[2 * i]});
       }
       break;
     case ValueType::kStream:
       for (const auto& [id, items] : value.entries) {
         const auto fields = std::span(value.items).subspan(std::exchange(at, at + items), items);
-        out.emplace_back().add({"XADD", key, id.text()}, fields);
+        out.emplace_back().add_command({"XADD", key, id.text()}, fields);
       }
       break;
     case ValueType::kBloom:
     case ValueType::kSeries:
-      out.emplace_back().add({"RESTORE", key, "0", rdb::payload_for_appending_blocks(value), "REPLACE"});
+      out.emplace_back().add_command({"RESTORE", key, "0", rdb::payload_for_appending_blocks(value), "REPLACE"});
       break;
   }
   return out;
@@ -72,46 +72,48 @@ std::vector<Request> stream_metadata_requests(const Piece& piece, const Plan& pl
   std::vector<Request> out;
   if (value.type != ValueType::kStream || !piece.last) return out;
   if (plan.groups.contains(piece.key.offset)) {
-    out.emplace_back().add({"XSETID", key, value.last_id.text(), "ENTRIESADDED", std::to_string(value.added),
-                            "MAXDELETEDID", value.highest_deleted.text()});
+    out.emplace_back().add_command({"XSETID", key, value.last_id.text(), "ENTRIESADDED", std::to_string(value.added),
+                                    "MAXDELETEDID", value.highest_deleted.text()});
     return out;
   }
-  for (const std::string& payload : rdb::stream_end_payloads(value, plan.piece_bytes))
-    out.emplace_back().add({"RESTORE", key, "0", payload, "REPLACE"});
+  for (const std::string& payload : rdb::stream_metadata_restore_payloads(value, plan.piece_bytes))
+    out.emplace_back().add_command({"RESTORE", key, "0", payload, "REPLACE"});
   return out;
 }
 
-std::vector<std::string> finish_document_command(const Piece& last, std::string_view expire_ms) {
-  return {"RESTORE", last.key.name, std::string(expire_ms), rdb::document_end_payload(last.elements_so_far()),
+std::vector<std::string> make_json_finalize_command(const Piece& last, std::string_view expire_ms) {
+  return {"RESTORE", last.key.name, std::string(expire_ms), rdb::payload_for_joining_json_parts(last.elements_so_far()),
           "ABSTTL",  "REPLACE"};
 }
 
 Result<void> ClusterSink::load_scripts_and_functions() {
   const auto load = [&](std::initializer_list<std::string_view> words, const std::string& what) -> Result<void> {
-    CAIRN_TRY(const std::string reply, target_.call(0, words));
+    CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, words));
     return reply.starts_with('-') ? with_context(flatten_reply(reply).error(), what) : Result<void>();
   };
   for (const auto& [name, text] : plan_.libraries)
     CAIRN_TRY_VOID(load({"FUNCTION", "LOAD", "REPLACE", text}, "library " + name));
-  for (const std::string& text : plan_.scripts) CAIRN_TRY_VOID(load({"SCRIPT", "LOAD", text}, "script " + shown(text)));
+  for (const std::string& text : plan_.scripts)
+    CAIRN_TRY_VOID(load({"SCRIPT", "LOAD", text}, "script " + quote_and_truncate_name(text)));
   return {};
 }
 
-Result<void> ClusterSink::take(const Piece& piece) {
-  const uint64_t* database = plan_.database_of(piece.key);
+Result<void> ClusterSink::take_key_piece(const Piece& piece) {
+  const uint64_t* database = plan_.target_database_for(piece.key);
   if (database == nullptr) return {};
   if (!piece.whole.empty()) return restore_small_key(*database, piece);
-  CAIRN_TRY_VOID(target_.wait());  // so that the errors below are those of this key
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());  // so that the errors below are those of this key
   const Result<void> done = write_piece_of_large_key(*database, piece);
-  return done ? done : with_context(done.error(), piece.key.text());
+  return done ? done : with_context(done.error(), piece.key.describe_with_location());
 }
 
 Result<void> ClusterSink::take_definition(const Command& definition) {
   if (!plan_.unsupported_reason(definition).empty()) return {};  // The first pass has reported it.
   CAIRN_TRY(const std::string reply,
-            target_.call(plan_.databases.at(definition.database), std::move(Request().add({}, definition.words))));
+            target_.send_and_await_reply(plan_.databases.at(definition.database),
+                                         std::move(Request().add_command({}, definition.words))));
   if (is_error(reply, kIndexExists) || is_error(reply, kAliasExists))
-    plan_.warn(definition_text(definition) + " exists in the cluster, and stays");
+    plan_.warn(describe_index_or_rule(definition) + " exists in the cluster, and stays");
   return plan_.check_definition_reply(definition, reply);
 }
 
@@ -131,11 +133,11 @@ Result<void> ClusterSink::restore_small_key(uint64_t database, const Piece& piec
   }
   std::string payload;
   payload.reserve(piece.whole.size() + rdb::kFooterBytes);
-  rdb::put_footer(payload = piece.whole, piece.version);
+  rdb::append_version_and_crc_footer(payload = piece.whole, piece.version);
   Request request;
   request.bytes.reserve(key.name.size() + payload.size() + 2 * kItemBytes);
-  request.add({"RESTORE", key.name, std::to_string(key.expire_ms), payload, "ABSTTL"},
-              std::span(kReplace).first(existing_ == Existing::kReplace ? 1 : 0));
+  request.add_command({"RESTORE", key.name, std::to_string(key.expire_ms), payload, "ABSTTL"},
+                      std::span(kReplace).first(existing_ == Existing::kReplace ? 1 : 0));
   request.done = [this, key](std::string_view reply, bool repeated) -> Result<void> {
     const bool exists = reply.starts_with("-BUSYKEY");
     if (!reply.starts_with('-') || (exists && repeated)) {
@@ -143,22 +145,22 @@ Result<void> ClusterSink::restore_small_key(uint64_t database, const Piece& piec
       return {};
     }
     const Result<void> done = exists ? count_existing_key_or_fail() : flatten_reply(reply).error();
-    return done ? done : with_context(done.error(), key.text());
+    return done ? done : with_context(done.error(), key.describe_with_location());
   };
   return target_.send(database, std::move(request));
 }
 
 Result<std::vector<std::string>> ClusterSink::run_transaction_exactly_once(uint64_t database, const Request& commands) {
   Request all;
-  all.add({"MULTI"}).bytes += commands.bytes;
+  all.add_command({"MULTI"}).bytes += commands.bytes;
   all.commands += commands.commands;
-  all.add({"CAIRN.ONCE", fmt::format("{}-{}", run_, ++tokens_), "EXEC"});
-  CAIRN_TRY(const std::string reply, target_.call(database, std::move(all)));
+  all.add_command({"CAIRN.ONCE", fmt::format("{}-{}", run_, ++tokens_), "EXEC"});
+  CAIRN_TRY(const std::string reply, target_.send_and_await_reply(database, std::move(all)));
   return flatten_reply(reply);
 }
 
-Result<bool> ClusterSink::begin_large_key(uint64_t database, const Key& key) {
-  CAIRN_TRY(const std::string expiry, target_.call(database, {"PEXPIRETIME", key.name}));
+Result<bool> ClusterSink::begin_or_skip_large_key(uint64_t database, const Key& key) {
+  CAIRN_TRY(const std::string expiry, target_.send_and_await_reply(database, {"PEXPIRETIME", key.name}));
   CAIRN_TRY_VOID(flatten_reply(expiry));
   const bool due = is_due(key);
   counts_.due += due;
@@ -167,20 +169,20 @@ Result<bool> ClusterSink::begin_large_key(uint64_t database, const Key& key) {
     return false;
   }
   Request start;
-  start.add({"DEL", key.name});
+  start.add_command({"DEL", key.name});
   // No Redis command can make a deleted entry pending. So the consumer groups are restored first, in one payload.
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && !due)
-    start.add({"RESTORE", key.name, kUnfinished, groups->second, "ABSTTL"});
+    start.add_command({"RESTORE", key.name, kUnfinished, groups->second, "ABSTTL"});
   CAIRN_TRY_VOID(run_transaction_exactly_once(database, start));
   return !due;
 }
 
-Result<void> ClusterSink::write_elements(uint64_t database, const Piece& piece) {
-  std::vector<Request> commands = commands_for(piece);
-  commands.emplace_back().add({"PEXPIREAT", piece.key.name, kUnfinished});
+Result<void> ClusterSink::write_elements_of_piece(uint64_t database, const Piece& piece) {
+  std::vector<Request> commands = write_commands_for_piece(piece);
+  commands.emplace_back().add_command({"PEXPIREAT", piece.key.name, kUnfinished});
   size_t bytes = 4 * kItemBytes;  // MULTI, the token and EXEC
   for (const Request& command : commands) bytes += command.bytes.size();
-  if (bytes > plan_.command_bytes) return write_one_by_one(database, piece, std::move(commands));
+  if (bytes > plan_.command_bytes) return write_piece_without_multi(database, piece, std::move(commands));
   Request all{.commands = commands.size()};
   for (const Request& command : commands) all.bytes += command.bytes;
   CAIRN_TRY(const auto replies, run_transaction_exactly_once(database, all));
@@ -190,10 +192,12 @@ Result<void> ClusterSink::write_elements(uint64_t database, const Piece& piece) 
 }
 
 // One element fills a whole command. Only RPUSH would do harm if it ran twice, so only that needs a token.
-Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece, std::vector<Request> commands) {
+Result<void> ClusterSink::write_piece_without_multi(uint64_t database, const Piece& piece,
+                                                    std::vector<Request> commands) {
   if (is_sent_with_rpush(piece)) {
     const std::string token = fmt::format("{}-{}", run_, ++tokens_);
-    commands.front() = std::move(Request().add({"CAIRN.ONCE", token, "RPUSH", piece.key.name}, piece.value.items));
+    commands.front() =
+        std::move(Request().add_command({"CAIRN.ONCE", token, "RPUSH", piece.key.name}, piece.value.items));
   }
   for (Request& command : commands) {
     command.done = [](std::string_view reply, bool repeated) -> Result<void> {
@@ -201,37 +205,38 @@ Result<void> ClusterSink::write_one_by_one(uint64_t database, const Piece& piece
       return reply.starts_with('-') && !had_run ? flatten_reply(reply).error() : Result<void>();
     };
     CAIRN_TRY_VOID(target_.send(database, std::move(command)));
-    CAIRN_TRY_VOID(target_.wait());
+    CAIRN_TRY_VOID(target_.wait_for_all_replies());
   }
   return {};
 }
 
 // The command goes outside a transaction, so that it may write more than one log entry holds. If it has run before, the
 // key is no list any more.
-Result<void> ClusterSink::end_document(uint64_t database, const Piece& last) {
+Result<void> ClusterSink::finalize_large_json_document(uint64_t database, const Piece& last) {
   Request request;
-  request.add({}, finish_document_command(last, kUnfinished)).done = [](std::string_view reply,
-                                                                        bool repeated) -> Result<void> {
+  request.add_command({}, make_json_finalize_command(last, kUnfinished)).done = [](std::string_view reply,
+                                                                                   bool repeated) -> Result<void> {
     const bool had_run = repeated && reply.starts_with("-WRONGTYPE");
     return reply.starts_with('-') && !had_run ? flatten_reply(reply).error() : Result<void>();
   };
   CAIRN_TRY_VOID(target_.send(database, std::move(request)));
-  return target_.wait();
+  return target_.wait_for_all_replies();
 }
 
 Result<void> ClusterSink::write_piece_of_large_key(uint64_t database, const Piece& piece) {
   const Key& key = piece.key;
   if (piece.first()) {
-    CAIRN_TRY(writes_large_, begin_large_key(database, key));
+    CAIRN_TRY(writes_large_, begin_or_skip_large_key(database, key));
   }
   if (!writes_large_) return {};
-  CAIRN_TRY_VOID(write_elements(database, piece));
+  CAIRN_TRY_VOID(write_elements_of_piece(database, piece));
   if (!piece.last) return {};
-  if (piece.value.type == ValueType::kJson) CAIRN_TRY_VOID(end_document(database, piece));
+  if (piece.value.type == ValueType::kJson) CAIRN_TRY_VOID(finalize_large_json_document(database, piece));
   for (Request& command : stream_metadata_requests(piece, plan_))
-    CAIRN_TRY_VOID(run_transaction_exactly_once(database, command.add({"PEXPIREAT", key.name, kUnfinished})));
+    CAIRN_TRY_VOID(run_transaction_exactly_once(database, command.add_command({"PEXPIREAT", key.name, kUnfinished})));
   Request end;
-  key.expire_ms == 0 ? end.add({"PERSIST", key.name}) : end.add({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
+  key.expire_ms == 0 ? end.add_command({"PERSIST", key.name})
+                     : end.add_command({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
   CAIRN_TRY_VOID(run_transaction_exactly_once(database, end));
   ++counts_.written;
   return {};

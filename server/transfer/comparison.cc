@@ -66,15 +66,17 @@ constexpr uint64_t kNoExpiry = UINT64_MAX;  // The reply -1, as an unsigned numb
 constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
 
 // Two HyperLogLogs are equal if their registers are. The encoding and the cached count depend on who has read them.
-std::optional<hll::Registers> registers_of(std::string_view value) {
+std::optional<hll::Registers> decode_hll_registers(std::string_view value) {
   hll::Registers registers{};
-  return hll::is_sketch(value) && hll::merge_into(registers, value) ? std::optional(registers) : std::nullopt;
+  return hll::has_valid_hll_header_and_size(value) && hll::merge_sketch_into_registers(registers, value)
+             ? std::optional(registers)
+             : std::nullopt;
 }
 
 // The order of members and the spelling of numbers and strings may differ.
 bool are_equal_documents(std::string_view one, std::string_view other) {
   if (one == other) return true;
-  const Result<json::Parsed> left = json::parse_text(one), right = json::parse_text(other);
+  const Result<json::Parsed> left = json::parse_json_text(one), right = json::parse_json_text(other);
   if (!left || !right) return false;
   WorkBudget unlimited;
   json::Source source(unlimited);
@@ -87,7 +89,8 @@ bool reply_matches_samples(std::string_view reply, const series::Samples& sample
   if (words.size() != 2 * samples.size()) return false;
   for (size_t i = 0; i < samples.size(); ++i) {
     double value = 0;
-    if (words[2 * i] != std::to_string(samples[i].ms) || !series::parse_value(words[2 * i + 1], value)) return false;
+    if (words[2 * i] != std::to_string(samples[i].ms) || !series::parse_sample_value(words[2 * i + 1], value))
+      return false;
     if (value != samples[i].value && !(std::isnan(value) && std::isnan(samples[i].value))) return false;
   }
   return true;
@@ -95,15 +98,16 @@ bool reply_matches_samples(std::string_view reply, const series::Samples& sample
 }  // namespace
 
 void Comparison::report_difference(uint64_t database, const std::string& key, std::string_view what) {
-  std::string line = fmt::format("db {} key {}: {}", database, shown(key), what);
+  std::string line = fmt::format("db {} key {}: {}", database, quote_and_truncate_name(key), what);
   differing_ != nullptr ? void((*differing_)[{database, key}] = std::move(line)) : report_(line);
 }
 
-Result<void> Comparison::expect_absent(const KeyName& key, std::string_view otherwise) {
+Result<void> Comparison::report_if_key_exists(const KeyName& key, std::string_view message) {
   Request request;
-  request.add({"EXISTS", key.second}).done = [this, key, otherwise](std::string_view reply, bool) -> Result<void> {
+  request.add_command({"EXISTS", key.second}).done = [this, key, message](std::string_view reply,
+                                                                          bool) -> Result<void> {
     CAIRN_TRY_VOID(flatten_reply(reply));
-    if (reply != ":0\r\n") report_difference(key.first, key.second, otherwise);
+    if (reply != ":0\r\n") report_difference(key.first, key.second, message);
     return {};
   };
   return target_.send(key.first, std::move(request));
@@ -115,19 +119,20 @@ Result<void> Comparison::expect_left_out_keys_absent() {
     const auto database = plan_.databases.find(own);
     if (!done || database == plan_.databases.end()) return;
     seen_.push_back(hash64(key, database->second));
-    done = expect_absent({database->second, key}, "left out, but the cluster has a key of that name");
+    done = report_if_key_exists({database->second, key}, "left out, but the cluster has a key of that name");
   });
   return done;
 }
 
 // `what` must be a string literal, because it is used after this call.
-void Comparison::expect_reply(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
-                              std::span<const std::string> more) {
-  expect_that([bytes = wanted.bytes](std::string_view reply) { return Reply::matches(bytes, reply); },
-              wanted.bytes.size(), what, std::move(Request().add(words, more)));
+void Comparison::send_and_compare_reply(const Reply& wanted, std::string_view what,
+                                        std::initializer_list<std::string_view> words,
+                                        std::span<const std::string> more) {
+  send_and_check_reply([bytes = wanted.bytes](std::string_view reply) { return Reply::matches(bytes, reply); },
+                       wanted.bytes.size(), what, std::move(Request().add_command(words, more)));
 }
 
-void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request) {
+void Comparison::send_and_check_reply(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request) {
   if (!outcome_ || subject_->reported) return;
   request.reply_bytes = reply_bytes;
   request.done = [this, subject = subject_, is_right = std::move(is_right), what](std::string_view reply,
@@ -136,7 +141,7 @@ void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::strin
     const Key& key = subject->key;
     if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
         !is_error(reply, kNoSuchKey) && !is_error(reply, kNoSuchSeries))
-      return with_context(flatten_reply(reply).error(), key.text());
+      return with_context(flatten_reply(reply).error(), key.describe_with_location());
     if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
     subject->reported = true;
     const bool unfinished = reply.substr(1).starts_with(kUnfinished);
@@ -149,10 +154,10 @@ void Comparison::expect_that(ReplyCheck is_right, size_t reply_bytes, std::strin
   outcome_ = target_.send(subject_->key.database, std::move(request));
 }
 
-Result<void> Comparison::take(const Piece& piece) {
+Result<void> Comparison::take_key_piece(const Piece& piece) {
   const Key& key = piece.key;
   if (piece.first()) {
-    const uint64_t* database = plan_.database_of(key);
+    const uint64_t* database = plan_.target_database_for(key);
     subject_.reset();
     if (database == nullptr || is_due(key.expire_ms, clock_)) return {};
     subject_ = std::make_shared<Subject>(Subject{{*database, key.name, key.expire_ms, key.offset}, key.expire_ms});
@@ -169,10 +174,10 @@ Result<void> Comparison::take(const Piece& piece) {
   if (subject_->elements == 0 && piece.value.type == ValueType::kHash) return {};  // A hash without fields is no key.
   if (first_to_count) {
     seen_.push_back(hash64(key.name, subject_->key.database));
-    expect_reply(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
+    send_and_compare_reply(Reply().status(to_string(piece.value.type)), "another type", {"TYPE", key.name});
     if (plan_.exact_expiries)
-      expect_reply(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry",
-                   {"PEXPIRETIME", key.name});
+      send_and_compare_reply(Reply().number(key.expire_ms == 0 ? kNoExpiry : key.expire_ms), "another expiry",
+                             {"PEXPIRETIME", key.name});
   }
   compare_elements(piece);
   return outcome_;
@@ -182,29 +187,30 @@ void Comparison::compare_elements(const Piece& piece) {
   const std::string& key = piece.key.name;
   const std::vector<std::string>& items = piece.value.items;
   const auto expect_length = [&](std::string_view command) {
-    if (piece.last) expect_reply(Reply().number(subject_->elements), "another length", {command, key});
+    if (piece.last) send_and_compare_reply(Reply().number(subject_->elements), "another length", {command, key});
   };
   Reply each;
   switch (piece.value.type) {
     case ValueType::kString: return compare_string(key, items[0]);
     case ValueType::kList:
-      expect_reply(Reply().texts(items), "other elements",
-                   {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.elements_so_far() - 1)});
+      send_and_compare_reply(
+          Reply().texts(items), "other elements",
+          {"LRANGE", key, std::to_string(piece.before), std::to_string(piece.elements_so_far() - 1)});
       return expect_length("LLEN");
     case ValueType::kSet:
       each.array(items.size());
       for (size_t i = 0; i < items.size(); ++i) each.number(1);
-      expect_reply(each, "other members", {"SMISMEMBER", key}, items);
+      send_and_compare_reply(each, "other members", {"SMISMEMBER", key}, items);
       return expect_length("SCARD");
     case ValueType::kSortedSet:
       each.array(items.size());
       for (const double score : piece.value.scores) each.text(score_text(score == 0 ? 0 : score));  // Cairn has no -0
-      expect_reply(each, "other members or scores", {"ZMSCORE", key}, items);
+      send_and_compare_reply(each, "other members or scores", {"ZMSCORE", key}, items);
       return expect_length("ZCARD");
-    case ValueType::kHash: compare_fields(piece); return expect_length("HLEN");
+    case ValueType::kHash: compare_hash_fields(piece); return expect_length("HLEN");
     case ValueType::kStream:
       compare_stream_entries(piece);
-      if (piece.last) compare_groups(piece);
+      if (piece.last) compare_consumer_groups(piece);
       return;
     case ValueType::kJson: return compare_document(piece);
     case ValueType::kBloom:
@@ -224,7 +230,8 @@ void Comparison::compare_document(const Piece& piece) {
     ReplyHead head;
     return read_reply_head(reply, head) == ReplyState::kComplete && are_equal_documents(subject->text, head.text);
   };
-  expect_that(is_equal, subject_->text.size(), "another value", std::move(Request().add({"JSON.GET", piece.key.name})));
+  send_and_check_reply(is_equal, subject_->text.size(), "another value",
+                       std::move(Request().add_command({"JSON.GET", piece.key.name})));
 }
 
 void Comparison::compare_samples(const Piece& piece) {
@@ -234,42 +241,45 @@ void Comparison::compare_samples(const Piece& piece) {
   if (samples.empty()) return;
   subject_->samples += samples.size();
   Request request;
-  request.add({"TS.RANGE", piece.key.name, std::to_string(samples.front().ms), std::to_string(samples.back().ms),
-               "COUNT", std::to_string(samples.size() + 1)});
-  expect_that([samples](std::string_view reply) { return reply_matches_samples(reply, samples); },
-              kSampleReplyBytes * samples.size(), "other samples", std::move(request));
+  request.add_command({"TS.RANGE", piece.key.name, std::to_string(samples.front().ms),
+                       std::to_string(samples.back().ms), "COUNT", std::to_string(samples.size() + 1)});
+  send_and_check_reply([samples](std::string_view reply) { return reply_matches_samples(reply, samples); },
+                       kSampleReplyBytes * samples.size(), "other samples", std::move(request));
 }
 
-void Comparison::compare_series_options(const Piece& last) {
-  const series::Options& options = last.value.series.options;
-  const series::Labels& labels = last.value.series.settings.labels;
+void Comparison::compare_series_options(const Piece& last_piece) {
+  const series::Options& options = last_piece.value.series.options;
+  const series::Labels& labels = last_piece.value.series.settings.labels;
   Reply info;
   info.array(28).status("totalSamples").number(subject_->samples).any(6);
   info.status("retentionTime").number(options.retention_ms).any(6);
   info.status("duplicatePolicy").status(ascii_lower(series::kPolicyNames.at(static_cast<size_t>(options.policy))));
   info.status("labels").array(labels.size());
   for (const auto& [name, value] : labels) info.array(2).text(name).text(value);
-  expect_reply(info, "another number of samples, or other options or labels", {"TS.INFO", last.key.name});
+  send_and_compare_reply(info, "another number of samples, or other options or labels",
+                         {"TS.INFO", last_piece.key.name});
 }
 
 // Only a scan of another Cairn has a Bloom filter. No command shows its bits.
-void Comparison::compare_bloom_item_count(const Piece& last) {
-  const bloom::Shape shape = bloom::Shape::decode(last.value.shape).value_or(bloom::Shape());
+void Comparison::compare_bloom_item_count(const Piece& last_piece) {
+  const bloom::Shape shape = bloom::Shape::decode(last_piece.value.shape).value_or(bloom::Shape());
   uint64_t items = 0;
   for (const bloom::Layer& layer : shape.layers) items += layer.items;
-  expect_reply(Reply().number(items), "another number of items", {"BF.CARD", last.key.name});
+  send_and_compare_reply(Reply().number(items), "another number of items", {"BF.CARD", last_piece.key.name});
 }
 
 void Comparison::compare_string(const std::string& key, const std::string& value) {
-  if (!registers_of(value)) return expect_reply(Reply().text(value), "another value", {"GET", key});
+  if (!decode_hll_registers(value)) return send_and_compare_reply(Reply().text(value), "another value", {"GET", key});
   const auto has_its_registers = [value](std::string_view reply) {
     ReplyHead head;
-    return read_reply_head(reply, head) == ReplyState::kComplete && registers_of(head.text) == registers_of(value);
+    return read_reply_head(reply, head) == ReplyState::kComplete &&
+           decode_hll_registers(head.text) == decode_hll_registers(value);
   };
-  expect_that(has_its_registers, hll::kDenseBytes, "another value", std::move(Request().add({"GET", key})));
+  send_and_check_reply(has_its_registers, hll::kDenseBytes, "another value",
+                       std::move(Request().add_command({"GET", key})));
 }
 
-void Comparison::compare_fields(const Piece& piece) {
+void Comparison::compare_hash_fields(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const size_t count = value.items.size() / 2;
   std::vector<std::string> names;
@@ -283,9 +293,9 @@ void Comparison::compare_fields(const Piece& piece) {
     due ? values.null() : values.text(value.items[2 * i + 1]);
     due ? expiries.any() : expiries.number(ms == 0 ? kNoExpiry : ms);
   }
-  expect_reply(values, "other fields or values", {"HMGET", piece.key.name}, names);
-  expect_reply(expiries, "other expiries of fields", {"HPEXPIRETIME", piece.key.name, "FIELDS", std::to_string(count)},
-               names);
+  send_and_compare_reply(values, "other fields or values", {"HMGET", piece.key.name}, names);
+  send_and_compare_reply(expiries, "other expiries of fields",
+                         {"HPEXPIRETIME", piece.key.name, "FIELDS", std::to_string(count)}, names);
 }
 
 void Comparison::compare_stream_entries(const Piece& piece) {
@@ -297,9 +307,9 @@ void Comparison::compare_stream_entries(const Piece& piece) {
     size_t at = 0;
     for (const auto& [id, items] : value.entries)
       entries.array(2).text(id.text()).texts(std::span(value.items).subspan(std::exchange(at, at + items), items));
-    expect_reply(entries, "other entries",
-                 {"XRANGE", key, value.entries.front().first.text(), value.entries.back().first.text(), "COUNT",
-                  std::to_string(value.entries.size() + 1)});
+    send_and_compare_reply(entries, "other entries",
+                           {"XRANGE", key, value.entries.front().first.text(), value.entries.back().first.text(),
+                            "COUNT", std::to_string(value.entries.size() + 1)});
   }
   if (!piece.last) return;
   Reply info;
@@ -310,11 +320,11 @@ void Comparison::compare_stream_entries(const Piece& piece) {
       .text("last-generated-id")
       .text(value.last_id.text());
   info.text("max-deleted-entry-id").text(value.highest_deleted.text()).text("entries-added").number(value.added);
-  expect_reply(info, "another length, or other ids", {"XINFO", "STREAM", key});
+  send_and_compare_reply(info, "another length, or other ids", {"XINFO", "STREAM", key});
 }
 
 // The times of consumers and deliveries are not compared, because commands show them only relative to now.
-void Comparison::compare_groups(const Piece& piece) {
+void Comparison::compare_consumer_groups(const Piece& piece) {
   constexpr size_t kPage = 10'000;
   const std::string& key = piece.key.name;
   Reply groups;
@@ -327,7 +337,7 @@ void Comparison::compare_groups(const Piece& piece) {
                           : groups.null())
         .any(2);
   }
-  expect_reply(groups, "other groups", {"XINFO", "GROUPS", key});
+  send_and_compare_reply(groups, "other groups", {"XINFO", "GROUPS", key});
   for (const auto& [name, group] : piece.value.groups) {
     // Here the consumer with the empty name holds what XNACK has released, and it stays when those entries have gone.
     Reply consumers, with_nameless;
@@ -339,8 +349,8 @@ void Comparison::compare_groups(const Piece& piece) {
     const auto is_either = [consumers, with_nameless](std::string_view reply) {
       return Reply::matches(consumers.bytes, reply) || Reply::matches(with_nameless.bytes, reply);
     };
-    expect_that(is_either, consumers.bytes.size(), "other consumers",
-                std::move(Request().add({"XINFO", "CONSUMERS", key, name})));
+    send_and_check_reply(is_either, consumers.bytes.size(), "other consumers",
+                         std::move(Request().add_command({"XINFO", "CONSUMERS", key, name})));
     std::vector<Delivery> pending = group.deliveries;
     std::ranges::sort(pending, {}, &Delivery::id);
     for (size_t at = 0; at < pending.size(); at += kPage) {
@@ -348,8 +358,8 @@ void Comparison::compare_groups(const Piece& piece) {
       Reply listed;
       listed.array(page.size());
       for (const Delivery& one : page) listed.array(4).text(one.id.text()).text(one.consumer).any().number(one.count);
-      expect_reply(listed, "other pending entries",
-                   {"XPENDING", key, name, page[0].id.text(), "+", std::to_string(page.size())});
+      send_and_compare_reply(listed, "other pending entries",
+                             {"XPENDING", key, name, page[0].id.text(), "+", std::to_string(page.size())});
     }
   }
 }
@@ -357,7 +367,7 @@ void Comparison::compare_groups(const Piece& piece) {
 Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by) {
   std::string cursor = "0";
   do {
-    CAIRN_TRY(const std::string reply, target_.call(database, {"SCAN", cursor, "COUNT", "5000"}));
+    CAIRN_TRY(const std::string reply, target_.send_and_await_reply(database, {"SCAN", cursor, "COUNT", "5000"}));
     CAIRN_TRY(const std::vector<std::string> page, flatten_reply(reply));
     if (page.empty()) return Error{ErrorCode::kUnsupported, "the cluster's answer to SCAN is malformed"};
     cursor = page[0];
@@ -368,14 +378,14 @@ Result<void> Comparison::report_extra_keys(uint64_t database, uint64_t named_by)
   return {};
 }
 
-Result<void> Comparison::finish() {
+Result<void> Comparison::compare_extra_keys_and_libraries() {
   CAIRN_TRY_VOID(expect_left_out_keys_absent());
-  CAIRN_TRY_VOID(target_.wait());
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());
   std::ranges::sort(seen_);
   for (const auto& [own, database] : plan_.databases) CAIRN_TRY_VOID(report_extra_keys(database, database));
   for (const auto& [holder, database] : plan_.ruled) CAIRN_TRY_VOID(report_extra_keys(holder, database));
   if (plan_.libraries.empty()) return {};
-  CAIRN_TRY(auto present, libraries_of(target_));
+  CAIRN_TRY(auto present, fetch_function_libraries(target_));
   for (const auto& [name, text] : plan_.libraries) {
     if (present[name] != text)
       report_(fmt::format("library {}: {}", name, present[name].empty() ? "missing" : "another text"));

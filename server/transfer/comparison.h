@@ -19,32 +19,32 @@ class Comparison final : public Sink {
   Comparison(Target& target, const Plan& plan, const Clock& clock, Report report)
       : target_(target), plan_(plan), clock_(clock), report_(std::move(report)) {}
 
-  Result<void> take(const Piece& piece) override;
+  Result<void> take_key_piece(const Piece& piece) override;
   // Looks at the libraries, and for keys that only the cluster has, in the databases of the plan.
-  Result<void> finish();
+  Result<void> compare_extra_keys_and_libraries();
 
   // After collect_in(), the lines about keys go into `differing` instead of the report.
   using Differing = std::map<KeyName, std::string>;
   void collect_in(Differing& differing) { differing_ = &differing; }
-  Result<void> expect_absent(const KeyName& key, std::string_view otherwise = kStranger);
-  Result<void> expect_left_out_keys_absent();  // finish() calls this function too.
+  Result<void> report_if_key_exists(const KeyName& key, std::string_view message = kStranger);
+  Result<void> expect_left_out_keys_absent();  // compare_extra_keys_and_libraries() calls this function too.
 
  private:
   class Reply;
   using ReplyCheck = std::function<bool(std::string_view reply)>;
-  void expect_that(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request);
+  void send_and_check_reply(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request);
   void compare_string(const std::string& key, const std::string& value);
-  void expect_reply(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
-                    std::span<const std::string> more = {});
+  void send_and_compare_reply(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
+                              std::span<const std::string> more = {});
   void report_difference(uint64_t database, const std::string& key, std::string_view what);
   void compare_elements(const Piece& piece);
-  void compare_fields(const Piece& piece);
+  void compare_hash_fields(const Piece& piece);
   void compare_stream_entries(const Piece& piece);
-  void compare_groups(const Piece& piece);
+  void compare_consumer_groups(const Piece& piece);
   void compare_document(const Piece& piece);
   void compare_samples(const Piece& piece);
-  void compare_series_options(const Piece& last);
-  void compare_bloom_item_count(const Piece& last);
+  void compare_series_options(const Piece& last_piece);
+  void compare_bloom_item_count(const Piece& last_piece);
   // Reports the keys of `database` that the source lacks. `named_by` is the database through which the import reached
   // them; it differs from `database` under a prefix rule.
   Result<void> report_extra_keys(uint64_t database, uint64_t named_by);
@@ -66,7 +66,7 @@ class Comparison final : public Sink {
   const Report report_;
   Differing* differing_ = nullptr;
   std::shared_ptr<Subject> subject_;  // Null while the pieces of a key that is not compared come in.
-  Result<void> outcome_;              // The first error that expect_reply() has met.
+  Result<void> outcome_;              // The first error that send_and_compare_reply() has met.
   std::vector<uint64_t> seen_;        // A hash of database and name for each key of the source.
 };
 

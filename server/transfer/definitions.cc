@@ -11,7 +11,7 @@
 
 namespace cairn::server::transfer {
 
-std::vector<std::string> rule_command(const std::string& source, const series::Rule& rule) {
+std::vector<std::string> make_ts_createrule_command(const std::string& source, const series::Rule& rule) {
   return {"TS.CREATERULE",
           source,
           rule.destination,
@@ -23,17 +23,18 @@ std::vector<std::string> rule_command(const std::string& source, const series::R
           std::to_string(rule.since_ms)};
 }
 
-std::string definition_text(const Command& definition) {
+std::string describe_index_or_rule(const Command& definition) {
   const std::vector<std::string>& words = definition.words;
-  if (is_rule(definition)) return fmt::format("the rule from {} to {}", shown(words[1]), shown(words[2]));
+  if (is_rule(definition))
+    return fmt::format("the rule from {} to {}", quote_and_truncate_name(words[1]), quote_and_truncate_name(words[2]));
   const std::string name = ascii_lower(words[0]);
   const std::string_view what = name == "ft.create"            ? "the index"
                                 : name.starts_with("ft.alias") ? "the alias"
                                                                : "a change of the index";
-  return fmt::format("{} {}", what, shown(words[1]));
+  return fmt::format("{} {}", what, quote_and_truncate_name(words[1]));
 }
 
-bool reply_means_definition_done(std::string_view name, std::string_view reply) {
+bool is_ok_or_harmless_schema_error(std::string_view name, std::string_view reply) {
   if (!reply.starts_with('-')) return true;
   const std::string command = ascii_lower(name);
   if (command == "ts.createrule") return is_error(reply, kHasSourceRule) || is_error(reply, kNoSuchSeries);

@@ -14,13 +14,13 @@ struct Rule;
 
 namespace cairn::server::transfer {
 
-std::vector<std::string> rule_command(const std::string& source, const series::Rule& rule);
+std::vector<std::string> make_ts_createrule_command(const std::string& source, const series::Rule& rule);
 inline bool is_rule(const Command& definition) { return definition.words[0] == "TS.CREATERULE"; }
 // Names what the command defines, for a message.
-std::string definition_text(const Command& definition);
+std::string describe_index_or_rule(const Command& definition);
 
 // Whether the reply to the command of this name means that nothing is left to do. An earlier try may have run it, a key
 // of the rule may have expired, and the index may have been dropped or left out.
-bool reply_means_definition_done(std::string_view name, std::string_view reply);
+bool is_ok_or_harmless_schema_error(std::string_view name, std::string_view reply);
 
 }  // namespace cairn::server::transfer

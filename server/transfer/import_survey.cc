@@ -23,9 +23,9 @@ constexpr std::string_view kExistsAdvice =
 
 constexpr std::string_view kRuleApart = " between two slots of a keyspace without the sharding whole";
 
-Error refusal(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
+Error unsupported_import_error(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
 
-std::string needs_documents_level(std::string_view what) {
+std::string module_cluster_level_error(std::string_view what) {
   return fmt::format("{} for a cluster below level {}", what, kModuleImportsLevel);
 }
 
@@ -42,13 +42,14 @@ bool fits_target_size_limits(const Piece& piece, const TargetFacts& facts) {
   if (longest > facts.argument_bytes) return false;
   const auto is_short = [&](const Request& command) { return command.bytes.size() <= facts.command_bytes; };
   // The estimate is generous. A piece near the limit goes without a transaction, so its exact size decides.
-  return all <= facts.command_bytes || (piece.whole.empty() && std::ranges::all_of(commands_for(piece), is_short));
+  return all <= facts.command_bytes ||
+         (piece.whole.empty() && std::ranges::all_of(write_commands_for_piece(piece), is_short));
 }
 
 bool is_json_nested_too_deeply(const std::string& word) {
   if (std::cmp_less_equal(std::ranges::count_if(word, [](char c) { return c == '[' || c == '{'; }), json::kDepthMax))
     return false;
-  const auto parsed = json::parse_text(word);
+  const auto parsed = json::parse_json_text(word);
   return !parsed && parsed.error().message.contains(json::kTooDeep);
 }
 
@@ -57,11 +58,11 @@ bool has_too_many_labels(std::span<const std::string> words) {
   auto at = std::ranges::find_if(options, [](const std::string& word) { return equals_ignoring_case(word, "LABELS"); });
   series::Labels labels;
   for (; options.end() - at > 2; at += 2) labels.push_back({at[1], at[2]});
-  return !series::within_limits(labels);
+  return !series::are_labels_within_limits(labels);
 }
 }  // namespace
 
-const uint64_t* Plan::database_of(const Key& key) const {
+const uint64_t* Plan::target_database_for(const Key& key) const {
   const auto found = databases.find(key.database);
   return found == databases.end() || left_out.contains(key.offset) ? nullptr : &found->second;
 }
@@ -74,7 +75,7 @@ std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const st
   }
   if (longest > argument_bytes || all > command_bytes)
     return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
-  if (!takes_modules && (spec.categories & kAclJson) != 0) return needs_documents_level("a JSON document");
+  if (!takes_modules && (spec.categories & kAclJson) != 0) return module_cluster_level_error("a JSON document");
   if ((spec.categories & kAclJson) != 0 && std::ranges::any_of(words.subspan(2), is_json_nested_too_deeply))
     return fmt::format("a JSON document with more than {} arrays and objects within each other", json::kDepthMax);
   if ((spec.categories & kAclTimeSeries) != 0 && (spec.flags & kTakesSamples) == 0 && has_too_many_labels(words))
@@ -83,31 +84,33 @@ std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const st
   rdb::Input in(std::string_view{words[3]});
   const auto type = static_cast<rdb::Type>(in.u8());
   if (type == rdb::Type::kModule) {
-    const std::string unreadable = rdb::unreadable_module_text(in.length());
-    return unreadable.empty() && !takes_modules ? needs_documents_level("data of a module") : unreadable;
+    const std::string unreadable = rdb::describe_module_if_unsupported(in.length());
+    return unreadable.empty() && !takes_modules ? module_cluster_level_error("data of a module") : unreadable;
   }
   return type == rdb::Type::kArray ? std::string(kRedisArray) : "";
 }
 
 std::string Plan::unsupported_reason(const Command& definition) const {
-  const std::string what = definition_text(definition);
-  if (!takes_modules) return needs_documents_level(what);
+  const std::string what = describe_index_or_rule(definition);
+  if (!takes_modules) return module_cluster_level_error(what);
   if (!is_rule(definition)) return {};
   const std::string &source = definition.words[1], &destination = definition.words[2];
-  if (left_out_keys.reason(definition.database, source) != nullptr ||
-      left_out_keys.reason(definition.database, destination) != nullptr)
+  if (left_out_keys.find_skip_reason(definition.database, source) != nullptr ||
+      left_out_keys.find_skip_reason(definition.database, destination) != nullptr)
     return what + " with a key that is left out";
-  return can_have_rule(databases.at(definition.database), source, destination) ? "" : what + std::string(kRuleApart);
+  return can_have_compaction_rule(databases.at(definition.database), source, destination)
+             ? ""
+             : what + std::string(kRuleApart);
 }
 
-bool Plan::can_have_rule(uint64_t database, std::string_view source, std::string_view destination) const {
+bool Plan::can_have_compaction_rule(uint64_t database, std::string_view source, std::string_view destination) const {
   return whole.contains(database) || sharding::key_slot(source) == sharding::key_slot(destination);
 }
 
 Result<void> Plan::check_definition_reply(const Command& definition, std::string_view reply) const {
-  if (reply_means_definition_done(definition.words[0], reply)) return {};
-  const std::string why = with_context(flatten_reply(reply).error(), definition_text(definition)).message;
-  if (!skips_unsupported) return refusal(why + ". --skip-unsupported leaves it out");
+  if (is_ok_or_harmless_schema_error(definition.words[0], reply)) return {};
+  const std::string why = with_context(flatten_reply(reply).error(), describe_index_or_rule(definition)).message;
+  if (!skips_unsupported) return unsupported_import_error(why + ". --skip-unsupported leaves it out");
   warn("left out: " + why);
   return {};
 }
@@ -116,12 +119,12 @@ bool expiry_reply_means_key_exists(std::string_view expiry) {
   return expiry != ":-2\r\n" && !expiry.substr(1).starts_with(kUnfinished);
 }
 
-Result<void> check_no_eviction(Target& target, const Plan& plan) {
+Result<void> check_target_eviction_disabled(Target& target, const Plan& plan) {
   std::set<uint64_t> numbers;
   for (const auto& [from, to] : plan.databases) numbers.insert(to);
   for (const auto& [ruled, through] : plan.ruled) numbers.insert(ruled);
   for (const uint64_t number : numbers) {
-    const Result<std::string> info = target.call(number, {"INFO", "memory"});
+    const Result<std::string> info = target.send_and_await_reply(number, {"INFO", "memory"});
     // The check is skipped if the user may not run INFO.
     if (!info || !info->contains("\nmaxmemory_policy:")) continue;
     if (info->contains("\nmaxmemory:0\r") || info->contains("\nmaxmemory_policy:noeviction\r")) continue;
@@ -132,30 +135,32 @@ Result<void> check_no_eviction(Target& target, const Plan& plan) {
   return {};
 }
 
-Result<std::map<std::string, std::string>> libraries_of(Target& target) {
-  CAIRN_TRY(const std::string reply, target.call(0, {"FUNCTION", "DUMP"}));
+Result<std::map<std::string, std::string>> fetch_function_libraries(Target& target) {
+  CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"FUNCTION", "DUMP"}));
   CAIRN_TRY(const std::vector<std::string> dump, flatten_reply(reply));
-  const auto payload = rdb::check_footer(dump.empty() ? std::string_view() : dump[0]);
-  const auto texts = payload ? rdb::read_libraries(payload->body, reply.size()) : std::nullopt;
-  if (!texts) return refusal("the cluster's answer to FUNCTION DUMP is malformed");
+  const auto payload = rdb::verify_and_strip_dump_footer(dump.empty() ? std::string_view() : dump[0]);
+  const auto texts = payload ? rdb::parse_function_dump_libraries(payload->body, reply.size()) : std::nullopt;
+  if (!texts) return unsupported_import_error("the cluster's answer to FUNCTION DUMP is malformed");
   std::map<std::string, std::string> libraries;
   for (const std::string& text : *texts) {
-    CAIRN_TRY(const lua::Library library, lua::check_library(text));
+    CAIRN_TRY(const lua::Library library, lua::load_library_for_validation(text));
     libraries[library.name] = text;
   }
   return libraries;
 }
 
-Result<void> ImportSurvey::take(const Piece& piece) {
+Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.left_out.contains(key.offset)) return {};
-  if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(check_database(key.database));
+  if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(validate_and_map_database(key.database));
   const ValueType type = piece.value.type;
   if (!facts_.takes_modules && (type == ValueType::kJson || type == ValueType::kBloom || type == ValueType::kSeries))
-    return unsupported(&key, needs_documents_level(fmt::format("data of the type {}", to_string(type))));
+    return skip_or_reject_unsupported(&key,
+                                      module_cluster_level_error(fmt::format("data of the type {}", to_string(type))));
   if (!fits_target_size_limits(piece, facts_)) {
-    return unsupported(&key, fmt::format("an element above limits.value_max or limits.command_bytes in a {}",
-                                         to_string(piece.value.type)));
+    return skip_or_reject_unsupported(
+        &key,
+        fmt::format("an element above limits.value_max or limits.command_bytes in a {}", to_string(piece.value.type)));
   }
   if (!piece.last) return {};
   CAIRN_TRY_VOID(check_key_against_prefix_rules(key));
@@ -164,52 +169,57 @@ Result<void> ImportSurvey::take(const Piece& piece) {
   const bool due = is_due(key.expire_ms, clock_);
   ++(due ? plan_.due : plan_.keys);
   return due || choices_.existing != Existing::kFail || empty_.contains(key.database) ? Result<void>()
-                                                                                      : check_absent(key);
+                                                                                      : check_key_absent_in_target(key);
 }
 
-Result<void> ImportSurvey::plan_stream_groups_import(const Piece& last) {
-  const rdb::Value& stream = last.value;
+Result<void> ImportSurvey::plan_stream_groups_import(const Piece& last_piece) {
+  const rdb::Value& stream = last_piece.value;
   const size_t bytes_max = std::min(facts_.argument_bytes, facts_.command_bytes / 8 * 7);
-  const bool suits_xsetid =
-      stream.added >= last.elements_so_far() && stream.added <= INT64_MAX && stream.highest_deleted <= stream.last_id;
-  if (std::string groups = rdb::groups_payload(stream.groups); suits_xsetid && groups.size() <= bytes_max) {
-    plan_.groups[last.key.offset] = std::move(groups);
+  const bool suits_xsetid = stream.added >= last_piece.elements_so_far() && stream.added <= INT64_MAX &&
+                            stream.highest_deleted <= stream.last_id;
+  if (std::string groups = rdb::empty_stream_with_groups_payload(stream.groups);
+      suits_xsetid && groups.size() <= bytes_max) {
+    plan_.groups[last_piece.key.offset] = std::move(groups);
     return {};
   }
   const auto is_too_large = [&](const std::string& payload) { return payload.size() > bytes_max; };
-  if (std::ranges::none_of(rdb::stream_end_payloads(stream, plan_.piece_bytes), is_too_large)) return {};
-  return unsupported(&last.key, "a group and a consumer whose names together exceed limits.value_max");
+  if (std::ranges::none_of(rdb::stream_metadata_restore_payloads(stream, plan_.piece_bytes), is_too_large)) return {};
+  return skip_or_reject_unsupported(&last_piece.key,
+                                    "a group and a consumer whose names together exceed limits.value_max");
 }
 
-Result<void> ImportSurvey::check(const Command& command, const ReplayAction& replay_action) {
+Result<void> ImportSurvey::check_command_and_extend_plan(const Command& command, const ReplayAction& replay_action) {
   const bool too_early = replay_action.kind == ReplayAction::Kind::kIndex && !facts_.takes_modules;
   if (replay_action.kind == ReplayAction::Kind::kUnknown || too_early) {
     if (!choices_.skip_unsupported)
-      return refusal(command.text() + " is one that Cairn cannot take. --skip-unsupported leaves it out");
-    warn("left out: the command " + shown(command.words[0]));
+      return unsupported_import_error(command.describe_with_location() +
+                                      " is one that Cairn cannot take. --skip-unsupported leaves it out");
+    warn("left out: the command " + quote_and_truncate_name(command.words[0]));
     // The import deletes a document that such a command has changed.
     const bool deletes = ascii_lower(command.words[0]).starts_with("json.");
-    return deletes && !plan_.databases.contains(command.database) ? check_database(command.database) : Result<void>();
+    return deletes && !plan_.databases.contains(command.database) ? validate_and_map_database(command.database)
+                                                                  : Result<void>();
   }
   const bool has_keys = replay_action.kind > ReplayAction::Kind::kSwap;
   const std::string objection =
       replay_action.spec != nullptr ? plan_.unsupported_reason(*replay_action.spec, command.words) : "";
   if (!objection.empty() && !(has_keys && choices_.skip_unsupported)) {
-    return refusal(fmt::format("{} has {}, which Cairn cannot take{}", command.text(), objection,
-                               has_keys ? ". --skip-unsupported leaves its keys out" : ""));
+    return unsupported_import_error(fmt::format("{} has {}, which Cairn cannot take{}",
+                                                command.describe_with_location(), objection,
+                                                has_keys ? ". --skip-unsupported leaves its keys out" : ""));
   }
   if (replay_action.kind < ReplayAction::Kind::kFlush) return {};
   for (const uint64_t database : {replay_action.database, replay_action.other.value_or(replay_action.database)}) {
-    if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(check_database(database));
+    if (!plan_.databases.contains(database)) CAIRN_TRY_VOID(validate_and_map_database(database));
   }
   if (plan_.emptied_document == EmptiedDocument::kUnknown && may_empty_document(command.words))
     warn("the source does not state its version, so JSON.DEL deletes a document with its last item, as in Redis 8");
-  return is_rule(command) ? check_series_rule(command) : Result<void>();
+  return is_rule(command) ? check_rule_keys_are_colocated(command) : Result<void>();
 }
 
-Result<void> ImportSurvey::check_series_rule(const Command& rule) {
-  if (plan_.can_have_rule(plan_.databases.at(rule.database), rule.words[1], rule.words[2])) return {};
-  return unsupported(nullptr, definition_text(rule).append(kRuleApart));
+Result<void> ImportSurvey::check_rule_keys_are_colocated(const Command& rule) {
+  if (plan_.can_have_compaction_rule(plan_.databases.at(rule.database), rule.words[1], rule.words[2])) return {};
+  return skip_or_reject_unsupported(nullptr, describe_index_or_rule(rule).append(kRuleApart));
 }
 
 Result<void> ImportSurvey::take_command(const Command& command) {
@@ -221,19 +231,19 @@ Result<void> ImportSurvey::take_command(const Command& command) {
   };
   if (replay_action.kind == ReplayAction::Kind::kSwap)
     std::swap(first_number(replay_action.database), first_number(replay_action.other.value_or(0)));
-  return check(command, replay_action);
+  return check_command_and_extend_plan(command, replay_action);
 }
 
 Result<void> ImportSurvey::take_definition(const Command& definition) {
   if (facts_.takes_modules && !plan_.databases.contains(definition.database) && !is_rule(definition))
-    CAIRN_TRY_VOID(check_database(definition.database));
+    CAIRN_TRY_VOID(validate_and_map_database(definition.database));
   const std::string objection = plan_.unsupported_reason(definition);
-  return objection.empty() ? Result<void>() : unsupported(nullptr, objection);
+  return objection.empty() ? Result<void>() : skip_or_reject_unsupported(nullptr, objection);
 }
 
 // Fetches the cluster's prefix rules. If the user may not list them, none are assumed.
 Result<void> ImportSurvey::fetch_prefix_rules() {
-  CAIRN_TRY(const std::string reply, target_.call(0, {"CAIRN.IMPORT", "RULES"}));
+  CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, {"CAIRN.IMPORT", "RULES"}));
   const std::vector<std::string> words = flatten_reply(reply).value_or(std::vector<std::string>());
   const auto number = [&](size_t at) { return std::strtoull(words[at].c_str(), nullptr, 10); };
   for (size_t at = 0; at + 2 < words.size(); at += 3) rules_.push_back({words[at], number(at + 1), number(at + 2)});
@@ -245,25 +255,25 @@ Result<void> ImportSurvey::check_key_against_prefix_rules(const Key& key) {
   uint64_t holder = named;
   for (const Rule& rule : rules_) holder = rule.from == holder && key.name.starts_with(rule.prefix) ? rule.to : holder;
   if (holder == named || diverted_.contains(holder)) return {};
-  diverted_[holder] = key.text();
+  diverted_[holder] = key.describe_with_location();
   const auto keyspace = facts_.keyspaces.find(holder);
   if (keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
-  return refusal(
-      fmt::format("a rule gives {} to keyspace {}, which is eventually consistent", key.text(), keyspace->second.name));
+  return unsupported_import_error(fmt::format("a rule gives {} to keyspace {}, which is eventually consistent",
+                                              key.describe_with_location(), keyspace->second.name));
 }
 
-Result<void> ImportSurvey::check_database(uint64_t database) {
+Result<void> ImportSurvey::validate_and_map_database(uint64_t database) {
   if (plan_.databases.empty() && facts_.keyspaces.size() != 1) CAIRN_TRY_VOID(fetch_prefix_rules());
   const auto chosen = choices_.databases.find(database);
   const uint64_t number = chosen == choices_.databases.end() ? database : chosen->second;
   const auto wrong = [&](std::string_view why) {
-    return refusal(fmt::format("database {0} would go to keyspace {1}, {2}. Name another one with --db {0}=NAME",
-                               database, number, why));
+    return unsupported_import_error(fmt::format(
+        "database {0} would go to keyspace {1}, {2}. Name another one with --db {0}=NAME", database, number, why));
   };
   for (const auto& [other, taken] : plan_.databases) {
     if (taken == number) return wrong(fmt::format("as database {} does", other));
   }
-  const auto size = target_.call(number, {"DBSIZE"});
+  const auto size = target_.send_and_await_reply(number, {"DBSIZE"});
   if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
   // A keyspace that does not exist yet will be like that of database 0.
   const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);
@@ -280,47 +290,53 @@ Result<void> ImportSurvey::check_database(uint64_t database) {
   return {};
 }
 
-Result<void> ImportSurvey::check_absent(const Key& key) {
+Result<void> ImportSurvey::check_key_absent_in_target(const Key& key) {
   Request request;
-  request.add({"PEXPIRETIME", key.name}).done = [key](std::string_view reply, bool /*repeated*/) -> Result<void> {
-    if (reply.starts_with('-')) return with_context(flatten_reply(reply).error(), key.text());
-    if (expiry_reply_means_key_exists(reply)) return refusal(fmt::format("{} {}", key.text(), kExistsAdvice));
+  request.add_command({"PEXPIRETIME", key.name}).done = [key](std::string_view reply,
+                                                              bool /*repeated*/) -> Result<void> {
+    if (reply.starts_with('-')) return with_context(flatten_reply(reply).error(), key.describe_with_location());
+    if (expiry_reply_means_key_exists(reply))
+      return unsupported_import_error(fmt::format("{} {}", key.describe_with_location(), kExistsAdvice));
     return {};
   };
   return target_.send(plan_.databases[key.database], std::move(request));
 }
 
-Result<void> ImportSurvey::take_code(Code kind, std::string_view text) {
-  if (text.size() > facts_.argument_bytes) return unsupported(nullptr, "a script or library above limits.value_max");
+Result<void> ImportSurvey::take_script_or_library(Code kind, std::string_view text) {
+  if (text.size() > facts_.argument_bytes)
+    return skip_or_reject_unsupported(nullptr, "a script or library above limits.value_max");
   if (kind == Code::kScript) {
     plan_.scripts.emplace_back(text);
     return {};
   }
-  const auto library = lua::check_library(text);
-  if (!library) return unsupported(nullptr, fmt::format("a library that does not load ({})", library.error().message));
+  const auto library = lua::load_library_for_validation(text);
+  if (!library)
+    return skip_or_reject_unsupported(nullptr,
+                                      fmt::format("a library that does not load ({})", library.error().message));
   plan_.libraries[library->name] = text;
   return {};
 }
 
-Result<void> ImportSurvey::unsupported(const Key* key, const std::string& what) {
+Result<void> ImportSurvey::skip_or_reject_unsupported(const Key* key, const std::string& what) {
   if (!choices_.skip_unsupported) {
-    return refusal(fmt::format("{} holds {}, which Cairn cannot take. --skip-unsupported leaves it out",
-                               key != nullptr ? key->text() : "the source", what));
+    return unsupported_import_error(
+        fmt::format("{} holds {}, which Cairn cannot take. --skip-unsupported leaves it out",
+                    key != nullptr ? key->describe_with_location() : "the source", what));
   }
   if (key == nullptr) warn("left out: " + what);
   if (key == nullptr || !plan_.left_out.insert(key->offset).second) return {};
   plan_.left_out_keys.add(key->database, key->name, what);
   // A comparison looks whether the cluster lacks the key. A database that has no other keys need not exist there.
-  if (!plan_.databases.contains(key->database)) (void)check_database(key->database);
+  if (!plan_.databases.contains(key->database)) (void)validate_and_map_database(key->database);
   return {};
 }
 
-Result<Plan> ImportSurvey::finish() {
-  CAIRN_TRY_VOID(target_.wait());
+Result<Plan> ImportSurvey::validate_and_take_plan() {
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());
   for (const auto& [database, number] : plan_.databases) {
     plan_.ruled.erase(number);
     if (!diverted_.contains(number)) continue;
-    return refusal(fmt::format(
+    return unsupported_import_error(fmt::format(
         "a rule gives {} to keyspace {}, where database {} would go too. Name another one with --db {}=NAME",
         diverted_[number], number, database, database));
   }
@@ -328,12 +344,13 @@ Result<Plan> ImportSurvey::finish() {
   for (const auto at_end = plan_.databases; const auto& [last, first] : swapped_)
     plan_.databases[first] = at_end.at(last);
   if (plan_.libraries.empty() || choices_.existing == Existing::kReplace) return std::move(plan_);
-  CAIRN_TRY(const auto present, libraries_of(target_));
+  CAIRN_TRY(const auto present, fetch_function_libraries(target_));
   for (const auto& [name, text] : present) {
     const auto own = plan_.libraries.find(name);
     if (own == plan_.libraries.end() || own->second == text) continue;
     if (choices_.existing == Existing::kFail)
-      return refusal(fmt::format("another library {} {}", shown(name), kExistsAdvice));
+      return unsupported_import_error(
+          fmt::format("another library {} {}", quote_and_truncate_name(name), kExistsAdvice));
     warn("another library of the same name is kept: " + name);
     plan_.libraries.erase(own);
   }

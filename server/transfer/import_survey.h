@@ -37,8 +37,9 @@ struct Plan {
   std::set<uint64_t> left_out;  // The keys that the import leaves out, by their Key::offset.
   // The keys of `left_out` by their names, as they are before any command of the source has run.
   LeftOutKeys left_out_keys;
-  // The consumer groups of each large stream as rdb::groups_payload(), by the stream's Key::offset. They are written
-  // before the entries. A large stream that is not listed gets rdb::stream_end_payloads() after its entries.
+  // The consumer groups of each large stream as rdb::empty_stream_with_groups_payload(), by the stream's Key::offset.
+  // They are written before the entries. A large stream that is not listed gets rdb::stream_metadata_restore_payloads()
+  // after its entries.
   std::map<uint64_t, std::string> groups;
   // Maps the name of each function library to its source text.
   std::map<std::string, std::string> libraries;
@@ -64,14 +65,14 @@ struct Plan {
   std::function<void(const std::string&)> warn = [](const std::string&) {};
 
   // Returns the database of the cluster to which `key` goes, or null if the key is left out.
-  const uint64_t* database_of(const Key& key) const;
+  const uint64_t* target_database_for(const Key& key) const;
   // Says which value in the command the cluster cannot store, as far as the arguments show. Empty: the cluster accepts
   // the command.
   std::string unsupported_reason(const CommandSpec& spec, std::span<const std::string> words) const;
   // Says why the cluster cannot take a definition, as far as that is known without asking. Empty: it may be sent.
   std::string unsupported_reason(const Command& definition) const;
   // Whether this database of the cluster can have a rule of a time series between the two keys.
-  bool can_have_rule(uint64_t database, std::string_view source, std::string_view destination) const;
+  bool can_have_compaction_rule(uint64_t database, std::string_view source, std::string_view destination) const;
   // Takes the cluster's reply to a definition. A refusal is an error, unless the plan skips what is unsupported.
   Result<void> check_definition_reply(const Command& definition, std::string_view reply) const;
 };
@@ -84,9 +85,9 @@ bool expiry_reply_means_key_exists(std::string_view expiry);
 inline bool is_due(uint64_t expire_ms, const Clock& clock) { return expire_ms != 0 && expire_ms <= clock.wall_ms(); }
 
 // Returns the function libraries of the cluster: each name with its source text.
-Result<std::map<std::string, std::string>> libraries_of(Target& target);
+Result<std::map<std::string, std::string>> fetch_function_libraries(Target& target);
 // Fails if a keyspace of the plan evicts keys. It could evict a large key between two of its pieces.
-Result<void> check_no_eviction(Target& target, const Plan& plan);
+Result<void> check_target_eviction_disabled(Target& target, const Plan& plan);
 
 // A Sink that reads a whole source, and makes the Plan for importing or comparing it. It asks the cluster questions,
 // but writes nothing. So an import that the survey refuses, for a key that exists or a value that Cairn cannot hold,
@@ -96,7 +97,7 @@ class ImportSurvey final : public Sink {
  public:
   ImportSurvey(Target& target, const TargetFacts& facts, const Choices& choices, const Clock& clock)
       : target_(target), facts_(facts), choices_(choices), clock_(clock) {
-    plan_.piece_bytes = facts.piece_bytes();
+    plan_.piece_bytes = facts.max_piece_bytes();
     plan_.argument_bytes = facts.argument_bytes;
     plan_.command_bytes = facts.command_bytes;
     plan_.skips_unsupported = choices.skip_unsupported;
@@ -104,28 +105,28 @@ class ImportSurvey final : public Sink {
     if (choices.warn) plan_.warn = choices.warn;
   }
 
-  Result<void> take(const Piece& piece) override;
+  Result<void> take_key_piece(const Piece& piece) override;
   Result<void> take_command(const Command& command) override;
   Result<void> take_definition(const Command& definition) override;
   void take_selected(uint64_t database) override { plan_.selected = database; }
   void take_version(std::string_view version) override {
     plan_.emptied_document = emptied_document_behavior_of(version);
   }
-  Result<void> take_code(Code kind, std::string_view text) override;
-  Result<void> unsupported(const Key* key, const std::string& what) override;
+  Result<void> take_script_or_library(Code kind, std::string_view text) override;
+  Result<void> skip_or_reject_unsupported(const Key* key, const std::string& what) override;
   void warn(std::string_view text) override { ++plan_.warnings[std::string(text)]; }
-  Result<Plan> finish();
+  Result<Plan> validate_and_take_plan();
 
   // Checks one command of a running source, and extends the plan for it. Such a source has no end, so its plan keeps
   // growing.
-  Result<void> check(const Command& command, const ReplayAction& replay_action);
+  Result<void> check_command_and_extend_plan(const Command& command, const ReplayAction& replay_action);
   const Plan& plan() const { return plan_; }
 
  private:
-  Result<void> plan_stream_groups_import(const Piece& last);
-  Result<void> check_database(uint64_t database);
-  Result<void> check_series_rule(const Command& rule);
-  Result<void> check_absent(const Key& key);
+  Result<void> plan_stream_groups_import(const Piece& last_piece);
+  Result<void> validate_and_map_database(uint64_t database);
+  Result<void> check_rule_keys_are_colocated(const Command& rule);
+  Result<void> check_key_absent_in_target(const Key& key);
   Result<void> fetch_prefix_rules();
   Result<void> check_key_against_prefix_rules(const Key& key);
 

@@ -15,7 +15,7 @@ uint64_t LeftOutKeys::size() const {
   return count;
 }
 
-const std::string* LeftOutKeys::reason(uint64_t database, std::string_view key) const {
+const std::string* LeftOutKeys::find_skip_reason(uint64_t database, std::string_view key) const {
   const auto keys = keys_.find(database);
   if (keys == keys_.end()) return nullptr;
   const auto found = keys->second.find(key);
@@ -43,7 +43,9 @@ void LeftOutKeys::remove(uint64_t database, std::string_view key) {
   if (const auto keys = keys_.find(database); keys != keys_.end()) keys->second.erase(std::string(key));
 }
 
-void LeftOutKeys::flush(std::optional<uint64_t> database) { database ? void(keys_.erase(*database)) : keys_.clear(); }
+void LeftOutKeys::clear_database_or_all(std::optional<uint64_t> database) {
+  database ? void(keys_.erase(*database)) : keys_.clear();
+}
 
 void LeftOutKeys::for_each(const Visit& visit) const {
   for (const auto& [database, keys] : keys_) {
@@ -51,13 +53,13 @@ void LeftOutKeys::for_each(const Visit& visit) const {
   }
 }
 
-std::vector<std::string> LeftOutKeys::summary() const {
+std::vector<std::string> LeftOutKeys::summary_lines_by_reason() const {
   constexpr uint64_t kNamedMax = 5;
   std::map<std::string_view, std::pair<uint64_t, std::string>> by_reason;
   for_each([&](uint64_t database, const std::string& key, const std::string& why) {
     auto& [count, names] = by_reason[why];
     if (++count > kNamedMax) return;
-    names += fmt::format("{}{}{}", count > 1 ? ", " : "", shown(key),
+    names += fmt::format("{}{}{}", count > 1 ? ", " : "", quote_and_truncate_name(key),
                          database != 0 ? fmt::format(" of database {}", database) : "");
   });
   std::vector<std::string> lines;

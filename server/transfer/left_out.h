@@ -19,19 +19,19 @@ class LeftOutKeys {
  public:
   bool empty() const { return size() == 0; }
   uint64_t size() const;
-  const std::string* reason(uint64_t database, std::string_view key) const;  // Null: the key is not left out.
+  const std::string* find_skip_reason(uint64_t database, std::string_view key) const;  // Null: the key is not left out.
   bool has_key_with_prefix(uint64_t database, std::string_view prefix) const;
 
   void add(uint64_t database, std::string_view key, std::string reason);
   void add_all(const LeftOutKeys& other);
   void remove(uint64_t database, std::string_view key);
-  void flush(std::optional<uint64_t> database);  // Without a database it forgets all keys.
+  void clear_database_or_all(std::optional<uint64_t> database);  // Without a database it forgets all keys.
   void swap_databases(uint64_t one, uint64_t other) { std::swap(keys_[one], keys_[other]); }
 
   using Visit = std::function<void(uint64_t database, const std::string& key, const std::string& reason)>;
   void for_each(const Visit& visit) const;
   // Returns one line for each reason, with the number of its keys and the first names.
-  std::vector<std::string> summary() const;
+  std::vector<std::string> summary_lines_by_reason() const;
   // Lists every reason that a key has ever had. New ones come last.
   const std::vector<std::string>& reasons() const { return reasons_; }
 

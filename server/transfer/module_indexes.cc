@@ -18,7 +18,7 @@ class ModuleIndexReader {
   std::optional<ModuleIndexes> read() {
     parts_.need(version_ >= kIndexVersionMin && version_ <= kIndexVersionMax);
     repeat([&] { read_index(); });
-    return parts_.finish() ? std::optional(std::move(indexes_)) : std::nullopt;
+    return parts_.expect_end_and_skip_remainder() ? std::optional(std::move(indexes_)) : std::nullopt;
   }
 
  private:
@@ -26,16 +26,16 @@ class ModuleIndexReader {
 
   template <class Fn>
   void repeat(Fn read_one) {
-    for (uint64_t left = parts_.number(); left > 0 && parts_.ok(); --left) read_one();
+    for (uint64_t left = parts_.read_integer(); left > 0 && parts_.ok(); --left) read_one();
   }
   // The module saves most texts with a zero byte at their end.
   std::string name() {
-    std::string text = parts_.text();
+    std::string text = parts_.read_string();
     if (text.ends_with('\0')) text.pop_back();
     return text;
   }
   std::string one_of(std::span<const std::string_view> names) {
-    const uint64_t number = parts_.number();
+    const uint64_t number = parts_.read_integer();
     return parts_.need(number < names.size()) ? std::string(names[number]) : "";
   }
   static void add_list(Words& words, std::string_view option, const Words& list) {
@@ -46,23 +46,23 @@ class ModuleIndexReader {
   void read_index() {
     constexpr uint64_t kHasStopWords = 0x8, kHasSynonyms = 0x100, kTemporary = 0x200;
     const std::string index = name();
-    const uint64_t flags = parts_.number();
+    const uint64_t flags = parts_.read_integer();
     Words create{"FT.CREATE", index}, schema{"SCHEMA"};
     repeat([&] { read_field(schema); });
     read_choice_of_keys(create);
     if ((flags & kHasStopWords) != 0) {
       Words stop_words;
-      repeat([&] { stop_words.push_back(parts_.text()); });
+      repeat([&] { stop_words.push_back(parts_.read_string()); });
       add_list(create, "STOPWORDS", stop_words);
     }
     if ((flags & kHasSynonyms) != 0) {
       indexes_.with_synonyms.push_back(index);
       repeat([&] {
-        parts_.text();                   // a word
-        repeat([&] { parts_.text(); });  // its groups
+        parts_.read_string();                   // a word
+        repeat([&] { parts_.read_string(); });  // its groups
       });
     }
-    const uint64_t timeout_ms = parts_.number();
+    const uint64_t timeout_ms = parts_.read_integer();
     if ((flags & kTemporary) != 0) create.insert(create.end(), {"TEMPORARY", std::to_string(timeout_ms / 1000)});
     create.insert(create.end(), schema.begin(), schema.end());
     indexes_.commands.push_back(std::move(create));
@@ -76,20 +76,20 @@ class ModuleIndexReader {
     repeat([&] { prefixes.push_back(name()); });
     if (!prefixes.empty() && prefixes != Words{""}) add_list(create, "PREFIX", prefixes);
     for (const char* option : {"FILTER", "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD"}) {
-      if (parts_.number() != 0) create.insert(create.end(), {option, name()});
+      if (parts_.read_integer() != 0) create.insert(create.end(), {option, name()});
     }
-    parts_.real();  // the default score
-    if (parts_.number() == kChinese) create.insert(create.end(), {"LANGUAGE", "chinese"});
-    if (version_ >= kIndexVersionWithIndexAll) parts_.number();
+    parts_.read_double();  // the default score
+    if (parts_.read_integer() == kChinese) create.insert(create.end(), {"LANGUAGE", "chinese"});
+    if (version_ >= kIndexVersionWithIndexAll) parts_.read_integer();
   }
 
   void read_field(Words& schema) {
     constexpr uint64_t kText = 0x1, kNumeric = 0x2, kGeo = 0x4, kTag = 0x8, kVector = 0x10, kGeoShape = 0x20;
     const std::string field = name();
-    if (parts_.number() != 0) schema.insert(schema.end(), {name(), "AS"});
+    if (parts_.read_integer() != 0) schema.insert(schema.end(), {name(), "AS"});
     schema.push_back(field);
-    const uint64_t type = parts_.number(), options = parts_.number();
-    parts_.number();  // the field's place among the sortable ones
+    const uint64_t type = parts_.read_integer(), options = parts_.read_integer();
+    parts_.read_integer();  // the field's place among the sortable ones
     switch (type) {
       case kText: read_text_field(schema); break;
       case kNumeric: schema.emplace_back("NUMERIC"); break;
@@ -115,14 +115,14 @@ class ModuleIndexReader {
   }
 
   void read_text_field(Words& schema) {
-    parts_.number();  // the field's number among those of text
-    schema.insert(schema.end(), {"TEXT", "WEIGHT", fmt::format("{}", parts_.real())});
+    parts_.read_integer();  // the field's number among those of text
+    schema.insert(schema.end(), {"TEXT", "WEIGHT", fmt::format("{}", parts_.read_double())});
   }
 
   void read_tag_field(Words& schema) {
     constexpr uint64_t kCaseSensitive = 0x1;
     schema.emplace_back("TAG");
-    if ((parts_.number() & kCaseSensitive) != 0) schema.emplace_back("CASESENSITIVE");
+    if ((parts_.read_integer() & kCaseSensitive) != 0) schema.emplace_back("CASESENSITIVE");
     if (const std::string separator = name(); !separator.empty()) schema.insert(schema.end(), {"SEPARATOR", separator});
   }
 
@@ -132,16 +132,16 @@ class ModuleIndexReader {
     constexpr auto kTypes =
         std::to_array<std::string_view>({"FLOAT32", "FLOAT64", "BFLOAT16", "FLOAT16", "INT8", "UINT8"});
     constexpr auto kMetrics = std::to_array<std::string_view>({"L2", "IP", "COSINE"});
-    parts_.number();  // the bytes of a vector
+    parts_.read_integer();  // the bytes of a vector
     std::string algorithm = one_of(kAlgorithms);
     if (algorithm == "TIERED") {
       algorithm = one_of(kAlgorithms);
-      parts_.number();  // a threshold for work in the background
+      parts_.read_integer();  // a threshold for work in the background
     }
-    Words attributes{"TYPE",          one_of(kTypes), "DIM", std::to_string(parts_.number()), "DISTANCE_METRIC",
+    Words attributes{"TYPE",          one_of(kTypes), "DIM", std::to_string(parts_.read_integer()), "DISTANCE_METRIC",
                      one_of(kMetrics)};
     if (algorithm == "HNSW") read_graph_options(attributes);
-    while (parts_.next() != rdb::kModuleText && parts_.next() != rdb::kModuleEnd) parts_.skip();
+    while (parts_.next() != rdb::kModuleText && parts_.next() != rdb::kModuleEnd) parts_.skip_next_value();
     schema.emplace_back("VECTOR");
     add_list(schema, algorithm, attributes);
   }
@@ -149,11 +149,11 @@ class ModuleIndexReader {
   // In every version, three counts stand right before the first fraction.
   void read_graph_options(Words& attributes) {
     std::array<uint64_t, 3> last{};
-    while (parts_.next() == rdb::kModuleUnsigned) last = {last[1], last[2], parts_.number()};
+    while (parts_.next() == rdb::kModuleUnsigned) last = {last[1], last[2], parts_.read_integer()};
     if (parts_.next() != rdb::kModuleDouble) return;
     attributes.insert(attributes.end(),
                       {"M", std::to_string(last[0]), "EF_CONSTRUCTION", std::to_string(last[1]), "EF_RUNTIME",
-                       std::to_string(last[2]), "EPSILON", fmt::format("{}", parts_.real())});
+                       std::to_string(last[2]), "EPSILON", fmt::format("{}", parts_.read_double())});
   }
 
   rdb::ModuleParts& parts_;

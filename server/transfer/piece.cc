@@ -6,14 +6,18 @@
 
 namespace cairn::server::transfer {
 
-std::string shown(std::string_view name) {
+std::string quote_and_truncate_name(std::string_view name) {
   constexpr size_t kShownMax = 200;
   return fmt::format("'{}'{}", name.substr(0, kShownMax), name.size() > kShownMax ? "..." : "");
 }
 
-std::string Key::text() const { return fmt::format("key {} of database {} at byte {}", shown(name), database, offset); }
+std::string Key::describe_with_location() const {
+  return fmt::format("key {} of database {} at byte {}", quote_and_truncate_name(name), database, offset);
+}
 
-std::string Command::text() const { return fmt::format("the command {} at byte {}", shown(words[0]), offset); }
+std::string Command::describe_with_location() const {
+  return fmt::format("the command {} at byte {}", quote_and_truncate_name(words[0]), offset);
+}
 
 uint64_t Piece::elements_so_far() const {
   if (value.type == ValueType::kStream) return before + value.entries.size();

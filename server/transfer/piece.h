@@ -26,7 +26,7 @@ struct Key {
   uint64_t expire_ms = 0;  // The Unix time at which the key expires, or 0 for never.
   uint64_t offset = 0;     // The position of the key in the source. It identifies the key.
 
-  std::string text() const;  // Describes the key for an error message.
+  std::string describe_with_location() const;  // Describes the key for an error message.
 };
 
 // A part of one key's value. A small key is one piece. The pieces of a large key follow each other without a gap.
@@ -48,7 +48,7 @@ struct Command {
   std::vector<std::string> words = {};  // The command's name and its arguments; never empty.
   uint64_t offset = 0;                  // The position of the command in its file.
 
-  std::string text() const;  // Describes the command for an error message.
+  std::string describe_with_location() const;  // Describes the command for an error message.
 };
 
 enum class Code : uint8_t { kLibrary, kScript };
@@ -58,7 +58,7 @@ enum class Code : uint8_t { kLibrary, kScript };
 class Sink {
  public:
   virtual ~Sink() = default;
-  virtual Result<void> take(const Piece& piece) = 0;
+  virtual Result<void> take_key_piece(const Piece& piece) = 0;
   virtual Result<void> take_command(const Command& /*command*/) { return {}; }
   // Gets an index, an alias or a rule of a time series that an RDB file defines, as the command that makes it. Indexes
   // come before the keys, and rules behind them.
@@ -67,13 +67,14 @@ class Sink {
   virtual void take_selected(uint64_t /*database*/) {}
   // Names the version of Redis that the source states.
   virtual void take_version(std::string_view /*version*/) {}
-  virtual Result<void> take_code(Code /*kind*/, std::string_view /*text*/) { return {}; }
+  virtual Result<void> take_script_or_library(Code /*kind*/, std::string_view /*text*/) { return {}; }
   // The source has passed over something that Cairn cannot hold. `key` is null if that was no key. Otherwise some
   // pieces of the key may have come already.
-  virtual Result<void> unsupported(const Key* /*key*/, const std::string& /*what*/) { return {}; }
+  virtual Result<void> skip_or_reject_unsupported(const Key* /*key*/, const std::string& /*what*/) { return {}; }
   virtual void warn(std::string_view /*text*/) {}
 };
 
-std::string shown(std::string_view name);  // Returns a name in quotes for an error message, cut to 200 bytes.
+// Returns a name in quotes for an error message, cut to 200 bytes.
+std::string quote_and_truncate_name(std::string_view name);
 
 }  // namespace cairn::server::transfer

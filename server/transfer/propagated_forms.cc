@@ -102,6 +102,8 @@ class PropagatedCommand {
 };
 }  // namespace
 
-std::string_view rewrite_propagated(std::vector<std::string>& words) { return PropagatedCommand(words).rewrite(); }
+std::string_view rewrite_replicated_command(std::vector<std::string>& words) {
+  return PropagatedCommand(words).rewrite();
+}
 
 }  // namespace cairn::server::transfer

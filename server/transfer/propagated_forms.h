@@ -11,6 +11,6 @@ inline constexpr std::string_view kLosesProducers = "a stream loses what Redis r
 
 // Rewrites `words` into a command with the same effect, or empties them if they change nothing that Cairn keeps. It
 // returns a warning for the user, which is usually empty.
-std::string_view rewrite_propagated(std::vector<std::string>& words);
+std::string_view rewrite_replicated_command(std::vector<std::string>& words);
 
 }  // namespace cairn::server::transfer

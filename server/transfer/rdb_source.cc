@@ -68,20 +68,20 @@ class RdbReader {
     if (in_.ok() || !outcome_) return outcome_;
     const std::string why =
         in_.fault().empty() ? fmt::format("the file is truncated at byte {}", in_.offset()) : in_.fault();
-    return Error{ErrorCode::kCorruption, in_key_ ? key_.text() + ": " + why : why};
+    return Error{ErrorCode::kCorruption, in_key_ ? key_.describe_with_location() + ": " + why : why};
   }
 
  private:
   bool record_sink_result(Result<void> done) {
     if (!done) outcome_ = std::move(done);
-    return in_.need(outcome_.has_value());
+    return in_.fail_unless(outcome_.has_value());
   }
   void report_unsupported(const Key* key, const std::string& what) {
-    if (in_.ok()) record_sink_result(sink_.unsupported(key, what));
+    if (in_.ok()) record_sink_result(sink_.skip_or_reject_unsupported(key, what));
   }
   std::string start_of_rest(size_t bytes) {
     std::string start;
-    while (start.size() < bytes && !in_.at_end()) start += in_.raw(1);
+    while (start.size() < bytes && !in_.at_end()) start += in_.read_bytes(1);
     return start;
   }
 
@@ -90,14 +90,14 @@ class RdbReader {
     const size_t name = head.starts_with("REDIS") ? 5 : head.starts_with("VALKEY") ? 6 : 0;
     const bool good = name != 0 && head.size() == 9 &&
                       std::from_chars(&head[name], &head[9], version_).ptr == &head[9] && version_ > 0;
-    in_.need(good, explain_non_rdb_file(head));
+    in_.fail_unless(good, explain_non_rdb_file(head));
   }
 
   bool commands_follow() { return in_.peek() == '*' || in_.peek() == '#'; }
 
   Result<void> read_appended() {
     CommandsRead at{in_.offset()};
-    CAIRN_TRY_VOID(read_commands(in_, at, UINT64_MAX, sink_));
+    CAIRN_TRY_VOID(read_aof_commands_into_sink(in_, at, UINT64_MAX, sink_));
     if (at.offset == in_.offset()) return {};
     const std::string what = fmt::format("the command or transaction at byte {} is truncated", at.offset);
     if (place_ == FilePlace::kInner) return Error{ErrorCode::kCorruption, what + ", and further files follow"};
@@ -107,9 +107,9 @@ class RdbReader {
 
   void read_checksum() {
     constexpr uint16_t kFirstWithChecksum = 5;
-    const uint64_t computed = in_.checksum(), stated = version_ >= kFirstWithChecksum ? in_.u64() : 0;
-    in_.need(stated == 0 || stated == computed,
-             fmt::format("the file is corrupt: its checksum at byte {} does not match", key_.offset + 1));
+    const uint64_t computed = in_.checksum_of_bytes_read(), stated = version_ >= kFirstWithChecksum ? in_.u64() : 0;
+    in_.fail_unless(stated == 0 || stated == computed,
+                    fmt::format("the file is corrupt: its checksum at byte {} does not match", key_.offset + 1));
   }
 
   void read_end() {
@@ -130,7 +130,7 @@ class RdbReader {
       case kSizes: return skip_lengths(2);
       case kSlotSizes: return skip_lengths(3);
       case kNote: return read_note();
-      case rdb::kLibrary: return pass_code(Code::kLibrary, in_.text());
+      case rdb::kLibrary: return pass_code(Code::kLibrary, in_.read_string());
       case rdb::kEarlyLibrary: return pass_code(Code::kLibrary, rdb::read_pre_ga_function_library(in_));
       case kModuleNotes: return read_module_notes();
       case kKeyNotes: return skip_key_notes();
@@ -143,11 +143,11 @@ class RdbReader {
     while (count-- > 0) in_.length();
   }
   void pass_code(Code kind, std::string_view text) {
-    if (in_.ok()) record_sink_result(sink_.take_code(kind, text));
+    if (in_.ok()) record_sink_result(sink_.take_script_or_library(kind, text));
   }
 
   void read_note() {
-    const std::string name = in_.text(), text = in_.text();
+    const std::string name = in_.read_string(), text = in_.read_string();
     if (name == "lua") pass_code(Code::kScript, text);
     if (name == "redis-ver") sink_.take_version(text);
     if (name == "valkey-ver") sink_.take_version(kRedisVersionOfValkey);
@@ -158,7 +158,7 @@ class RdbReader {
 
   void read_key(rdb::Type type) {
     const uint64_t long_texts = in_.long_texts();
-    key_.name = in_.text();
+    key_.name = in_.read_string();
     in_key_ = in_.ok();
     if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
       skip_array();
@@ -175,11 +175,11 @@ class RdbReader {
     const auto take = [&](const rdb::Value& value) {
       const Piece piece{key_, value, before, false};
       before = piece.elements_so_far();
-      return record_sink_result(sink_.take(piece));
+      return record_sink_result(sink_.take_key_piece(piece));
     };
     in_.start_capture(static_cast<char>(type), piece_bytes_);
-    const rdb::Value last =
-        rdb::read_pieces(in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
+    const rdb::Value last = rdb::read_rdb_value_in_pieces(
+        in_, type, version_, {piece_bytes_, kItemBytes + key_.name.size() / 2, std::ref(take)});
     std::string_view whole = in_.finish_capture();
     if (!last.unsupported.empty()) return report_unsupported(&key_, last.unsupported);
     if (in_.long_texts() != long_texts) {
@@ -191,18 +191,19 @@ class RdbReader {
     std::string own_form(1, static_cast<char>(rdb::Type::kSeries));
     if (last.type == ValueType::kSeries) {
       note_rules(last.series.settings);
-      series::put_dumped(last.series, own_form);  // The chunks of RedisTimeSeries have unused room.
+      series::encode_dumped_series(last.series, own_form);  // The chunks of RedisTimeSeries have unused room.
       whole = own_form;
     }
     if (last.miscounted) sink_.warn("a stream states another length than it has; its entries were counted");
     if (last.had_producers) sink_.warn(kLosesProducers);
-    record_sink_result(sink_.take({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
+    record_sink_result(
+        sink_.take_key_piece({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
   }
 
   void note_rules(const series::Settings& settings) {
     if (settings.source) sources_[{key_.database, key_.name}] = *settings.source;
     for (const series::Rule& rule : settings.rules)
-      rules_.push_back({key_.database, rule_command(key_.name, rule), key_.offset});
+      rules_.push_back({key_.database, make_ts_createrule_command(key_.name, rule), key_.offset});
   }
 
   // A rule holds only if its destination names its source.
@@ -219,10 +220,11 @@ class RdbReader {
     const uint64_t id = in_.length();
     const std::string name = rdb::module_name(id);
     rdb::ModuleParts parts(in_);
-    parts.number();  // whether the notes stand before or behind the keys
+    parts.read_integer();  // whether the notes stand before or behind the keys
     if (name == kIndexesModule) return read_indexes(parts, id & rdb::kModuleVersionMask);
-    const bool empty = name == kDictionariesModule && (parts.next() == rdb::kModuleEnd || parts.number() == 0);
-    if (!parts.finish() || !empty) report_unsupported(nullptr, std::string(rdb::kModuleData) + name);
+    const bool empty = name == kDictionariesModule && (parts.next() == rdb::kModuleEnd || parts.read_integer() == 0);
+    if (!parts.expect_end_and_skip_remainder() || !empty)
+      report_unsupported(nullptr, std::string(rdb::kModuleData) + name);
   }
 
   // The search module indexes only database 0.
@@ -230,18 +232,18 @@ class RdbReader {
     std::optional<ModuleIndexes> indexes = read_module_indexes(parts, version);
     if (!indexes) return report_unsupported(nullptr, fmt::format("indexes in version {} of their format", version));
     for (const std::string& index : indexes->with_synonyms)
-      report_unsupported(nullptr, "the synonyms of the index " + shown(index));
+      report_unsupported(nullptr, "the synonyms of the index " + quote_and_truncate_name(index));
     for (std::vector<std::string>& words : indexes->commands) {
       if (in_.ok()) record_sink_result(sink_.take_definition({0, std::move(words), key_.offset}));
     }
   }
 
   void skip_key_notes() {
-    in_.need(version_ < rdb::kValkeyVersions,
-             "Valkey has saved it while slots were arriving. Save it again afterwards");
+    in_.fail_unless(version_ < rdb::kValkeyVersions,
+                    "Valkey has saved it while slots were arriving. Save it again afterwards");
     for (uint64_t left = in_.length(); left > 0 && in_.ok(); --left) {
       in_.skip(4);  // the owner of the metadata
-      rdb::ModuleParts(in_).finish();
+      rdb::ModuleParts(in_).expect_end_and_skip_remainder();
     }
     report_unsupported(nullptr, "a module's notes on a key");
   }
@@ -253,8 +255,8 @@ class RdbReader {
     for (; left > 0 && in_.ok(); --left) {
       in_.length();  // the index
       const uint64_t form = in_.length();
-      in_.need(form <= kShortText);
-      form == kInteger || form == kDouble ? in_.skip(8) : void(in_.text());
+      in_.fail_unless(form <= kShortText);
+      form == kInteger || form == kDouble ? in_.skip(8) : void(in_.read_string());
     }
   }
 

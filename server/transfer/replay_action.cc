@@ -5,7 +5,7 @@
 
 namespace cairn::server::transfer {
 namespace {
-std::optional<uint64_t> database_named(std::string_view word) {
+std::optional<uint64_t> parse_source_database_number(std::string_view word) {
   int64_t number = -1;
   return parse_integer(word, number) && number >= 0 ? std::optional<uint64_t>(number) : std::nullopt;
 }
@@ -23,7 +23,8 @@ ReplayAction replay_action_of(const Command& command) {
   if (!found.known() || !found.has_arity()) return {};
   const CommandSpec& spec = *found.spec;
   const auto between = [&](ReplayAction::Kind kind, std::optional<uint64_t> from, std::string_view to) {
-    return from && database_named(to) ? ReplayAction{kind, &spec, *from, database_named(to)} : ReplayAction();
+    return from && parse_source_database_number(to) ? ReplayAction{kind, &spec, *from, parse_source_database_number(to)}
+                                                    : ReplayAction();
   };
   const auto has = [&](CommandFlag flag) { return (found.flags() & flag) != 0; };
   // The filters of RedisBloom cannot move, and a filter that is made of later commands alone would forget items.
@@ -35,7 +36,7 @@ ReplayAction replay_action_of(const Command& command) {
   if (found.subcommand != nullptr && (found.subcommand->categories & kAclScripting) != 0) return {kNothing, &spec};
   if (spec.form == CommandForm::kAllKeyspaces) return {kFlushAll};
   if (flushes_selected(spec)) return {kFlush, &spec, command.database};
-  if (spec.session == SessionCommand::kSwapdb) return between(kSwap, database_named(argv[1]), argv[2]);
+  if (spec.session == SessionCommand::kSwapdb) return between(kSwap, parse_source_database_number(argv[1]), argv[2]);
   if (has(kMovesToDatabase)) return between(kMove, command.database, argv[2]);
   for (size_t at = 3; has(kCopiesToDatabase) && at + 1 < argv.size(); ++at) {
     if (equals_ignoring_case(argv[at], "DB")) return between(kCopy, command.database, argv[at + 1]);

@@ -33,27 +33,29 @@ class RowReader final : Sink {
         if (key.kind == KeyPage::Odd::Kind::kSeries) CAIRN_TRY_VOID(read_series(key));
       }
     } while (!page_request_.place.empty());
-    if (offset_ == census_.keys()) return std::move(census_);
+    if (offset_ == census_.total_keys()) return std::move(census_);
     return Error{ErrorCode::kCorruption,
-                 fmt::format("range {} has {} keys, but {} were read", range_.id.value, census_.keys(), offset_)};
+                 fmt::format("range {} has {} keys, but {} were read", range_.id.value, census_.total_keys(), offset_)};
   }
 
  private:
-  Result<void> take(const Piece& piece) override {
+  Result<void> take_key_piece(const Piece& piece) override {
     if (piece.key.database != range_.number && !has_databases(range_))
-      return Error{ErrorCode::kCorruption, fmt::format("range {} has yielded {}", range_.id.value, piece.key.text())};
+      return Error{ErrorCode::kCorruption,
+                   fmt::format("range {} has yielded {}", range_.id.value, piece.key.describe_with_location())};
     if (piece.first()) key_ = {piece.key.database, piece.key.name, piece.key.expire_ms, offset_++};
-    return sink_.take({key_, piece.value, piece.before, piece.last, piece.whole, piece.version});
+    return sink_.take_key_piece({key_, piece.value, piece.before, piece.last, piece.whole, piece.version});
   }
 
-  Result<void> unsupported(const Key* key, const std::string& what) override {
-    return Error{ErrorCode::kUnsupported, fmt::format("{} holds {}", key != nullptr ? key->text() : "a range", what)};
+  Result<void> skip_or_reject_unsupported(const Key* key, const std::string& what) override {
+    return Error{ErrorCode::kUnsupported,
+                 fmt::format("{} holds {}", key != nullptr ? key->describe_with_location() : "a range", what)};
   }
 
   // The pages up to one that ends between two keys are read as one file.
   Result<void> read_whole_keys() {
     Result<void> outcome;
-    std::string bytes = rdb::find_dialect(page_request_.dialect)->head(true);
+    std::string bytes = rdb::find_rdb_dialect(page_request_.dialect)->rdb_magic_and_version(true);
     bool begun = false, ended = false;
     const auto more = [&]() -> std::string_view {
       if (!std::exchange(begun, true)) return bytes;
@@ -62,7 +64,7 @@ class RowReader final : Sink {
         ended = !page || !page->inside_key;
         if (!page) return (outcome = page.error(), "");
         std::ranges::move(page->odd, std::back_inserter(odd_));
-        census_.add(page->census);
+        census_.merge_from(page->census);
         page_request_.place = std::move(page->place);
         bytes = std::move(page->bytes);
         if (ended) bytes += kEndWithoutChecksum;
@@ -88,17 +90,18 @@ class RowReader final : Sink {
     for (std::optional<uint64_t> from_ms = 0; from_ms; view.drop_kept()) {
       series::Series series(call, found.name, series::Series::Reach::kOther);
       std::string bytes(1, static_cast<char>(rdb::Type::kSeries));
-      if (series.found()) series::dump_head(series.head().options, series.settings(), bytes);
+      if (series.found()) series::dump_options_and_labels(series.head().options, series.settings(), bytes);
       const size_t blocks_at = bytes.size();
       if (series.found()) from_ms = series::dump_blocks(series, *from_ms, reading_.piece_bytes, bytes);
       if (rows.error()) return *rows.error();
-      if (!call.ok() || !series.found()) return Error{ErrorCode::kCorruption, key.text() + " cannot be read"};
+      if (!call.ok() || !series.found())
+        return Error{ErrorCode::kCorruption, key.describe_with_location() + " cannot be read"};
       rdb::Value value;
       value.type = ValueType::kSeries;
       value.series = {series.head().options, series.settings(), bytes.substr(blocks_at)};
       const bool whole = before == 0 && !from_ms;
       const Piece piece{key, value, before, !from_ms, whole ? std::string_view(bytes) : "", 9};
-      CAIRN_TRY_VOID(sink_.take(piece));
+      CAIRN_TRY_VOID(sink_.take_key_piece(piece));
       before = piece.elements_so_far();
     }
     return {};
@@ -108,7 +111,7 @@ class RowReader final : Sink {
   const std::span<storage::PinnedRows* const> copies_;
   const RowReading& reading_;
   Sink& sink_;
-  ExportPageRequest page_request_ = census_request(reading_.now_ms);
+  ExportPageRequest page_request_ = make_count_and_digest_request(reading_.now_ms);
   Census census_;
   std::vector<KeyPage::Odd> odd_;
   Key key_;
@@ -116,19 +119,20 @@ class RowReader final : Sink {
 };
 }  // namespace
 
-Result<Census> read_rows(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
-                         const RowReading& reading, Sink& sink) {
-  return RowReader(range, copies, reading, sink).read();
+Result<Census> read_range_keys_into_sink(const sharding::RangeDescriptor& range,
+                                         std::span<storage::PinnedRows* const> replicas, const RowReading& reading,
+                                         Sink& sink) {
+  return RowReader(range, replicas, reading, sink).read();
 }
 
-Result<Census> count_rows(const sharding::RangeDescriptor& range, storage::PinnedRows& copy, uint64_t now_ms,
-                          const std::function<Result<void>()>& go_on) {
+Result<Census> compute_key_count_and_digest(const sharding::RangeDescriptor& range, storage::PinnedRows& copy,
+                                            uint64_t now_ms, const std::function<Result<void>()>& check_cancelled) {
   Census census;
-  ExportPageRequest page_request = census_request(now_ms);
+  ExportPageRequest page_request = make_count_and_digest_request(now_ms);
   do {
-    CAIRN_TRY_VOID(go_on());
+    CAIRN_TRY_VOID(check_cancelled());
     CAIRN_TRY(KeyPage page, read_local_page(std::array{&copy}, range, page_request));
-    census.add(page.census);
+    census.merge_from(page.census);
     page_request.place = std::move(page.place);
   } while (!page_request.place.empty());
   return census;

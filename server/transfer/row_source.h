@@ -26,17 +26,18 @@ struct RowReading {
 
 // Hands the keys of a range to the sink, and returns their census (count and digest). It fails unless the sink has got
 // every key that the census counts. It waits for the disk, and may run on any thread.
-// `copies` has one copy of the range; for a convergent range it has the copies of all holders, which are merged.
+// `replicas` has one copy of the range; for a convergent range it has the copies of all holders, which are merged.
 // Key::database is the number that SELECT takes, and Key::offset is equal in every reading of these rows.
 // Each piece of a series has the options, all settings and some of the blocks in `value.series`, and Piece::before
 // counts blocks. Piece::whole lacks the rules of a series, as DUMP does. A string with concurrent values (siblings)
 // yields only the newest one, with a warning.
-Result<Census> read_rows(const sharding::RangeDescriptor& range, std::span<storage::PinnedRows* const> copies,
-                         const RowReading& reading, Sink& sink);
+Result<Census> read_range_keys_into_sink(const sharding::RangeDescriptor& range,
+                                         std::span<storage::PinnedRows* const> replicas, const RowReading& reading,
+                                         Sink& sink);
 
-// Returns the key count and digest that read_rows() would, but ignores the keyspace's retention and needs no sink. An
-// error of `go_on` ends the counting.
-Result<Census> count_rows(const sharding::RangeDescriptor& range, storage::PinnedRows& copy, uint64_t now_ms,
-                          const std::function<Result<void>()>& go_on);
+// Returns the key count and digest that read_range_keys_into_sink() would, but ignores the keyspace's retention and
+// needs no sink. An error of `check_cancelled` ends the counting.
+Result<Census> compute_key_count_and_digest(const sharding::RangeDescriptor& range, storage::PinnedRows& copy,
+                                            uint64_t now_ms, const std::function<Result<void>()>& check_cancelled);
 
 }  // namespace cairn::server::transfer

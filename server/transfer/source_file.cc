@@ -14,8 +14,8 @@ namespace cairn::server::transfer {
 namespace {
 constexpr unsigned kReadBytes = 256U << 10;
 
-Error invalid_source_file_error(const std::string& path, const std::string& why) {
-  return {ErrorCode::kInvalidArgument, path + ": " + why};
+Error invalid_source_file_error(const std::string& path, const std::string& reason) {
+  return {ErrorCode::kInvalidArgument, path + ": " + reason};
 }
 
 Result<std::string> find_aof_manifest(const std::string& path) {
@@ -40,7 +40,7 @@ std::string read_first_bytes(gzFile file) {
 }
 }  // namespace
 
-Result<SourceFile::Part> SourceFile::open_part(const std::string& path) {
+Result<SourceFile::Part> SourceFile::open_plain_or_gzip_file(const std::string& path) {
   std::error_code failed;
   const auto status = std::filesystem::status(path, failed);
   if (failed) return invalid_source_file_error(path, failed.message());
@@ -57,7 +57,7 @@ Result<SourceFile> SourceFile::open(const std::string& path) {
   SourceFile source;
   source.listed_ = std::filesystem::is_directory(path, failed);
   CAIRN_TRY(const std::string file, source.listed_ ? find_aof_manifest(path) : Result<std::string>(path));
-  CAIRN_TRY(const Part part, open_part(file));
+  CAIRN_TRY(const Part part, open_plain_or_gzip_file(file));
   source.listed_ = source.listed_ || read_first_bytes(part.file.get()).starts_with("file ");
   source.listed_ ? void() : source.parts_.push_back(part);
   if (source.listed_) CAIRN_TRY_VOID(source.open_files_in_manifest(part));
@@ -74,18 +74,20 @@ Result<void> SourceFile::open_files_in_manifest(const Part& manifest) {
     for (std::string name, value; words >> name >> std::quoted(value);) fields[name] = value;
     const std::string &name = fields["file"], &type = fields["type"];
     if (name.empty() || name.contains('/') || (type != "b" && type != "i" && type != "h"))
-      return invalid_source_file_error(manifest.path, "this line of the manifest is malformed: " + shown(line));
+      return invalid_source_file_error(manifest.path,
+                                       "this line of the manifest is malformed: " + quote_and_truncate_name(line));
     if (type == "h") continue;
     const std::string path = std::filesystem::path(manifest.path).replace_filename(name);
     std::error_code failed;
     const bool packed = !std::filesystem::exists(path, failed) && std::filesystem::exists(path + ".gz", failed);
-    CAIRN_TRY(Part part, open_part(packed ? path + ".gz" : path));
+    CAIRN_TRY(Part part, open_plain_or_gzip_file(packed ? path + ".gz" : path));
     parts_.insert(type == "b" ? parts_.begin() : parts_.end(), std::move(part));
   }
   return parts_.empty() ? invalid_source_file_error(manifest.path, "the manifest names no file") : Result<void>();
 }
 
-Result<void> SourceFile::read(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress) {
+Result<void> SourceFile::read_all_into_sink(size_t piece_bytes, Sink& sink,
+                                            const std::function<void(double)>& progress) {
   double all = 1, before = 0;
   for (const Part& part : parts_) all += static_cast<double>(part.size);
   std::string space(kReadBytes, '\0');

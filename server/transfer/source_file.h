@@ -19,7 +19,7 @@ class SourceFile {
   static Result<SourceFile> open(const std::string& path);
 
   // Reads all files from their start. `progress` gets the fraction that has been read.
-  Result<void> read(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress);
+  Result<void> read_all_into_sink(size_t piece_bytes, Sink& sink, const std::function<void(double)>& progress);
 
  private:
   struct Part {
@@ -27,7 +27,7 @@ class SourceFile {
     uint64_t size = 0;
     std::shared_ptr<gzFile_s> file;
   };
-  static Result<Part> open_part(const std::string& path);
+  static Result<Part> open_plain_or_gzip_file(const std::string& path);
   Result<void> open_files_in_manifest(const Part& manifest);
 
   std::vector<Part> parts_;

@@ -14,31 +14,31 @@
 
 namespace cairn::server::transfer {
 
-Request& Request::add(std::initializer_list<std::string_view> words, std::span<const std::string> more) {
+Request& Request::add_command(std::initializer_list<std::string_view> words, std::span<const std::string> more) {
   append_command(bytes, words, more);
   ++commands;
   return *this;
 }
 
-bool Request::must_repeat(std::string_view reply) {
+bool Request::record_reply_and_check_retry(std::string_view reply) {
   repeated = repeated || may_have_run(reply);
   return is_passing(reply);
 }
 
-Result<std::string> Target::call(uint64_t database, Request request) {
+Result<std::string> Target::send_and_await_reply(uint64_t database, Request request) {
   std::string answer;
   request.done = [&](std::string_view reply, bool /*repeated*/) {
     answer = reply;
     return Result<void>();
   };
-  CAIRN_TRY_VOID(wait());
+  CAIRN_TRY_VOID(wait_for_all_replies());
   CAIRN_TRY_VOID(send(database, std::move(request)));
-  CAIRN_TRY_VOID(wait());
+  CAIRN_TRY_VOID(wait_for_all_replies());
   return answer;
 }
 
-Result<std::string> Target::call(uint64_t database, std::initializer_list<std::string_view> words) {
-  return call(database, std::move(Request().add(words)));
+Result<std::string> Target::send_and_await_reply(uint64_t database, std::initializer_list<std::string_view> words) {
+  return send_and_await_reply(database, std::move(Request().add_command(words)));
 }
 
 Result<std::vector<std::string>> flatten_reply(std::string_view reply) {
@@ -57,15 +57,15 @@ std::optional<std::string_view> first_error_in(std::string_view reply) {
   return std::nullopt;
 }
 
-Result<TargetFacts> TargetFacts::of(Target& target) {
+Result<TargetFacts> TargetFacts::fetch_from_target(Target& target) {
   TargetFacts facts;
   for (auto [name, limit] :
        {std::pair{"limits.value_max", &facts.argument_bytes}, {"limits.command_bytes", &facts.command_bytes}}) {
-    CAIRN_TRY(const std::string reply, target.call(0, {"CONFIG", "GET", name}));
+    CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"CONFIG", "GET", name}));
     const auto pair = flatten_reply(reply);
     if (pair && pair->size() == 2) *limit = config::parse_bytes(pair->back()).value_or(*limit);
   }
-  CAIRN_TRY(const std::string info, target.call(0, {"INFO", "consensus"}));
+  CAIRN_TRY(const std::string info, target.send_and_await_reply(0, {"INFO", "consensus"}));
   facts.takes_modules = info.starts_with('-');
   facts.is_upgraded = false;  // No key is left out for good on a guess, so an unknown level counts as too low.
   for (const auto part : std::views::split(info, '\n')) {
@@ -87,6 +87,8 @@ Result<TargetFacts> TargetFacts::of(Target& target) {
   return facts;
 }
 
-size_t TargetFacts::piece_bytes() const { return std::min({kPieceBytesMax, argument_bytes / 2, command_bytes / 4}); }
+size_t TargetFacts::max_piece_bytes() const {
+  return std::min({kPieceBytesMax, argument_bytes / 2, command_bytes / 4});
+}
 
 }  // namespace cairn::server::transfer

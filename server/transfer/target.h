@@ -25,25 +25,25 @@ struct Request {
   std::function<Result<void>(std::string_view reply, bool repeated)> done = {};
   bool repeated = false;  // An earlier try may have run. The Target sets this.
 
-  Request& add(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
+  Request& add_command(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
   // Takes note of the reply to a try. Returns whether the reply is a transient error, which `done` does not get.
-  bool must_repeat(std::string_view reply);
+  bool record_reply_and_check_retry(std::string_view reply);
 };
 
 // The cluster that an import, a comparison or a restore talks to. A Target repeats a request after a transient error,
-// so `done` sees only the final reply. After an error, call abandon() before sending more.
+// so `done` sees only the final reply. After an error, call drain_and_discard_replies() before sending more.
 class Target {
  public:
   virtual ~Target() = default;
   // Sends a request, and waits only if many are open. Open requests may run in any order. The error may come from the
   // `done` of an earlier request.
   virtual Result<void> send(uint64_t database, Request request) = 0;
-  virtual Result<void> wait() = 0;  // Waits until every open request is done.
-  virtual void abandon() {}         // Awaits the replies of open requests, ignores them, and repeats none.
+  virtual Result<void> wait_for_all_replies() = 0;  // Waits until every open request is done.
+  virtual void drain_and_discard_replies() {}  // Awaits the replies of open requests, ignores them, and repeats none.
 
   // Waits for all open requests, then runs this one and returns its reply.
-  Result<std::string> call(uint64_t database, Request request);
-  Result<std::string> call(uint64_t database, std::initializer_list<std::string_view> words);
+  Result<std::string> send_and_await_reply(uint64_t database, Request request);
+  Result<std::string> send_and_await_reply(uint64_t database, std::initializer_list<std::string_view> words);
 };
 
 // Returns the strings and numbers of a reply in their order, without the arrays around them. It fails if the reply
@@ -67,8 +67,8 @@ struct TargetFacts {
   // The cluster has at least the level of this build. Below it, a refused write may succeed after the upgrade.
   bool is_upgraded = true;
 
-  static Result<TargetFacts> of(Target& target);
-  size_t piece_bytes() const;
+  static Result<TargetFacts> fetch_from_target(Target& target);
+  size_t max_piece_bytes() const;
 };
 
 }  // namespace cairn::server::transfer

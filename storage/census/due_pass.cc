@@ -18,7 +18,7 @@ void DuePass::begin_partial_scan(size_t index_bytes, uint64_t taken_ms, uint64_t
   later_ = DueRows(index_bytes);
 }
 
-bool DuePass::add(std::string_view key, uint64_t expiry_ms) {
+bool DuePass::add_row_unless_full(std::string_view key, uint64_t expiry_ms) {
   if (overdue_.bytes() >= overdue_bytes_max_) {
     next_key_ = key;
     is_paused_ = true;
@@ -29,10 +29,10 @@ bool DuePass::add(std::string_view key, uint64_t expiry_ms) {
   if (expiry_ms == 0 || expiry_ms < from_ms_) return true;
   if (expiry_ms < taken_ms_ - std::min(taken_ms_, DueRows::kPreciseMs)) {
     // Giving all expired rows one time puts them in one bucket, which saves memory.
-    overdue_.add(key, from_ms_, now_ms_);
+    overdue_.add_if_within_horizon(key, from_ms_, now_ms_);
     return true;
   }
-  later_.add(key, expiry_ms, now_ms_);
+  later_.add_if_within_horizon(key, expiry_ms, now_ms_);
   const uint64_t distance = expiry_ms - std::min(expiry_ms, began_ms_);
   const int dropped_bits = std::max(static_cast<int>(std::bit_width(distance)) - kTimeBits, 0);
   ++expiring_[began_ms_ + (distance >> dropped_bits << dropped_bits)];
@@ -41,10 +41,10 @@ bool DuePass::add(std::string_view key, uint64_t expiry_ms) {
 
 void DuePass::end_partial_scan(DueRows& index, uint64_t read_bytes) {
   read_bytes_ += read_bytes;
-  index.fill(std::exchange(later_, DueRows(0)));
-  index.fill(std::exchange(overdue_, DueRows(SIZE_MAX)));
+  index.merge_from(std::exchange(later_, DueRows(0)));
+  index.merge_from(std::exchange(overdue_, DueRows(SIZE_MAX)));
   if (is_paused_) return;
-  index.defer_fill(std::max(began_ms_, now_ms_), next_pass_ms(rows_ / kPassShare), rows_ / kPassShare);
+  index.postpone_refill_scan(std::max(began_ms_, now_ms_), next_pass_ms(rows_ / kPassShare), rows_ / kPassShare);
 }
 
 // Returns when `rows_wanted` rows, or all expiring ones, will have expired, capped by the longest allowed delay.

@@ -28,7 +28,7 @@ class DuePass {
   void begin_partial_scan(size_t index_bytes, uint64_t taken_ms, uint64_t now_ms);
   // Call this in key order. `expiry_ms` is 0 for tombstones and rows without expiry. Returns false if the segment is
   // full, so that the next one starts with this row.
-  bool add(std::string_view key, uint64_t expiry_ms);
+  bool add_row_unless_full(std::string_view key, uint64_t expiry_ms);
   // Moves the rows of the leg into `index`. After the last leg it tells the index when the next pass is due.
   void end_partial_scan(DueRows& index, uint64_t read_bytes);
 

@@ -18,39 +18,40 @@ namespace cairn::storage {
 class DueRows {
  public:
   static constexpr uint64_t kForEver = ~0ull;
-  static constexpr uint64_t kPreciseMs = 128;  // take() returns a row at most this long after it expires.
+  static constexpr uint64_t kPreciseMs = 128;  // take_expired_keys() returns a row at most this long after it expires.
 
   // Pass 0 as `complete_until_ms` if the tablet already has rows that are not in the index.
   explicit DueRows(size_t bytes_max, uint64_t complete_until_ms = kForEver)
       : bytes_max_(bytes_max), complete_until_ms_(complete_until_ms) {}
 
   // `now_ms` only selects the granularity: distant expiry times go into wider buckets.
-  void add(std::string_view key, uint64_t expiry_ms, uint64_t now_ms);
+  void add_if_within_horizon(std::string_view key, uint64_t expiry_ms, uint64_t now_ms);
   // Moves keys whose time has come to the end of `keys`. Looks at about `rows_max` rows; true: there may be more.
-  bool take(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
+  bool take_expired_keys(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
   void clear();  // Call this when the tablet has become empty.
   // Drops entries that expired before `ms`, a bounded number per call.
-  void forget_before(uint64_t ms);
+  void drop_entries_expired_before(uint64_t ms);
 
-  // Returns a lower bound for the expiry of all rows that take() has yet to return, including those not in the index.
+  // Returns a lower bound for the expiry of all rows that take_expired_keys() has yet to return, including those not in
+  // the index.
   uint64_t earliest_unprocessed_expiry_ms() const;
 
   // Call this when a refill scan starts. The scan collects the rows that expire from complete_until_ms() on in a second
-  // index, while this one records new writes. fill() merges the two.
+  // index, while this one records new writes. merge_from() merges the two.
   void fill_begun() {
     complete_until_ms_ = kForEver;
     fill_at_ms_ = 0;
   }
-  void fill(DueRows&& other);
+  void merge_from(DueRows&& other);
   // Postpones the next refill until `ms`, although the index is incomplete before then. New rows that expire earlier
   // are kept if they fit. The delay ends early after `rows` such rows, or if the clock goes back before `now_ms`.
-  void defer_fill(uint64_t now_ms, uint64_t ms, uint64_t rows);
+  void postpone_refill_scan(uint64_t now_ms, uint64_t ms, uint64_t rows);
   bool defers_fill(uint64_t now_ms) const { return deferred_at_ms_ <= now_ms && now_ms < fill_at_ms_; }
 
-  bool needs_fill(uint64_t by_ms) const;  // Whether a refill is needed to find all rows that expire by `by_ms`.
+  bool needs_refill_scan(uint64_t by_ms) const;  // Whether a refill is needed to find all rows that expire by `by_ms`.
   uint64_t complete_until_ms() const { return complete_until_ms_; }
   size_t bytes() const { return bytes_; }
-  void keep_within(size_t bytes);  // If the index is larger, it forgets its latest rows.
+  void evict_latest_until_within(size_t bytes);  // If the index is larger, it forgets its latest rows.
   bool empty() const { return slots_.empty(); }
 
  private:
@@ -63,16 +64,16 @@ class DueRows {
   // Time buckets, keyed by when to process them. At that time a narrow bucket has only expired rows, and a wide one is
   // redistributed into narrower buckets.
   using Slots = std::map<uint64_t, Slot>;
-  static uint64_t bucket_time(uint64_t expiry_ms, uint64_t now_ms);
-  void put(std::string_view key, uint64_t expiry_ms, uint64_t now_ms);
+  static uint64_t bucket_processing_time_ms(uint64_t expiry_ms, uint64_t now_ms);
+  void append_to_bucket(std::string_view key, uint64_t expiry_ms, uint64_t now_ms);
   // Processes at most `rows_max` entries of the buckets up to `now_ms`, and appends expired keys to `due` unless it is
   // null. Returns true if more remain.
-  bool process_buckets(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due);
-  void drop(Slots::iterator slot);
+  bool drain_due_buckets(uint64_t now_ms, size_t rows_max, std::vector<std::string>* due);
+  void erase_bucket(Slots::iterator slot);
 
   size_t bytes_max_;
   uint64_t complete_until_ms_;
-  uint64_t deferred_at_ms_ = 0, fill_at_ms_ = 0, rows_until_fill_ = 0;  // See defer_fill().
+  uint64_t deferred_at_ms_ = 0, fill_at_ms_ = 0, rows_until_fill_ = 0;  // See postpone_refill_scan().
   Slots slots_;
   size_t bytes_ = 0;
 };

@@ -20,13 +20,13 @@ class DueShares {
   void join(DueRows& index) { indexes_.insert(&index); }
   void leave(DueRows& index) { indexes_.erase(&index); }
   // Tells that rows were added to `index`, which had `bytes_before`. Any index may shrink.
-  void on_index_grown(const DueRows& index, size_t bytes_before);
+  void charge_growth_and_trim_indexes(const DueRows& index, size_t bytes_before);
   // Returns the size to which `index` could grow, given the other indexes.
-  size_t share_of(const DueRows& index) const;
-  size_t bytes() const;
+  size_t max_bytes_for_index(const DueRows& index) const;
+  size_t total_index_bytes() const;
 
  private:
-  size_t fair_size_limit(const DueRows* endless) const;
+  size_t fair_size_limit(const DueRows* unbounded_index) const;
 
   const size_t bytes_max_;
   size_t room_;  // After this growth the indexes are measured again.

@@ -12,17 +12,17 @@ RowCensus::RowCensus(std::optional<RowSum> tables, uint64_t memtable)
   parts_.push_back({memtable, {}, 0});
 }
 
-RowCensus::Part* RowCensus::part(uint64_t memtable) {
+RowCensus::Part* RowCensus::find_memtable_counts(uint64_t memtable) {
   const auto found = std::ranges::find(parts_, memtable, &Part::memtable);
   return found == parts_.end() ? nullptr : &*found;
 }
 
-void RowCensus::sealed(uint64_t next) {
+void RowCensus::start_counting_new_memtable(uint64_t next) {
   CAIRN_ASSERT_MSG(next > (parts_.empty() ? cleared_ : parts_.back().memtable), "the ids of memtables grow");
   parts_.push_back({next, {}, 0});
 }
 
-void RowCensus::flushed(uint64_t memtable) {
+void RowCensus::move_counts_to_sstables(uint64_t memtable) {
   CAIRN_ASSERT_MSG(parts_.size() > 1 && parts_.front().memtable == memtable, "memtables are flushed in their order");
   tables_ += parts_.front().sum;
   table_lookups_ += parts_.front().lookups;
@@ -30,7 +30,7 @@ void RowCensus::flushed(uint64_t memtable) {
 }
 
 // Earlier writes no longer count. Their sealed memtables are still flushed, so those stay listed with a zero sum.
-void RowCensus::cleared(uint64_t next) {
+void RowCensus::reset_after_clear(uint64_t next_memtable) {
   cleared_ = parts_.back().memtable;
   table_lookups_ += parts_.back().lookups;
   parts_.pop_back();
@@ -38,16 +38,16 @@ void RowCensus::cleared(uint64_t next) {
   tables_ = {};
   known_ = true;
   count_.reset();
-  sealed(next);
+  start_counting_new_memtable(next_memtable);
 }
 
-void RowCensus::lookup_begun(uint64_t memtable) {
-  Part* const of = part(memtable);
+void RowCensus::record_lookup_started(uint64_t memtable) {
+  Part* const of = find_memtable_counts(memtable);
   ++(of != nullptr ? of->lookups : table_lookups_);
 }
 
-RowSum RowCensus::on_lookup_finished(uint64_t memtable, const RowSum& before) {
-  Part* const of = part(memtable);
+RowSum RowCensus::apply_lookup_correction(uint64_t memtable, const RowSum& before) {
+  Part* const of = find_memtable_counts(memtable);
   uint32_t& lookups = of != nullptr ? of->lookups : table_lookups_;
   CAIRN_ASSERT_MSG(lookups > 0, "a lookup ends that has not begun");
   --lookups;
@@ -68,7 +68,7 @@ void RowCensus::invalidate_count() {
   count_.reset();
 }
 
-void RowCensus::on_count_done(const RowSum& rows) {
+void RowCensus::apply_full_scan_count(const RowSum& rows) {
   CAIRN_ASSERT_MSG(counting(), "a count ends that has not begun, or was given up");
   const Count count = *std::exchange(count_, std::nullopt);
   tables_ += rows + count.since - total();
@@ -86,7 +86,7 @@ bool RowCensus::all_lookups_done() const {
   return table_lookups_ == 0 && std::ranges::all_of(parts_, [](const Part& part) { return part.lookups == 0; });
 }
 
-std::optional<RowSum> RowCensus::tables() const {
+std::optional<RowSum> RowCensus::sstable_row_sum_if_known() const {
   const bool sure = table_lookups_ == 0 && std::ranges::all_of(parts_, [&](const Part& part) {
                       return part.lookups == 0 || part.memtable > covered_;
                     });

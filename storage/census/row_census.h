@@ -28,18 +28,20 @@ class RowCensus {
     parts_.back().sum += change;
     if (count_) count_->since += change;
   }
-  void sealed(uint64_t next);            // memtable `next` takes the writes from now on
-  void flushed(uint64_t memtable);       // The oldest memtable has been written to SSTables.
-  void cleared(uint64_t next);           // there are no rows, and memtable `next` takes the next writes
-  void lookup_begun(uint64_t memtable);  // A lookup has started for the previous versions of rows in this memtable.
+  void start_counting_new_memtable(uint64_t next);  // memtable `next` takes the writes from now on
+  void move_counts_to_sstables(uint64_t memtable);  // The oldest memtable has been written to SSTables.
+  // there are no rows, and memtable `next_memtable` takes the next writes
+  void reset_after_clear(uint64_t next_memtable);
+  // A lookup has started for the previous versions of rows in this memtable.
+  void record_lookup_started(uint64_t memtable);
   // Corrects the count by the previous versions that a lookup found, `before`. Returns the change of total().
-  RowSum on_lookup_finished(uint64_t memtable, const RowSum& before);
+  RowSum apply_lookup_correction(uint64_t memtable, const RowSum& before);
   void invalidate_count();  // A lookup was abandoned, so the count is unknown until the next scan.
 
-  // These report the start and result of a scan of all SSTables and sealed memtables. cleared() and invalidate_count()
-  // cancel it.
+  // These report the start and result of a scan of all SSTables and sealed memtables. reset_after_clear() and
+  // invalidate_count() cancel it.
   void count_begun() { count_ = Count{parts_.back().memtable, {}}; }
-  void on_count_done(const RowSum& rows);
+  void apply_full_scan_count(const RowSum& rows);
   void count_failed() { count_.reset(); }
   bool counting() const { return count_.has_value(); }
 
@@ -48,7 +50,7 @@ class RowCensus {
   // Whether all started lookups have finished.
   bool all_lookups_done() const;
   // What the SSTables hold alone; nullopt: not known at the moment.
-  std::optional<RowSum> tables() const;
+  std::optional<RowSum> sstable_row_sum_if_known() const;
 
  private:
   struct Part {
@@ -60,7 +62,7 @@ class RowCensus {
     uint64_t first = 0;  // The first memtable that the scan does not cover.
     RowSum since;        // The change caused by that memtable and later ones.
   };
-  Part* part(uint64_t memtable);
+  Part* find_memtable_counts(uint64_t memtable);
 
   bool known_;
   RowSum tables_;

@@ -20,16 +20,16 @@ void ScanTurns::enqueue_scan(uint64_t bytes, Begin begin) {
 
 void ScanTurns::enqueue_urgent_scan(Begin begin) {
   urgent_.push_back(std::move(begin));
-  begin_urgent();
+  start_waiting_urgent_scans();
 }
 
-void ScanTurns::end_urgent() {
+void ScanTurns::finish_urgent_and_start_next() {
   CAIRN_ASSERT(urgent_running_ > 0);
   --urgent_running_;
-  begin_urgent();
+  start_waiting_urgent_scans();
 }
 
-void ScanTurns::begin_urgent() {
+void ScanTurns::start_waiting_urgent_scans() {
   while (urgent_running_ < kUrgentScansMax && !urgent_.empty()) {
     Begin begin = std::move(urgent_.front());
     urgent_.pop_front();
@@ -37,13 +37,13 @@ void ScanTurns::begin_urgent() {
   }
 }
 
-bool ScanTurns::try_take_idle_turn() {
+bool ScanTurns::try_take_idle_scan_slot() {
   if (holder_ != Holder::kNobody) return false;
   holder_ = Holder::kUrgent;
   return true;
 }
 
-void ScanTurns::end() {
+void ScanTurns::release_slot_and_start_next() {
   CAIRN_ASSERT_MSG(holder_ != Holder::kNobody, "only the scan that has the turn ends it");
   const Instant now = clock_.now();
   if (holder_ == Holder::kQueued) rests_until_ = now + std::min(kRestsOfScan * (now - began_), kScanRestMax);

@@ -18,7 +18,8 @@ namespace cairn::storage {
 // Thread safety: event loop only. Invariant: at most one scan has the turn.
 class ScanTurns {
  public:
-  // Starts a scan, which blocks the queue until end(). Returns false if the scan is no longer needed.
+  // Starts a scan, which blocks the queue until release_slot_and_start_next(). Returns false if the scan is no longer
+  // needed.
   using Begin = std::move_only_function<bool()>;
 
   ScanTurns(Executor& loop, const Clock& clock) : loop_(loop), clock_(clock) {}
@@ -26,12 +27,12 @@ class ScanTurns {
   // `bytes` is about what the scan will read. `begin` may run inside this call.
   void enqueue_scan(uint64_t bytes, Begin begin);
   // A scan that a caller waits for bypasses the queue. Scans pin buffers and memtables, so at most two urgent ones run
-  // at once. Each must call end_urgent().
+  // at once. Each must call finish_urgent_and_start_next().
   void enqueue_urgent_scan(Begin begin);
-  void end_urgent();
+  void finish_urgent_and_start_next();
   // Lets an urgent scan also take the place of the one queued scan, if none is running. No pause follows such a scan.
-  bool try_take_idle_turn();
-  void end();
+  bool try_take_idle_scan_slot();
+  void release_slot_and_start_next();
 
  private:
   enum class Holder : uint8_t { kNobody, kQueued, kUrgent };
@@ -40,7 +41,7 @@ class ScanTurns {
     Begin begin;
   };
   void start_next_scan();
-  void begin_urgent();
+  void start_waiting_urgent_scans();
 
   Executor& loop_;
   const Clock& clock_;

@@ -6,7 +6,7 @@
 
 namespace cairn::storage {
 
-std::optional<CompactionPlan> plan_sweep(const LsmView& view, uint64_t table, uint64_t bytes_left) {
+std::optional<CompactionPlan> plan_garbage_rewrite_of_table(const LsmView& view, uint64_t table, uint64_t live_bytes) {
   for (const RunView& run : runs_of(view)) {
     const auto found = std::ranges::find(run.tables, table, &SstableInfo::id);
     if (found == run.tables.end()) continue;
@@ -18,9 +18,9 @@ std::optional<CompactionPlan> plan_sweep(const LsmView& view, uint64_t table, ui
     plan.output_run = run.number;
     plan.output_level = found->level;
     plan.output_table_bytes_max = ~uint64_t{0};
-    plan.swept_to_bytes = bytes_left + set.upper_bytes;
+    plan.swept_to_bytes = live_bytes + set.upper_bytes;
     plan.cause = CompactionCause::kTombstones;
-    plan.reason = "a table of " + megabytes(found->bytes) + " of which " + megabytes(bytes_left) + " live";
+    plan.reason = "a table of " + megabytes(found->bytes) + " of which " + megabytes(live_bytes) + " live";
     return plan;
   }
   return std::nullopt;

@@ -9,7 +9,7 @@
 
 namespace cairn::storage {
 
-// `bytes_left` is the estimated output size. Returns nullopt if the table is not in `view`.
-std::optional<CompactionPlan> plan_sweep(const LsmView& view, uint64_t table, uint64_t bytes_left);
+// `live_bytes` is the estimated output size. Returns nullopt if the table is not in `view`.
+std::optional<CompactionPlan> plan_garbage_rewrite_of_table(const LsmView& view, uint64_t table, uint64_t live_bytes);
 
 }  // namespace cairn::storage

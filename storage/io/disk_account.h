@@ -38,11 +38,11 @@ class DiskAccount {
 
   explicit DiskAccount(const Limits& limits) : limits_(limits) {}
 
-  void update(const Facts& facts);
+  void recompute_free_space(const Facts& facts);
 
   // The file system has refused a write. If it still reports ample free space, a quota is the cause, and the present
   // size of the node's files counts as that quota from now on.
-  void note_refused_write();
+  void infer_quota_from_refused_write();
   bool assumes_quota() const { return quota_.has_value(); }
   // An operator may raise the quota, which does not show in the free space. Returns a size of the reserve file that
   // exceeds the assumed quota, if a probe is worthwhile. The caller tries to grow the file to that size, and calls
@@ -58,24 +58,24 @@ class DiskAccount {
   // Whether the space set aside for tombstones is used up. More deletions would then take the space that their own
   // compaction needs.
   bool overdrawn() const { return room_ < -static_cast<int64_t>(facts_.debts.deletions); }
-  uint64_t size() const;  // The smallest of the budget, the quota and the size of the file system.
+  uint64_t effective_capacity_bytes() const;  // The smallest of the budget, the quota and the size of the file system.
   const Facts& facts() const { return facts_; }
 
   bool has_space_for(uint64_t bytes, DiskUse use) const;
   // Returns the target size of the reserve file. It is a little above the debts, but the file does not grow into space
   // that writers have claimed.
-  uint64_t reserve_wanted() const;
+  uint64_t target_reserve_file_bytes() const;
   // The size to which the reserve must shrink, so that all claims and `more` bytes fit beside it.
-  uint64_t reserve_beside_claims(uint64_t more = 0) const;
+  uint64_t max_reserve_bytes_given_claims(uint64_t more = 0) const;
 
   // Returns a description of a violated invariant, or null if all hold. The simulator calls this after every iteration
   // of the event loop.
   [[nodiscard]] const char* check_invariants() const;
 
  private:
-  int64_t available() const;  // The free space and the reserve, within the budget.
-  int64_t unclaimed() const;  // The part of available() that no claim needs.
-  uint64_t owed() const;
+  int64_t free_bytes_including_reserve() const;  // The free space and the reserve, within the budget.
+  int64_t unclaimed_free_bytes() const;          // The part of free_bytes_including_reserve() that no claim needs.
+  uint64_t required_headroom_bytes() const;
 
   Limits limits_;
   Facts facts_;  // The last measurement, with `free` capped by the quota.

@@ -6,7 +6,7 @@ namespace cairn::storage {
 namespace {
 constexpr uint64_t kCopiedBytesAtOnce = uint64_t{1} << 20;
 
-Result<void> copy_content(const File& source, const std::string& source_path, File& target) {
+Result<void> copy_file_content_and_sync(const File& source, const std::string& source_path, File& target) {
   CAIRN_TRY(const uint64_t size, source.size());
   std::string piece;
   for (uint64_t offset = 0; offset < size; offset += piece.size()) {
@@ -23,7 +23,7 @@ Result<void> link_or_copy(FileSystem& fs, const std::string& from, const std::st
   if (Result<void> linked = fs.link(from, to); linked || linked.error().code != ErrorCode::kUnsupported) return linked;
   CAIRN_TRY(const auto source, fs.open(from, OpenMode::kRead));
   CAIRN_TRY(const auto target, fs.open(to, OpenMode::kCreateNew));
-  Result<void> copied = copy_content(*source, from, *target);
+  Result<void> copied = copy_file_content_and_sync(*source, from, *target);
   if (!copied) (void)fs.remove(to);
   return copied;
 }

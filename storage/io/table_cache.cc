@@ -10,7 +10,7 @@ void TableCache::set_files_max(size_t files) {
   std::vector<std::shared_ptr<const File>> closed;
   const std::lock_guard lock(mutex_);
   files_max_ = files;
-  closed = take_excess();
+  closed = evict_idle_files_over_limit();
 }
 
 size_t TableCache::open_files() const {
@@ -18,7 +18,7 @@ size_t TableCache::open_files() const {
   return open_.size();
 }
 
-std::vector<std::shared_ptr<const File>> TableCache::take_excess() {
+std::vector<std::shared_ptr<const File>> TableCache::evict_idle_files_over_limit() {
   std::vector<std::shared_ptr<const File>> taken;
   for (auto at = open_.begin(); at != open_.end() && open_.size() > files_max_;) {
     CAIRN_ASSERT_MSG((*at)->file_ != nullptr, "only open files are listed");
@@ -49,7 +49,7 @@ Result<std::shared_ptr<const File>> CachedFile::open() const {
     place_ = cache_.open_.insert(cache_.open_.end(), this);
   }
   std::shared_ptr<const File> file = file_;
-  closed = cache_.take_excess();
+  closed = cache_.evict_idle_files_over_limit();
   return file;
 }
 

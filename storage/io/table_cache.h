@@ -32,7 +32,7 @@ class TableCache {
   friend class CachedFile;
   using Files = std::list<const CachedFile*>;
   // Requires the lock. The caller lets go of the returned files after unlocking, which closes them.
-  std::vector<std::shared_ptr<const File>> take_excess();
+  std::vector<std::shared_ptr<const File>> evict_idle_files_over_limit();
 
   mutable std::mutex mutex_;
   Files open_;  // It has exactly the open files. The least recently used one is first.

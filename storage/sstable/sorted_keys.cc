@@ -23,7 +23,7 @@ SortedKeys::SortedKeys(std::string_view bytes, const std::vector<uint32_t>& ends
     ends_.push_back(static_cast<uint32_t>(rests_.size()));
     heads_.push_back(key_head(rest));
   }
-  add_stretches(0, heads_, kStretchLevels);
+  index_equal_prefix_groups(0, heads_, kStretchLevels);
 }
 
 size_t SortedKeys::memory_bytes() const {
@@ -34,7 +34,7 @@ size_t SortedKeys::memory_bytes() const {
 }
 
 // `heads` are those of the keys from `first` on.
-void SortedKeys::add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels) {
+void SortedKeys::index_equal_prefix_groups(uint32_t first, const std::vector<uint64_t>& heads, int levels) {
   for (uint32_t at = 0, end = 0; at < heads.size() && levels > 0; at = end) {
     while (end < heads.size() && heads[end] == heads[at]) ++end;
     if (end - at < kStretchMin) continue;
@@ -44,11 +44,11 @@ void SortedKeys::add_stretches(uint32_t first, const std::vector<uint64_t>& head
     for (uint32_t i = made.low; i < made.high; ++i) made.heads.push_back(key_head(rest(i).substr(made.shared)));
     if (made.heads.front() == made.heads.back()) continue;  // The keys differ only in trailing zero bytes.
     stretches_.push_back(made);
-    add_stretches(made.low, made.heads, levels - 1);
+    index_equal_prefix_groups(made.low, made.heads, levels - 1);
   }
 }
 
-const SortedKeys::Stretch* SortedKeys::stretch(uint32_t low, uint32_t high) const {
+const SortedKeys::Stretch* SortedKeys::find_equal_prefix_group(uint32_t low, uint32_t high) const {
   if (high - low < kStretchMin) return nullptr;
   const auto found = std::ranges::partition_point(
       stretches_, [&](const Stretch& other) { return other.low < low || (other.low == low && other.high > high); });
@@ -75,7 +75,7 @@ uint32_t SortedKeys::count_suffixes_below(std::string_view key, uint32_t low) co
   uint32_t high = low + 1;
   if (high < size() && heads_[high] == head)
     high = head == ~0ull ? size() : heads_below(heads_.data(), size(), head + 1);
-  while (const Stretch* inner = stretch(low, high)) {
+  while (const Stretch* inner = find_equal_prefix_group(low, high)) {
     const int side = compare_keys(key.substr(0, inner->shared), rest(low).substr(0, inner->shared));
     if (side != 0) return side < 0 ? low : high;
     const uint64_t next = key_head(key.substr(inner->shared));

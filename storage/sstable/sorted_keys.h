@@ -40,8 +40,8 @@ class SortedKeys {
   }
   // Counts the key suffixes less than `key`. `low` is the first suffix with the same head as `key`.
   uint32_t count_suffixes_below(std::string_view key, uint32_t low) const;
-  void add_stretches(uint32_t first, const std::vector<uint64_t>& heads, int levels);
-  const Stretch* stretch(uint32_t low, uint32_t high) const;  // Null: there is none.
+  void index_equal_prefix_groups(uint32_t first, const std::vector<uint64_t>& heads, int levels);
+  const Stretch* find_equal_prefix_group(uint32_t low, uint32_t high) const;  // Null: there is none.
 
   std::vector<uint64_t> heads_;     // The head of each key's suffix after `shared_`.
   std::vector<Stretch> stretches_;  // Sorted by position, with an enclosing stretch before the nested ones.

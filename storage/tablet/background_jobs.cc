@@ -6,10 +6,10 @@ namespace cairn::storage {
 
 void BackgroundJobs::submit(JobKind kind, PacedJob::Slice slice) {
   queues_.at(static_cast<size_t>(kind)).waiting.push_back(std::move(slice));
-  start_waiting(kind);
+  start_queued_jobs(kind);
 }
 
-void BackgroundJobs::start_waiting(JobKind kind) {
+void BackgroundJobs::start_queued_jobs(JobKind kind) {
   Queue& queue = queues_.at(static_cast<size_t>(kind));
   for (; queue.running < queue.running_max && !queue.waiting.empty(); queue.waiting.pop_front()) {
     ++queue.running;
@@ -21,7 +21,7 @@ void BackgroundJobs::start_waiting(JobKind kind) {
         size_t& running = queues_.at(static_cast<size_t>(kind)).running;
         CAIRN_ASSERT_MSG(running > 0, "a job has ended twice");
         --running;
-        start_waiting(kind);
+        start_queued_jobs(kind);
       });
       return done;
     };

@@ -39,7 +39,7 @@ class BackgroundJobs {
     size_t running = 0;
     LazyQueue<PacedJob::Slice> waiting = {};
   };
-  void start_waiting(JobKind kind);
+  void start_queued_jobs(JobKind kind);
 
   const PacedJob::Environment env_;
   std::shared_ptr<std::atomic<bool>> hurries_copies_ = std::make_shared<std::atomic<bool>>(false);

@@ -47,14 +47,14 @@ class BlockReadAhead::Finder final : public BlockSource {
 BlockReadAhead::BlockReadAhead(StoreImpl& store) : store_(store) {}
 BlockReadAhead::~BlockReadAhead() = default;
 
-BlockReadAhead* BlockReadAhead::of(TabletStore& store) {
+BlockReadAhead* BlockReadAhead::from_store(TabletStore& store) {
   auto* own = dynamic_cast<StoreImpl*>(&store);
   return own != nullptr ? &own->block_reads().ahead() : nullptr;
 }
 
 void BlockReadAhead::note_cold_row() { credit_ = std::min(credit_ + kCreditOfColdRow, kCreditMax); }
 
-void BlockReadAhead::add(RangeId range, std::string_view row_key, uint64_t hash) {
+void BlockReadAhead::start_block_read_for_row(RangeId range, std::string_view row_key, uint64_t hash) {
   --credit_;
   TabletReads* const tablet = store_.find_impl(range);
   if (tablet == nullptr) return;
@@ -93,11 +93,11 @@ void BlockReadAhead::add(RangeId range, std::string_view row_key, uint64_t hash)
   ++open_->reading;
   plan.reader->read(*block.file, handle.offset - plan.begin, block.bytes,
                     [this, batch = open_, &block](const Result<size_t>& got) {
-                      if (!batch->store.expired()) on_block_read(batch, block, got);
+                      if (!batch->store.expired()) verify_block_and_advance_batch(batch, block, got);
                     });
 }
 
-bool BlockReadAhead::start(Task done) {
+bool BlockReadAhead::close_batch_and_await_reads(Task done) {
   if (!open_) return false;
   CAIRN_ASSERT_MSG(open_->reading > 0, "no read ends inside the call that has begun it");
   open_->done = std::move(done);
@@ -105,11 +105,12 @@ bool BlockReadAhead::start(Task done) {
   const uint64_t use = ++open_->use;
   while (!awaited_.empty() && !is_awaited(awaited_.front())) awaited_.pop_front();
   awaited_.emplace_back(std::move(open_), use);
-  if (!watches_) check_timeouts();
+  if (!watches_) complete_timed_out_batches();
   return true;
 }
 
-void BlockReadAhead::on_block_read(const std::shared_ptr<Batch>& batch, BlockAhead& block, const Result<size_t>& got) {
+void BlockReadAhead::verify_block_and_advance_batch(const std::shared_ptr<Batch>& batch, BlockAhead& block,
+                                                    const Result<size_t>& got) {
   block.file.reset();
   if (got && *got >= block.begin + block.size) {
     const auto checked = block.table->check(block.ordinal, {block.bytes.data() + block.begin, block.size});
@@ -118,21 +119,21 @@ void BlockReadAhead::on_block_read(const std::shared_ptr<Batch>& batch, BlockAhe
   CAIRN_ASSERT(batch->reading > 0);
   if (--batch->reading > 0) return;
   if (batch->done) {
-    run_callback(*batch);
+    run_callback_with_blocks(*batch);
     if (batch->store.expired()) return;
   } else {
     --overdue_;
   }
-  recycle(batch);
+  return_batch_to_pool(batch);
 }
 
-void BlockReadAhead::run_callback(Batch& batch) {
+void BlockReadAhead::run_callback_with_blocks(Batch& batch) {
   BlocksAhead* const before = store_.block_reads().lend(&batch.blocks);
   std::exchange(batch.done, nullptr)();
   if (!batch.store.expired()) store_.block_reads().lend(before);
 }
 
-void BlockReadAhead::recycle(const std::shared_ptr<Batch>& batch) {
+void BlockReadAhead::return_batch_to_pool(const std::shared_ptr<Batch>& batch) {
   bytes_ -= batch->blocks.stored_bytes();
   batch->blocks.clear();
   const uint64_t buffer_bytes = batch->blocks.buffer_bytes();
@@ -144,7 +145,7 @@ void BlockReadAhead::recycle(const std::shared_ptr<Batch>& batch) {
 bool BlockReadAhead::is_awaited(const Wait& wait) { return wait.first->use == wait.second && wait.first->done; }
 
 // One timer serves all batches. A batch that times out continues with the blocks that have arrived.
-void BlockReadAhead::check_timeouts() {
+void BlockReadAhead::complete_timed_out_batches() {
   const auto alive = store_.alive();
   const Instant now = store_.env().clock->now();
   watches_ = true;
@@ -153,13 +154,13 @@ void BlockReadAhead::check_timeouts() {
     awaited_.pop_front();
     if (!is_awaited(wait)) continue;
     ++overdue_;
-    run_callback(*wait.first);
+    run_callback_with_blocks(*wait.first);
     if (alive.expired()) return;
   }
   watches_ = !awaited_.empty();
   if (!watches_) return;
   store_.env().loop->run_after(awaited_.front().first->due - now, [this, alive] {
-    if (!alive.expired()) check_timeouts();
+    if (!alive.expired()) complete_timed_out_batches();
   });
 }
 

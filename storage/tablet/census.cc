@@ -58,9 +58,9 @@ class RowScan {
     RowClass found;
     if (row.kind == OpKind::kPut) {
       found = classify_(row.key, row.value);
-      sum += sum_of_row(found, has_weight, row.key, row.value);
+      sum += row_count_and_size_contribution(found, has_weight, row.key, row.value);
     }
-    return !pass || pass->add(row.key, found.expiry_ms);
+    return !pass || pass->add_row_unless_full(row.key, found.expiry_ms);
   }
 
   ReadView view_;
@@ -81,25 +81,25 @@ TabletCensus::TabletCensus(Tablet& tablet, TabletReads& reads, std::optional<Row
       self_(std::make_shared<TabletCensus*>(this)) {
   if (tablet.weighs().value_or(tables && tables->bytes != 0)) has_weight_ = reads.store().options().has_weight;
   due_shares_->join(due_);
-  if (!tables) start_timer(kLookAfter);
+  if (!tables) schedule_lookups_and_recount(kLookAfter);
 }
 
 TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 
 // ---- what is written ----
 
-void TabletCensus::index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
+void TabletCensus::add_to_expiry_index(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
   const size_t before = due_.bytes();
-  due_.add(key, expiry_ms, time_ms);
-  due_shares_->on_index_grown(due_, before);
-  if (time_ms > taken_ms_ + kForgetMs) due_.forget_before(time_ms - kForgetMs);
+  due_.add_if_within_horizon(key, expiry_ms, time_ms);
+  due_shares_->charge_growth_and_trim_indexes(due_, before);
+  if (time_ms > taken_ms_ + kForgetMs) due_.drop_entries_expired_before(time_ms - kForgetMs);
 }
 
-void TabletCensus::queue_lookup(std::string_view key) {
+void TabletCensus::queue_previous_version_lookup(std::string_view key) {
   if (reads_.nothing_below()) return;
   put_bytes(first_, key);
-  if (first_.size() > kLookupBytesMax) abandon_lookups();
-  start_timer(kLookAfter);
+  if (first_.size() > kLookupBytesMax) drop_lookups_and_force_recount();
+  schedule_lookups_and_recount(kLookAfter);
 }
 
 void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
@@ -114,11 +114,12 @@ void TabletCensus::weigh(Memtable& table, const Op& op, uint64_t hash) {
   uint64_t covered = 0;
   std::string_view old;
   const MemtableAnswer found = find_in_memtable(table, op.key, hash, covered, old);
-  RowSum change = op.kind == OpKind::kPut ? weight_of_row(op.key, op.value.size()) : RowSum();
-  if (found == MemtableAnswer::kFound) change -= weight_of_row(op.key, old.size());
+  RowSum change = op.kind == OpKind::kPut ? row_sum_with_size_only(op.key, op.value.size()) : RowSum();
+  if (found == MemtableAnswer::kFound) change -= row_sum_with_size_only(op.key, old.size());
   counts_.changed(change);
   // For a counted row, wrote() or removed() requests the lookup, which also finds its old size.
-  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted) queue_lookup(op.key);
+  if (found == MemtableAnswer::kNothing && !reads_.store().options().classify(op.key, {}).counted)
+    queue_previous_version_lookup(op.key);
 }
 
 // Subtracts the size of the deleted rows: at once for those in this memtable, and after a lookup for older ones.
@@ -135,7 +136,7 @@ void TabletCensus::account_prefix_deletion(Memtable& table, std::string_view pre
     const Row& row = cursor.row();
     if (row.sequence < table.prefixes().covering(row.key)) continue;
     if (row.kind == OpKind::kPut && has_weight_(row.key))
-      counts_.changed(RowSum() - weight_of_row(row.key, row.value.size()));
+      counts_.changed(RowSum() - row_sum_with_size_only(row.key, row.value.size()));
     if (!reaches_below) continue;
     prefixes_bytes_ += deleted.hidden_rows.emplace_back(row.key).size();
     if (prefixes_bytes_ > kLookupBytesMax) return removed_many();
@@ -144,35 +145,35 @@ void TabletCensus::account_prefix_deletion(Memtable& table, std::string_view pre
   deleted.hidden_prefixes = table.prefixes().under(prefix);
   prefixes_bytes_ += prefix.size();
   prefixes_.push_back(std::move(deleted));
-  if (prefixes_bytes_ > kLookupBytesMax) abandon_lookups();
-  start_timer(kLookAfter);
+  if (prefixes_bytes_ > kLookupBytesMax) drop_lookups_and_force_recount();
+  schedule_lookups_and_recount(kLookAfter);
 }
 
-void TabletCensus::start_timer(Duration delay) {
+void TabletCensus::schedule_lookups_and_recount(Duration delay) {
   if (std::exchange(armed_, true)) return;
   reads_.store().env().loop->run_after(delay, [weak = std::weak_ptr(self_)] {
     const auto self = weak.lock();
     if (!self) return;
     (*self)->armed_ = false;
-    (*self)->run_pending_work();
+    (*self)->start_lookups_and_recount();
   });
 }
 
-void TabletCensus::run_pending_work() {
+void TabletCensus::start_lookups_and_recount() {
   if (reads_.unfit()) return;
   if (!counts_.known()) request_scan();
-  if (under_way_ == 0) start_lookup(JobPriority::kLow);
-  if (awaits_lookup() || (!counts_.known() && !scanning_)) start_timer(kLookAfter);
+  if (under_way_ == 0) start_previous_version_lookups(JobPriority::kLow);
+  if (awaits_lookup() || (!counts_.known() && !scanning_)) schedule_lookups_and_recount(kLookAfter);
 }
 
 // Start the pending lookups now, while the sealed view still contains exactly the data older than this memtable.
-void TabletCensus::sealing() { start_lookup(JobPriority::kLow); }
+void TabletCensus::sealing() { start_previous_version_lookups(JobPriority::kLow); }
 
-void TabletCensus::cleared(uint64_t next) {
+void TabletCensus::cleared(uint64_t next_memtable) {
   first_.clear();
   prefixes_.clear();
   prefixes_bytes_ = 0;
-  counts_.cleared(next);
+  counts_.reset_after_clear(next_memtable);
   due_.clear();
 }
 
@@ -183,7 +184,7 @@ RowSum TabletCensus::total() const {
 }
 
 std::optional<RowSum> TabletCensus::tables() const {
-  std::optional<RowSum> sum = counts_.tables();
+  std::optional<RowSum> sum = counts_.sstable_row_sum_if_known();
   if (sum && !weighs()) sum->bytes = 0;
   return sum;
 }
@@ -191,16 +192,16 @@ std::optional<RowSum> TabletCensus::tables() const {
 // ---- lookups ----
 
 // Drops the pending lookups and marks the count as unknown, so that a scan recomputes it.
-void TabletCensus::abandon_lookups() {
+void TabletCensus::drop_lookups_and_force_recount() {
   first_ = {};
   prefixes_.clear();
   prefixes_bytes_ = 0;
   counts_.invalidate_count();
 }
 
-void TabletCensus::start_lookup(JobPriority priority) {
+void TabletCensus::start_previous_version_lookups(JobPriority priority) {
   if (!awaits_lookup()) return;
-  if (under_way_ >= kLookupsMax) return abandon_lookups();
+  if (under_way_ >= kLookupsMax) return drop_lookups_and_force_recount();
   const auto lookup = std::make_shared<RowLookup>();
   lookup->number = ++lookups_;
   lookup->memtable = reads_.mutable_table().id();
@@ -211,30 +212,30 @@ void TabletCensus::start_lookup(JobPriority priority) {
   lookup->below = reads_.sealed_view();
   lookup->classify = reads_.store().options().classify;
   lookup->expects_device = reads_.store().table_bytes() > reads_.store().options().block_cache_bytes;
-  counts_.lookup_begun(lookup->memtable);
+  counts_.record_lookup_started(lookup->memtable);
   ++under_way_;
   StoreImpl& store = reads_.store();
   store.census().lookup_begun();
   const auto& env = store.env();
   env.background->submit(priority, [lookup, loop = env.loop, alive = store.alive(), weak = std::weak_ptr(self_)] {
-    if (lookup->step()) return true;
+    if (lookup->look_up_next_slice()) return true;
     loop->post([lookup, alive, weak] {
       const auto owner = alive.lock();
       if (!owner) return;
       (*owner)->census().lookup_ended();
-      if (const auto self = weak.lock()) (*self)->on_lookup_done(*lookup);
+      if (const auto self = weak.lock()) (*self)->correct_count_and_answer_waiters(*lookup);
     });
     return false;
   });
 }
 
-void TabletCensus::on_lookup_done(const RowLookup& lookup) {
+void TabletCensus::correct_count_and_answer_waiters(const RowLookup& lookup) {
   CAIRN_ASSERT(under_way_ > 0 && lookup.number <= lookups_);
   --under_way_;
-  const bool knew_tables = counts_.tables().has_value();
-  const RowSum change = counts_.on_lookup_finished(lookup.memtable, lookup.before);
+  const bool knew_tables = counts_.sstable_row_sum_if_known().has_value();
+  const RowSum change = counts_.apply_lookup_correction(lookup.memtable, lookup.before);
   if (lookup.failed) counts_.invalidate_count();
-  if (!knew_tables && counts_.tables()) reads_.store().census().save_sums();
+  if (!knew_tables && counts_.sstable_row_sum_if_known()) reads_.store().census().save_sums();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
   // If this lookup failed or was ignored, the waiters' sums are wrong, and they must count again.
   const bool spoiled = lookup.failed || change != RowSum{} - lookup.before;
@@ -248,15 +249,15 @@ void TabletCensus::on_lookup_done(const RowLookup& lookup) {
   }
   std::erase_if(waiters_, [](const Waiter& waiter) { return waiter.left == 0; });
   for (Waiter& waiter : ready) spoiled ? count(std::move(waiter.done)) : waiter.done(waiter.sum);
-  if (!counts_.known()) start_timer(kLookAfter);
+  if (!counts_.known()) schedule_lookups_and_recount(kLookAfter);
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
   if (!weighs() && tablet_.weighs().value_or(false)) {
     has_weight_ = reads_.store().options().has_weight;
-    abandon_lookups();
+    drop_lookups_and_force_recount();
   }
-  if (counts_.known()) start_lookup(JobPriority::kHigh);  // This can make the count unknown.
+  if (counts_.known()) start_previous_version_lookups(JobPriority::kHigh);  // This can make the count unknown.
   if (!counts_.known()) {
     uncounted_.push_back(std::move(done));
     return request_scan();
@@ -296,7 +297,7 @@ bool TabletCensus::begin_urgent_scan() {
   awaits_urgent_scan_ = false;
   if (const auto error = reads_.unfit()) end(*error);
   if (scanning_ || uncounted_.empty()) return false;
-  scan(reads_.store().census().scan_turns().try_take_idle_turn(), true);
+  start_count_and_expiry_scan(reads_.store().census().scan_turns().try_take_idle_scan_slot(), true);
   return true;
 }
 
@@ -304,11 +305,11 @@ bool TabletCensus::begin_urgent_scan() {
 bool TabletCensus::begin_queued_scan() {
   awaits_turn_ = false;
   if (scanning_ || reads_.unfit() || (counts_.known() && leg_asked_ms_ == 0)) return false;
-  scan(true, false);
+  start_count_and_expiry_scan(true, false);
   return true;
 }
 
-void TabletCensus::scan(bool has_turn, bool is_urgent) {
+void TabletCensus::start_count_and_expiry_scan(bool has_turn, bool is_urgent) {
   StoreImpl& store = reads_.store();
   const auto& env = store.env();
   scanning_ = true;
@@ -329,16 +330,17 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
       due_.fill_begun();
     }
     scan->pass = pass_;
-    if (scan->pass) scan->pass->begin_partial_scan(due_shares_->share_of(due_), must_count ? 0 : taken_ms, now_ms);
+    if (scan->pass)
+      scan->pass->begin_partial_scan(due_shares_->max_bytes_for_index(due_), must_count ? 0 : taken_ms, now_ms);
   }
   scan->waiters = uncounted_.size();
   scan->has_weight = has_weight_;
   const auto ended = [scan, has_turn, is_urgent, loop = env.loop, alive = store.alive(), weak = std::weak_ptr(self_)] {
     loop->post([scan, has_turn, is_urgent, alive, weak] {
       const auto owner = alive.lock();
-      if (owner && has_turn) (*owner)->census().scan_turns().end();
-      if (owner && is_urgent) (*owner)->census().scan_turns().end_urgent();
-      if (const auto self = weak.lock()) (*self)->on_scan_done(*scan);
+      if (owner && has_turn) (*owner)->census().scan_turns().release_slot_and_start_next();
+      if (owner && is_urgent) (*owner)->census().scan_turns().finish_urgent_and_start_next();
+      if (const auto self = weak.lock()) (*self)->apply_scan_result(*scan);
     });
   };
   // The scan of a tablet that was dropped, split or replaced ends at once, since it holds up others and keeps files.
@@ -351,7 +353,7 @@ void TabletCensus::scan(bool has_turn, bool is_urgent) {
   env.background->submit(JobPriority::kHigh, [step] { return step().more; });
 }
 
-void TabletCensus::on_scan_done(RowScan& scan) {
+void TabletCensus::apply_scan_result(RowScan& scan) {
   CAIRN_ASSERT_MSG(scanning_, "one scan runs at a time");
   scanning_ = false;
   if (scan.error) {
@@ -362,12 +364,12 @@ void TabletCensus::on_scan_done(RowScan& scan) {
   if (scan.pass) {
     const size_t before = due_.bytes();
     scan.pass->end_partial_scan(due_, scan.read_bytes());
-    due_shares_->on_index_grown(due_, before);
+    due_shares_->charge_growth_and_trim_indexes(due_, before);
     pass_ = scan.pass->is_paused() ? std::move(scan.pass) : std::nullopt;
     if (pass_) counts_.count_failed();  // A partial scan gives no row count.
   }
   const bool has_counted = counts_.counting();
-  if (has_counted) counts_.on_count_done(scan.sum);
+  if (has_counted) counts_.apply_full_scan_count(scan.sum);
   // Heavy writes can invalidate every scan. Its sum was correct at its start, so it still answers callers from before
   // then.
   for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {
@@ -377,7 +379,7 @@ void TabletCensus::on_scan_done(RowScan& scan) {
       answer_later<RowSum>(*reads_.store().env().loop, std::move(done), scan.sum);
     }
   }
-  if (!counts_.known()) start_timer(kLookAfter);
+  if (!counts_.known()) schedule_lookups_and_recount(kLookAfter);
   if (has_counted) reads_.store().census().save_sums();
 }
 
@@ -391,10 +393,11 @@ bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::s
     request_scan();
   };
   // With `rows_max` 0 the caller is waiting for expired rows to disappear, so the refill is not postponed.
-  if (!pass_ && due_.needs_fill(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms))) ask_for_leg();
+  if (!pass_ && due_.needs_refill_scan(now_ms + kFillAheadMs) && (rows_max == 0 || !due_.defers_fill(now_ms)))
+    ask_for_leg();
   if (rows_max == 0) return earliest_unprocessed_expiry_ms() < now_ms - std::min(now_ms, DueRows::kPreciseMs);
   const size_t before = keys.size();
-  const bool more = due_.take(now_ms, rows_max, keys);
+  const bool more = due_.take_expired_keys(now_ms, rows_max, keys);
   if (pass_ && !more && keys.size() == before) ask_for_leg();
   return more || (pass_ && keys.size() > before);
 }

@@ -38,26 +38,26 @@ class TabletCensus {
   // Records a write to a counted row.
   void wrote(const Memtable::Written& written, const RowClass& row, uint64_t time_ms) {
     counts_.wrote(written.before, row.tag());
-    if (row.expiry_ms != 0) index_expiry(written.entry->key(), row.expiry_ms, time_ms);
-    if (written.first) queue_lookup(written.entry->key());
+    if (row.expiry_ms != 0) add_to_expiry_index(written.entry->key(), row.expiry_ms, time_ms);
+    if (written.first) queue_previous_version_lookup(written.entry->key());
   }
   void removed(const Memtable::Written& written) {
     counts_.wrote(written.before, RowTag::kOther);
-    if (written.first) queue_lookup(written.entry->key());
+    if (written.first) queue_previous_version_lookup(written.entry->key());
   }
   // Records that a prefix deletion removed an unknown number of counted rows, so the tablet must be counted again.
   void removed_many() {
-    abandon_lookups();
-    start_timer(0);
+    drop_lookups_and_force_recount();
+    schedule_lookups_and_recount(0);
   }
   bool weighs() const { return has_weight_ != nullptr; }
   // Accounts for the size change of an operation, before it is applied to the mutable memtable `table`. Requires:
   // weighs().
   void weigh(Memtable& table, const Op& op, uint64_t hash);
   void sealing();  // the mutable memtable is about to be sealed
-  void sealed(uint64_t next) { counts_.sealed(next); }
-  void flushed(uint64_t memtable) { counts_.flushed(memtable); }
-  void cleared(uint64_t next);
+  void sealed(uint64_t next) { counts_.start_counting_new_memtable(next); }
+  void flushed(uint64_t memtable) { counts_.move_counts_to_sstables(memtable); }
+  void cleared(uint64_t next_memtable);
   void end(const Error& error);  // Fails all pending count() calls.
 
   RowSum total() const;
@@ -81,23 +81,23 @@ class TabletCensus {
     size_t left;      // How many of those lookups are still running.
     std::move_only_function<void(Result<RowSum>)> done;
   };
-  void index_expiry(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
-  void queue_lookup(std::string_view key);
+  void add_to_expiry_index(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
+  void queue_previous_version_lookup(std::string_view key);
   void account_prefix_deletion(Memtable& table, std::string_view prefix);
   bool awaits_lookup() const { return !first_.empty() || !prefixes_.empty(); }
-  void abandon_lookups();
-  void start_lookup(JobPriority priority);
-  void on_lookup_done(const RowLookup& lookup);
+  void drop_lookups_and_force_recount();
+  void start_previous_version_lookups(JobPriority priority);
+  void correct_count_and_answer_waiters(const RowLookup& lookup);
   void request_scan();  // Requests a scan. It bypasses the store's queue if a count() call waits for it.
   // These two return false if no scan is needed any more, or none is possible.
   bool begin_queued_scan();
   bool begin_urgent_scan();
   // Only the one scan that ScanTurns has scheduled (`has_turn`) refills the expiry index, which bounds the memory of
   // refills.
-  void scan(bool has_turn, bool is_urgent);
-  void on_scan_done(RowScan& scan);
-  void start_timer(Duration delay);
-  void run_pending_work();
+  void start_count_and_expiry_scan(bool has_turn, bool is_urgent);
+  void apply_scan_result(RowScan& scan);
+  void schedule_lookups_and_recount(Duration delay);
+  void start_lookups_and_recount();
 
   Tablet& tablet_;
   TabletReads& reads_;

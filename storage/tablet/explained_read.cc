@@ -30,7 +30,8 @@ class NotingSource final : public BlockSource {
 };
 
 // Returns true if a memtable has the answer.
-bool explain_memtables(const ReadView& view, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps) {
+bool trace_memtable_lookups(const ReadView& view, std::string_view row_key, uint64_t hash,
+                            std::vector<ReadStep>& steps) {
   uint64_t covered = 0;
   for (const auto& memtable : view.memtables) {
     std::string_view value;
@@ -45,8 +46,8 @@ bool explain_memtables(const ReadView& view, std::string_view row_key, uint64_t 
 }
 
 // The search of the runs is repeated to learn where it ends. The store's metrics count only the first one.
-void explain_runs(StoreImpl& store, const ReadView& view, std::string_view row_key, uint64_t hash,
-                  std::vector<ReadStep>& steps) {
+void trace_sstable_lookups(StoreImpl& store, const ReadView& view, std::string_view row_key, uint64_t hash,
+                           std::vector<ReadStep>& steps) {
   const auto uncounted = std::make_unique<TabletStoreMetrics>();
   CachedSource blocks = store.block_reads().source(store.cache(), *uncounted);
   NotingSource source(blocks);
@@ -75,18 +76,18 @@ void explain_runs(StoreImpl& store, const ReadView& view, std::string_view row_k
 
 }  // namespace
 
-Lookup explained_get(Tablet& tablet, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps) {
+Lookup get_row_with_read_steps(Tablet& tablet, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps) {
   auto* tree = dynamic_cast<TabletImpl*>(&tablet);
   if (tree == nullptr || tree->damaged()) return tablet.get_hashed(row_key, hash);
   const Counter& row_cache_hits = tree->store().metrics().hot_row_hits;
   const uint64_t hits_before = row_cache_hits.get();
   Lookup found = tablet.get_hashed(row_key, hash);
   const ReadView view = tree->view();
-  if (explain_memtables(view, row_key, hash, steps)) return found;
+  if (trace_memtable_lookups(view, row_key, hash, steps)) return found;
   if (row_cache_hits.get() != hits_before) {
     steps.push_back({ReadStep::Place::kRowCache, ReadStep::Finding::kRow});
   } else {
-    explain_runs(tree->store(), view, row_key, hash, steps);
+    trace_sstable_lookups(tree->store(), view, row_key, hash, steps);
   }
   return found;
 }

@@ -30,6 +30,6 @@ struct ReadStep {
 
 // Returns what Tablet::get_hashed() returns, and appends the places that it has looked at to `steps`, newest first. It
 // appends nothing for a tablet that no store of this library has made. Thread safety: on the loop of the tablet.
-Lookup explained_get(Tablet& tablet, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps);
+Lookup get_row_with_read_steps(Tablet& tablet, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps);
 
 }  // namespace cairn::storage

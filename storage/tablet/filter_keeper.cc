@@ -24,7 +24,7 @@ std::vector<RunMemory> memory_of_runs(std::span<const std::shared_ptr<const Vers
 
 std::vector<bool> FilterKeeper::choose_runs_keeping_filters(std::span<const RunMemory> runs) {
   const uint64_t bytes_max = store_.options().index_bytes_max;
-  FilterChoice choice = choose_filters(runs, bytes_max);
+  FilterChoice choice = choose_filters_within_budget(runs, bytes_max);
   lacks_filters_ = std::ranges::find(choice.holds, false) != choice.holds.end();
   const bool all_fit = !lacks_filters_ && choice.all_bytes <= bytes_max;
   all_bytes_ = all_fit ? 0 : choice.all_bytes;
@@ -39,7 +39,7 @@ std::vector<const Sstable*> FilterKeeper::choose_filters_to_load_at_start(
   uint64_t bytes = 0;
   for (size_t i = 0; i < runs.size(); ++i) bytes += holds[i] ? runs[i].filter_bytes : 0;
   if (bytes > store_.options().start_filter_bytes) {
-    holds = choose_filters(runs, 0).holds;
+    holds = choose_filters_within_budget(runs, 0).holds;
     schedule_rebalance();
   }
   std::vector<const Sstable*> tables;
@@ -61,11 +61,11 @@ void FilterKeeper::tables_changed() {
 void FilterKeeper::schedule_rebalance() {
   if (std::exchange(looks_soon_, true)) return;
   store_.env().loop->run_after(kFilterLookAfter, [this, alive = store_.alive()] {
-    if (!alive.expired()) rebalance_filters();
+    if (!alive.expired()) drop_or_load_filters();
   });
 }
 
-void FilterKeeper::rebalance_filters() {
+void FilterKeeper::drop_or_load_filters() {
   looks_soon_ = false;
   const std::vector<RangeId> ranges = store_.tablets();
   std::vector<std::shared_ptr<const Version>> versions;
@@ -109,14 +109,14 @@ void FilterKeeper::load_filters_in_background(std::vector<Read> reads) {
         one.filter = one.table->read_filter();
         if (++next < reads->size()) return true;
         loop->post([this, reads = std::move(reads), alive]() mutable {
-          if (!alive.expired()) on_filters_read(std::move(reads));
+          if (!alive.expired()) install_loaded_filters(std::move(reads));
         });
         return false;
       });
 }
 
 // If a table has moved to another tablet meanwhile, its filter is dropped here and requested again later.
-void FilterKeeper::on_filters_read(std::shared_ptr<std::vector<Read>> reads) {
+void FilterKeeper::install_loaded_filters(std::shared_ptr<std::vector<Read>> reads) {
   reading_ = false;
   std::set<RangeId> changed;
   std::vector<const Read*> damaged, failed;
@@ -134,7 +134,7 @@ void FilterKeeper::on_filters_read(std::shared_ptr<std::vector<Read>> reads) {
   for (const Read* one : damaged) {
     if (TabletImpl* tablet = store_.find_impl(one->range)) tablet->report_corruption(one->filter.error());
   }
-  if (!failed.empty()) back_off_after(failed);
+  if (!failed.empty()) schedule_retry_of_failed_reads(failed);
   if (unread_.empty()) errors_.succeeded();
   store_.release_in_background({std::move(reads)});
   schedule_rebalance();
@@ -142,7 +142,7 @@ void FilterKeeper::on_filters_read(std::shared_ptr<std::vector<Read>> reads) {
 
 // Retries failed filters with growing backoff, and reports one failure per pause. Other filters are still read
 // meanwhile.
-void FilterKeeper::back_off_after(const std::vector<const Read*>& failed) {
+void FilterKeeper::schedule_retry_of_failed_reads(const std::vector<const Read*>& failed) {
   const bool is_pausing = !unread_.empty();
   for (const Read* one : failed) unread_.insert(one->table->number());
   if (is_pausing) return;

@@ -15,8 +15,8 @@ namespace cairn::storage {
 
 class StoreImpl;
 
-// Carries out choose_filters(): it drops filters, and reads them again in the background. A tablet then gets a new
-// version of the same tables, so a reader never sees a filter change, and needs no lock.
+// Carries out choose_filters_within_budget(): it drops filters, and reads them again in the background. A tablet then
+// gets a new version of the same tables, so a reader never sees a filter change, and needs no lock.
 //
 // Thread safety: event loop only. Invariant: at most one job reads filters.
 class FilterKeeper {
@@ -40,10 +40,10 @@ class FilterKeeper {
   // Says for each run whether its filters belong into memory.
   std::vector<bool> choose_runs_keeping_filters(std::span<const RunMemory> runs);
   void schedule_rebalance();
-  void rebalance_filters();
+  void drop_or_load_filters();
   void load_filters_in_background(std::vector<Read> reads);
-  void on_filters_read(std::shared_ptr<std::vector<Read>> reads);
-  void back_off_after(const std::vector<const Read*>& failed);
+  void install_loaded_filters(std::shared_ptr<std::vector<Read>> reads);
+  void schedule_retry_of_failed_reads(const std::vector<const Read*>& failed);
 
   StoreImpl& store_;
   bool looks_soon_ = false, reading_ = false;

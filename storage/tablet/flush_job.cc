@@ -45,11 +45,11 @@ class FamilyCursor final : public RowCursor {
 FlushJob::FlushJob(OutputPlan plan, std::shared_ptr<const Memtable> table, const RowFamilies& families,
                    uint64_t time_ms)
     : plan_(std::move(plan)), table_(std::move(table)), families_(families), time_ms_(time_ms) {
-  plain_ = job_for(Family::kPlain);
+  plain_ = make_output_job_for_family(Family::kPlain);
 }
 
 // A deleted prefix goes into the run of each family that it may cover.
-std::unique_ptr<OutputJob> FlushJob::job_for(Family family) {
+std::unique_ptr<OutputJob> FlushJob::make_output_job_for_family(Family family) {
   OutputPlan plan;
   plan.fs = plan_.fs;
   plan.dir = plan_.dir;
@@ -77,16 +77,16 @@ bool FlushJob::step() {
   if (blocks_) return blocks_->step();
   if (plain_->step()) return true;
   if (!plain_->error() && (passed_rows_ || (plan_.version->block_runs > 0 && !table_->prefixes().empty())))
-    blocks_ = job_for(Family::kBlocks);
+    blocks_ = make_output_job_for_family(Family::kBlocks);
   plan_.version.reset();  // Do not keep obsolete SSTables on disk.
   return blocks_ != nullptr;
 }
 
-Tables FlushJob::take(const Version& below) {
+Tables FlushJob::take(const Version& base_version) {
   CAIRN_ASSERT_MSG(plan_.version == nullptr && !error(), "the tables of an unfinished flush would become a run");
-  Tables tables = with_infos(plain_->take(), below.next_run(Family::kPlain, time_ms_), 0);
+  Tables tables = with_infos(plain_->take(), base_version.next_run(Family::kPlain, time_ms_), 0);
   if (!blocks_) return tables;
-  for (auto& entry : with_infos(blocks_->take(), below.next_run(Family::kBlocks, time_ms_), 0))
+  for (auto& entry : with_infos(blocks_->take(), base_version.next_run(Family::kBlocks, time_ms_), 0))
     tables.push_back(std::move(entry));
   return tables;
 }

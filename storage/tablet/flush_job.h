@@ -17,11 +17,12 @@ class FlushJob {
 
   const std::optional<Error>& error() const { return (blocks_ ? blocks_ : plain_)->error(); }
   uint64_t bytes_written() const { return plain_->bytes_written() + (blocks_ ? blocks_->bytes_written() : 0); }
-  // Returns the tables as the runs above those of `below`. Requires: step() has returned false, and there is no error.
-  Tables take(const Version& below);
+  // Returns the tables as the runs above those of `base_version`. Requires: step() has returned false, and there is no
+  // error.
+  Tables take(const Version& base_version);
 
  private:
-  std::unique_ptr<OutputJob> job_for(Family family);
+  std::unique_ptr<OutputJob> make_output_job_for_family(Family family);
 
   OutputPlan plan_;
   std::shared_ptr<const Memtable> table_;

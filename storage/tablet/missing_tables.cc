@@ -82,11 +82,11 @@ void MissingTables::look() {
       });
 }
 
-void MissingTables::rewrite_missing_sstables(const std::vector<std::string>& names) {
+void MissingTables::rewrite_missing_sstables(const std::vector<std::string>& files_on_disk) {
   CAIRN_ASSERT_MSG(jobs_ == 1, "a listing runs beside no other job");
   --jobs_;
   std::vector<uint64_t> listed;
-  for (const std::string& name : names) {
+  for (const std::string& name : files_on_disk) {
     if (const auto number = parse_sstable_name(name)) listed.push_back(*number);
   }
   if (!std::ranges::is_sorted(listed)) std::ranges::sort(listed);  // The store's own names sort like their numbers.
@@ -95,13 +95,13 @@ void MissingTables::rewrite_missing_sstables(const std::vector<std::string>& nam
     if (tablet.damaged()) continue;
     for (const Run& run : tablet.version()->runs) {
       for (const auto& table : run.tables) {
-        if (!std::ranges::binary_search(listed, table->number())) rewrite(range, table);
+        if (!std::ranges::binary_search(listed, table->number())) restore_file_in_background(range, table);
       }
     }
   }
 }
 
-void MissingTables::rewrite(RangeId range, std::shared_ptr<const Sstable> table) {
+void MissingTables::restore_file_in_background(RangeId range, std::shared_ptr<const Sstable> table) {
   ++jobs_;
   auto job = std::make_shared<TableRewrite>(store_.shared(), std::move(table));
   store_.env().background->submit(
@@ -109,13 +109,13 @@ void MissingTables::rewrite(RangeId range, std::shared_ptr<const Sstable> table)
         if (alive.expired()) return false;
         if (job->step()) return true;
         loop->post([this, range, job, alive] {
-          if (!alive.expired()) on_rewrite_done(range, job->table(), job->result());
+          if (!alive.expired()) report_restore_result(range, job->table(), job->result());
         });
         return false;
       });
 }
 
-void MissingTables::on_rewrite_done(RangeId range, const Sstable& table, const Result<bool>& result) {
+void MissingTables::report_restore_result(RangeId range, const Sstable& table, const Result<bool>& result) {
   CAIRN_ASSERT(jobs_ > 0);
   --jobs_;
   TabletImpl* tablet = store_.find_impl(range);

@@ -26,9 +26,9 @@ class MissingTables {
   void look();  // Starts a check, unless the previous one is still running.
 
  private:
-  void rewrite_missing_sstables(const std::vector<std::string>& names);
-  void rewrite(RangeId range, std::shared_ptr<const Sstable> table);
-  void on_rewrite_done(RangeId range, const Sstable& table, const Result<bool>& result);
+  void rewrite_missing_sstables(const std::vector<std::string>& files_on_disk);
+  void restore_file_in_background(RangeId range, std::shared_ptr<const Sstable> table);
+  void report_restore_result(RangeId range, const Sstable& table, const Result<bool>& result);
 
   StoreImpl& store_;
   size_t jobs_ = 0;  // The number of running background jobs.

@@ -44,8 +44,10 @@ void run_in_parallel(BackgroundExecutor& background, size_t count, std::function
 }
 
 // All filters together may exceed the memory, so read_chosen_filters() reads only those that fit.
-Result<std::vector<OpenedTables>> open_without_filters(const StoreShared& shared, BackgroundExecutor& background,
-                                                       const ManifestState& state, const RowFamilies& families) {
+Result<std::vector<OpenedTables>> open_sstables_without_filters(const StoreShared& shared,
+                                                                BackgroundExecutor& background,
+                                                                const ManifestState& state,
+                                                                const RowFamilies& families) {
   struct Opening {
     size_t tablet;
     const SstableInfo* info;
@@ -112,7 +114,7 @@ Result<void> read_chosen_filters(std::vector<OpenedTables>& tablets, BackgroundE
 Result<std::vector<OpenedTables>> open_all_tables(const StoreShared& shared, BackgroundExecutor& background,
                                                   const ManifestState& state, const RowFamilies& families,
                                                   FilterKeeper& keeper) {
-  CAIRN_TRY(auto tablets, open_without_filters(shared, background, state, families));
+  CAIRN_TRY(auto tablets, open_sstables_without_filters(shared, background, state, families));
   CAIRN_TRY_VOID(read_chosen_filters(tablets, background, families, keeper));
   return tablets;
 }

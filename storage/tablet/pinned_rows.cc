@@ -13,7 +13,8 @@ namespace {
 constexpr uint64_t kPinnedRowsMax = 2048;
 constexpr uint64_t kPinnedBytesMax = 1u << 20;
 
-std::shared_ptr<const Memtable> copy_of_prefixes(const Memtable& table, std::span<const std::string> prefixes) {
+std::shared_ptr<const Memtable> copy_memtable_under_prefixes(const Memtable& table,
+                                                             std::span<const std::string> prefixes) {
   if (table.unsorted() > kPinnedRowsMax || table.prefixes().size() > kPinnedRowsMax) return nullptr;
   auto copy = std::make_shared<Memtable>(table.id());
   std::vector<PrefixTombstone> deleted = table.prefixes().list();
@@ -37,7 +38,7 @@ std::shared_ptr<const Memtable> copy_of_prefixes(const Memtable& table, std::spa
 }  // namespace
 
 std::shared_ptr<PinnedRows> TabletImpl::pin(std::span<const std::string> prefixes) {
-  auto newest = copy_of_prefixes(*mutable_, prefixes);
+  auto newest = copy_memtable_under_prefixes(*mutable_, prefixes);
   if (!newest) flush();
   ReadView pinned = sealed_view();
   if (newest) pinned.memtables.insert(pinned.memtables.begin(), std::move(newest));

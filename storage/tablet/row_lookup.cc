@@ -15,13 +15,14 @@ constexpr size_t kLookupBatchKeys = 32;  // Limits the disk reads that a client'
 constexpr size_t kLastBlocksMax = 16;
 }  // namespace
 
-RowSum weight_of_row(std::string_view key, size_t value_bytes) {
+RowSum row_sum_with_size_only(std::string_view key, size_t value_bytes) {
   return {.bytes = static_cast<int64_t>(key.size() + value_bytes)};
 }
 
-RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value) {
+RowSum row_count_and_size_contribution(const RowClass& row, RowFilter has_weight, std::string_view key,
+                                       std::string_view value) {
   const RowSum count = RowSum::of(row.tag());
-  return has_weight != nullptr && has_weight(key) ? count + weight_of_row(key, value.size()) : count;
+  return has_weight != nullptr && has_weight(key) ? count + row_sum_with_size_only(key, value.size()) : count;
 }
 
 Result<const Block*> RowLookup::LastBlocks::load(const Sstable& table, uint32_t ordinal, BlockUse /*use*/) {
@@ -33,7 +34,7 @@ Result<const Block*> RowLookup::LastBlocks::load(const Sstable& table, uint32_t 
   return held_.emplace_back(&table, ordinal, std::move(block)).block.get();
 }
 
-bool RowLookup::step() {
+bool RowLookup::look_up_next_slice() {
   if (sorted_.empty()) {
     for (Decoder in(keys); !in.at_end();) sorted_.push_back(in.bytes());
     std::ranges::sort(sorted_);
@@ -51,19 +52,19 @@ void RowLookup::look_up_batch() {
   batch.reserve(kLookupBatchKeys);
   for (const size_t end = std::min(sorted_.size(), next_ + kLookupBatchKeys); next_ < end; ++next_) {
     const HashedKey wanted{sorted_[next_], hash64(sorted_[next_])};
-    if (!look_in_memtables(wanted)) batch.push_back(wanted);
+    if (!count_old_version_in_memtables(wanted)) batch.push_back(wanted);
   }
   if (expects_device && batch.size() > 1) prefetch_blocks(batch);
-  for (auto wanted = batch.begin(); wanted != batch.end() && !failed; ++wanted) look_in_tables(*wanted);
+  for (auto wanted = batch.begin(); wanted != batch.end() && !failed; ++wanted) count_old_version_in_sstables(*wanted);
 }
 
-bool RowLookup::look_in_memtables(const HashedKey& wanted) {
+bool RowLookup::count_old_version_in_memtables(const HashedKey& wanted) {
   uint64_t covered = 0;
   std::string_view value;
   return std::ranges::any_of(below.memtables, [&](const auto& table) {
     const MemtableAnswer answer = find_in_memtable(*table, wanted.key, wanted.hash, covered, value);
     if (answer == MemtableAnswer::kFound)
-      before += sum_of_row(classify(wanted.key, value), has_weight, wanted.key, value);
+      before += row_count_and_size_contribution(classify(wanted.key, value), has_weight, wanted.key, value);
     return answer != MemtableAnswer::kNothing;
   });
 }
@@ -86,14 +87,14 @@ void RowLookup::prefetch_blocks(const std::vector<HashedKey>& batch) const {
   }
 }
 
-void RowLookup::look_in_tables(const HashedKey& wanted) {
+void RowLookup::count_old_version_in_sstables(const HashedKey& wanted) {
   RunsProbed ignored;
   const FoundRow found =
       find_in_runs(*below.version, below.clear_sequence, wanted.key, wanted.hash, 0, blocks_, ignored);
   failed = found.error.has_value();
   if (found.state != Lookup::State::kFound) return;
   const RowClass row = classify(wanted.key, found.value);
-  before += sum_of_row(row, has_weight, wanted.key, found.value);
+  before += row_count_and_size_contribution(row, has_weight, wanted.key, found.value);
   if (row.counted) hidden_bytes += wanted.key.size() + found.value.size() + row.more_bytes;
 }
 
@@ -115,7 +116,7 @@ void RowLookup::add_size_of_next_deleted_row() {
   const Row& row = cursor_->row();
   if (row.kind == OpKind::kPut && has_weight(row.key) && deleted.hidden_prefixes.covering(row.key) == 0 &&
       !std::ranges::binary_search(deleted.hidden_rows, row.key, std::less<>()))
-    before += weight_of_row(row.key, row.value.size());
+    before += row_sum_with_size_only(row.key, row.value.size());
 }
 
 }  // namespace cairn::storage

@@ -14,9 +14,10 @@
 
 namespace cairn::storage {
 
-RowSum weight_of_row(std::string_view key, size_t value_bytes);
+RowSum row_sum_with_size_only(std::string_view key, size_t value_bytes);
 // Returns what a row adds to the sum of its tablet. `has_weight` is null if the tablet does not weigh its rows.
-RowSum sum_of_row(const RowClass& row, RowFilter has_weight, std::string_view key, std::string_view value);
+RowSum row_count_and_size_contribution(const RowClass& row, RowFilter has_weight, std::string_view key,
+                                       std::string_view value);
 
 // A prefix deleted in the mutable memtable. The size of the older rows under it must still be subtracted, except for
 // those that this memtable had already overwritten or deleted.
@@ -42,7 +43,7 @@ class RowLookup {
   uint64_t hidden_bytes = 0;  // The bytes of the rows that were found in SSTables, as they were written.
   bool failed = false;
 
-  bool step();  // True while more remains.
+  bool look_up_next_slice();  // True while more remains.
 
  private:
   struct HashedKey {
@@ -64,9 +65,9 @@ class RowLookup {
   };
 
   void look_up_batch();
-  bool look_in_memtables(const HashedKey& wanted);  // False: no memtable knows the key.
+  bool count_old_version_in_memtables(const HashedKey& wanted);  // False: no memtable knows the key.
   void prefetch_blocks(const std::vector<HashedKey>& batch) const;
-  void look_in_tables(const HashedKey& wanted);
+  void count_old_version_in_sstables(const HashedKey& wanted);
   void add_size_of_next_deleted_row();
 
   std::vector<std::string_view> sorted_;  // These are views into `keys`.

@@ -6,7 +6,7 @@
 
 namespace cairn::storage {
 
-// `manifest`: see TabletImage::manifest(). The image has no position. `fs` outlives it.
+// `manifest`: see TabletImage::encode_manifest(). The image has no position. `fs` outlives it.
 Result<std::shared_ptr<const TabletImage>> open_saved_image(FileSystem& fs, const std::string& dir,
                                                             std::string_view manifest, const RowFamilies& families);
 

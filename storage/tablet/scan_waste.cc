@@ -10,13 +10,13 @@ constexpr uint64_t kRowsPerRun = 2;         // Searching one run costs as much a
 }  // namespace
 
 // A sample of the scans also charges the cost of searching several runs.
-bool ScanWaste::scanned(const Version& version, std::string_view from, uint64_t in_vain) {
+bool ScanWaste::scanned(const Version& version, std::string_view from, uint64_t skipped_rows) {
   if (++scans_ % kScansPerSample == 0) {
     const auto has_key = [&](const Run& run) { return table_for(run, from).table != nullptr; };
     const auto runs = static_cast<uint64_t>(std::ranges::count_if(version.runs_of(Family::kPlain), has_key));
-    in_vain += runs < 2 ? 0 : (runs - 1) * kScansPerSample * kRowsPerRun;
+    skipped_rows += runs < 2 ? 0 : (runs - 1) * kScansPerSample * kRowsPerRun;
   }
-  return in_vain >= kPassedMin && passed(version, from, in_vain);
+  return skipped_rows >= kPassedMin && passed(version, from, skipped_rows);
 }
 
 // Charges the skipped rows to a table of the oldest run, because its tables divide the key space most finely.

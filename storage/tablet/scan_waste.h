@@ -16,7 +16,7 @@ inline constexpr uint64_t kPassedMin = 64;  // A scan that skips fewer rows is n
 class ScanWaste {
  public:
   // Both record skipped rows, and return true if it is time to consider a compaction.
-  bool scanned(const Version& version, std::string_view from, uint64_t in_vain);
+  bool scanned(const Version& version, std::string_view from, uint64_t skipped_rows);
   bool passed(const Version& version, std::string_view from, uint64_t rows);
 
   void fill_in(std::vector<SstableInfo>& tables) const;

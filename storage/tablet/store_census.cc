@@ -21,7 +21,7 @@ StoreCensus* StoreCensus::of(TabletStore& store) {
   return own != nullptr ? &own->census() : nullptr;
 }
 
-Result<StoredSums> StoreCensus::load_sums(const std::string& manifest_dir) {
+Result<StoredSums> StoreCensus::load_saved_row_counts(const std::string& manifest_dir) {
   FileSystem& fs = *store_.env().fs;
   sums_path_ = join_path(manifest_dir, kRowSumsName);
   // A recreated manifest reuses tablet incarnation numbers, so the saved counts would be applied to the wrong tablets.
@@ -38,7 +38,7 @@ void StoreCensus::save_sums() {
   store_.env().loop->run_after(kSaveRowSumsAfter, [this, alive = store_.alive()] {
     if (alive.expired()) return;
     is_armed_ = false;
-    if (is_stale_ && !is_writing_) write_sums();
+    if (is_stale_ && !is_writing_) write_row_counts_in_background();
   });
 }
 
@@ -48,12 +48,12 @@ bool StoreCensus::save_sums_now() {
     return !tablet.damaged() && tablet.view().memtables.size() > 1;
   };
   if (is_writing_ || lookups_ > 0 || std::ranges::any_of(store_.tablets(), is_flushing)) return false;
-  if (is_stale_) write_sums();
+  if (is_stale_) write_row_counts_in_background();
   return !is_writing_;
 }
 
 // A failed write is harmless: the next start ignores outdated counts, and scans those tablets.
-void StoreCensus::write_sums() {
+void StoreCensus::write_row_counts_in_background() {
   is_stale_ = false;
   is_writing_ = true;
   StoredSums sums;

@@ -25,7 +25,7 @@ class StoreCensus {
   ScanTurns& scan_turns() { return scan_turns_; }
 
   // Returns the row counts saved before the last shutdown or crash. Requires: the manifest is open.
-  Result<StoredSums> load_sums(const std::string& manifest_dir);
+  Result<StoredSums> load_saved_row_counts(const std::string& manifest_dir);
   void save_sums();  // Call this when a tablet's row count has changed. The file is written shortly afterwards.
   // Call this at shutdown until it returns true. The saved counts then include all flushes that had started.
   bool save_sums_now();
@@ -34,7 +34,7 @@ class StoreCensus {
   void lookup_ended() { --lookups_; }
 
  private:
-  void write_sums();
+  void write_row_counts_in_background();
 
   StoreImpl& store_;
   std::shared_ptr<DueShares> due_shares_;

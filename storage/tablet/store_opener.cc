@@ -16,15 +16,15 @@ namespace {
 constexpr unsigned kShardShift = 48;  // The top 16 bits of a file number are the shard.
 
 // Returns N for the directory DATA/shard-N.
-uint64_t shard_of(const std::string& dir) {
+uint64_t parse_shard_number_from_dir(const std::string& dir) {
   size_t at = dir.size();
   while (at > 0 && dir[at - 1] >= '0' && dir[at - 1] <= '9') --at;
   return std::strtoull(dir.c_str() + at, nullptr, 10) & 0xFFFF;
 }
 
 // Returns the paths of this shard's SSTables among `names` that the manifest does not list.
-std::vector<std::string> orphaned_tables(const StoreShared& shared, uint64_t shard,
-                                         const std::vector<std::string>& names) {
+std::vector<std::string> orphaned_sstable_paths(const StoreShared& shared, uint64_t shard,
+                                                const std::vector<std::string>& names) {
   std::set<uint64_t> named;
   const ManifestState state = shared.manifest->state();
   for (const auto& [life, tablet] : state.tablets) {
@@ -43,16 +43,16 @@ std::vector<std::string> orphaned_tables(const StoreShared& shared, uint64_t sha
 
 Result<void> StoreOpener::open(const std::string& manifest_dir, const std::string& sst_dir,
                                const std::string& snap_dir) {
-  shard_ = shard_of(manifest_dir);
-  CAIRN_TRY_VOID(prepare_directories(sst_dir, snap_dir));
+  shard_ = parse_shard_number_from_dir(manifest_dir);
+  CAIRN_TRY_VOID(create_dirs_and_file_deleter(sst_dir, snap_dir));
   CAIRN_TRY_VOID(open_manifest(manifest_dir));
   const ManifestState state = store_.shared()->manifest->state();
   store_.sample_rates();
-  CAIRN_TRY_VOID(scan_sstable_directory(state));
+  CAIRN_TRY_VOID(find_orphans_and_last_number(state));
   return open_tablets(manifest_dir, state);
 }
 
-Result<void> StoreOpener::prepare_directories(const std::string& sst_dir, const std::string& snap_dir) {
+Result<void> StoreOpener::create_dirs_and_file_deleter(const std::string& sst_dir, const std::string& snap_dir) {
   const TabletStore::Environment& env = store_.env();
   const TabletStoreOptions& options = store_.options();
   StoreShared& shared = *store_.shared();
@@ -76,7 +76,7 @@ Result<void> StoreOpener::open_manifest(const std::string& manifest_dir) {
   return {};
 }
 
-Result<void> StoreOpener::scan_sstable_directory(const ManifestState& state) {
+Result<void> StoreOpener::find_orphans_and_last_number(const ManifestState& state) {
   CAIRN_ASSERT_MSG(tablets_.empty(), "no SSTable is being written yet");
   StoreShared& shared = *store_.shared();
   uint64_t last = std::max(shard_ << kShardShift, state.last_table);
@@ -86,13 +86,13 @@ Result<void> StoreOpener::scan_sstable_directory(const ManifestState& state) {
     if (number && *number >> kShardShift == shard_) last = std::max(last, *number);
   }
   shared.last_number = last;
-  orphaned_files_ = orphaned_tables(shared, shard_, names);
+  orphaned_files_ = orphaned_sstable_paths(shared, shard_, names);
   return {};
 }
 
 Result<void> StoreOpener::open_tablets(const std::string& manifest_dir, const ManifestState& state) {
   const RowFamilies& families = store_.options().families;
-  CAIRN_TRY(const StoredSums sums, store_.census().load_sums(manifest_dir));
+  CAIRN_TRY(const StoredSums sums, store_.census().load_saved_row_counts(manifest_dir));
   CAIRN_TRY(auto found, open_all_tables(*store_.shared(), *store_.env().background, state, families, filters_));
   for (size_t next = 0; const auto& [life, tablet] : state.tablets) {
     auto& [tables, damage] = found[next++];
@@ -116,7 +116,8 @@ void StoreOpener::start_cleanup() {
     store_.env().background->submit(JobPriority::kLow, [shared = store_.shared(), shard = shard_] {
       const auto names = shared->fs->list(shared->sst_dir);
       if (names)
-        std::ranges::for_each(orphaned_tables(*shared, shard, *names), [&](auto& p) { shared->deleter->add(p); });
+        std::ranges::for_each(orphaned_sstable_paths(*shared, shard, *names),
+                              [&](auto& p) { shared->deleter->add(p); });
       return false;
     });
   }

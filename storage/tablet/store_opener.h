@@ -35,10 +35,10 @@ class StoreOpener {
   void start_cleanup();
 
  private:
-  Result<void> prepare_directories(const std::string& sst_dir, const std::string& snap_dir);
+  Result<void> create_dirs_and_file_deleter(const std::string& sst_dir, const std::string& snap_dir);
   Result<void> open_manifest(const std::string& manifest_dir);
   // Finds the orphaned files, and the highest file number in use.
-  Result<void> scan_sstable_directory(const ManifestState& state);
+  Result<void> find_orphans_and_last_number(const ManifestState& state);
   Result<void> open_tablets(const std::string& manifest_dir, const ManifestState& state);
 
   StoreImpl& store_;

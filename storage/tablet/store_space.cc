@@ -69,7 +69,7 @@ uint64_t reclaimable_bytes(const TabletImpl& tablet) {
 }
 }  // namespace
 
-StoreSpace::Needs StoreSpace::needs() const {
+StoreSpace::Needs StoreSpace::compaction_and_manifest_headroom() const {
   if (needs_) return *needs_;
   Needs needs;
   for (const auto& [range, tablet] : tablets_) {
@@ -101,7 +101,7 @@ void StoreSpace::make_room_for_edit() const { (void)claim_owed(store_.env().clai
 
 void StoreSpace::hurry_deletions() const { store_.shared()->deleter->hurry(); }
 
-bool StoreSpace::on_disk_status(const DiskStatus& status) {
+bool StoreSpace::update_status_and_reclaim_space(const DiskStatus& status) {
   const bool was_full = disk_is_full();
   status_ = status;
   if (status.full != was_full) {
@@ -120,7 +120,7 @@ bool StoreSpace::on_disk_status(const DiskStatus& status) {
 // Returns by how much a full compaction would lower compaction_temp_bytes(). The node holds that space back, so
 // lowering it helps a full disk as much as deleting data. Many runs can be merged in groups, but splitting one large
 // table is possible only if it fits on the disk twice.
-uint64_t StoreSpace::avoidable_merge_bytes(const TabletImpl& tablet) const {
+uint64_t StoreSpace::headroom_saved_by_compaction(const TabletImpl& tablet) const {
   if (!disk_is_full()) return 0;
   const CompactionOptions& options = store_.options().compaction;
   const uint64_t owed = compaction_temp_bytes(tablet, options);
@@ -132,7 +132,7 @@ uint64_t StoreSpace::avoidable_merge_bytes(const TabletImpl& tablet) const {
   return free && *free >= owed ? avoidable : 0;
 }
 
-void StoreSpace::compact_most_reclaimable(uint64_t share) {
+void StoreSpace::compact_most_reclaimable(uint64_t min_gain_divisor) {
   CAIRN_ASSERT_MSG(!reclaims_, "one tablet at a time is compacted for room");
   next_check_at_ = store_.env().clock->now() + kReclaimCheckInterval;
   TabletImpl* best = nullptr;
@@ -140,24 +140,25 @@ void StoreSpace::compact_most_reclaimable(uint64_t share) {
   for (const auto& [range, tablet] : tablets_) {
     if (tablet->version()->runs.empty() || tablet->unfreezable() || !tablet->writable()) continue;
     const auto estimate_error = estimate_errors_.find(range);
-    const uint64_t seen = reclaimable_bytes(*tablet) + avoidable_merge_bytes(*tablet);
+    const uint64_t seen = reclaimable_bytes(*tablet) + headroom_saved_by_compaction(*tablet);
     const uint64_t gain = seen - std::min(seen, estimate_error == estimate_errors_.end() ? 0 : estimate_error->second);
     const std::pair rank(range != failed_, gain);
     const uint64_t least = disk_is_full() ? 0 : store_.options().memtable_bytes / kGainShareIfLow;
-    if (gain <= std::max(least, tablet->table_bytes() / share) || (best != nullptr && rank <= best_rank)) continue;
+    if (gain <= std::max(least, tablet->table_bytes() / min_gain_divisor) || (best != nullptr && rank <= best_rank))
+      continue;
     best = tablet.get();
     best_rank = rank;
   }
   if (best == nullptr) return;
   reclaims_ = true;
   deletions_before_ = best->stats().deletions;
-  merge_bytes_before_ = avoidable_merge_bytes(*best);
+  merge_bytes_before_ = headroom_saved_by_compaction(*best);
   best->compact([this, range = best->range(), alive = store_.alive()](const Result<void>& result) {
-    if (!alive.expired()) on_compaction_done(range, result.has_value());
+    if (!alive.expired()) finish_space_reclaim(range, result.has_value());
   });
 }
 
-void StoreSpace::on_compaction_done(RangeId range, bool succeeded) {
+void StoreSpace::finish_space_reclaim(RangeId range, bool succeeded) {
   CAIRN_ASSERT(reclaims_);
   reclaims_ = false;
   failed_ = succeeded ? std::nullopt : std::optional(range);
@@ -166,7 +167,7 @@ void StoreSpace::on_compaction_done(RangeId range, bool succeeded) {
   if (const TabletImpl* tablet = store_.find_impl(range); succeeded && tablet != nullptr) {
     const uint64_t left = reclaimable_bytes(*tablet);
     const uint64_t later = (tablet->stats().deletions - deletions_before_) * mean_row_bytes(*tablet->version());
-    const uint64_t debt = avoidable_merge_bytes(*tablet);
+    const uint64_t debt = headroom_saved_by_compaction(*tablet);
     estimate_errors_[range] = left - std::min(left, later) + (debt < merge_bytes_before_ ? 0 : debt);
   }
   for (const auto& [id, other] : tablets_) other->maybe_compact();  // Start the compactions that waited for this one.

@@ -38,10 +38,10 @@ class StoreSpace {
       : store_(store), tablets_(tablets), is_changing_(std::move(is_changing)) {}
 
   // The node calls the next three functions.
-  Needs needs() const;  // The result is cached until the set of SSTables changes.
+  Needs compaction_and_manifest_headroom() const;  // The result is cached until the set of SSTables changes.
   // Call this several times a second. While space is low, it fully compacts one tablet at a time, starting with the one
   // that frees the most. On a full disk, regular compactions pause. Returns whether such a full compaction is running.
-  bool on_disk_status(const DiskStatus& status);
+  bool update_status_and_reclaim_space(const DiskStatus& status);
   // Deletes the files of a stale tablet, with one durable manifest edit. The tablet then serves nothing until a
   // snapshot is installed, and is empty after a restart. Fails with kUnavailable during a split, merge or snapshot
   // installation.
@@ -57,9 +57,9 @@ class StoreSpace {
   void tables_changed() { needs_.reset(); }
 
  private:
-  uint64_t avoidable_merge_bytes(const TabletImpl& tablet) const;
-  void compact_most_reclaimable(uint64_t share);
-  void on_compaction_done(RangeId range, bool succeeded);
+  uint64_t headroom_saved_by_compaction(const TabletImpl& tablet) const;
+  void compact_most_reclaimable(uint64_t min_gain_divisor);
+  void finish_space_reclaim(RangeId range, bool succeeded);
 
   StoreImpl& store_;
   const Tablets& tablets_;
@@ -67,7 +67,7 @@ class StoreSpace {
   mutable std::optional<Needs> needs_;
   std::optional<DiskStatus> status_;
   bool reclaims_ = false;
-  // The tablet's deletion count and avoidable_merge_bytes() when its compaction began.
+  // The tablet's deletion count and headroom_saved_by_compaction() when its compaction began.
   uint64_t deletions_before_ = 0, merge_bytes_before_ = 0;
   Instant next_check_at_ = 0;
   // The bytes that each tablet still appeared able to free right after its compaction. They are subtracted from later

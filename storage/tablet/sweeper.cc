@@ -20,7 +20,7 @@ constexpr uint32_t kSweepRounds = 3;
 constexpr uint64_t kAllDoubted = uint64_t{1} << 56;
 
 // Estimates the bytes under a prefix from the table indexes, accurate to one block per table.
-uint64_t bytes_under(const Version& version, const std::string& prefix) {
+uint64_t estimate_bytes_under_prefix(const Version& version, const std::string& prefix) {
   const std::string behind = behind_prefix(prefix);
   uint64_t bytes = 0;
   for (const Run& run : version.runs) {
@@ -44,7 +44,7 @@ void Sweeper::begin() {
   const auto has_tombstones = [](const SstableInfo& info) { return info.tombstones > 0; };
   if (runs.empty() || (runs.size() == 1 && std::ranges::none_of(runs.front().infos, has_tombstones))) return;
   maybe_obsolete_ = maybe_obsolete_by_prefixes_ = kAllDoubted;
-  start_timer();
+  schedule_garbage_check();
 }
 
 void Sweeper::removed_prefix(std::string_view prefix) {
@@ -55,13 +55,13 @@ void Sweeper::removed_prefix(std::string_view prefix) {
 void Sweeper::passed(uint64_t deleted_rows) {
   if (deleted_rows < kPassedMin) return;
   recent_.passed += deleted_rows;
-  start_timer();
+  schedule_garbage_check();
 }
 
-void Sweeper::start_timer() {
+void Sweeper::schedule_garbage_check() {
   if ((tablet_.version()->runs.empty() && recent_.passed == 0) || std::exchange(armed_, true)) return;
   tablet_.store().env().loop->run_after(kSweepLookEvery, [weak = std::weak_ptr(self_)] {
-    if (const auto self = weak.lock()) (*self)->on_timer();
+    if (const auto self = weak.lock()) (*self)->check_garbage_and_maybe_sample();
   });
 }
 
@@ -75,7 +75,7 @@ void Sweeper::estimate_obsolete_bytes(const Recent& recent) {
   }
   const uint64_t memtable_bytes = tablet_.store().options().memtable_bytes;
   uint64_t under = recent.prefix_bytes > kNotedPrefixBytes ? memtable_bytes : 0;
-  for (const std::string& prefix : recent.prefixes) under += bytes_under(version, prefix);
+  for (const std::string& prefix : recent.prefixes) under += estimate_bytes_under_prefix(version, prefix);
   // Rows under a deleted prefix may also be in a memtable that is being flushed.
   if (!recent.prefixes.empty() && tablet_.view().memtables.size() > 1) maybe_obsolete_ += memtable_bytes;
   maybe_obsolete_by_prefixes_ += under;
@@ -84,7 +84,7 @@ void Sweeper::estimate_obsolete_bytes(const Recent& recent) {
   passed_ += recent.passed;
 }
 
-void Sweeper::on_timer() {
+void Sweeper::check_garbage_and_maybe_sample() {
   CAIRN_ASSERT_MSG(armed_, "one timer runs at a time");
   armed_ = false;
   const Recent recent = std::exchange(recent_, {});
@@ -118,7 +118,7 @@ void Sweeper::on_timer() {
     maybe_obsolete_by_prefixes_ = 0;
     return start_sampling_job(true, options.memtable_bytes);
   }
-  if (busy) start_timer();
+  if (busy) schedule_garbage_check();
 }
 
 void Sweeper::start_sampling_job(bool busy, uint64_t gain_min) {
@@ -128,14 +128,14 @@ void Sweeper::start_sampling_job(bool busy, uint64_t gain_min) {
   auto step = [job = std::make_shared<SampleJob>(tablet_.version()), busy, gain_min, life = tablet_.life(),
                loop = store.env().loop, weak = std::weak_ptr(self_)]() -> PacedSlice {
     if (weak.expired()) return {};
-    const PacedSlice slice = job->step();
+    const PacedSlice slice = job->sample_next_table();
     if (slice.more) return slice;
     loop->post([job, busy, gain_min, life, weak] {
       const auto self = weak.lock();
       if (!self) return;
       (*self)->sampling_ = false;
-      if ((*self)->tablet_.life() == life) (*self)->on_samples_done(*job, busy, gain_min);
-      if ((*self)->chosen_.empty()) (*self)->start_timer();
+      if ((*self)->tablet_.life() == life) (*self)->choose_tables_to_rewrite(*job, busy, gain_min);
+      if ((*self)->chosen_.empty()) (*self)->schedule_garbage_check();
     });
     return slice;
   };
@@ -161,15 +161,15 @@ bool Sweeper::mark_rows_hidden_by_memtables(TableSample& sample) const {
   return hides;
 }
 
-void Sweeper::on_samples_done(SampleJob& job, bool busy, uint64_t gain_min) {
+void Sweeper::choose_tables_to_rewrite(SampleJob& job, bool busy, uint64_t gain_min) {
   CAIRN_ASSERT_MSG(chosen_.empty(), "tables were chosen while samples were drawn");
   if (tablet_.unfit()) return;
   if (job.error) return tablet_.report_corruption(*job.error);
   bool needs_flush = false;
   for (TableSample& sample : job.samples) {
     const bool by_memtables = mark_rows_hidden_by_memtables(sample);
-    if (!is_worth_a_sweep(sample, busy, tablet_.store().options().compaction.space)) continue;
-    const uint64_t gone = sample.bytes_from(RowFate::kOverwritten);
+    if (!has_enough_garbage_to_rewrite(sample, busy, tablet_.store().options().compaction.space)) continue;
+    const uint64_t gone = sample.estimate_obsolete_bytes(RowFate::kOverwritten);
     chosen_.push_back({sample.table, sample.bytes - gone, gone});
     needs_flush = needs_flush || by_memtables;
   }
@@ -190,9 +190,9 @@ void Sweeper::on_samples_done(SampleJob& job, bool busy, uint64_t gain_min) {
 std::optional<CompactionPlan> Sweeper::pick(const LsmView& view) {
   if (chosen_.empty() || tablet_.flushed().index < flush_awaited_) return std::nullopt;
   for (; !chosen_.empty(); chosen_.pop_back()) {
-    if (auto plan = plan_sweep(view, chosen_.back().table, chosen_.back().bytes_left)) return plan;
+    if (auto plan = plan_garbage_rewrite_of_table(view, chosen_.back().table, chosen_.back().bytes_left)) return plan;
   }
-  start_timer();
+  schedule_garbage_check();
   return std::nullopt;
 }
 

@@ -31,7 +31,7 @@ class Sweeper {
   void wrote(uint64_t rows, uint64_t bytes) {
     recent_.rows += rows;
     recent_.bytes += bytes;
-    if (!armed_) start_timer();
+    if (!armed_) schedule_garbage_check();
   }
   void removed() {
     ++recent_.deletions;
@@ -40,7 +40,7 @@ class Sweeper {
   // Returns the number of point deletions since the tablet was opened.
   uint64_t deletions() const { return deletions_; }
   void removed_prefix(std::string_view prefix);
-  void flushed() { start_timer(); }
+  void flushed() { schedule_garbage_check(); }
   void passed(uint64_t deleted_rows);  // Records that a read had to skip deleted rows.
 
   std::optional<CompactionPlan> pick(const LsmView& view);
@@ -56,11 +56,11 @@ class Sweeper {
     uint64_t table = 0, bytes_left = 0, bytes_gone = 0;
   };
 
-  void start_timer();
-  void on_timer();
+  void schedule_garbage_check();
+  void check_garbage_and_maybe_sample();
   void estimate_obsolete_bytes(const Recent& recent);
   void start_sampling_job(bool busy, uint64_t gain_min);
-  void on_samples_done(SampleJob& job, bool busy, uint64_t gain_min);
+  void choose_tables_to_rewrite(SampleJob& job, bool busy, uint64_t gain_min);
   bool mark_rows_hidden_by_memtables(TableSample& sample) const;
   uint64_t min_bytes_to_free() const;
 

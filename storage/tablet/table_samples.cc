@@ -12,22 +12,22 @@ namespace {
 constexpr uint64_t kDrawsPerTable = 48;
 
 // Larger rows are drawn more often.
-uint32_t pick_row_weighted_by_size(const Block& block, uint64_t chance) {
+uint32_t pick_row_weighted_by_size(const Block& block, uint64_t random_value) {
   const auto weight = [&](uint32_t slot) { return 1 + block.suffix(slot).size() + block.value(slot).size(); };
   uint64_t all = 0;
   for (uint32_t slot = 0; slot < block.rows(); ++slot) all += weight(slot);
   uint32_t slot = 0;
-  for (uint64_t left = chance % std::max<uint64_t>(all, 1); left >= weight(slot); ++slot) left -= weight(slot);
+  for (uint64_t left = random_value % std::max<uint64_t>(all, 1); left >= weight(slot); ++slot) left -= weight(slot);
   return slot;
 }
 }  // namespace
 
-uint64_t TableSample::bytes_from(RowFate least) const {
-  const auto count = std::ranges::count_if(rows, [&](const Drawn& row) { return row.fate >= least; });
+uint64_t TableSample::estimate_obsolete_bytes(RowFate min_fate) const {
+  const auto count = std::ranges::count_if(rows, [&](const Drawn& row) { return row.fate >= min_fate; });
   return rows.empty() ? 0 : bytes * static_cast<uint64_t>(count) / rows.size();
 }
 
-PacedSlice SampleJob::step() {
+PacedSlice SampleJob::sample_next_table() {
   if (run_ == version_->runs.size()) {
     version_.reset();  // Do not keep obsolete SSTables on disk.
     return {};
@@ -85,10 +85,10 @@ Result<uint64_t> SampleJob::sample_table(const Run& run, size_t index) {
   return bytes + newer.bytes_read();
 }
 
-bool is_worth_a_sweep(const TableSample& sample, bool busy, const SpaceOptions& options) {
-  const uint64_t gone = sample.bytes_from(busy ? RowFate::kPrefixDeleted : RowFate::kOverwritten);
+bool has_enough_garbage_to_rewrite(const TableSample& sample, bool busy, const SpaceOptions& options) {
+  const uint64_t gone = sample.estimate_obsolete_bytes(busy ? RowFate::kPrefixDeleted : RowFate::kOverwritten);
   if (gone > 0 && 2 * gone >= sample.bytes) return true;
-  const auto deleted = static_cast<double>(sample.bytes_from(RowFate::kDeleted));
+  const auto deleted = static_cast<double>(sample.estimate_obsolete_bytes(RowFate::kDeleted));
   return !busy && deleted > options.rewrite_share * static_cast<double>(sample.bytes);
 }
 

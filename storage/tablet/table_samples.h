@@ -22,14 +22,15 @@ struct TableSample {
   uint64_t bytes = 0;
   std::vector<Drawn> rows;
 
-  uint64_t bytes_from(RowFate least) const;  // Estimates the bytes of the rows whose RowFate is at least `least`.
+  // Estimates the bytes of the rows whose RowFate is at least `min_fate`.
+  uint64_t estimate_obsolete_bytes(RowFate min_fate) const;
 };
 
 // Draws rows from every table of a version. Thread safety: any thread, but one at a time.
 class SampleJob {
  public:
   explicit SampleJob(std::shared_ptr<const Version> version) : version_(std::move(version)) {}
-  PacedSlice step();  // Samples one table.
+  PacedSlice sample_next_table();  // Samples one table.
 
   std::vector<TableSample> samples;
   std::optional<Error> error;
@@ -43,6 +44,6 @@ class SampleJob {
 
 // Whether enough of the table is obsolete to rewrite it. For a `busy` tablet only prefix deletions count, because
 // regular compactions will remove the rest.
-bool is_worth_a_sweep(const TableSample& sample, bool busy, const SpaceOptions& options);
+bool has_enough_garbage_to_rewrite(const TableSample& sample, bool busy, const SpaceOptions& options);
 
 }  // namespace cairn::storage

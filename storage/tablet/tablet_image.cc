@@ -6,11 +6,11 @@
 
 namespace cairn::storage {
 
-std::unique_ptr<PinnedRows> TabletImage::rows() const {
+std::unique_ptr<PinnedRows> TabletImage::make_row_reader() const {
   return std::make_unique<PinnedRows>(ReadView{{}, version_}, EmptyStretches(), 0, std::nullopt);
 }
 
-std::vector<TabletImage::File> TabletImage::files() const {
+std::vector<TabletImage::File> TabletImage::sstable_files() const {
   std::vector<File> files;
   for (const auto& [info, table] : tables_of(*version_))
     files.push_back({table->path(), table->path().substr(table->path().rfind('/') + 1), table->file_bytes()});
@@ -25,10 +25,10 @@ Result<void> TabletImage::verify_file(size_t file) const {
   return {};
 }
 
-std::string TabletImage::manifest(std::span<const uint64_t> hashes) const {
+std::string TabletImage::encode_manifest(std::span<const uint64_t> hashes) const {
   const Tables tables = tables_of(*version_);
   std::vector<SnapshotTable> described;
-  for (const File& file : files()) {
+  for (const File& file : sstable_files()) {
     SnapshotTable& table = described.emplace_back();
     table.info = tables[described.size() - 1].first;
     table.file = {file.name, file.bytes, hashes[described.size() - 1]};

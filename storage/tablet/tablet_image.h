@@ -25,17 +25,17 @@ class TabletImage {
   const AppliedPosition& position() const { return position_; }
   const std::shared_ptr<const Version>& version() const { return version_; }
   const std::string& state() const { return state_; }
-  std::unique_ptr<PinnedRows> rows() const;
+  std::unique_ptr<PinnedRows> make_row_reader() const;
 
   struct File {
     std::string path;  // A path is never reused for other content while the process runs.
     std::string name;  // The file's name in a snapshot directory.
     uint64_t bytes = 0;
   };
-  std::vector<File> files() const;
+  std::vector<File> sstable_files() const;
   Result<void> verify_file(size_t file) const;  // Reads a file from disk and verifies all its blocks.
   // As Checkpoint::manifest. `hashes`: the FileHash of each file.
-  std::string manifest(std::span<const uint64_t> hashes) const;
+  std::string encode_manifest(std::span<const uint64_t> hashes) const;
 
  private:
   FileSystem& fs_;

@@ -17,11 +17,11 @@ constexpr uint64_t kWritesPerRow = 4;
 void assign_successor_key(std::string& end, std::string_view key) { end.assign(key).push_back('\0'); }
 }  // namespace
 
-std::optional<Stretch> EmptyStretches::find_at_or_next(std::string_view key, bool back) const {
+std::optional<Stretch> EmptyStretches::find_at_or_next(std::string_view key, bool reverse) const {
   auto at = by_begin_.upper_bound(key);
-  if (at != by_begin_.begin() && (back || key < std::prev(at)->second.end)) {
+  if (at != by_begin_.begin() && (reverse || key < std::prev(at)->second.end)) {
     --at;
-  } else if (back || at == by_begin_.end()) {
+  } else if (reverse || at == by_begin_.end()) {
     return std::nullopt;
   }
   return Stretch{at->first, at->second.end};
@@ -46,7 +46,7 @@ void EmptyStretches::add(Stretch stretch) {
   rows_ += stretch.rows;
   unused_writes_ = 0;
   insert(std::move(stretch.begin), {std::move(stretch.end), ++uses_});
-  if (bytes_ > kBytesMax) shrink();
+  if (bytes_ > kBytesMax) evict_least_recently_used();
 }
 
 void EmptyStretches::forget() {
@@ -55,7 +55,7 @@ void EmptyStretches::forget() {
   ++epoch_;
 }
 
-void EmptyStretches::split_at(std::string_view key) {
+void EmptyStretches::exclude_written_key(std::string_view key) {
   if (++unused_writes_ > kUnusedWritesMin + kWritesPerRow * rows_) return forget();
   auto at = by_begin_.upper_bound(key);
   if (at == by_begin_.begin() || key >= (--at)->second.end) return;
@@ -65,7 +65,7 @@ void EmptyStretches::split_at(std::string_view key) {
   assign_successor_key(behind, key);
   if (begin < key) insert(std::move(begin), {std::string(key), upper.used});
   if (behind < upper.end) insert(std::move(behind), std::move(upper));
-  if (bytes_ > kBytesMax) shrink();
+  if (bytes_ > kBytesMax) evict_least_recently_used();
 }
 
 void EmptyStretches::insert(std::string begin, Entry entry) {
@@ -79,7 +79,7 @@ EmptyStretches::Entries::iterator EmptyStretches::erase(Entries::iterator at) {
 }
 
 // Evicts the least recently used stretches. Among the pieces of one stretch, narrow ones go first.
-void EmptyStretches::shrink() {
+void EmptyStretches::evict_least_recently_used() {
   std::vector<Entries::iterator> order;
   order.reserve(by_begin_.size());
   for (auto at = by_begin_.begin(); at != by_begin_.end(); ++at) order.push_back(at);
@@ -96,48 +96,48 @@ StretchFinder::StretchFinder(const EmptyStretches& known, Sees sees, uint64_t pa
       passed_max_(passed_max),
       rows_min_(std::clamp<uint64_t>(passed_max / 4, 1, kRowsMin)) {}
 
-void StretchFinder::begin(bool back) {
-  close();
-  back_ = back;
+void StretchFinder::begin(bool reverse) {
+  finish_current_empty_range();
+  back_ = reverse;
   looked_ahead_ = false;
 }
 
-const Stretch* StretchFinder::visit_key(std::string_view key, bool deleted) {
-  const Stretch* known = deleted || asks_always_ ? known_at(key) : nullptr;
+const Stretch* StretchFinder::track_key_and_find_skip(std::string_view key, bool deleted) {
+  const Stretch* known = deleted || asks_always_ ? known_empty_range_at(key) : nullptr;
   if (deleted) ++passed_;
   // A scan without the newest memtable reports only keys that it has visited, because the caller must verify them
   // against newer writes.
   if (!deleted || (known != nullptr && asks_always_)) {
-    close();
+    finish_current_empty_range();
     return known;
   }
-  extend(key);
+  extend_current_empty_range(key);
   if (known == nullptr) return nullptr;
   (back_ ? present_.begin : present_.end) = back_ ? known->begin : known->end;
   leapt_ = true;
   return known;
 }
 
-const Stretch* StretchFinder::known_at(std::string_view key) {
+const Stretch* StretchFinder::known_empty_range_at(std::string_view key) {
   if (!std::exchange(looked_ahead_, true) || (ahead_ && (back_ ? key < ahead_->begin : key >= ahead_->end)))
     ahead_ = known_.find_at_or_next(key, back_);
   return ahead_ && key >= ahead_->begin && key < ahead_->end ? &*ahead_ : nullptr;
 }
 
-void StretchFinder::extend(std::string_view key) {
+void StretchFinder::extend_current_empty_range(std::string_view key) {
   const bool first = present_.rows++ == 0;
   if (first || back_) present_.begin = key;
   if (first || !back_) assign_successor_key(present_.end, key);
 }
 
-void StretchFinder::close() {
+void StretchFinder::finish_current_empty_range() {
   if ((leapt_ || present_.rows >= rows_min_) && found_.size() < kFoundMax) found_.push_back(present_);
   present_.rows = 0;
   leapt_ = false;
 }
 
 std::vector<Stretch> StretchFinder::take_found() {
-  close();
+  finish_current_empty_range();
   return std::exchange(found_, {});
 }
 

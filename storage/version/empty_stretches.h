@@ -27,12 +27,12 @@ class EmptyStretches {
   bool empty() const { return by_begin_.empty(); }
   size_t bytes() const { return bytes_; }
   // Returns the stretch that contains the key, or else the next one in scan direction.
-  std::optional<Stretch> find_at_or_next(std::string_view key, bool back) const;
+  std::optional<Stretch> find_at_or_next(std::string_view key, bool reverse) const;
   void copy_under(std::string_view prefix, EmptyStretches& to) const;
 
   void add(Stretch stretch);
   void written(std::string_view key) {
-    if (!by_begin_.empty()) split_at(key);
+    if (!by_begin_.empty()) exclude_written_key(key);
   }
   // Drops all stretches, after rows were added without written(). It starts a new epoch, which invalidates what running
   // scans find.
@@ -46,10 +46,10 @@ class EmptyStretches {
   };
   using Entries = std::map<std::string, Entry, std::less<>>;
 
-  void split_at(std::string_view key);
+  void exclude_written_key(std::string_view key);
   void insert(std::string begin, Entry entry);
   Entries::iterator erase(Entries::iterator at);
-  void shrink();
+  void evict_least_recently_used();
 
   Entries by_begin_;  // The stretches, keyed by their first key.
   size_t bytes_ = 0;
@@ -70,10 +70,10 @@ class StretchFinder {
   // `known` outlives the finder, and may grow meanwhile. The walk is `exhausted` after `passed_max` deleted rows.
   StretchFinder(const EmptyStretches& known, Sees sees, uint64_t passed_max = ~uint64_t{0});
 
-  void begin(bool back);  // Call this after every seek.
+  void begin(bool reverse);  // Call this after every seek.
   // Reports the scan's next key. Returns a stretch that the scan should skip, or null.
   const Stretch* meet(std::string_view key, bool deleted) {
-    return deleted || present_.rows > 0 || asks_always_ ? visit_key(key, deleted) : nullptr;
+    return deleted || present_.rows > 0 || asks_always_ ? track_key_and_find_skip(key, deleted) : nullptr;
   }
 
   uint64_t passed() const { return passed_; }
@@ -81,10 +81,10 @@ class StretchFinder {
   std::vector<Stretch> take_found();
 
  private:
-  const Stretch* visit_key(std::string_view key, bool deleted);
-  const Stretch* known_at(std::string_view key);
-  void extend(std::string_view key);
-  void close();
+  const Stretch* track_key_and_find_skip(std::string_view key, bool deleted);
+  const Stretch* known_empty_range_at(std::string_view key);
+  void extend_current_empty_range(std::string_view key);
+  void finish_current_empty_range();
 
   const EmptyStretches& known_;
   const bool asks_always_;

@@ -16,7 +16,7 @@ struct OptionalFilters {
   uint64_t bytes;
 };
 
-std::vector<OptionalFilters> optional_filters(std::span<const RunMemory> runs) {
+std::vector<OptionalFilters> list_evictable_filters(std::span<const RunMemory> runs) {
   std::vector<OptionalFilters> optional;
   uint64_t tree_bytes = 0;
   for (size_t newest = 0, oldest = 0; oldest < runs.size(); ++oldest) {
@@ -35,11 +35,11 @@ std::vector<OptionalFilters> optional_filters(std::span<const RunMemory> runs) {
 }
 }  // namespace
 
-FilterChoice choose_filters(std::span<const RunMemory> runs, uint64_t bytes_max) {
+FilterChoice choose_filters_within_budget(std::span<const RunMemory> runs, uint64_t bytes_max) {
   CAIRN_ASSERT(runs.empty() || runs.back().is_oldest);
   FilterChoice choice{std::vector<bool>(runs.size(), true)};
   for (const RunMemory& run : runs) choice.all_bytes += run.index_bytes + run.filter_bytes;
-  std::vector<OptionalFilters> optional = optional_filters(runs);
+  std::vector<OptionalFilters> optional = list_evictable_filters(runs);
   choice.least_bytes = choice.all_bytes;
   for (const OptionalFilters& filters : optional) choice.least_bytes -= filters.bytes;
   if (choice.all_bytes <= bytes_max - bytes_max / kSpareShare) return choice;

@@ -27,6 +27,6 @@ struct FilterChoice {
 // three needless blocks. To avoid thrashing, filters are reloaded only if an eighth of the limit stays free.
 //
 // Invariant: the indexes and the held filters take at most the larger of `bytes_max` and `least_bytes`.
-FilterChoice choose_filters(std::span<const RunMemory> runs, uint64_t bytes_max);
+FilterChoice choose_filters_within_budget(std::span<const RunMemory> runs, uint64_t bytes_max);
 
 }  // namespace cairn::storage

@@ -24,14 +24,15 @@ bool OlderRuns::may_hold(std::string_view key) const {
 bool OlderRuns::may_hold_prefix(std::string_view prefix) {
   const PrefixProbe probe(prefix, version_->families);
   for (size_t i = 0; i < runs_.size(); ++i) {
-    if (probe.any_table(runs_[i], [&](const Sstable& table) { return table_may_hold(table, prefix, last_[i]); }))
+    if (probe.any_table(runs_[i],
+                        [&](const Sstable& table) { return table_may_contain_prefix(table, prefix, last_[i]); }))
       return true;
   }
   return false;
 }
 
 // A read error counts as "may hold", which merely keeps a tombstone. Reads and scrubs report the corruption.
-bool OlderRuns::table_may_hold(const Sstable& table, std::string_view prefix, LastBlock& last) {
+bool OlderRuns::table_may_contain_prefix(const Sstable& table, std::string_view prefix, LastBlock& last) {
   const uint32_t ordinal = table.block_for(prefix);
   if (ordinal == table.blocks()) return false;
   if (table.separator(ordinal).starts_with(prefix)) return true;

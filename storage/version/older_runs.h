@@ -27,7 +27,7 @@ class OlderRuns {
     BlockPlace place;
     std::shared_ptr<const Block> block;  // Null: it could not be read.
   };
-  bool table_may_hold(const Sstable& table, std::string_view prefix, LastBlock& last);
+  bool table_may_contain_prefix(const Sstable& table, std::string_view prefix, LastBlock& last);
 
   std::shared_ptr<const Version> version_;
   std::span<const Run> runs_;

@@ -26,7 +26,7 @@ void prefetch_filters(ComingRow& row, const Version& version) {
   }
 }
 
-const Block* block_of_row(const ComingRow& row, BlockCache& cache) {
+const Block* find_cached_block_of_row(const ComingRow& row, BlockCache& cache) {
   for (const auto& [table, filter] : row.tables) {
     if (!filter->may_contain(row.hash)) continue;
     const uint32_t ordinal = table->block_for(row.key);
@@ -50,7 +50,7 @@ void prefetch_rows(std::span<const std::string> row_keys, const Memtable& memtab
     prefetch_filters(row, version);
   }
   for (ComingRow& row : rows) {
-    row.block = block_of_row(row, cache);
+    row.block = find_cached_block_of_row(row, cache);
     __builtin_prefetch(row.block);
   }
   for (const ComingRow& row : rows) {

@@ -41,7 +41,7 @@ class LargeDirectory {
     put(cluster_row_key(), cluster.encode());
     for (uint32_t i = 0; i < nodes; ++i) add_node();
     for (uint32_t i = 0; i < kKeyspaces; ++i) add_keyspace(KeyspaceId{i}, nodes);
-    apply(planner_.rows_of({}, facts_));  // These are the slot maps.
+    apply(planner_.encode_change_with_slot_maps({}, facts_));  // These are the slot maps.
   }
 
   void add_node() {
@@ -75,7 +75,7 @@ class LargeDirectory {
       }
     }
     PlannedStep step;
-    const double plan_ms = milliseconds_of([&] { step = planner_.next(facts_); });
+    const double plan_ms = milliseconds_of([&] { step = planner_.plan_next_step(facts_); });
     const SystemRows written = std::holds_alternative<SystemRows>(step) ? std::get<SystemRows>(step) : SystemRows();
     const double apply_ms = milliseconds_of([&] { apply(written); });
     size_t bytes = 0;

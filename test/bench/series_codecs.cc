@@ -71,7 +71,7 @@ bool measure_codec(const std::string& set, const std::vector<Samples>& blocks, C
   const double encoding = speed_of(samples, [&] {
     for (size_t i = 0; i < blocks.size(); ++i) {
       sealed[i].clear();
-      append_block(sealed[i], blocks[i], codec);
+      append_encoded_sample_block(sealed[i], blocks[i], codec);
     }
   });
   Samples scratch;

@@ -13,8 +13,9 @@ namespace {
 using fuzz::check;
 
 std::string verdict(const User& user, Argv command) {
-  const auto denial = command.empty() ? std::nullopt : find_denial(user.selectors, look_up(command), AccessContext(1));
-  return denial ? denial->dry_run_reply() : "";
+  const auto denial =
+      command.empty() ? std::nullopt : find_command_acl_denial(user.selectors, look_up(command), AccessContext(1));
+  return denial ? denial->acl_dryrun_text() : "";
 }
 
 void check_input(std::string_view input) {
@@ -30,11 +31,11 @@ void check_input(std::string_view input) {
   if (!table.set_user("u", rules, Role::kNone, kBuildLevel))
     return check(table.find("u") == nullptr, "a refusal makes a user");
   const UserTable::Pointer user = table.find("u"), stored = UserTable::decode(table.encode()).find("u");
-  const Words words = user->words({});
+  const Words words = user->to_rule_strings({});
   const std::vector<std::string_view> printed(words.begin(), words.end());
   check(table.set_user("again", printed, Role::kNone, kBuildLevel).has_value(), "printed rules are refused");
   for (const UserTable::Pointer& other : {stored, table.find("again")}) {
-    check(other != nullptr && other->words({}) == words, "a user does not come back");
+    check(other != nullptr && other->to_rule_strings({}) == words, "a user does not come back");
     check(verdict(*other, command) == verdict(*user, command), "a user who has come back has other rights");
   }
 }

@@ -21,7 +21,7 @@ std::vector<Words> commands_of(std::string_view input) {
   if (gap != std::string_view::npos) {
     std::string payload(input.substr(gap + 2));
     put_u16(payload, 10);
-    put_u64(payload, server::rdb::checksum(payload));
+    put_u64(payload, server::rdb::compute_crc64(payload));
     commands.push_back({"RESTORE", "{c}a", "0", payload});
     // These payloads build on what the key holds, so they also follow the other commands.
     const auto first = static_cast<uint8_t>(payload[0]);

@@ -77,7 +77,7 @@ void request(const Router& router, const HttpGuard& guard, const HttpParser::val
 
 void remote_body(std::string_view body) {
   for (const auto version : {prometheus::WriteVersion::kOne, prometheus::WriteVersion::kTwo}) {
-    const auto write = prometheus::decode_write(body, version);
+    const auto write = prometheus::decode_remote_write_request(body, version);
     if (!write) continue;
     uint64_t samples = write->refusals.samples;
     for (const series::SampleBatch& sample_batch : write->sample_batches) {
@@ -87,7 +87,8 @@ void remote_body(std::string_view body) {
     }
     check(samples == write->samples, "a sample is neither stored nor refused");
   }
-  for (const series::Search& search : prometheus::decode_read(body).value_or(std::vector<series::Search>()))
+  for (const series::Search& search :
+       prometheus::decode_remote_read_request(body).value_or(std::vector<series::Search>()))
     check(series::Reading::decode(search.reading.encode()).has_value(), "a query that no range could read");
 }
 }  // namespace

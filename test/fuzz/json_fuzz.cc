@@ -42,7 +42,7 @@ bool replace(Pieces& pieces, std::span<const Step> steps, const Parsed& value, s
   PieceSource source(work, pieces);
   const Head head = Head::decode(pieces.head).value();
   std::vector<Edit> edits;
-  visit_matches(source, value_of(head.root), steps, [&](const Value& /*match*/, const Place& place) {
+  visit_matches(source, decode_json_value(head.root), steps, [&](const Value& /*match*/, const Place& place) {
     edits.push_back(Edit::replacement(place, value.bytes));
     return edits.size() < 100;
   });
@@ -58,14 +58,14 @@ bool replace(Pieces& pieces, std::span<const Step> steps, const Parsed& value, s
 std::string printed(const Pieces& pieces) {
   WorkBudget work;
   PieceSource source(work, pieces);
-  return text_of(source, value_of(Head::decode(pieces.head).value().root));
+  return to_json_text(source, decode_json_value(Head::decode(pieces.head).value().root));
 }
 
 void walk_damaged(std::string_view bytes) {
   Pieces pieces{std::string(2, '\0').append(bytes), {{0, std::string(bytes)}}};
   WorkBudget work(20'000);
   PieceSource source(work, pieces);
-  if (const auto head = Head::decode(pieces.head)) text_of(source, value_of(head->root));
+  if (const auto head = Head::decode(pieces.head)) to_json_text(source, decode_json_value(head->root));
 }
 
 void check_lines(std::string_view bytes) {
@@ -75,12 +75,12 @@ void check_lines(std::string_view bytes) {
     bytes.remove_prefix(std::min(bytes.size(), line.size() + 1));
     return line;
   };
-  const Result<Parsed> document = parse_text(next_line());
+  const Result<Parsed> document = parse_json_text(next_line());
   const Result<Path> path = Path::parse(next_line());
-  const Result<Parsed> value = parse_text(bytes);
+  const Result<Parsed> value = parse_json_text(bytes);
   Pieces whole, tiny;
   if (!document || !replace(whole, {}, *document, kLargePiece) || !replace(tiny, {}, *document, 5)) return;
-  const Result<Parsed> again = parse_text(printed(tiny));
+  const Result<Parsed> again = parse_json_text(printed(tiny));
   check(again && again->bytes == document->bytes, "the printed text reads back as another value");
   if (path && value && replace(whole, path->steps, *value, kLargePiece) && replace(tiny, path->steps, *value, 5))
     check(printed(whole) == printed(tiny), "the size of the pieces changes the result");

@@ -41,7 +41,8 @@ std::string run_checked(std::string_view text, std::string_view function, std::s
   RespWriter reply(out, argument.size() % 2 == 0 ? 2 : 3);
   const lua::Words words(&argument, 1);
   size_t length = 0;
-  if (lua::run({text, lua::sha1_hex(text), function}, words, words, host, reply) == lua::Outcome::kStopped) {
+  if (lua::run_lua_program({text, lua::sha1_hex(text), function}, words, words, host, reply) ==
+      lua::Outcome::kStopped) {
     check(out.empty(), "a stopped run wrote something");
   } else {
     check(reply_length(out, length) == ReplyState::kComplete && length == out.size(), "not one whole reply");
@@ -52,8 +53,9 @@ std::string run_checked(std::string_view text, std::string_view function, std::s
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view input(reinterpret_cast<const char*>(data), size);
-  if (lua::check_script(input)) run_checked(input, {}, input);
-  if (const auto library = lua::check_library(input)) run_checked(input, library->functions[0].name, input);
+  if (lua::compile_script_and_get_flags(input)) run_checked(input, {}, input);
+  if (const auto library = lua::load_library_for_validation(input))
+    run_checked(input, library->functions[0].name, input);
   run_checked(kDecoders, {}, input);
   check(run_checked(kWitness, {}, {}) == "$24\r\n[\"A\",0.33333333333333,1]\r\n", "a run left something behind");
   return 0;

@@ -49,7 +49,8 @@ void decode_all(std::string_view payload) {
   const NotesFrame notes = NotesFrame::decode(payload).value_or(NotesFrame());
   for (const Note& note : notes.notes) {
     merge_with_others(note.body);
-    if (const auto marks = decode_marks(note.key)) check(decode_marks(encode_marks(*marks)) == marks, "marks");
+    if (const auto marks = decode_node_sequence_marks(note.key))
+      check(decode_node_sequence_marks(encode_node_sequence_marks(*marks)) == marks, "marks");
     if (const auto rows = decode_key_rows(note.body)) check(decode_key_rows(encode_key_rows(*rows)) == rows, "rows");
   }
   round_trip<HeartbeatFrame>(payload, "heartbeat");

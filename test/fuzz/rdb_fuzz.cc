@@ -16,9 +16,9 @@ using fuzz::check;
 
 namespace {
 struct Collector final : transfer::Sink {
-  Result<void> take(const transfer::Piece& piece) override {
+  Result<void> take_key_piece(const transfer::Piece& piece) override {
     const auto restores = [](std::string_view bytes, uint16_t version) {
-      return rdb::read_value(bytes, version, [](size_t) { return true; }).has_value();
+      return rdb::parse_dump_payload_value(bytes, version, [](size_t) { return true; }).has_value();
     };
     check(piece.last || piece.elements_so_far() > piece.before, "an empty piece");
     const ValueType type = piece.value.type;
@@ -26,28 +26,30 @@ struct Collector final : transfer::Sink {
           "RESTORE refuses a small key");
     if (type == ValueType::kBloom) {
       const std::string addition = rdb::payload_for_appending_blocks(piece.value);
-      check(restores(rdb::check_footer(addition)->body.substr(1), 9), "RESTORE refuses blocks of a filter");
+      check(restores(rdb::verify_and_strip_dump_footer(addition)->body.substr(1), 9),
+            "RESTORE refuses blocks of a filter");
     }
     for (Decoder in(piece.value.series.blocks); !in.at_end();) {
       series::Samples samples;
       check(series::decode_block(in.bytes(), samples), "a block of a series is damaged");
     }
-    const std::string groups = rdb::groups_payload(piece.value.groups);
-    check(restores(rdb::check_footer(groups)->body, 11), "RESTORE refuses the groups of a stream");
+    const std::string groups = rdb::empty_stream_with_groups_payload(piece.value.groups);
+    check(restores(rdb::verify_and_strip_dump_footer(groups)->body, 11), "RESTORE refuses the groups of a stream");
     // The pieces of a document end anywhere in its text.
     if (piece.first()) key_seen.clear();
     key_seen += piece.value.series.blocks;
     for (const std::string& item : piece.value.items)
       key_seen += type == ValueType::kJson ? item : fmt::format("{}:{}", item.size(), item);
     if (!piece.last) return {};
-    check(type != ValueType::kJson || json::parse_text(key_seen).has_value(), "the parts of a document are no JSON");
-    seen += fmt::format("{} has {} {}\n", piece.key.text(), type == ValueType::kJson ? 1 : piece.elements_so_far(),
-                        key_seen);
+    check(type != ValueType::kJson || json::parse_json_text(key_seen).has_value(),
+          "the parts of a document are no JSON");
+    seen += fmt::format("{} has {} {}\n", piece.key.describe_with_location(),
+                        type == ValueType::kJson ? 1 : piece.elements_so_far(), key_seen);
     return {};
   }
   Result<void> take_command(const transfer::Command& command) override {
     for (const std::string& word : command.words) seen += fmt::format("{}:{}", word.size(), word);
-    seen += command.text();
+    seen += command.describe_with_location();
     return {};
   }
   Result<void> take_definition(const transfer::Command& definition) override { return take_command(definition); }

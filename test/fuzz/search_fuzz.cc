@@ -29,12 +29,12 @@ std::string damaged(std::string bytes, std::string_view damage) {
 
 void check_definition(const Definition& index, std::string_view last, int proto) {
   check(Definition::decode(index.encode()) == index, "a definition does not come back");
-  check_reply(info_reply(index, {}, proto));
+  check_reply(build_ft_info_reply(index, {}, proto));
   TestHash hash = TestHash::of_json("k", last);
   uint64_t work = 0;
   for (const Field& field : index.fields) hash.fields[field.name] = last;
   if (index.filter) index.filter->passes(hash, work);
-  const std::vector<std::string> terms = terms_of(index, hash).terms;
+  const std::vector<std::string> terms = extract_document_terms(index, hash).terms;
   check(std::ranges::adjacent_find(terms, std::greater_equal()) == terms.end(), "terms do not rise");
 }
 

@@ -39,7 +39,7 @@ void check_bytes(std::string_view bytes) {
   check_block(bytes);
   Decoder state(bytes);
   GorillaEncoder encoder;
-  encoder.load(state);
+  encoder.load_state(state);
   std::string stream(state.rest());
   Samples samples;
   (void)decode_gorilla(stream, encoder.count(), samples);
@@ -49,7 +49,7 @@ void check_bytes(std::string_view bytes) {
   if (samples.empty()) return;
   for (const Codec codec : {Codec::kGorilla, Codec::kDecimal}) {
     std::string block;
-    append_block(block, samples, codec);
+    append_encoded_sample_block(block, samples, codec);
     Samples back;
     check(decode_block(block, back) && back == samples, "samples come back changed");
     block[bytes.size() % block.size()] = bytes.back();

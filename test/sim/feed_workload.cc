@@ -148,8 +148,8 @@ class FeedWorkload final : public ProtocolWorkload {
     const server::Feed feed{
         .keep_ms = uint64_t{365} * 86'400'000, .classes = *server::parse_event_classes("A"), .stream = stream};
     machine.run_on_loop([&machine, id = keyspace_, text = feed.encode()] {
-      machine.node()->admin().request({.kind = server::Request::Kind::kSetFeed, .slot = id.value, .text = text}, false,
-                                      [](const std::string&) {});
+      machine.node()->admin().submit_operator_request(
+          {.kind = server::Request::Kind::kSetFeed, .slot = id.value, .text = text}, false, [](const std::string&) {});
     });
   }
 
@@ -278,7 +278,7 @@ class FeedWorkload final : public ProtocolWorkload {
 
   server::Replica* replica_of(SimMachine& machine, const std::string& key) const {
     if (!machine.running()) return nullptr;
-    return machine.node()->data_plane().ranges().at({keyspace_, sharding::key_slot(key)}, key);
+    return machine.node()->data_plane().ranges().find_replica_for_key({keyspace_, sharding::key_slot(key)}, key);
   }
   bool leads_key(SimMachine& machine, const std::string& key) const {
     return replica_of(machine, key) != nullptr && replica_of(machine, key)->leads();
@@ -402,8 +402,8 @@ class FeedWorkload final : public ProtocolWorkload {
     bool are_empty = true;
     for_each_leader([&](server::Replica& replica) {
       const server::FeedQueue* queue = replica.backlog().feed;
-      are_empty = are_empty && queue != nullptr && queue->has_current_settings() && queue->facts().lag_ms == 0 &&
-                  queue->facts().bytes == 0;
+      are_empty = are_empty && queue != nullptr && queue->has_current_settings() &&
+                  queue->lag_and_error_status().lag_ms == 0 && queue->lag_and_error_status().bytes == 0;
     });
     return are_empty;
   }

@@ -159,7 +159,7 @@ std::vector<std::string> Invariants::compare_replicas(
       // Rows that are due may be there or not: compactions drop them.
       const uint64_t now_ms = replica->tablet().applied().time_ms;
       request.visit = [content, now_ms, own_log](std::string_view key, std::string_view value) {
-        if (own_log && (key.starts_with('\xff') || server::dead_since_ms(value) != 0)) return true;
+        if (own_log && (key.starts_with('\xff') || server::deletion_or_expiry_time_ms(value) != 0)) return true;
         if (content->audit) content->audit->see(key, value);
         const uint64_t expiry = server::row_expiry(key, value);
         if (expiry != 0 && expiry <= now_ms) return true;

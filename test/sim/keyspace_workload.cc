@@ -61,7 +61,7 @@ void KeyspaceWorkload::ask_for_keyspace(server::Node& node) {
   }
   const Kind later = record.rules.empty() ? Kind::kDeleteKeyspace : Kind::kChangeKeyspace;
   const Kind kind = directory.keyspace_named(record.name) ? later : Kind::kCreateKeyspace;
-  node.admin().request({.kind = kind, .text = record.encode()}, false, [](const std::string&) {});
+  node.admin().submit_operator_request({.kind = kind, .text = record.encode()}, false, [](const std::string&) {});
 }
 
 void KeyspaceWorkload::drive(SimClient& client) {

@@ -281,8 +281,9 @@ class Life {
         server::Node& node = *machines_.front()->node();
         const auto zoned = [](const auto& member) { return !member.second.zone.empty(); };
         if (choice_->sites != 0 && !std::ranges::all_of(node.directory().nodes(), zoned)) return;
-        node.admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = choice_->keyspace.encode()},
-                             false, [](const std::string&) {});
+        node.admin().submit_operator_request(
+            {.kind = server::Request::Kind::kCreateKeyspace, .text = choice_->keyspace.encode()}, false,
+            [](const std::string&) {});
       });
       if (run_until(world_.now() + 200 * kMillisecond, [&] { return std::ranges::all_of(machines_, serves); }))
         return true;

@@ -107,7 +107,7 @@ void Operator::act(server::Node& node) {
 }
 
 void Operator::ask(server::Node& node, const char* name, const server::Request& request) {
-  node.admin().request(request, false, [this, name, running = running_](const std::string& reply) {
+  node.admin().submit_operator_request(request, false, [this, name, running = running_](const std::string& reply) {
     if (*running && reply.starts_with('+')) ++granted_[name];
   });
 }
@@ -122,7 +122,8 @@ std::string Operator::unrest_of(SimMachine& machine) const {
     if (!directory.range_map().covers(id)) return "its rows leave a gap";
     copies = std::max(copies, directory.replication_factor(id));
     spans += directory.range_map().spans(id).size();
-    if (!server::ranges_enforce_rules(directory, id) || !std::ranges::all_of(record.rules, &server::PrefixRule::active))
+    if (!server::are_rules_applied_to_all_ranges(directory, id) ||
+        !std::ranges::all_of(record.rules, &server::PrefixRule::active))
       return "a prefix rule is under way";
   }
   if (spans != directory.ranges().size()) return "its rows overlap";

@@ -13,13 +13,13 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
  public:
   Currency metadata = Currency::kCurrent;
 
-  uint32_t level() const override { return server::kBuildLevel; }
+  uint32_t cluster_level() const override { return server::kBuildLevel; }
   NodeId self() const override { return {1}; }
   const server::SubscriberCounts& audience() const override { return audience_; }
-  void listen(server::Topic topic, std::string_view name, uint64_t listeners) override {
-    audience_.set(self(), topic, name, listeners);
+  void announce_subscriber_count(server::Topic topic, std::string_view name, uint64_t listeners) override {
+    audience_.set_subscriber_count(self(), topic, name, listeners);
   }
-  void tell(NodeId, const server::Notice&) override {}
+  void queue_notice(NodeId, const server::Notice&) override {}
   void await_peer_acks(Task done) override { done(); }
   void ask_about_clients(std::string /*words*/, Duration /*limit*/,
                          std::function<void(server::PeerAnswers)> done) override {
@@ -27,10 +27,10 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
   }
   void count_keys(std::function<void(server::KeyCounts)> done) override { done({}); }
   server::KeyCounts count_keys_here() const override { return {}; }
-  void stamp(server::Notice&, uint64_t) override {}
-  void kill_scripts(server::ReplyDone done) override { done(":0\r\n"); }
+  void assign_sender_and_sequence(server::Notice&, uint64_t) override {}
+  void kill_scripts_on_all_ranges(server::ReplyDone done) override { done(":0\r\n"); }
 
-  Currency currency() override { return metadata; }
+  Currency check_freshness_and_renew_lease() override { return metadata; }
   std::string_view value(Name name) const override { return values_[name]; }
   const server::FunctionLibraries& libraries() override { return libraries_; }
   void change(Name name, Change change, server::ReplyDone done) override {

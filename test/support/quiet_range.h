@@ -61,7 +61,7 @@ struct QuietRange : NodeCluster {
 
   void order(const server::Request& wanted) {
     std::string reply;
-    nodes[0]->node->admin().request(wanted, false, [&](std::string text) { reply = std::move(text); });
+    nodes[0]->node->admin().submit_operator_request(wanted, false, [&](std::string text) { reply = std::move(text); });
     REQUIRE(h.run_until([&] { return !reply.empty(); }));
     REQUIRE_THAT(reply, Catch::StartsWith("+"));
   }

@@ -25,7 +25,7 @@ struct TestAuthority {
   }
 
   const int64_t now = std::time(nullptr);
-  const server::KeyPair own = server::make_authority(days(-100, 100)).value();
+  const server::KeyPair own = server::generate_self_signed_ca(days(-100, 100)).value();
   const server::PemFile bundle{"ca.crt", own.certificate};
 };
 

@@ -110,7 +110,7 @@ class LeadershipWatch : public std::enable_shared_from_this<LeadershipWatch> {
 void track_range_change_job(const AdminSources& s, const std::string& id, uint64_t orders_seen, Instant deadline) {
   Job* job = s.jobs->running(id);
   if (job == nullptr) return;
-  if (const std::optional<Job> order = s.node->job_history().find_by_effect(job->text, orders_seen)) {
+  if (const std::optional<Job> order = s.node->job_history().find_by_description(job->text, orders_seen)) {
     job->range = order->range;
     job->serial = order->serial;
     if (order->has_ended()) return s.jobs->end(id, order->state, order->reason);
@@ -125,11 +125,11 @@ void track_range_change_job(const AdminSources& s, const std::string& id, uint64
 std::string job_id_for_accepted_request(const AdminSources& s, const Request& request, const std::string& effect,
                                         uint64_t orders_seen) {
   using Kind = Request::Kind;
-  if (request.kind == Kind::kDecommission) return decommission_id(request.node);
+  if (request.kind == Kind::kDecommission) return decommission_job_id(request.node);
   Job job{.id = {}, .text = effect, .range = request.range, .node = request.node};
   if (request.kind == Kind::kResume) {
     job.kind = Job::Kind::kResume;
-    return s.jobs->record_done(std::move(job));
+    return s.jobs->record_completed_job(std::move(job));
   }
   if (request.kind == Kind::kDrain || request.kind == Kind::kTransfer) {
     job.kind = request.kind == Kind::kDrain ? Job::Kind::kDrain : Job::Kind::kTransfer;
@@ -137,7 +137,7 @@ std::string job_id_for_accepted_request(const AdminSources& s, const Request& re
     std::make_shared<LeadershipWatch>(s, request, id)->ask();
     return id;
   }
-  if (const std::optional<Job> order = s.node->job_history().find_by_effect(effect, orders_seen)) return order->id;
+  if (const std::optional<Job> order = s.node->job_history().find_by_description(effect, orders_seen)) return order->id;
   if (request.kind != Kind::kMove) job.kind = request.kind == Kind::kSplit ? Job::Kind::kSplit : Job::Kind::kMerge;
   std::string id = s.jobs->begin(std::move(job));
   track_range_change_job(s, id, orders_seen, s.node->now() + kGrantedJobLimit);
@@ -146,11 +146,11 @@ std::string job_id_for_accepted_request(const AdminSources& s, const Request& re
 
 }  // namespace
 
-void request_as_job(const AdminSources& sources, const Request& request, bool dry_run, const AdminDone& done) {
+void submit_request_as_job(const AdminSources& sources, const Request& request, bool dry_run, const AdminDone& done) {
   const bool needs_watch = request.kind == Request::Kind::kDrain || request.kind == Request::Kind::kTransfer;
   if (const auto full = sources.jobs->refusal(); full && needs_watch && !dry_run) return done(full->reply());
   const uint64_t orders_seen = sources.node->job_history().orders_seen();
-  sources.node->request(
+  sources.node->submit_operator_request(
       request, dry_run, [&s = sources, request, dry_run, orders_seen, done](const std::string& reply) {
         if (!reply.starts_with('+')) return done(refusal_of(reply, "/v1/ranges, /v1/nodes or /v1/jobs"));
         std::string effect(first_line_of(reply));

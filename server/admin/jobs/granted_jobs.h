@@ -8,6 +8,6 @@ namespace cairn::server {
 
 // Answers with a refusal, with the effect of a dry run, or with 202 and a job. `request` is a split, merge, move,
 // transfer, drain, resume or decommission, or the cancellation of a range's order. Thread safety: on the range loop.
-void request_as_job(const AdminSources& sources, const Request& request, bool dry_run, const AdminDone& done);
+void submit_request_as_job(const AdminSources& sources, const Request& request, bool dry_run, const AdminDone& done);
 
 }  // namespace cairn::server

@@ -30,22 +30,22 @@ std::optional<NodeId> owner_of_job(std::string_view id) {
 }
 
 // Whether other nodes may know this job if this one does not, because it lags or has restarted.
-bool is_known_cluster_wide(std::string_view id) {
+bool is_cluster_wide_job_id(std::string_view id) {
   return !id.contains('@') && (id.starts_with("range-") || id.starts_with("decommission-") ||
                                id.starts_with("backup-") || id.starts_with("index-"));
 }
 
 std::vector<Job> jobs_of_directory(const NodeAdmin& node) {
   std::vector<Job> jobs = node.jobs();
-  std::ranges::move(ended_jobs(node.directory(), node.identity().given_up), std::back_inserter(jobs));
+  std::ranges::move(ended_jobs_in_directory(node.directory(), node.identity().given_up), std::back_inserter(jobs));
   return jobs;
 }
 
 // Returns all jobs that this node knows, the running ones first.
 std::vector<Job> known_jobs(const AdminSources& sources) {
   std::vector<Job> jobs = jobs_of_directory(*sources.node);
-  std::ranges::move(sources.node->job_history().ended(), std::back_inserter(jobs));
-  std::ranges::move(sources.jobs->all(), std::back_inserter(jobs));
+  std::ranges::move(sources.node->job_history().ended_jobs(), std::back_inserter(jobs));
+  std::ranges::move(sources.jobs->ended_and_running_jobs(), std::back_inserter(jobs));
   std::ranges::stable_partition(jobs, [](const Job& job) { return !job.has_ended(); });
   return jobs;
 }
@@ -99,13 +99,13 @@ AdminReply job_not_found_reply() {
 }
 
 // Returns the node that a request for this job must go to, unless it is this one or the request has come from another.
-std::optional<NodeId> remote_owner(const AdminSources& s, const RouteCall& call) {
+std::optional<NodeId> remote_job_owner(const AdminSources& s, const RouteCall& call) {
   const std::optional<NodeId> owner = owner_of_job(*call.text("id"));
   return owner == s.node->identity().node || is_flag_set(call, "local") ? std::nullopt : owner;
 }
 
 // Makes the request for another node. With `local` that node passes it on no further.
-AdminRequest request_for_other_node(const RouteCall& call, std::string_view query) {
+AdminRequest make_forwarded_job_request(const RouteCall& call, std::string_view query) {
   AdminRequest request = call.request;
   if (request.method == "HEAD") request.method = "GET";
   request.target = fmt::format("/v1/jobs/{}?local=true&{}", percent_encode(*call.text("id")), query);
@@ -123,9 +123,9 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
     const std::string& id = *call_->text("id");
     const std::optional<Job> job = find_job(s_, id);
     if (!job) {
-      if (const auto owner = remote_owner(s_, *call_)) return s_.forward(*owner, passed_on(), done_);
-      return is_known_cluster_wide(id) && !is_flag_set(*call_, "local") ? ask_other_nodes()
-                                                                        : done_(job_not_found_reply());
+      if (const auto owner = remote_job_owner(s_, *call_)) return s_.forward(*owner, passed_on(), done_);
+      return is_cluster_wide_job_id(id) && !is_flag_set(*call_, "local") ? ask_other_nodes()
+                                                                         : done_(job_not_found_reply());
     }
     if (job->has_ended() || time_left() == 0 || (s_.stopping && s_.stopping()))
       return done_(json_reply(job_json(s_.node->directory(), *job)));
@@ -136,7 +136,8 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
  private:
   Duration time_left() const { return deadline_ - std::min(deadline_, s_.node->now()); }
   AdminRequest passed_on() const {
-    return request_for_other_node(*call_, time_left() == 0 ? "" : fmt::format("wait={}ms", time_left() / kMillisecond));
+    return make_forwarded_job_request(*call_,
+                                      time_left() == 0 ? "" : fmt::format("wait={}ms", time_left() / kMillisecond));
   }
 
   // The first node that knows the job gives the answer. If one could not be asked, the job is not reported as unknown.
@@ -168,8 +169,8 @@ class JobQuery : public std::enable_shared_from_this<JobQuery> {
   size_t unanswered_ = 0;
 };
 
-void get_job(const AdminSources& s, const std::shared_ptr<std::atomic<size_t>>& waiters, const CallPointer& call,
-             const AdminDone& done) {
+void get_or_wait_for_job(const AdminSources& s, const std::shared_ptr<std::atomic<size_t>>& waiters,
+                         const CallPointer& call, const AdminDone& done) {
   const auto wait = requested_wait(*call, 0, kJobWaitMax);
   if (!wait) return done(wait.error().reply());
   const bool is_full = *waiters >= kJobWaitersMax;
@@ -197,7 +198,7 @@ void get_job(const AdminSources& s, const std::shared_ptr<std::atomic<size_t>>& 
 void answer_cancellation(const AdminSources& s, std::string_view reply, bool dry_run, const AdminDone& done) {
   if (dry_run || !reply.starts_with('+')) return done(grant_of(reply, "/v1/jobs"));
   const std::string effect(first_line_of(reply));
-  const std::string job = s.jobs->record_done({.id = {}, .kind = Job::Kind::kCancellation, .text = effect});
+  const std::string job = s.jobs->record_completed_job({.id = {}, .kind = Job::Kind::kCancellation, .text = effect});
   done(accepted_reply({{"dry_run", false}, {"effect", effect}}, job));
 }
 
@@ -212,15 +213,15 @@ void cancel_job(const AdminSources& s, const RouteCall& call, const AdminDone& d
   const bool dry_run = is_dry_run(call);
   const std::optional<Job> job = find_job(s, *call.text("id"));
   if (!job) {
-    const std::optional<NodeId> owner = remote_owner(s, call);
+    const std::optional<NodeId> owner = remote_job_owner(s, call);
     if (!owner) return done(job_not_found_reply());
-    return s.forward(*owner, request_for_other_node(call, fmt::format("dry_run={}", dry_run)), done);
+    return s.forward(*owner, make_forwarded_job_request(call, fmt::format("dry_run={}", dry_run)), done);
   }
   if (job->kind == Job::Kind::kScrub && !job->has_ended()) return cancel_scrub_job(s, *job, dry_run, done);
   const Result<Request> request = cancellation_request_for(*job);
-  if (request && request->kind != Request::Kind::kDropIndex) return request_as_job(s, *request, dry_run, done);
-  s.node->cancel(*job, dry_run,
-                 [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); });
+  if (request && request->kind != Request::Kind::kDropIndex) return submit_request_as_job(s, *request, dry_run, done);
+  s.node->cancel_job(*job, dry_run,
+                     [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); });
 }
 
 }  // namespace
@@ -257,8 +258,10 @@ void add_job_routes(RouteTable& table, const AdminSources& sources) {
                       local},
        .body = {},
        .answers = {{200, kJson, "Job", "The job; it may still run when the wait is over"}, unknown},
-       .run = [&sources, waiters = std::make_shared<std::atomic<size_t>>(0)](
-                  const CallPointer& call, const AdminDone& done) { get_job(sources, waiters, call, done); }});
+       .run = [&sources, waiters = std::make_shared<std::atomic<size_t>>(0)](const CallPointer& call,
+                                                                             const AdminDone& done) {
+         get_or_wait_for_job(sources, waiters, call, done);
+       }});
   table.push_back(
       {.method = "DELETE",
        .path = "/v1/jobs/{id}",

@@ -41,7 +41,7 @@ std::variant<std::string, Problem> apply_json_patch_to_feed(const Feed& before, 
   };
   const std::string stream = text("stream", before.stream, ""), prefix = text("prefix", before.prefix, "");
   const auto classes = parse_event_classes(text("events", event_classes_text(before.classes), "A"));
-  const auto keep_ms = parse_long_duration(text("keep", long_duration_text(before.keep_ms), "1d"));
+  const auto keep_ms = parse_duration_with_unit_ms(text("keep", long_duration_text(before.keep_ms), "1d"));
   if (stream.empty())
     return mistake("feed.stream", "the feed has no stream", "Name a key of another keyspace, such as feed:main.");
   if (!classes)
@@ -51,7 +51,7 @@ std::variant<std::string, Problem> apply_json_patch_to_feed(const Feed& before, 
                    "Write a whole number and one of the units s, m, h, d, w and y, such as 15d or 90m.");
   }
   const Feed feed{.keep_ms = *keep_ms, .classes = *classes, .stream = stream, .prefix = prefix};
-  if (const auto wrong = mistake_in_feed(feed)) return mistake(wrong->field.c_str(), wrong->text, "");
+  if (const auto wrong = check_feed_settings(feed)) return mistake(wrong->field.c_str(), wrong->text, "");
   return feed.encode();
 }
 
@@ -78,14 +78,14 @@ void describe_stream_takeover_loss(NodeAdmin& node, const Feed& feed, const std:
       return done(effect + ", and that key cannot be read now to see whether it has any");
     done(is_application_stream(*replies) ? "the stream has entries that no feed has written, and " + effect : "");
   };
-  node.admin_commands().read(
+  node.admin_commands().run_read_pipeline(
       0, {{"XRANGE", stream, "-", "+", "COUNT", "1"}, {"XREVRANGE", stream, "+", "-", "COUNT", "1"}}, kReplyBytesMax,
       judge);
 }
 
-void append_data_loss_warning(json& granted, const std::string& loss) {
-  const json before = granted.value("loss", json());
-  granted["loss"] = loss.empty() ? before : json(before.is_null() ? loss : before.get<std::string>() + "; " + loss);
+void append_data_loss_warning(json& grant_json, const std::string& loss) {
+  const json before = grant_json.value("loss", json());
+  grant_json["loss"] = loss.empty() ? before : json(before.is_null() ? loss : before.get<std::string>() + "; " + loss);
 }
 }  // namespace
 
@@ -102,9 +102,9 @@ json feed_json(const NodeAdmin& node, KeyspaceId keyspace) {
           {"queue_bytes", health.bytes}};
 }
 
-void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& wanted, bool dry_run,
-                 const std::function<void(AdminDone)>& change_rest, const std::function<AdminReply()>& answer,
-                 const AdminDone& done) {
+void update_feed_settings(const AdminSources& sources, KeyspaceId keyspace, const json& wanted, bool dry_run,
+                          const std::function<void(AdminDone)>& change_other_settings,
+                          const std::function<AdminReply()>& answer, const AdminDone& done) {
   NodeAdmin& node = *sources.node;
   const Feed before = Feed::decode(node.directory().feed(keyspace));
   const auto chosen = apply_json_patch_to_feed(before, wanted);
@@ -123,7 +123,8 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
   const AdminDone go_on = [=, &node, effect = change->events.front()](AdminReply rest) {
     if (rest.status != 200) return done(std::move(rest));
     if (dry_run) {
-      json granted = json::parse(change_rest ? rest.body : grant_of("+" + effect + "\r\n", "/v1/keyspaces").body);
+      json granted =
+          json::parse(change_other_settings ? rest.body : grant_of("+" + effect + "\r\n", "/v1/keyspaces").body);
       append_data_loss_warning(granted, drops ? "the changes that wait for the stream are dropped" : "");
       const Feed feed = Feed::decode(request.text);
       if (!has_other_stream || feed.stream.empty()) return done(json_reply(granted));
@@ -133,16 +134,16 @@ void change_feed(const AdminSources& sources, KeyspaceId keyspace, const json& w
       });
     }
     if (!sends) return done(answer());
-    node.request(request, false, [=, &node](const std::string& reply) {
+    node.submit_operator_request(request, false, [=, &node](const std::string& reply) {
       if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
       node.await_prefix_rules([=, &node] {
-        done(ranges_enforce_rules(node.directory(), keyspace)
+        done(are_rules_applied_to_all_ranges(node.directory(), keyspace)
                  ? answer()
                  : refusal_of("-it is granted, but some ranges of the keyspace do not follow it yet", "/v1/jobs"));
       });
     });
   };
-  change_rest ? change_rest(go_on) : go_on(json_reply(json::object()));
+  change_other_settings ? change_other_settings(go_on) : go_on(json_reply(json::object()));
 }
 
 }  // namespace cairn::server

@@ -10,15 +10,15 @@
 namespace cairn::server {
 namespace {
 
-// Returns a 400 for the field, or nothing if `objection` is empty.
-std::optional<Problem> invalid_choice(std::string field, std::string objection) {
-  if (objection.empty()) return std::nullopt;
+// Returns a 400 for the field, or nothing if `error_text` is empty.
+std::optional<Problem> field_problem_if_error(std::string field, std::string error_text) {
+  if (error_text.empty()) return std::nullopt;
   return Problem{
-      .status = 400, .detail = std::move(objection), .hint = "Nothing was changed.", .field = std::move(field)};
+      .status = 400, .detail = std::move(error_text), .hint = "Nothing was changed.", .field = std::move(field)};
 }
 
 // Adds the choices one by one, so that the answer can name the one that does not fit the others.
-std::optional<Problem> mistake_in_replication(const KeyspaceRecord& wanted, const Directory& directory) {
+std::optional<Problem> check_replication_settings(const KeyspaceRecord& wanted, const Directory& directory) {
   const Replication& chosen = wanted.replication;
   KeyspaceRecord record = wanted;
   record.replication = {};
@@ -31,7 +31,7 @@ std::optional<Problem> mistake_in_replication(const KeyspaceRecord& wanted, cons
   std::optional<Problem> mistake;
   const auto add = [&](const char* field, auto& choice, const auto& value) {
     choice = value;
-    if (!mistake) mistake = invalid_choice(field, replication_objection(record, directory));
+    if (!mistake) mistake = field_problem_if_error(field, check_keyspace_replication(record, directory));
   };
   add("consensus", record.replication.protocol, chosen.protocol);
   add("rebalancing", record.rebalancing, wanted.rebalancing);
@@ -49,26 +49,29 @@ std::optional<Problem> mistake_in_replication(const KeyspaceRecord& wanted, cons
 
 }  // namespace
 
-std::optional<Problem> mistake_in_prefixes_or_zones(const KeyspaceRecord& wanted) {
+std::optional<Problem> check_prefixes_and_leader_zones(const KeyspaceRecord& wanted) {
   for (const PrefixRule& rule : wanted.rules) {
-    if (const Result<void> good = check_prefix(rule.prefix); !good)
-      return invalid_choice("prefixes", good.error().message);
+    if (const Result<void> good = check_prefix_length(rule.prefix); !good)
+      return field_problem_if_error("prefixes", good.error().message);
   }
-  return invalid_choice("leader_zones", leader_zones_objection(wanted, kBuildLevel));
+  return field_problem_if_error("leader_zones", check_leader_zones_setting(wanted, kBuildLevel));
 }
 
 // The checks assume the newest format level. A setting that only needs a cluster upgrade gets 409 later, not 400.
-std::optional<Problem> mistake_in_new_keyspace(const KeyspaceRecord& wanted, const Directory& directory) {
-  if (const auto mistake = check_name_and_sharding(wanted)) return invalid_choice(mistake->field, mistake->text);
+std::optional<Problem> check_new_keyspace_settings(const KeyspaceRecord& wanted, const Directory& directory) {
+  if (const auto mistake = check_name_and_sharding(wanted))
+    return field_problem_if_error(mistake->field, mistake->text);
   const bool retains = wanted.retention_ms != 0;
   for (const auto& mistake :
-       {mistake_in_prefixes_or_zones(wanted),
-        invalid_choice("ranges_min", ranges_min_objection(wanted, wanted.sharding == Sharding::kWhole, kBuildLevel)),
-        invalid_choice(retains ? "retention" : "compaction.window", retention_objection(wanted, retains, kBuildLevel)),
-        invalid_choice("max_bytes", size_limit_objection(wanted, kBuildLevel))}) {
+       {check_prefixes_and_leader_zones(wanted),
+        field_problem_if_error("ranges_min",
+                               check_ranges_min_setting(wanted, wanted.sharding == Sharding::kWhole, kBuildLevel)),
+        field_problem_if_error(retains ? "retention" : "compaction.window",
+                               check_retention_setting(wanted, retains, kBuildLevel)),
+        field_problem_if_error("max_bytes", check_size_limit_setting(wanted, kBuildLevel))}) {
     if (mistake) return mistake;
   }
-  return directory.level() >= kProtocolsLevel ? mistake_in_replication(wanted, directory) : std::nullopt;
+  return directory.level() >= kProtocolsLevel ? check_replication_settings(wanted, directory) : std::nullopt;
 }
 
 }  // namespace cairn::server

@@ -10,8 +10,8 @@
 namespace cairn::server {
 
 // Checks the prefixes and the leader zones, whose form does not depend on the other choices.
-std::optional<Problem> mistake_in_prefixes_or_zones(const KeyspaceRecord& wanted);
+std::optional<Problem> check_prefixes_and_leader_zones(const KeyspaceRecord& wanted);
 // Also finds choices that contradict each other. `directory` gives the default number of replicas.
-std::optional<Problem> mistake_in_new_keyspace(const KeyspaceRecord& wanted, const Directory& directory);
+std::optional<Problem> check_new_keyspace_settings(const KeyspaceRecord& wanted, const Directory& directory);
 
 }  // namespace cairn::server

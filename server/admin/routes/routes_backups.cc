@@ -21,7 +21,7 @@ std::string parameter_or_empty(const RouteCall& call, std::string_view name) {
   return call.text(name) != nullptr ? *call.text(name) : "";
 }
 
-AdminReply backup_problem(const Error& error) {
+AdminReply backup_error_reply(const Error& error) {
   const bool conflicts = error.code == ErrorCode::kInUse || error.code == ErrorCode::kUnsupported ||
                          error.code == ErrorCode::kInvalidArgument;
   return Problem{.status = conflicts ? 409U : 503U, .detail = error.message}.reply();
@@ -57,8 +57,10 @@ json backup_jobs_json(const BackupCatalog& catalog) {
     list.push_back(backup_job_json(catalog.last_serial + 1, {.store = queued->store}, "queued", text, {}, 0));
   }
   if (const auto& job = catalog.job) {
-    const std::string text = job->text() + (job->trouble.empty() ? "" : "; it continues after this: " + job->trouble);
-    list.push_back(backup_job_json(job->serial, job->ordered(), "running", text, job->progress(), job->began_ms));
+    const std::string text =
+        job->description() + (job->trouble.empty() ? "" : "; it continues after this: " + job->trouble);
+    list.push_back(
+        backup_job_json(job->serial, job->ordered(), "running", text, job->moved_and_total_bytes(), job->began_ms));
   }
   for (const BackupCatalog::Ended& one : std::views::reverse(catalog.ended))
     list.push_back(backup_job_json(one.serial, one.order, one.good ? "done" : "failed", one.text,
@@ -75,7 +77,7 @@ json schedule_json(const std::string& name, const BackupCatalog::Store& store, u
           {"keep_for", time(store.schedule.keep_for_ms)},
           {"before_flush", store.schedule.before_flush},
           {"last_good_ms", chosen(store.good_ms)},
-          {"next_ms", chosen(store.next_ms())},
+          {"next_ms", chosen(store.next_backup_due_ms())},
           {"overdue", store.overdue(now_ms)},
           {"failure", store.failure}};
 }
@@ -89,7 +91,7 @@ void list_schedules(const AdminSources& s, const CallPointer&, const AdminDone& 
     catalog.stores.erase(named.name);
   }
   for (const auto& [name, store] : catalog.stores) {
-    if (store.next_ms() != 0 || store.schedule.before_flush)
+    if (store.next_backup_due_ms() != 0 || store.schedule.before_flush)
       list.push_back(schedule_json(name, store, s.node->wall_ms()));
   }
   done(json_reply(list));
@@ -102,7 +104,7 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
   for (const auto& [field, ms] :
        {std::pair("every", &schedule.every_ms), std::pair("keep_for", &schedule.keep_for_ms)}) {
     if (!call->body.contains(field)) continue;
-    *ms = parse_long_duration(call->body.at(field).get<std::string>()).value_or(0);
+    *ms = parse_duration_with_unit_ms(call->body.at(field).get<std::string>()).value_or(0);
     if (*ms >= kMsMin && *ms <= kMsMax) continue;
     return done(Problem{.status = 400,
                         .detail = fmt::format("{} is no length of time from 1s to 100y", field),
@@ -116,7 +118,7 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
       schedule.every_ms == 0 && !schedule.before_flush && BackupCatalog::of(s.node->directory()).stores.contains(store);
   if (auto unknown = reply_if_unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
   s.backups->set_schedule(store, schedule, [&s, store, done](const Result<void>& set) {
-    if (!set) return done(backup_problem(set.error()));
+    if (!set) return done(backup_error_reply(set.error()));
     done(json_reply(schedule_json(store, BackupCatalog::of(s.node->directory()).stores[store], s.node->wall_ms())));
   });
 }
@@ -124,14 +126,14 @@ void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDon
 void list_stored_backups(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string store = parameter_or_empty(*call, "store");
   if (auto unknown = reply_if_unknown_store(s, store)) return done(std::move(*unknown));
-  const RestoreSources sources =
-      restore_sources(BackupCatalog::of(s.node->directory()), backup::find_store(s.config->backup, store)->name);
-  s.backups->list(store, [done, sources](const Result<std::vector<backup::Summary>>& all) {
-    done(all ? json_reply(backups_json(*all, sources)) : backup_problem(all.error()));
+  const RestoreSources sources = backups_held_after_restores(BackupCatalog::of(s.node->directory()),
+                                                             backup::find_store(s.config->backup, store)->name);
+  s.backups->list_backups_in_store(store, [done, sources](const Result<std::vector<backup::Summary>>& all) {
+    done(all ? json_reply(backups_json(*all, sources)) : backup_error_reply(all.error()));
   });
 }
 
-std::optional<Problem> mistake_in(const BackupOrder& order, const RouteCall& call) {
+std::optional<Problem> check_backup_job_parameters(const BackupOrder& order, const RouteCall& call) {
   const bool needs_id = order.kind == BackupOrder::Kind::kDelete || !order.backup.empty();
   if (needs_id && !backup::is_backup_id(order.backup))
     return Problem{.status = 400, .detail = "that is no id of a backup", .hint = "See /v1/backups.", .field = "id"};
@@ -145,7 +147,7 @@ std::optional<Problem> mistake_in(const BackupOrder& order, const RouteCall& cal
   return Problem{.status = 400, .detail = "a new name needs the keyspace that gets it", .field = "keyspace"};
 }
 
-void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const RouteCall& call, const AdminDone& done) {
+void submit_backup_job(const AdminSources& s, BackupOrder::Kind kind, const RouteCall& call, const AdminDone& done) {
   const std::string id = parameter_or_empty(call, "id");
   const BackupOrder order{kind,
                           parameter_or_empty(call, "store"),
@@ -155,7 +157,7 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
                           parameter_or_empty(call, "deep") == "true",
                           parameter_or_empty(call, "users") == "true",
                           parameter_or_empty(call, "replace") == "true"};
-  if (const auto mistake = mistake_in(order, call)) return done(mistake->reply());
+  if (const auto mistake = check_backup_job_parameters(order, call)) return done(mistake->reply());
   if (auto unknown = reply_if_unknown_store(s, order.store)) return done(std::move(*unknown));
   if (kind == BackupOrder::Kind::kRestore) {
     if (const auto refused = problem_if_token_required(s, call)) return done(refused->reply());
@@ -164,8 +166,9 @@ void order_backup_job(const AdminSources& s, BackupOrder::Kind kind, const Route
           Problem{.status = 403, .detail = "a restore needs admin.token, or an admin with the right to all keys"}
               .reply());
   }
-  s.backups->begin(order, [done](const Result<uint64_t>& serial) {
-    done(serial ? accepted_reply(json::object(), fmt::format("backup-{}", *serial)) : backup_problem(serial.error()));
+  s.backups->start_job(order, [done](const Result<uint64_t>& serial) {
+    done(serial ? accepted_reply(json::object(), fmt::format("backup-{}", *serial))
+                : backup_error_reply(serial.error()));
   });
 }
 
@@ -189,7 +192,7 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
                     {"before", hold && !hold->before.empty() ? json(hold->before) : json(nullptr)},
                     {"skipped_by_latest", one.is_skipped()},
                     {"kept_until_ms", hold ? json(hold->until_ms) : json(nullptr)},
-                    {"damage", one.damage()}});
+                    {"damage", one.describe_corruption()}});
   }
   return list;
 }
@@ -217,7 +220,7 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
                      .body = {},
                      .answers = {{202, kJson, "BegunBackupJob", "The job that does it"}, unknown, refused},
                      .run = [&s, kind](const CallPointer& call, const AdminDone& done) {
-                       order_backup_job(s, kind, *call, done);
+                       submit_backup_job(s, kind, *call, done);
                      }});
   };
   using Kind = BackupOrder::Kind;

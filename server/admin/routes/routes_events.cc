@@ -13,7 +13,7 @@ using nlohmann::json;
 
 json node_or_null(uint64_t node) { return node != 0 ? json(node) : json(nullptr); }
 
-json report_json(const ReplicaReport& report) {
+json replica_report_json(const ReplicaReport& report) {
   json events = json::array();
   for (const ReplicaReport::Event& event : report.events) {
     events.push_back({{"seq", event.seq},
@@ -34,7 +34,7 @@ json report_json(const ReplicaReport& report) {
           {"terms", report.terms},     {"events", std::move(events)}};
 }
 
-void range_events(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
+void reply_with_range_events(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
   const RangeId id{call.number("id").value_or(0)};
   const sharding::RangeDescriptor* row = s.node->directory().find_range(id);
   const auto missing = [&](std::string detail, std::string hint) {
@@ -49,36 +49,37 @@ void range_events(const AdminSources& s, const RouteCall& call, const AdminDone&
     json out = head;
     out["replicas"] = out["unreachable"] = json::array();
     for (const ReplicaReport& report : found.replicas) {
-      out["replicas"].push_back(report_json(report));
+      out["replicas"].push_back(replica_report_json(report));
       out["replicas"].back()["name"] = node_name(s.node->directory(), report.node);
     }
     for (const NodeId node : found.unreachable) out["unreachable"].push_back(node.value);
     done(json_reply(out));
   };
   const std::string* which = call.text("replicas");
-  if (which != nullptr && *which == "all") return s.node->gather_reports(id, answer);
-  if (const auto own = s.node->own_report(id)) return answer({{*own}, {}});
+  if (which != nullptr && *which == "all") return s.node->gather_replica_reports(id, answer);
+  if (const auto own = s.node->local_replica_report(id)) return answer({{*own}, {}});
   missing(fmt::format("range {} has no replica on this node", id.value), "replicas=all asks the nodes that have one.");
 }
 
 }  // namespace
 
 void add_event_routes(RouteTable& table, const AdminSources& s) {
-  table.push_back({.method = "GET",
-                   .path = "/v1/ranges/{id}/events",
-                   .id = "listRangeEvents",
-                   .summary = "Recent protocol events of a range, and the progress of its replicas",
-                   .access = Access::kViewer,
-                   .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"},
-                                  {.name = "replicas",
-                                   .kind = ParameterKind::kChoice,
-                                   .help = "all: the other nodes are asked too; default: local",
-                                   .example = "all",
-                                   .choices = "local|all"}},
-                   .body = {},
-                   .answers = {{200, kJson, "RangeEvents", "Replica by replica"},
-                               {404, kProblemJson, "Problem", "No such range, or no replica of it is here"}},
-                   .run = [&s](const CallPointer& call, const AdminDone& done) { range_events(s, *call, done); }});
+  table.push_back(
+      {.method = "GET",
+       .path = "/v1/ranges/{id}/events",
+       .id = "listRangeEvents",
+       .summary = "Recent protocol events of a range, and the progress of its replicas",
+       .access = Access::kViewer,
+       .parameters = {{.name = "id", .kind = ParameterKind::kNumber, .help = "range id", .example = "1"},
+                      {.name = "replicas",
+                       .kind = ParameterKind::kChoice,
+                       .help = "all: the other nodes are asked too; default: local",
+                       .example = "all",
+                       .choices = "local|all"}},
+       .body = {},
+       .answers = {{200, kJson, "RangeEvents", "Replica by replica"},
+                   {404, kProblemJson, "Problem", "No such range, or no replica of it is here"}},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { reply_with_range_events(s, *call, done); }});
 }
 
 }  // namespace cairn::server

@@ -52,13 +52,13 @@ json history_json(const HistoryCopy& copy, const ClusterHistory::Span& span, boo
           {"latest", copy.latest ? history_point_json(copy, *copy.latest, true) : json(nullptr)}};
 }
 
-void answer_history(const AdminSources& s, const MemberStatusHistory& history, const RouteCall& call,
-                    const AdminDone& done) {
+void reply_with_load_history(const AdminSources& s, const MemberStatusHistory& history, const RouteCall& call,
+                             const AdminDone& done) {
   const auto& spans = ClusterHistory::kSpans;
   const std::string_view name = call.text("span") != nullptr ? std::string_view(*call.text("span")) : "1h";
   const auto span = static_cast<size_t>(std::ranges::find(spans, name, &ClusterHistory::Span::name) - spans.begin());
   const bool with_nodes = call.text("nodes") != nullptr && *call.text("nodes") == "true";
-  s.admin_executor->post([copy = history.load_history_snapshot(span), span, with_nodes, done] {
+  s.admin_executor->post([copy = history.snapshot_of_load_history(span), span, with_nodes, done] {
     done(json_reply(history_json(copy, ClusterHistory::kSpans.at(span), with_nodes)));
   });
 }
@@ -85,7 +85,7 @@ Route history_route(const AdminSources& sources, std::shared_ptr<const MemberSta
           .body = {},
           .answers = {{200, kJson, "ClusterHistory", "At most 181 points"}},
           .run = [&sources, watch = std::move(watch)](const CallPointer& call, const AdminDone& done) {
-            answer_history(sources, *watch, *call, done);
+            reply_with_load_history(sources, *watch, *call, done);
           }};
 }
 

@@ -79,23 +79,23 @@ AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsign
             : no_keyspace("name").reply();
 }
 
-AdminReply conflict(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
+AdminReply conflict_reply(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
   return Problem{.status = 409, .detail = std::move(detail), .hint = std::move(hint), .field = std::move(field)}
       .reply();
 }
 
 // Converts a name to its enum value. The JSON schema has already checked that the name is valid.
 template <class Choice, class Names>
-Choice choice_named(const Names& names, const json& name) {
+Choice enum_from_json_name(const Names& names, const json& name) {
   return static_cast<Choice>(std::ranges::find(names, name.get<std::string>()) - names.begin());
 }
 
-void read_replication(const json& body, Replication& chosen) {
+void apply_replication_json(const json& body, Replication& chosen) {
   const auto take = [&](const char* field, uint32_t& number) {
     if (body.contains(field)) number = body.at(field).is_null() ? 0 : body.at(field).get<uint32_t>();
   };
   if (body.contains("consensus"))
-    chosen.protocol = choice_named<consensus::Protocol>(consensus::kProtocolNames, body.at("consensus"));
+    chosen.protocol = enum_from_json_name<consensus::Protocol>(consensus::kProtocolNames, body.at("consensus"));
   take("read_quorum", chosen.read_quorum);
   take("write_quorum", chosen.write_quorum);
   chosen.sloppy = body.value("sloppy_quorum", chosen.sloppy);
@@ -103,16 +103,16 @@ void read_replication(const json& body, Replication& chosen) {
   if (body.value("durability", "") == "always") chosen.gate.reset();
   AckGate gate = chosen.gate.value_or(AckGate());
   const bool named = body.value("durability", "always") != "always";
-  if (named) gate.mode = choice_named<Durability>(kDurabilityNames, body.at("durability"));
+  if (named) gate.mode = enum_from_json_name<Durability>(kDurabilityNames, body.at("durability"));
   take("durability_followers", gate.followers);
   take("durability_limit_ms", gate.limit_ms);
   if (named || chosen.gate || gate != AckGate()) chosen.gate = gate;
 }
 
 // Parses a retention or window into ms. JSON null gives 0, and an invalid or out-of-range duration gives nothing.
-std::optional<uint64_t> parse_retention_ms(const json& text) {
+std::optional<uint64_t> parse_retention_or_window_ms(const json& text) {
   if (text.is_null()) return 0;
-  const auto ms = parse_long_duration(text.get_ref<const std::string&>());
+  const auto ms = parse_duration_with_unit_ms(text.get_ref<const std::string&>());
   return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? ms : std::nullopt;
 }
 
@@ -120,7 +120,7 @@ std::optional<AdminReply> invalid_duration_reply(const json& body) {
   for (const auto& [field, path] :
        {std::pair("retention", "/retention"), std::pair("compaction.window", "/compaction/window")}) {
     const json::json_pointer place(path);
-    if (!body.contains(place) || parse_retention_ms(body.at(place))) continue;
+    if (!body.contains(place) || parse_retention_or_window_ms(body.at(place))) continue;
     return Problem{.status = 400,
                    .detail = fmt::format("{} is {}, which is no length of time from 1s to 100y", field,
                                          sharding::quoted(body.at(place).get_ref<const std::string&>())),
@@ -133,24 +133,24 @@ std::optional<AdminReply> invalid_duration_reply(const json& body) {
 
 // Copies the retention and the compaction window from the request. A retention implies the strategy twcs, and only twcs
 // has a window. Requires: both durations are valid.
-void read_retention_and_window(const json& body, KeyspaceRecord& record) {
-  if (body.contains("retention")) record.retention_ms = parse_retention_ms(body.at("retention")).value_or(0);
+void apply_retention_and_window_json(const json& body, KeyspaceRecord& record) {
+  if (body.contains("retention")) record.retention_ms = parse_retention_or_window_ms(body.at("retention")).value_or(0);
   if (!body.contains("compaction")) {
     if (record.retention_ms != 0) record.strategy = storage::StrategyKind::kTwcs;
   } else if (const json& compaction = body.at("compaction"); compaction.contains("window")) {
-    record.window_ms = parse_retention_ms(compaction.at("window")).value_or(0);
+    record.window_ms = parse_retention_or_window_ms(compaction.at("window")).value_or(0);
   } else if (record.strategy != storage::StrategyKind::kTwcs) {
     record.window_ms = 0;
   }
 }
 
-void read_keyspace_settings(const json& body, KeyspaceRecord& record) {
-  read_replication(body, record.replication);
+void apply_keyspace_settings_json(const json& body, KeyspaceRecord& record) {
+  apply_replication_json(body, record.replication);
   if (body.contains("compaction")) {
     const json& strategy = body.at("compaction").at("strategy");
     record.strategy = strategy.is_null() ? std::nullopt : storage::parse_strategy_kind(strategy.get<std::string>());
   }
-  read_retention_and_window(body, record);
+  apply_retention_and_window_json(body, record);
   if (body.contains("compression")) {
     const json& algorithm = body.at("compression");
     record.compression = algorithm.is_null() ? std::nullopt : storage::parse_compression(algorithm.get<std::string>());
@@ -166,7 +166,7 @@ void read_keyspace_settings(const json& body, KeyspaceRecord& record) {
   if (body.contains("max_bytes"))
     record.limit.max_bytes = body.at("max_bytes").is_null() ? 0 : body.at("max_bytes").get<uint64_t>();
   if (body.contains("eviction"))
-    record.limit.policy = choice_named<EvictionPolicy>(kEvictionPolicyNames, body.at("eviction"));
+    record.limit.policy = enum_from_json_name<EvictionPolicy>(kEvictionPolicyNames, body.at("eviction"));
   record.rules.clear();
   for (const json& prefix : body.value("prefixes", json::array())) record.rules.push_back({prefix.get<std::string>()});
 }
@@ -175,7 +175,7 @@ void read_keyspace_settings(const json& body, KeyspaceRecord& record) {
 json data_loss_warning_for(const Directory& directory, KeyspaceId id, const json& body) {
   const KeyspaceRecord& before = directory.keyspace(id);
   KeyspaceRecord after = before;
-  read_keyspace_settings(body, after);
+  apply_keyspace_settings_json(body, after);
   std::vector<std::string> losses;
   if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
     losses.push_back(fmt::format("keeps only {} of its {} replicas", after.replication_factor, copies));
@@ -198,7 +198,7 @@ json data_loss_warning_for(const Directory& directory, KeyspaceId id, const json
 }
 
 // Wraps `done` so that a successful dry run also reports, in the field `loss`, what the change would destroy.
-AdminDone with_loss_field(json loss, AdminDone done) {
+AdminDone wrap_with_data_loss_warning(json loss, AdminDone done) {
   return [loss = std::move(loss), done = std::move(done)](AdminReply reply) {
     if (reply.status != 200) return done(std::move(reply));
     json granted = json::parse(reply.body);
@@ -220,18 +220,19 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   void start() {
     // A leader of an older version would not read these choices.
     if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
-      return done_(conflict(replication_objection(record_, s_.node->directory()), "consensus"));
+      return done_(conflict_reply(check_keyspace_replication(record_, s_.node->directory()), "consensus"));
     if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kRetentionLevel) {
       const bool retained = record_.retention_ms != 0;
-      return done_(conflict(retention_objection(record_, retained, s_.node->directory().level()),
-                            retained ? "retention" : "compaction.window"));
+      return done_(conflict_reply(check_retention_setting(record_, retained, s_.node->directory().level()),
+                                  retained ? "retention" : "compaction.window"));
     }
     if (record_.ranges_min != 0 && s_.node->directory().level() < kRangesMinLevel)
-      return done_(conflict(ranges_min_objection(record_, false, s_.node->directory().level()), "ranges_min"));
-    if (const std::string why = leader_zones_objection(record_, s_.node->directory().level()); !why.empty())
-      return done_(conflict(why, "leader_zones"));
-    if (const std::string why = size_limit_objection(record_, s_.node->directory().level()); !why.empty())
-      return done_(conflict(why, "max_bytes"));
+      return done_(
+          conflict_reply(check_ranges_min_setting(record_, false, s_.node->directory().level()), "ranges_min"));
+    if (const std::string why = check_leader_zones_setting(record_, s_.node->directory().level()); !why.empty())
+      return done_(conflict_reply(why, "leader_zones"));
+    if (const std::string why = check_size_limit_setting(record_, s_.node->directory().level()); !why.empty())
+      return done_(conflict_reply(why, "max_bytes"));
     // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
     if (const Result<DirectoryChange> change = s_.node->plan_request_without_applying(request_)) {
@@ -257,14 +258,15 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
 
   void refuse(const PrefixRule& rule, const std::string& key) const {
     const std::string& giver = s_.node->directory().keyspace(rule.from).name;
-    done_(conflict(fmt::format("keyspace {} holds keys with the prefix {}, such as {}",
-                               giver.empty() ? "default" : giver, sharding::quoted(rule.prefix), sharding::quoted(key)),
-                   "prefixes", "A rule moves no keys. Delete them, or choose the keyspace with SELECT."));
+    done_(conflict_reply(
+        fmt::format("keyspace {} holds keys with the prefix {}, such as {}", giver.empty() ? "default" : giver,
+                    sharding::quoted(rule.prefix), sharding::quoted(key)),
+        "prefixes", "A rule moves no keys. Delete them, or choose the keyspace with SELECT."));
   }
 
   void send() {
     if (std::exchange(over_, true)) return;
-    s_.node->request(request_, dry_run_, [self = shared_from_this()](const std::string& reply) {
+    s_.node->submit_operator_request(request_, dry_run_, [self = shared_from_this()](const std::string& reply) {
       if (self->dry_run_ || !reply.starts_with('+')) return self->done_(grant_of(reply, "/v1/keyspaces"));
       self->s_.node->await_prefix_rules([self] { self->answer(); });
     });
@@ -278,8 +280,8 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     for (const PrefixRule& asked : record_.rules) {
       if (std::ranges::find(rules, asked.prefix, &PrefixRule::prefix) != rules.end()) continue;
       return done_(
-          conflict(fmt::format("the old keyspace holds a key with the prefix {}", sharding::quoted(asked.prefix)),
-                   "prefixes", "All else was done: the keyspace exists, without this rule."));
+          conflict_reply(fmt::format("the old keyspace holds a key with the prefix {}", sharding::quoted(asked.prefix)),
+                         "prefixes", "All else was done: the keyspace exists, without this rule."));
     }
     done_(keyspace_reply(*s_.node, record_.name, request_.kind == Request::Kind::kCreateKeyspace ? 201 : 200));
   }
@@ -301,8 +303,8 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
     if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
   }
-  read_keyspace_settings(body, record);
-  if (const auto mistake = mistake_in_new_keyspace(record, s.node->directory())) return done(mistake->reply());
+  apply_keyspace_settings_json(body, record);
+  if (const auto mistake = check_new_keyspace_settings(record, s.node->directory())) return done(mistake->reply());
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
@@ -311,27 +313,27 @@ void change_default_keyspace(const AdminSources& s, const json& body, bool dry_r
   const Directory& directory = s.node->directory();
   for (const char* field : {"rebalancing", "replication_factor"}) {
     if (!body.contains(field) || directory.level() >= kKeyspacesLevel) continue;
-    return done(conflict(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
+    return done(conflict_reply(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
   }
   KeyspaceRecord record = directory.keyspace();
-  read_keyspace_settings(body, record);
-  if (!record.rules.empty()) return done(conflict("default has the keys that no rule takes", "prefixes"));
+  apply_keyspace_settings_json(body, record);
+  if (!record.rules.empty()) return done(conflict_reply("default has the keys that no rule takes", "prefixes"));
   if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
-    return done(conflict("a keyspace with the sharding whole has one range", "rebalancing"));
-  if (const std::string why = directory.cluster() ? replication_objection(record, directory) : ""; !why.empty())
-    return done(conflict(why, "durability"));
-  if (const std::string why = ranges_min_objection(record, directory.whole(), directory.level()); !why.empty())
-    return done(conflict(why, "ranges_min"));
-  if (const std::string why = leader_zones_objection(record, directory.level()); !why.empty())
-    return done(conflict(why, "leader_zones"));
-  if (const std::string why = retention_objection(record, false, directory.level()); !why.empty())
-    return done(conflict(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
-  if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
-    return done(conflict(why, "max_bytes"));
-  if (const std::string why = feed_objection_to_limit(directory, {}, record.limit); !why.empty())
-    return done(conflict(why, "eviction"));
+    return done(conflict_reply("a keyspace with the sharding whole has one range", "rebalancing"));
+  if (const std::string why = directory.cluster() ? check_keyspace_replication(record, directory) : ""; !why.empty())
+    return done(conflict_reply(why, "durability"));
+  if (const std::string why = check_ranges_min_setting(record, directory.whole(), directory.level()); !why.empty())
+    return done(conflict_reply(why, "ranges_min"));
+  if (const std::string why = check_leader_zones_setting(record, directory.level()); !why.empty())
+    return done(conflict_reply(why, "leader_zones"));
+  if (const std::string why = check_retention_setting(record, false, directory.level()); !why.empty())
+    return done(conflict_reply(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
+  if (const std::string why = check_size_limit_setting(record, directory.level()); !why.empty())
+    return done(conflict_reply(why, "max_bytes"));
+  if (const std::string why = check_feeds_allow_size_limit(directory, {}, record.limit); !why.empty())
+    return done(conflict_reply(why, "eviction"));
   if (dry_run) return done(grant_of("+keyspace default is changed\r\n", "/v1/keyspaces"));
-  s.node->change_keyspace(record, [&s, done](const std::string& error) {
+  s.node->store_default_keyspace_settings(record, [&s, done](const std::string& error) {
     if (error.empty()) return done(keyspace_reply(*s.node, "default"));
     done(Problem{.status = 503,
                  .detail = "the system range did not take it: " + error.substr(1),
@@ -342,8 +344,8 @@ void change_default_keyspace(const AdminSources& s, const json& body, bool dry_r
 
 void change_keyspace(const AdminSources& s, const std::string& name, const json& body, bool dry_run, AdminDone done) {
   if (name == "system") {
-    return done(conflict("the system's keyspace has no choices", "name",
-                         "Its range follows storage.compaction_strategy and storage.compression of each node."));
+    return done(conflict_reply("the system's keyspace has no choices", "name",
+                               "Its range follows storage.compaction_strategy and storage.compression of each node."));
   }
   const auto id = s.node->directory().keyspace_named(name);
   if (!id) return done(no_keyspace("name").reply());
@@ -357,25 +359,25 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   }
   if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord named;
-  read_keyspace_settings(body, named);
-  if (const auto mistake = mistake_in_prefixes_or_zones(named)) return done(mistake->reply());
+  apply_keyspace_settings_json(body, named);
+  if (const auto mistake = check_prefixes_and_leader_zones(named)) return done(mistake->reply());
   if (body.contains("feed")) {
     json rest = body;
     rest.erase("feed");
     std::function<void(AdminDone)> change_rest;
     if (!rest.empty())
       change_rest = [=, &s](AdminDone next) { change_keyspace(s, name, rest, dry_run, std::move(next)); };
-    return change_feed(
+    return update_feed_settings(
         s, *id, body.at("feed"), dry_run, change_rest, [&s, name] { return keyspace_reply(*s.node, name); }, done);
   }
-  if (dry_run) done = with_loss_field(data_loss_warning_for(s.node->directory(), *id, body), done);
+  if (dry_run) done = wrap_with_data_loss_warning(data_loss_warning_for(s.node->directory(), *id, body), done);
   if (is_default(*id)) return change_default_keyspace(s, body, dry_run, done);
   KeyspaceRecord record = s.node->directory().keyspace(*id);
-  read_keyspace_settings(body, record);
+  apply_keyspace_settings_json(body, record);
   for (const PrefixRule& rule : s.node->directory().keyspace(*id).rules) {
     if (!body.contains("prefixes") || std::ranges::count(record.rules, rule.prefix, &PrefixRule::prefix) > 0) continue;
-    return done(conflict(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
-                         "A rule stays as long as its keyspace. Name the present prefixes and the new ones."));
+    return done(conflict_reply(fmt::format("the prefix {} is left out", sharding::quoted(rule.prefix)), "prefixes",
+                               "A rule stays as long as its keyspace. Name the present prefixes and the new ones."));
   }
   std::make_shared<KeyspaceCall>(s, Request::Kind::kChangeKeyspace, std::move(record), dry_run, done)->start();
 }
@@ -391,11 +393,12 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     constexpr Duration kAnswerAfter = 5 * kSecond;
     const auto self = shared_from_this();
     s_.range_executor->run_after(kAnswerAfter, [self] { self->answer_early(); });
-    s_.backups->flush_guard().await_backup({.what = "the deletion of " + record_.name,
-                                            .needs_backup = [self](const auto& tell) { tell(self->needs_backup()); },
-                                            .is_wanted = [self] { return !self->is_given_up_; },
-                                            .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
-                                           [self](std::string_view reply) { self->delete_after_backup(reply); });
+    s_.backups->flush_guard().back_up_before_flush_if_needed(
+        {.what = "the deletion of " + record_.name,
+         .needs_backup = [self](const auto& tell) { tell(self->needs_backup()); },
+         .is_wanted = [self] { return !self->is_given_up_; },
+         .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
+        [self](std::string_view reply) { self->delete_after_backup(reply); });
   }
 
  private:
@@ -406,7 +409,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
         s_.node->plan_request_without_applying({.kind = Request::Kind::kDeleteKeyspace, .text = record_.encode()});
     if (id_ && change) return s_.backups->flush_guard().requires_backup_of(*id_);
     is_given_up_ = true;
-    answer(id_ ? conflict(change.error().message, "name") : no_keyspace("name").reply());
+    answer(id_ ? conflict_reply(change.error().message, "name") : no_keyspace("name").reply());
     return false;
   }
 
@@ -438,7 +441,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
              fmt::format("the deletion of keyspace {} has ended: {}", record_.name, trimmed(reply.body, "\n")));
     if (reply.status == 200) return s_.jobs->end(job_, Job::State::kDone);
     const std::string reason = json::parse(reply.body).value("detail", "");
-    s_.jobs->end(job_, state_of_unfinished_backup(reason), reason);
+    s_.jobs->end(job_, state_from_backup_failure_reason(reason), reason);
   }
 
   const AdminSources& s_;
@@ -451,7 +454,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
 };
 
 void delete_keyspace(const AdminSources& s, const std::string& name, bool dry_run, const AdminDone& done) {
-  if (name == "system" || name == "default") return done(conflict("the keyspace " + name + " stays", "name"));
+  if (name == "system" || name == "default") return done(conflict_reply("the keyspace " + name + " stays", "name"));
   const KeyspaceRecord record{.strategy = {}, .name = name};
   if (!dry_run && s.backups != nullptr && s.backups->flush_guard().may_require_backup()) {
     if (const auto full = s.jobs->refusal()) return done(full->reply());

@@ -24,7 +24,7 @@ struct Operation {
 
 // Refuses a leadership transfer for a leaderless range. The system range would accept it, but it would only change
 // which replica is asked first.
-std::optional<Problem> refuse_leaderless_transfer(const Directory& directory, const Request& request) {
+std::optional<Problem> problem_if_leaderless_transfer(const Directory& directory, const Request& request) {
   const sharding::RangeDescriptor* row = directory.find_range(request.range);
   if (request.kind != Request::Kind::kTransfer || row == nullptr || !consensus::is_convergent(row->keyspace_id))
     return std::nullopt;
@@ -35,7 +35,7 @@ std::optional<Problem> refuse_leaderless_transfer(const Directory& directory, co
 }
 
 // Finds what is wrong with a request whatever the state of the cluster is.
-std::optional<Problem> mistake_in_placement_request(const Request& request) {
+std::optional<Problem> check_placement_request(const Request& request) {
   const auto mistake = [](const char* field, std::string detail) {
     return Problem{.status = 400, .detail = std::move(detail), .field = field};
   };
@@ -47,7 +47,7 @@ std::optional<Problem> mistake_in_placement_request(const Request& request) {
   return std::nullopt;
 }
 
-Route route_of(const AdminSources& s, Operation operation) {
+Route make_placement_route(const AdminSources& s, Operation operation) {
   const bool of_range = operation.path.starts_with("/v1/ranges");
   operation.parameters.push_back({.name = "id",
                                   .kind = of_range ? ParameterKind::kNumber : ParameterKind::kNode,
@@ -62,9 +62,10 @@ Route route_of(const AdminSources& s, Operation operation) {
                           .from = {call->number("from").value_or(0)},
                           .slot = call->number("slot").value_or(0),
                           .text = call->text("key") != nullptr ? *call->text("key") : ""};
-    if (const auto mistake = mistake_in_placement_request(request)) return done(mistake->reply());
-    if (const auto refused = refuse_leaderless_transfer(s.node->directory(), request)) return done(refused->reply());
-    request_as_job(s, request, is_dry_run(*call), done);
+    if (const auto mistake = check_placement_request(request)) return done(mistake->reply());
+    if (const auto refused = problem_if_leaderless_transfer(s.node->directory(), request))
+      return done(refused->reply());
+    submit_request_as_job(s, request, is_dry_run(*call), done);
   };
   return {.method = "POST",
           .path = operation.path,
@@ -81,7 +82,7 @@ Route route_of(const AdminSources& s, Operation operation) {
           .run = run};
 }
 
-json decisions_json(const Directory& directory) {
+json placement_decisions_json(const Directory& directory) {
   json list = json::array();
   for (const auto& [range, decision] : std::views::reverse(directory.decisions())) {
     list.push_back({{"at_ms", decision.time_ms},
@@ -156,7 +157,7 @@ void add_placement_routes(RouteTable& table, const AdminSources& sources) {
            {Kind::kResume, "/v1/nodes/{id}/resume", "resumeNode", "Ends a drain, or cancels a decommission"},
            {Kind::kDecommission, "/v1/nodes/{id}/decommission", "decommissionNode",
             "Moves all replicas away from a node, running or dead, and removes it permanently"}}) {
-    table.push_back(route_of(sources, std::move(operation)));
+    table.push_back(make_placement_route(sources, std::move(operation)));
   }
   table.push_back({.method = "GET",
                    .path = "/v1/balancer/decisions",
@@ -169,7 +170,7 @@ void add_placement_routes(RouteTable& table, const AdminSources& sources) {
                    .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/Decision"}})",
                                 "The newest one first; at most 200"}},
                    .run = [&sources](const CallPointer&, const AdminDone& done) {
-                     done(json_reply(decisions_json(sources.node->directory())));
+                     done(json_reply(placement_decisions_json(sources.node->directory())));
                    }});
 }
 

@@ -38,7 +38,7 @@ std::expected<std::set<NodeId>, Problem> parse_lost_node_list(const Directory& d
   return nodes;
 }
 
-json loss_json(const NodeAdmin& node, const RangeLoss& loss) {
+json range_loss_json(const NodeAdmin& node, const RangeLoss& loss) {
   const std::optional<RangeStatus> here = node.replica(loss.range);
   json survivors = json::array();
   for (const NodeId id : loss.survivors) survivors.push_back(id.value);
@@ -68,21 +68,21 @@ Problem recovery_not_needed_problem(const NodeAdmin& node, const std::set<NodeId
                               staying.size() == 1 ? "" : "s", fmt::join(staying, ", "))};
 }
 
-AdminReply recover(NodeAdmin& node, const RouteCall& call) {
+AdminReply preview_or_start_recovery(NodeAdmin& node, const RouteCall& call) {
   const auto named = parse_lost_node_list(node.directory(), *call.text("lost"));
   if (!named) return named.error().reply();
   const std::set<NodeId>& lost = *named;
-  const auto losses = node.losses(lost);
+  const auto losses = node.assess_loss_of_nodes(lost);
   if (!losses) {
     const unsigned status = losses.error().code == ErrorCode::kNotFound ? 404 : 409;
     return Problem{.status = status, .detail = losses.error().message, .hint = "Nothing was changed."}.reply();
   }
   if (losses->ranges.empty()) return recovery_not_needed_problem(node, lost).reply();
   const bool applies = call.text("apply") != nullptr && *call.text("apply") == "true";
-  if (const Result<void> done = applies ? node.give_up(lost) : Result<void>(); !done)
+  if (const Result<void> done = applies ? node.declare_nodes_lost(lost) : Result<void>(); !done)
     return Problem{.status = 500, .detail = to_string(done.error()), .hint = "Nothing was changed."}.reply();
   json ranges = json::array();
-  for (const RangeLoss& loss : losses->ranges) ranges.push_back(loss_json(node, loss));
+  for (const RangeLoss& loss : losses->ranges) ranges.push_back(range_loss_json(node, loss));
   const auto empty = static_cast<size_t>(
       std::ranges::count_if(losses->ranges, [](const auto& loss) { return loss.survivors.empty(); }));
   const std::string effect = fmt::format(
@@ -122,7 +122,9 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
                    {202, kJson, "Recovery", "This node has abandoned them; the other survivors need the same request"},
                    {404, kProblemJson, "Problem", "No such node"},
                    {409, kProblemJson, "Problem", "Recovery is impossible or not needed"}},
-       .run = [&sources](const CallPointer& call, const AdminDone& done) { done(recover(*sources.node, *call)); }});
+       .run = [&sources](const CallPointer& call, const AdminDone& done) {
+         done(preview_or_start_recovery(*sources.node, *call));
+       }});
 }
 
 }  // namespace cairn::server

@@ -14,9 +14,9 @@ namespace {
 
 using nlohmann::json;
 
-double share_of_ring(uint64_t hashes) { return std::ldexp(static_cast<double>(hashes), -64); }
+double fraction_of_hash_ring(uint64_t hashes) { return std::ldexp(static_cast<double>(hashes), -64); }
 
-sharding::HashRing ring_of(const Directory& directory) {
+sharding::HashRing build_ring_of_up_nodes(const Directory& directory) {
   std::vector<sharding::RingNode> members;
   for (const auto& [id, record] : directory.nodes()) {
     if (record.membership == Membership::kUp) members.push_back({id, 1});
@@ -25,35 +25,35 @@ sharding::HashRing ring_of(const Directory& directory) {
 }
 
 // A point owns the arc that ends at it.
-void add_ring_points(json& out, const sharding::HashRing& ring, const Directory& directory) {
+void add_ring_points_to_json(json& out, const sharding::HashRing& ring, const Directory& directory) {
   std::map<NodeId, double> shares;
   uint64_t before = ring.empty() ? 0 : ring.points().back().hash;
   out["points"] = out["nodes"] = json::array();
   for (const auto& [hash, node] : ring.points()) {
-    out["points"].push_back({{"at", share_of_ring(hash)}, {"node", node.value}});
-    shares[node] += share_of_ring(hash - std::exchange(before, hash));
+    out["points"].push_back({{"at", fraction_of_hash_ring(hash)}, {"node", node.value}});
+    shares[node] += fraction_of_hash_ring(hash - std::exchange(before, hash));
   }
   for (const auto& [node, share] : shares)
     out["nodes"].push_back({{"node", node.value}, {"name", node_name(directory, node)}, {"share", share}});
 }
 
-json ring_range_json(const sharding::HashRing& ring, const sharding::RangeDescriptor& row, size_t copies) {
+json ring_range_json(const sharding::HashRing& ring, const sharding::RangeDescriptor& row, size_t replication_factor) {
   const uint64_t place = sharding::ring_place(row.first_slot);
   json owners = json::array(), replicas = json::array();
-  for (const NodeId node : ring.owners(place, copies)) owners.push_back(node.value);
+  for (const NodeId node : ring.owners(place, replication_factor)) owners.push_back(node.value);
   for (const auto& [node, replica] : row.members) replicas.push_back(node.value);
-  return {{"id", row.id.value}, {"at", share_of_ring(place)}, {"owners", owners}, {"replicas", replicas}};
+  return {{"id", row.id.value}, {"at", fraction_of_hash_ring(place)}, {"owners", owners}, {"replicas", replicas}};
 }
 
-void show_ring(const Directory& directory, const std::string& name, const AdminDone& done) {
+void reply_with_hash_ring(const Directory& directory, const std::string& name, const AdminDone& done) {
   const auto keyspace = directory.keyspace_named(name);
   if (!keyspace) return done(no_keyspace("keyspace").reply());
-  const sharding::HashRing ring = ring_of(directory);
+  const sharding::HashRing ring = build_ring_of_up_nodes(directory);
   json out = {{"keyspace", name},
               {"rebalancing", sharding::to_string(directory.rebalancing(*keyspace))},
               {"virtual_nodes", sharding::HashRing::kVirtualNodes},
               {"ranges", json::array()}};
-  add_ring_points(out, ring, directory);
+  add_ring_points_to_json(out, ring, directory);
   for (const auto& [id, row] : directory.ranges()) {
     if (row.keyspace_id == *keyspace && !is_ordered(*keyspace))
       out["ranges"].push_back(ring_range_json(ring, row, directory.replication_factor(*keyspace)));
@@ -76,7 +76,7 @@ void add_ring_routes(RouteTable& table, const AdminSources& s) {
                    {404, kProblemJson, "Problem", "No such keyspace"}},
        .run = [&s](const CallPointer& call, const AdminDone& done) {
          const std::string* name = call->text("keyspace");
-         show_ring(s.node->directory(), name != nullptr ? *name : "default", done);
+         reply_with_hash_ring(s.node->directory(), name != nullptr ? *name : "default", done);
        }});
 }
 

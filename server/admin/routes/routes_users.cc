@@ -22,15 +22,17 @@ using nlohmann::json;
 
 constexpr size_t kTokensOfUserMax = 100;
 
-Error no_such(std::string_view what) { return {ErrorCode::kNotFound, fmt::format("no {} of that name", what)}; }
+Error name_not_found_error(std::string_view what) {
+  return {ErrorCode::kNotFound, fmt::format("no {} of that name", what)};
+}
 
-AdminReply refusal_of_edit(const Error& error) {
+AdminReply user_edit_error_reply(const Error& error) {
   const unsigned status = error.code == ErrorCode::kNotFound ? 404 : error.code == ErrorCode::kInUse ? 409 : 400;
   return Problem{.status = status, .detail = error.message, .hint = "Nothing was changed"}.reply();
 }
 
 // An unauthenticated API request must not have more rights than an unauthenticated Redis client.
-std::optional<Problem> refuse_unauthenticated(const AdminSources& s, const RouteCall& call) {
+std::optional<Problem> problem_if_login_needed(const AdminSources& s, const RouteCall& call) {
   if (auto refused = problem_if_token_required(s, call)) return refused;
   if (call.request.caller.proof != Caller::Proof::kNone || s.node->users().table()->default_user()->unrestricted())
     return std::nullopt;
@@ -46,8 +48,8 @@ struct UserReply {
   unsigned status = 200;
 };
 using UserEdit = std::function<Result<UserReply>(acl::UserTable&)>;
-void change_users(const AdminSources& s, const CallPointer& call, const AdminDone& done, const std::string& change,
-                  const acl::Intent& intent, const UserEdit& edit) {
+void commit_user_edit_and_reply(const AdminSources& s, const CallPointer& call, const AdminDone& done,
+                                const std::string& change, const acl::Intent& intent, const UserEdit& edit) {
   const auto outcome = std::make_shared<Result<AdminReply>>();
   // The store checks every edit too. A dry run does not reach the store, and the store's reply has no remarks.
   const auto judged = [&s, edit, intent](acl::UserTable& table) -> Result<AdminReply> {
@@ -64,10 +66,10 @@ void change_users(const AdminSources& s, const CallPointer& call, const AdminDon
   };
   if (is_dry_run(*call)) {
     acl::UserTable copy = *s.node->users().table();
-    return done(checked(copy) ? **outcome : refusal_of_edit(outcome->error()));
+    return done(checked(copy) ? **outcome : user_edit_error_reply(outcome->error()));
   }
   const auto answer = [&s, call, done, change, outcome](std::string_view reply) {
-    if (!*outcome) return done(refusal_of_edit(outcome->error()));
+    if (!*outcome) return done(user_edit_error_reply(outcome->error()));
     if (reply.starts_with('-')) {
       return done(
           Problem{.status = reply.starts_with("-ERR ") ? 409U : 503U, .detail = std::string(first_line_of(reply))}
@@ -76,11 +78,11 @@ void change_users(const AdminSources& s, const CallPointer& call, const AdminDon
     audit(s, call->request, "users", change);
     done(**outcome);
   };
-  s.node->users().store->edit(checked, answer, intent);
+  s.node->users().store->edit_user_table(checked, answer, intent);
 }
 
 json user_json(const acl::User& user) {
-  acl::Words rules = user.words({});
+  acl::Words rules = user.to_rule_strings({});
   std::erase_if(rules, [&](const std::string& rule) {
     return rule.starts_with('#') || rule == "on" || rule == "off" || rule == "nopass" || rule == user.payload_flag;
   });
@@ -91,7 +93,7 @@ json user_json(const acl::User& user) {
                  {"passwords", user.password_hashes.size()},
                  {"tokens", user.tokens.size()}};
   set_json_text_or_escaped(object, "name", user.name);
-  set_json_text_or_escaped(object, "rules", acl::joined(rules));
+  set_json_text_or_escaped(object, "rules", acl::join_with_spaces(rules));
   return object;
 }
 
@@ -103,11 +105,12 @@ void list_users(const AdminSources& s, const CallPointer&, const AdminDone& done
 
 void get_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const auto user = s.node->users().table()->find(*call->text("name"));
-  done(user != nullptr ? json_reply(user_json(*user))
-                       : Problem{.status = 404, .detail = no_such("user").message, .field = "name"}.reply());
+  done(user != nullptr
+           ? json_reply(user_json(*user))
+           : Problem{.status = 404, .detail = name_not_found_error("user").message, .field = "name"}.reply());
 }
 
-acl::Words rules_of_change(const json& body, bool is_new) {
+acl::Words acl_rules_from_json_body(const json& body, bool is_new) {
   acl::Words rules;
   if (is_new) rules.emplace_back("on");
   if (body.contains("rules")) {
@@ -119,9 +122,10 @@ acl::Words rules_of_change(const json& body, bool is_new) {
   return rules;
 }
 
-Result<UserReply> edit_user(acl::UserTable& table, const std::string& name, const json& body, uint32_t level) {
+Result<UserReply> create_or_update_user(acl::UserTable& table, const std::string& name, const json& body,
+                                        uint32_t level) {
   const bool is_new = table.find(name) == nullptr;
-  CAIRN_TRY_VOID(acl::apply_rules(table, name, {}, level));
+  CAIRN_TRY_VOID(acl::apply_acl_rules_to_user(table, name, {}, level));
   if (const auto role = acl::parse_role(body.value("role", ""))) {
     if (name == acl::kDefaultName && *role != acl::Role::kNone)
       return acl::rule_error("`default` cannot have a role: it is every client that names no user");
@@ -130,7 +134,7 @@ Result<UserReply> edit_user(acl::UserTable& table, const std::string& name, cons
     if (*role == acl::Role::kNone) user.tokens.clear();
     table.put(std::move(user));
   }
-  CAIRN_TRY_VOID(acl::apply_rules(table, name, rules_of_change(body, is_new), level));
+  CAIRN_TRY_VOID(acl::apply_acl_rules_to_user(table, name, acl_rules_from_json_body(body, is_new), level));
   return UserReply{user_json(*table.find(name)), is_new ? 201U : 200U};
 }
 
@@ -140,35 +144,38 @@ void put_user(const AdminSources& s, const CallPointer& call, const AdminDone& d
   for (const auto& [member, value] : call->body.items())
     change += " " + member + (member == "role" ? "=" + value.get<std::string>() : "");
   const bool may_open =
-      name != acl::kDefaultName || std::ranges::count(rules_of_change(call->body, false), "nopass") != 0;
-  change_users(s, call, done, change, {.may_open = may_open}, [call, level = s.node->level()](acl::UserTable& table) {
-    return edit_user(table, *call->text("name"), call->body, level);
-  });
+      name != acl::kDefaultName || std::ranges::count(acl_rules_from_json_body(call->body, false), "nopass") != 0;
+  commit_user_edit_and_reply(s, call, done, change, {.may_open = may_open},
+                             [call, level = s.node->cluster_level()](acl::UserTable& table) {
+                               return create_or_update_user(table, *call->text("name"), call->body, level);
+                             });
 }
 
 void delete_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string& name = *call->text("name");
-  change_users(s, call, done, "delete " + name, {.may_open = true}, [name](acl::UserTable& table) -> Result<UserReply> {
-    if (name == acl::kDefaultName) return Error{ErrorCode::kInUse, "`default` cannot be deleted; switch it off"};
-    CAIRN_TRY(const bool was_there, table.delete_user(name, acl::Role::kAdmin));
-    if (!was_there) return no_such("user");
-    return UserReply{json{{"deleted", name}}};
-  });
+  commit_user_edit_and_reply(s, call, done, "delete " + name, {.may_open = true},
+                             [name](acl::UserTable& table) -> Result<UserReply> {
+                               if (name == acl::kDefaultName)
+                                 return Error{ErrorCode::kInUse, "`default` cannot be deleted; switch it off"};
+                               CAIRN_TRY(const bool was_there, table.delete_user(name, acl::Role::kAdmin));
+                               if (!was_there) return name_not_found_error("user");
+                               return UserReply{json{{"deleted", name}}};
+                             });
 }
 
 void import_users(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const Result<acl::AclFile> file = acl::AclFile::parse(call->request.body);
-  if (!file) return done(refusal_of_edit(file.error()));
+  if (!file) return done(user_edit_error_reply(file.error()));
   std::string change = "import";
   for (const acl::AclFile::Line& line : file->lines) change += " " + line.user;
   const auto edit = [file = *file, dry_run = is_dry_run(*call),
-                     level = s.node->level()](acl::UserTable& table) -> Result<UserReply> {
+                     level = s.node->cluster_level()](acl::UserTable& table) -> Result<UserReply> {
     acl::Words created, replaced;
     for (const auto& line : file.lines) (table.find(line.user) ? replaced : created).push_back(line.user);
     CAIRN_TRY_VOID(file.apply_to(table, level));
     return UserReply{{{"dry_run", dry_run}, {"created", created}, {"replaced", replaced}, {"notes", file.notes}}};
   };
-  change_users(s, call, done, change, {}, edit);
+  commit_user_edit_and_reply(s, call, done, change, {}, edit);
 }
 
 json token_json(const std::string& user, const acl::Token& token) {
@@ -187,20 +194,20 @@ void list_tokens(const AdminSources& s, const CallPointer& call, const AdminDone
   done(json_reply(list));
 }
 
-// Whose tokens the request is about. `named` is empty for the caller's own.
-std::expected<std::string, Problem> token_owner(const AdminSources& s, const RouteCall& call,
-                                                const std::string& named) {
+// Whose tokens the request is about. `requested_user` is empty for the caller's own.
+std::expected<std::string, Problem> resolve_permitted_token_owner(const AdminSources& s, const RouteCall& call,
+                                                                  const std::string& requested_user) {
   const Caller& caller = call.request.caller;
-  if (named.empty() && caller.user == nullptr)
+  if (requested_user.empty() && caller.user == nullptr)
     return std::unexpected(Problem{.status = 400, .detail = "name the user of the token", .field = "user"});
-  if (named.empty()) return caller.user->name;
-  if (caller.role == Access::kAdmin || named == caller.user->name) return named;
-  record_denied_request(s, call.request, name_of(caller), "role", "tokens of " + named);
+  if (requested_user.empty()) return caller.user->name;
+  if (caller.role == Access::kAdmin || requested_user == caller.user->name) return requested_user;
+  record_denied_request(s, call.request, name_of(caller), "role", "tokens of " + requested_user);
   return std::unexpected(Problem{.status = 403, .detail = "the tokens of another user need the role admin"});
 }
 
 Result<void> add_token(acl::UserTable& table, const std::string& owner, const acl::Token& token, uint64_t now_ms) {
-  if (table.find(owner) == nullptr) return no_such("user");
+  if (table.find(owner) == nullptr) return name_not_found_error("user");
   acl::User user = *table.find(owner);
   const auto conflict = [](std::string why) { return Error{ErrorCode::kInUse, std::move(why)}; };
   if (user.role == acl::Role::kNone) return conflict("the user has no role, so a token would open nothing");
@@ -216,7 +223,7 @@ Result<void> add_token(acl::UserTable& table, const std::string& owner, const ac
 }
 
 void create_token(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  const auto owner = token_owner(s, *call, call->body.value("user", ""));
+  const auto owner = resolve_permitted_token_owner(s, *call, call->body.value("user", ""));
   if (!owner) return done(owner.error().reply());
   const Caller& caller = call->request.caller;
   const bool by_token =
@@ -234,33 +241,34 @@ void create_token(const AdminSources& s, const CallPointer& call, const AdminDon
     return done(Problem{.status = 503, .detail = "the system gives no random bytes"}.reply());
   const std::string secret = "cairn_" + to_hex(bytes);
   const uint64_t now_ms = s.node->wall_ms(), lifetime_s = call->body.value("lifetime_s", uint64_t{0});
-  const acl::Token token{name, acl::hash_of_secret(secret), lifetime_s != 0 ? now_ms + lifetime_s * 1000 : 0};
-  change_users(s, call, done, fmt::format("create token {} of {}", name, *owner), {},
-               [owner = *owner, token, secret, now_ms](acl::UserTable& table) -> Result<UserReply> {
-                 CAIRN_TRY_VOID(add_token(table, owner, token, now_ms));
-                 json made = token_json(owner, token);
-                 made["token"] = secret;
-                 return UserReply{std::move(made), 201};
-               });
+  const acl::Token token{name, acl::sha256_hex_of_secret(secret), lifetime_s != 0 ? now_ms + lifetime_s * 1000 : 0};
+  commit_user_edit_and_reply(s, call, done, fmt::format("create token {} of {}", name, *owner), {},
+                             [owner = *owner, token, secret, now_ms](acl::UserTable& table) -> Result<UserReply> {
+                               CAIRN_TRY_VOID(add_token(table, owner, token, now_ms));
+                               json made = token_json(owner, token);
+                               made["token"] = secret;
+                               return UserReply{std::move(made), 201};
+                             });
 }
 
 void revoke_token(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  const auto owner = token_owner(s, *call, call->text("user") != nullptr ? *call->text("user") : "");
+  const auto owner = resolve_permitted_token_owner(s, *call, call->text("user") != nullptr ? *call->text("user") : "");
   if (!owner) return done(owner.error().reply());
   const std::string& name = *call->text("name");
-  change_users(s, call, done, fmt::format("revoke token {} of {}", name, *owner), {},
-               [owner = *owner, name](acl::UserTable& table) -> Result<UserReply> {
-                 if (table.find(owner) == nullptr) return no_such("user");
-                 acl::User user = *table.find(owner);
-                 if (std::erase_if(user.tokens, [&](const acl::Token& one) { return one.name == name; }) == 0)
-                   return no_such("token");
-                 table.put(std::move(user));
-                 return UserReply{json{{"deleted", name}}};
-               });
+  commit_user_edit_and_reply(
+      s, call, done, fmt::format("revoke token {} of {}", name, *owner), {},
+      [owner = *owner, name](acl::UserTable& table) -> Result<UserReply> {
+        if (table.find(owner) == nullptr) return name_not_found_error("user");
+        acl::User user = *table.find(owner);
+        if (std::erase_if(user.tokens, [&](const acl::Token& one) { return one.name == name; }) == 0)
+          return name_not_found_error("token");
+        table.put(std::move(user));
+        return UserReply{json{{"deleted", name}}};
+      });
 }
 
-void list_denials(const AdminSources& s, const CallPointer&, const AdminDone& done) {
-  s.node->gather_denials([&s, done](RangeReport found) {
+void list_cluster_acl_denials(const AdminSources& s, const CallPointer&, const AdminDone& done) {
+  s.node->gather_acl_logs([&s, done](RangeReport found) {
     std::ranges::stable_sort(found.denials, {}, &ReportedDenial::age_ms);
     json entries = json::array(), unreachable = json::array();
     for (const ReportedDenial& d : found.denials) {
@@ -285,9 +293,10 @@ void who_am_i(const CallPointer& call, const AdminDone& done) {
 }
 
 using UserHandler = void (*)(const AdminSources&, const CallPointer&, const AdminDone&);
-Route user_route(const AdminSources& s, std::string_view method, std::string_view path, std::string_view id,
-                 std::string_view summary, Access access, std::vector<Answer> answers, UserHandler run,
-                 std::vector<Parameter> parameters = {}, std::string_view body = {}) {
+Route make_user_management_route(const AdminSources& s, std::string_view method, std::string_view path,
+                                 std::string_view id, std::string_view summary, Access access,
+                                 std::vector<Answer> answers, UserHandler run, std::vector<Parameter> parameters = {},
+                                 std::string_view body = {}) {
   if (path.contains('{') || id == "createToken")
     answers.push_back({404, kProblemJson, "Problem", "No such user or token"});
   if (method != "GET") answers.push_back({409, kProblemJson, "Problem", "The request is refused, with the reason"});
@@ -300,7 +309,7 @@ Route user_route(const AdminSources& s, std::string_view method, std::string_vie
           .body = body,
           .answers = std::move(answers),
           .run = [&s, run](const CallPointer& call, const AdminDone& done) {
-            const auto refused = refuse_unauthenticated(s, *call);
+            const auto refused = problem_if_login_needed(s, *call);
             refused ? done(refused->reply()) : run(s, call, done);
           }};
 }
@@ -320,33 +329,37 @@ void add_user_routes(RouteTable& table, const AdminSources& s) {
                    .body = {},
                    .answers = {{200, kJson, "Caller", "As this node sees it"}},
                    .run = who_am_i});
-  table.push_back(user_route(s, "GET", "/v1/users", "listUsers", "The users, with their roles and rules", kAdmin,
-                             {{200, kJson, "Users", "By name"}}, list_users));
-  table.push_back(user_route(s, "GET", "/v1/users/{name}", "getUser", "One user", kAdmin,
-                             {{200, kJson, "User", "The user"}}, get_user, {user}));
-  table.push_back(user_route(s, "PUT", "/v1/users/{name}", "putUser",
-                             "Creates a user, or replaces its role, rules or password", kAdmin,
-                             {{200, kJson, "User", "As it is on all nodes"}, {201, kJson, "User", "It is new"}},
-                             put_user, {user}, "UserChange"));
-  table.push_back(user_route(s, "DELETE", "/v1/users/{name}", "deleteUser",
-                             "Deletes a user, and closes its connections", kAdmin,
-                             {{200, kJson, "Deleted", "It is gone"}}, delete_user, {user}));
-  table.push_back(user_route(s, "GET", "/v1/tokens", "listTokens", "The caller's tokens; for an admin, all", kViewer,
-                             {{200, kJson, "Tokens", "Without their secrets"}}, list_tokens));
-  table.push_back(user_route(
+  table.push_back(make_user_management_route(s, "GET", "/v1/users", "listUsers",
+                                             "The users, with their roles and rules", kAdmin,
+                                             {{200, kJson, "Users", "By name"}}, list_users));
+  table.push_back(make_user_management_route(s, "GET", "/v1/users/{name}", "getUser", "One user", kAdmin,
+                                             {{200, kJson, "User", "The user"}}, get_user, {user}));
+  table.push_back(make_user_management_route(
+      s, "PUT", "/v1/users/{name}", "putUser", "Creates a user, or replaces its role, rules or password", kAdmin,
+      {{200, kJson, "User", "As it is on all nodes"}, {201, kJson, "User", "It is new"}}, put_user, {user},
+      "UserChange"));
+  table.push_back(make_user_management_route(s, "DELETE", "/v1/users/{name}", "deleteUser",
+                                             "Deletes a user, and closes its connections", kAdmin,
+                                             {{200, kJson, "Deleted", "It is gone"}}, delete_user, {user}));
+  table.push_back(make_user_management_route(s, "GET", "/v1/tokens", "listTokens",
+                                             "The caller's tokens; for an admin, all", kViewer,
+                                             {{200, kJson, "Tokens", "Without their secrets"}}, list_tokens));
+  table.push_back(make_user_management_route(
       s, "POST", "/v1/tokens", "createToken", "Creates a bearer token for the caller; an admin may name another user",
       kViewer, {{201, kJson, "Token", "With its secret, which is shown only now"}}, create_token, {}, "NewToken"));
-  table.push_back(user_route(s, "DELETE", "/v1/tokens/{name}", "revokeToken", "Revokes a token", kViewer,
-                             {{200, kJson, "Deleted", "It is gone"}}, revoke_token,
-                             {{.name = "name", .help = "name of the token", .example = "laptop"},
-                              {.name = "user", .help = "its user, if that is not the caller", .example = "alice"}}));
-  table.push_back(user_route(s, "POST", "/v1/acl/import", "importUsers",
-                             "Imports the users of an ACL file or a redis.conf, all or none", kAdmin,
-                             {{200, kJson, "Import", "What has changed, or would"}}, import_users,
-                             {dry_run_parameter()}, R"({"type": "string", "description": "the file"})"));
+  table.push_back(make_user_management_route(
+      s, "DELETE", "/v1/tokens/{name}", "revokeToken", "Revokes a token", kViewer,
+      {{200, kJson, "Deleted", "It is gone"}}, revoke_token,
+      {{.name = "name", .help = "name of the token", .example = "laptop"},
+       {.name = "user", .help = "its user, if that is not the caller", .example = "alice"}}));
+  table.push_back(make_user_management_route(
+      s, "POST", "/v1/acl/import", "importUsers", "Imports the users of an ACL file or a redis.conf, all or none",
+      kAdmin, {{200, kJson, "Import", "What has changed, or would"}}, import_users, {dry_run_parameter()},
+      R"({"type": "string", "description": "the file"})"));
   table.back().body_type = "text/plain";
-  table.push_back(user_route(s, "GET", "/v1/acl/log", "getAclLog", "The latest denials and failed logins of all nodes",
-                             kAdmin, {{200, kJson, "AclLog", "The newest first"}}, list_denials));
+  table.push_back(make_user_management_route(s, "GET", "/v1/acl/log", "getAclLog",
+                                             "The latest denials and failed logins of all nodes", kAdmin,
+                                             {{200, kJson, "AclLog", "The newest first"}}, list_cluster_acl_denials));
 }
 
 }  // namespace cairn::server

@@ -25,7 +25,7 @@ Error cluster_level_too_low_error(std::string_view feature, uint32_t level) {
   return {ErrorCode::kUnsupported, level_too_low(feature, level)};
 }
 
-CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
+CatalogEdit run_backup_job_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
   const BackupJob& job = backup_task.job;
   using Kind = BackupOrder::Kind;
   Result<CatalogEdit> edit = job.order.kind == Kind::kCreate   ? run_backup_creation_step(backup_task, uploader)
@@ -35,7 +35,7 @@ CatalogEdit run_step(BackupTask& backup_task, BackupUploader& uploader, NodeId s
   if (edit) return std::move(*edit);
   Error error = job.is_shared() ? with_context(edit.error(), fmt::format("node {}", self.value)) : edit.error();
   if (job.is_shared() && error.code == ErrorCode::kUnavailable) {
-    return [self, error, news = backup_task.news.edit()](BackupCatalog& catalog) {
+    return [self, error, news = backup_task.news.make_catalog_edit()](BackupCatalog& catalog) {
       news(catalog);
       if (catalog.job) catalog.job->reassign_ranges_of_node(self, error.message);
     };
@@ -55,7 +55,7 @@ FlushGuard& BackupService::flush_guard() const { return node_.router.flush_guard
 BackupService::BackupService(NodeParts node) : node_(std::move(node)) {
   node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
     others();
-    reload_catalog();
+    reload_catalog_if_changed();
   };
 }
 
@@ -68,14 +68,14 @@ void BackupService::stop() {
 }
 
 // One low-priority thread runs the BackupTasks. A second thread keeps listings from waiting behind them.
-BackgroundPool& BackupService::threads() {
+BackgroundPool& BackupService::get_or_create_thread_pool() {
   if (!threads_) threads_ = std::make_unique<BackgroundPool>(2, 0);
   return *threads_;
 }
 
 void BackupService::commit_catalog_change(std::function<Result<void>(BackupCatalog&)> edit,
                                           std::function<void(Result<void>)> done) {
-  if (node_.admin.level() < kCutsLevel) return done(cluster_level_too_low_error("a backup", kCutsLevel));
+  if (node_.admin.cluster_level() < kCutsLevel) return done(cluster_level_too_low_error("a backup", kCutsLevel));
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -89,10 +89,10 @@ void BackupService::commit_catalog_change(std::function<Result<void>(BackupCatal
                       });
 }
 
-void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
+void BackupService::start_job(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
   const auto store = find_store(node_.settings, order.store);
   if (!store) return done(store.error());
-  if (order.replace && node_.admin.level() < kUndoLevel)
+  if (order.replace && node_.admin.cluster_level() < kUndoLevel)
     return done(cluster_level_too_low_error("--replace", kUndoLevel));
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
@@ -106,7 +106,7 @@ void BackupService::begin(BackupOrder order, std::function<void(Result<uint64_t>
 
 void BackupService::set_schedule(const std::string& store, const BackupSchedule& schedule,
                                  std::function<void(Result<void>)> done) {
-  if (schedule.before_flush && node_.admin.level() < kUndoLevel)
+  if (schedule.before_flush && node_.admin.cluster_level() < kUndoLevel)
     return done(cluster_level_too_low_error("--before-flush", kUndoLevel));
   const auto edit = [this, store, schedule](BackupCatalog& catalog) {
     return catalog.set_schedule(store, schedule, node_.clock.wall_ms());
@@ -114,7 +114,8 @@ void BackupService::set_schedule(const std::string& store, const BackupSchedule&
   commit_catalog_change(edit, std::move(done));
 }
 
-void BackupService::list(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done) {
+void BackupService::list_backups_in_store(const std::string& store,
+                                          std::function<void(Result<std::vector<Summary>>)> done) {
   const auto named = find_store(node_.settings, store);
   if (!named) return done(named.error());
   const auto go_on = [this, deadline = node_.clock.now() + kListLimit]() -> Result<void> {
@@ -124,23 +125,23 @@ void BackupService::list(const std::string& store, std::function<void(Result<std
   using Listed = Result<std::vector<Summary>>;
   const Listed if_empty = catalog_.has_backups_in(named->name, named->place) ? Listed(vanished_store_error(named->name))
                                                                              : Listed(std::vector<Summary>());
-  threads().submit(JobPriority::kHigh,
-                   [this, named = *named, settings = node_.settings, go_on, if_empty, done = std::move(done)] {
-                     const Result<Store> opened = Store::open(named, settings, "", node_.clock, go_on);
-                     if (opened) {
-                       done(list_backups(*opened));
-                     } else {
-                       opened.error().code == ErrorCode::kNotFound ? done(if_empty) : done(opened.error());
-                     }
-                     return false;
-                   });
+  get_or_create_thread_pool().submit(
+      JobPriority::kHigh, [this, named = *named, settings = node_.settings, go_on, if_empty, done = std::move(done)] {
+        const Result<Store> opened = Store::open(named, settings, "", node_.clock, go_on);
+        if (opened) {
+          done(list_backups(*opened));
+        } else {
+          opened.error().code == ErrorCode::kNotFound ? done(if_empty) : done(opened.error());
+        }
+        return false;
+      });
 }
 
 void BackupService::save(bool waits, ReplyDone done) {
-  begin({}, [this, waits, done = std::move(done)](const Result<uint64_t>& serial) {
+  start_job({}, [this, waits, done = std::move(done)](const Result<uint64_t>& serial) {
     if (serial && waits) {
       savers_.emplace(*serial, done);
-      return poll_job();
+      return advance_jobs_and_schedules();
     }
     if (serial) return done("+Background saving started\r\n");
     const bool saves = serial.error().code == ErrorCode::kInUse && catalog_.job &&
@@ -149,28 +150,28 @@ void BackupService::save(bool waits, ReplyDone done) {
   });
 }
 
-void BackupService::reload_catalog() {
+void BackupService::reload_catalog_if_changed() {
   const Directory::Shared& row = node_.admin.directory().shared(static_cast<char>(ClusterWideValues::Name::kBackups));
   if (row.bytes.empty() || row.hash == catalog_hash_) return;
   // On the first call, delete the scratch files that a killed process may have left.
   if (std::exchange(catalog_hash_, row.hash) == 0) {
-    threads().submit(JobPriority::kLow, [dir = scratch_dir(node_.admin.data_dir())] {
+    get_or_create_thread_pool().submit(JobPriority::kLow, [dir = scratch_dir(node_.admin.data_dir())] {
       (void)storage::remove_tree(*storage::make_real_file_system(), dir);
       return false;
     });
   }
   const uint64_t ran = catalog_.job ? catalog_.job->serial : 0;
   catalog_ = BackupCatalog::decode(row.bytes);
-  if (const BackupCatalog::Ended* ended = catalog_.find_ended(ran))
+  if (const BackupCatalog::Ended* ended = catalog_.find_ended_job(ran))
     log_line(ended->good ? LogLevel::kInfo : LogLevel::kWarn, fmt::format("job backup-{}: {}", ran, ended->text));
-  node_.loop.post([this] { poll_job(); });
+  node_.loop.post([this] { advance_jobs_and_schedules(); });
 }
 
-void BackupService::poll_job() {
+void BackupService::advance_jobs_and_schedules() {
   node_.loop.cancel(std::exchange(timer_, 0));
   while (!savers_.empty() && catalog_.has_ended(savers_.begin()->first)) {
     const auto saver = savers_.extract(savers_.begin());
-    const BackupCatalog::Ended* ended = catalog_.find_ended(saver.key());
+    const BackupCatalog::Ended* ended = catalog_.find_ended_job(saver.key());
     std::string reply;
     RespWriter out(reply, 2);
     ended != nullptr && ended->good ? out.ok()
@@ -178,14 +179,15 @@ void BackupService::poll_job() {
     saver.mapped()(reply);
   }
   advance_local_task();
-  if (node_.leads()) coordinate_job();
+  if (node_.leads()) coordinate_job_as_leader();
   const bool scheduled =
-      std::ranges::any_of(catalog_.stores, [](const auto& one) { return one.second.next_ms() != 0; });
+      std::ranges::any_of(catalog_.stores, [](const auto& one) { return one.second.next_backup_due_ms() != 0; });
   if (timer_ == 0 && (catalog_.job || backup_task_ || scheduled))
-    timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook, [this] { poll_job(); });
+    timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook,
+                                  [this] { advance_jobs_and_schedules(); });
 }
 
-void BackupService::coordinate_job() {
+void BackupService::coordinate_job_as_leader() {
   const Instant now = node_.clock.now();
   const uint64_t cut = catalog_.job && catalog_.job->stage != BackupJob::Stage::kFinish ? catalog_.job->cut : 0;
   if (const uint64_t before = std::exchange(kept_cut_, cut); before != cut && before != 0) node_.cuts.release(before);
@@ -202,7 +204,8 @@ void BackupService::coordinate_job() {
       const uint64_t now_ms = node_.clock.wall_ms();
       const std::string* store = catalog.most_overdue_store(now_ms);
       if (store == nullptr) return Result<void>();
-      const bool skips_census = node_.admin.level() >= kKeptBackupsLevel && catalog.may_skip_census(*store, now_ms);
+      const bool skips_census =
+          node_.admin.cluster_level() >= kKeptBackupsLevel && catalog.can_skip_key_counting(*store, now_ms);
       return catalog.start_job({.store = *store, .skips_census = skips_census}, now_ms);
     };
     return commit_catalog_change(edit, [this](const Result<void>&) { writing_ = false; });
@@ -214,7 +217,7 @@ void BackupService::coordinate_job() {
     if (share.done || share.ranges.empty() || std::ranges::any_of(peers, answers)) continue;
     silent[share.node] = silent_since_.try_emplace(share.node, now).first->second;
     if (!catalog_.job->is_shared() || now < silent[share.node] + kLostAfter) continue;
-    return commit_job_edit(*catalog_.job, std::nullopt, [node = share.node](BackupCatalog& catalog) {
+    return commit_edit_if_step_pending(*catalog_.job, std::nullopt, [node = share.node](BackupCatalog& catalog) {
       if (catalog.job) catalog.job->reassign_ranges_of_node(node, fmt::format("node {} does not answer", node.value));
     });
   }
@@ -224,7 +227,9 @@ void BackupService::coordinate_job() {
 // A step begins only when all nodes know how the last one has ended, or have lost their leases.
 void BackupService::advance_local_task() {
   if (backup_task_ == nullptr) {
-    if (writing_ || !catalog_.job || node_.shared.currency() != ClusterWideValues::Currency::kCurrent) return;
+    if (writing_ || !catalog_.job ||
+        node_.shared.check_freshness_and_renew_lease() != ClusterWideValues::Currency::kCurrent)
+      return;
     if (!catalog_.job->is_shared()) return node_.leads() ? start_local_task(0) : void();
     const auto& shares = catalog_.job->shares;
     const auto mine = std::ranges::find_if(shares, [&](const BackupJob::Share& share) {
@@ -237,7 +242,8 @@ void BackupService::advance_local_task() {
   if (!catalog_.job_still_awaits_step(backup_task.job, backup_task.share) ||
       !(backup_task.job.is_shared() || node_.leads()))
     backup_task.called_off = true;
-  if (!backup_task.called_off && node_.shared.currency() == ClusterWideValues::Currency::kCurrent)
+  if (!backup_task.called_off &&
+      node_.shared.check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent)
     backup_task.lease_end = now + kBackupTaskLease;
   if (writing_) return;
   if (outcome_ && backup_task.called_off) {
@@ -245,15 +251,17 @@ void BackupService::advance_local_task() {
     outcome_ = nullptr;
     advance_local_task();
   } else if (outcome_) {
-    commit_job_edit(backup_task.job, backup_task.share, outcome_, [this] { backup_task_->called_off = true; });
+    commit_edit_if_step_pending(backup_task.job, backup_task.share, outcome_,
+                                [this] { backup_task_->called_off = true; });
   } else if (!backup_task.called_off && now >= told_at_ + kTellEvery) {
     told_at_ = now;
-    commit_job_edit(backup_task.job, backup_task.share,
-                    [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
-                     news = backup_task.news.edit()](BackupCatalog& catalog) {
-                      news(catalog);
-                      if (catalog.job) catalog.job->record_progress(share, moved, bytes);
-                    });
+    commit_edit_if_step_pending(
+        backup_task.job, backup_task.share,
+        [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
+         news = backup_task.news.make_catalog_edit()](BackupCatalog& catalog) {
+          news(catalog);
+          if (catalog.job) catalog.job->record_progress(share, moved, bytes);
+        });
   }
 }
 
@@ -262,23 +270,24 @@ void BackupService::start_local_task(size_t share) {
   const auto store = find_store(node_.settings, catalog_.job->order.store);
   backup_task_ = std::make_unique<BackupTask>(
       node_, *catalog_.job, share, node_.settings, node_.admin.identity().cluster, node_.admin.data_dir(),
-      node_.admin.level(), store && catalog_.has_backups_in(store->name, store->place));
+      node_.admin.cluster_level(), store && catalog_.has_backups_in(store->name, store->place));
   // The worker holds one chunk, and a second one while it encrypts or decrypts.
   node_.memory.reserve(backup_task_->memory, MemoryConsumer::kBackups, 2 * kChunkBytes);
   told_at_ = node_.clock.now();
   backup_task_->lease_end = told_at_ + kBackupTaskLease;
   if (catalog_.job->stage == BackupJob::Stage::kCopy) backup_task_->bytes = catalog_.job->shares.at(share).bytes;
-  threads().submit(JobPriority::kLow, [this, backup_task = backup_task_.get(), self = node_.admin.identity().node] {
-    node_.loop.post([this, outcome = run_step(*backup_task, uploader_, self)] {
-      outcome_ = outcome;
-      poll_job();
-    });
-    return false;
-  });
+  get_or_create_thread_pool().submit(
+      JobPriority::kLow, [this, backup_task = backup_task_.get(), self = node_.admin.identity().node] {
+        node_.loop.post([this, outcome = run_backup_job_step(*backup_task, uploader_, self)] {
+          outcome_ = outcome;
+          advance_jobs_and_schedules();
+        });
+        return false;
+      });
 }
 
-void BackupService::commit_job_edit(const BackupJob& at, std::optional<size_t> share, CatalogEdit edit,
-                                    std::function<void()> written) {
+void BackupService::commit_edit_if_step_pending(const BackupJob& at, std::optional<size_t> share, CatalogEdit edit,
+                                                std::function<void()> written) {
   writing_ = true;
   const auto checked = [at, share, edit = std::move(edit)](BackupCatalog& catalog) {
     if (catalog.job_still_awaits_step(at, share)) edit(catalog);
@@ -288,7 +297,7 @@ void BackupService::commit_job_edit(const BackupJob& at, std::optional<size_t> s
     writing_ = false;
     if (!done) return;
     written();
-    node_.loop.post([this] { poll_job(); });
+    node_.loop.post([this] { advance_jobs_and_schedules(); });
   });
 }
 

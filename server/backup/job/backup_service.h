@@ -27,10 +27,10 @@ class BackupService final : public SaveCommands {
 
   // Begins a job. Errors: kInUse if another job runs, kInvalidArgument if there is no such store, kUnsupported if the
   // cluster's format level is too low, and otherwise kUnavailable.
-  void begin(BackupOrder order, std::function<void(Result<uint64_t> serial)> done);
+  void start_job(BackupOrder order, std::function<void(Result<uint64_t> serial)> done);
   void set_schedule(const std::string& store, const BackupSchedule& schedule, std::function<void(Result<void>)> done);
   // Lists the backups of a store. `done` may run on any thread.
-  void list(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done);
+  void list_backups_in_store(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done);
   FlushGuard& flush_guard() const;
 
   // SaveCommands
@@ -39,14 +39,14 @@ class BackupService final : public SaveCommands {
   uint64_t last_save_ms() const override { return catalog_.good_ms(); }
 
  private:
-  BackgroundPool& threads();
+  BackgroundPool& get_or_create_thread_pool();
   void commit_catalog_change(std::function<Result<void>(BackupCatalog&)> edit, std::function<void(Result<void>)> done);
-  void reload_catalog();
-  void poll_job();
-  void coordinate_job();
+  void reload_catalog_if_changed();
+  void advance_jobs_and_schedules();
+  void coordinate_job_as_leader();
   void advance_local_task();
   void start_local_task(size_t share);
-  void commit_job_edit(
+  void commit_edit_if_step_pending(
       const BackupJob& at, std::optional<size_t> share, CatalogEdit edit, std::function<void()> written = [] {});
 
   const NodeParts node_;

@@ -9,16 +9,16 @@ void RestoreProgress::add_range(RangeId range, Census census) {
   ranges_[range] = std::move(census);
 }
 
-void RestoreProgress::set_trouble(std::string trouble) {
+void RestoreProgress::set_stall_reason(std::string trouble) {
   const std::scoped_lock lock(mutex_);
   trouble_ = std::move(trouble);
 }
 
-CatalogEdit RestoreProgress::edit() const {
+CatalogEdit RestoreProgress::make_catalog_edit() const {
   const std::scoped_lock lock(mutex_);
   return [ranges = ranges_, trouble = trouble_](BackupCatalog& catalog) {
     if (!catalog.job) return;
-    for (const auto& [range, census] : ranges) catalog.job->note_restored(range, census);
+    for (const auto& [range, census] : ranges) catalog.job->record_restored_range(range, census);
     if (trouble) catalog.job->trouble = *trouble;
   };
 }

@@ -44,8 +44,8 @@ class RestoreProgress {
  public:
   void add_range(RangeId range, Census census);
   // Says what holds the restore up. An empty text means that the trouble is over.
-  void set_trouble(std::string trouble);
-  CatalogEdit edit() const;  // Returns an edit that may safely be applied more than once.
+  void set_stall_reason(std::string trouble);
+  CatalogEdit make_catalog_edit() const;  // Returns an edit that may safely be applied more than once.
 
  private:
   mutable std::mutex mutex_;
@@ -114,14 +114,14 @@ inline CatalogEdit next_stage(BackupJob::Stage stage) {
 }
 inline CatalogEdit end_of_job(const BackupTask& backup_task, Result<std::string> outcome) {
   return [outcome = std::move(outcome), now_ms = backup_task.node.clock.wall_ms()](BackupCatalog& catalog) {
-    catalog.end(outcome, now_ms);
+    catalog.finish_job_and_start_next(outcome, now_ms);
   };
 }
 inline CatalogEdit end_of_share(const BackupTask& backup_task) {
   return [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
-          news = backup_task.news.edit()](BackupCatalog& catalog) {
+          news = backup_task.news.make_catalog_edit()](BackupCatalog& catalog) {
     news(catalog);
-    if (catalog.job) catalog.job->finish_share(share, moved, bytes);
+    if (catalog.job) catalog.job->mark_node_share_done(share, moved, bytes);
   };
 }
 

@@ -7,8 +7,8 @@
 namespace cairn::server::backup {
 namespace {
 constexpr size_t kOwnBatchBytes = size_t{512} << 10;
-constexpr Duration kTryCounted =
-    10 * kSecond;  // One try counts at most this long towards the timeout, in case this node was paused.
+// One try counts at most this long towards the timeout, in case this node was paused.
+constexpr Duration kTryCounted = 10 * kSecond;
 constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
 }  // namespace
 
@@ -20,25 +20,25 @@ RestoreClient::RestoreClient(BackupTask& backup_task, Duration patience)
 Result<void> RestoreClient::send(uint64_t database, transfer::Request request) {
   // SELECT is not pipelined, because after a failure the next writes would go to the wrong database.
   if (std::exchange(database_, database) != database) {
-    CAIRN_TRY(const std::string reply, call(database, {"SELECT", std::to_string(database)}));
+    CAIRN_TRY(const std::string reply, send_and_await_reply(database, {"SELECT", std::to_string(database)}));
     CAIRN_TRY_VOID(transfer::flatten_reply(reply));
   }
   if (next_.bytes >= kOwnBatchBytes) {
     CAIRN_TRY_VOID(await_batch_with_retries());
-    start_batch(std::exchange(next_, {}));
+    start_executing_batch(std::exchange(next_, {}));
   }
   next_.bytes += request.bytes.size();
   next_.requests.push_back(std::move(request));
   return {};
 }
 
-Result<void> RestoreClient::wait() {
+Result<void> RestoreClient::wait_for_all_replies() {
   CAIRN_TRY_VOID(await_batch_with_retries());
-  start_batch(std::exchange(next_, {}));
+  start_executing_batch(std::exchange(next_, {}));
   return await_batch_with_retries();
 }
 
-void RestoreClient::start_batch(Batch batch) {
+void RestoreClient::start_executing_batch(Batch batch) {
   running_ = std::move(batch);
   if (running_.requests.empty()) return;
   LocalSession::RestoreBatch input{.commands = {}, .writes = writes_};
@@ -54,7 +54,7 @@ void RestoreClient::start_batch(Batch batch) {
     const BackupCatalog catalog = node.catalog();
     if (!catalog.job || !catalog.job_still_awaits_step(*job, share))
       return promise->set_value(Error{ErrorCode::kInUse, "it was called off"});
-    if (const RestoreFence fence = catalog.job->fence(); !fence.databases.empty())
+    if (const RestoreFence fence = catalog.job->restore_write_fence(); !fence.databases.empty())
       input.import = import_number(fence.import);
     session->run_for_restore(input, [promise](Result<std::string> replies) { promise->set_value(std::move(replies)); });
   });
@@ -73,7 +73,7 @@ Result<void> RestoreClient::await_batch_with_retries() {
       std::string_view reply;
       take_first_error_or_last_reply(replies, request.commands, reply);
       // Retry on a full disk. The space was checked beforehand, so compactions should free enough.
-      if (request.must_repeat(reply) || reply.starts_with("-MISCONF")) {
+      if (request.record_reply_and_check_retry(reply) || reply.starts_with("-MISCONF")) {
         again.requests.push_back(std::move(request));
         trouble = reply;
       } else {
@@ -85,7 +85,7 @@ Result<void> RestoreClient::await_batch_with_retries() {
     CAIRN_TRY_VOID(
         sleep_unless_cancelled(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
     waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);
-    start_batch(std::move(again));
+    start_executing_batch(std::move(again));
   }
   return {};
 }

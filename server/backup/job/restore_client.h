@@ -19,14 +19,14 @@ class RestoreClient final : public transfer::Target {
 
   void set_consistency(Consistency writes) { writes_ = writes; }  // Requires: no request is open.
   Result<void> send(uint64_t database, transfer::Request request) override;
-  Result<void> wait() override;
+  Result<void> wait_for_all_replies() override;
 
  private:
   struct Batch {
     std::vector<transfer::Request> requests;
     size_t bytes = 0;
   };
-  void start_batch(Batch batch);
+  void start_executing_batch(Batch batch);
   Result<void> await_batch_with_retries();
 
   const BackupTask& backup_task_;

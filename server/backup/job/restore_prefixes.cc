@@ -4,7 +4,7 @@
 
 namespace cairn::server::backup {
 
-Result<void> LaterRuleCheck::take(const transfer::Piece& piece) {
+Result<void> LaterRuleCheck::take_key_piece(const transfer::Piece& piece) {
   for (const LaterRule& rule : rules_) {
     if (piece.key.database != database_ || !piece.key.name.starts_with(rule.prefix)) continue;
     return Error{ErrorCode::kInvalidArgument,
@@ -21,13 +21,14 @@ Result<void> delete_keys_with_prefix(transfer::Target& target, uint64_t database
   pattern += '*';
   std::string cursor = "0";
   do {
-    CAIRN_TRY(const std::string page, target.call(database, {"SCAN", cursor, "MATCH", pattern, "COUNT", "10000"}));
+    CAIRN_TRY(const std::string page,
+              target.send_and_await_reply(database, {"SCAN", cursor, "MATCH", pattern, "COUNT", "10000"}));
     CAIRN_TRY(const std::vector<std::string> words, transfer::flatten_reply(page));
     if (words.empty()) return Error{ErrorCode::kUnsupported, "the answer to SCAN has no cursor"};
     cursor = words.front();
     for (const std::string& key : std::span(words).subspan(1)) {
       transfer::Request deletion;
-      deletion.add({"DEL", key});
+      deletion.add_command({"DEL", key});
       deletion.done = [](std::string_view reply, bool /*repeated*/) -> Result<void> {
         CAIRN_TRY_VOID(transfer::flatten_reply(reply));
         return {};
@@ -35,7 +36,7 @@ Result<void> delete_keys_with_prefix(transfer::Target& target, uint64_t database
       CAIRN_TRY_VOID(target.send(database, std::move(deletion)));
     }
   } while (cursor != "0");
-  return target.wait();
+  return target.wait_for_all_replies();
 }
 
 }  // namespace cairn::server::backup

@@ -14,7 +14,7 @@ class LaterRuleCheck final : public transfer::Sink {
   LaterRuleCheck(uint64_t database, std::vector<LaterRule> rules) : database_(database), rules_(std::move(rules)) {}
 
   bool has_rules() const { return !rules_.empty(); }
-  Result<void> take(const transfer::Piece& piece) override;
+  Result<void> take_key_piece(const transfer::Piece& piece) override;
 
  private:
   const uint64_t database_;

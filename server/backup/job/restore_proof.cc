@@ -23,10 +23,10 @@ void exclude_expiring_keys(Census& census, const CutPart& part, const Directory&
   }
 }
 
-Result<Proof> compare_restored_with_snapshot(const BackupTask& backup_task, uint64_t now_ms) {
+Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint64_t now_ms) {
   const BackupJob::Restored& restored = backup_task.job.restored;
-  CAIRN_TRY(Cut cut,
-            backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); }));
+  CAIRN_TRY(Cut cut, backup_task.on_loop<Cut>(
+                         [](const NodeParts& node, auto done) { node.cuts.take_cluster_snapshot(std::move(done)); }));
   std::erase_if(cut.parts, [&](const CutPart& part) {
     return part.range.id == kSystemRange || part.range.keyspace_id == kCursorKeyspace ||
            std::ranges::count(restored.fenced, part.range.number) == 0;
@@ -36,19 +36,19 @@ Result<Proof> compare_restored_with_snapshot(const BackupTask& backup_task, uint
       node.cuts.release(id);
       done(std::move(census));
     };
-    cut.parts.empty() ? release(Census()) : node.cuts.count(cut, now_ms, release);
+    cut.parts.empty() ? release(Census()) : node.cuts.count_and_digest_snapshot_keys(cut, now_ms, release);
   };
   CAIRN_TRY(const Census counted, backup_task.on_loop<Census>(count));
   CAIRN_TRY(const Directory directory,
             backup_task.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
   std::map<uint64_t, uint64_t> fenced;
   for (const uint64_t database : restored.fenced) fenced[database] = database;
-  Census found = counted.renumbered(fenced), expected = restored.census;
+  Census found = counted.select_and_renumber_databases(fenced), expected = restored.census;
   for (const CutPart& part : cut.parts) {
     exclude_expiring_keys(found, part, directory);
     exclude_expiring_keys(expected, part, directory);
   }
-  return Proof{found.difference_from(expected), std::ranges::any_of(cut.parts, &CutPart::convergent)};
+  return Proof{found.describe_difference_from(expected), std::ranges::any_of(cut.parts, &CutPart::convergent)};
 }
 
 }  // namespace
@@ -56,7 +56,7 @@ Result<Proof> compare_restored_with_snapshot(const BackupTask& backup_task, uint
 Result<void> verify_restored_keys(const BackupTask& backup_task, uint64_t now_ms) {
   constexpr uint64_t kPauseMs = 1000, kFailuresMax = 40, kHealingTriesMax = 15;
   for (uint64_t failures = 0, healing_tries = 0;;) {
-    const Result<Proof> proof = compare_restored_with_snapshot(backup_task, now_ms);
+    const Result<Proof> proof = compare_cluster_keys_to_backup(backup_task, now_ms);
     if (proof && proof->difference.empty()) return {};
     if (proof && (!proof->may_heal || ++healing_tries == kHealingTriesMax))
       return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof->difference};

@@ -11,13 +11,13 @@ namespace cairn::server::backup {
 namespace {
 
 // Returns the bytes that this node has for the load, with those of the tables that the restore replaces.
-Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const RestoreLoad& load) {
+Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const RestoreLoad& space_needed) {
   CAIRN_TRY(const uint64_t free, storage::make_real_file_system()->free_bytes(backup_task.data_dir));
-  return backup_task.on_loop<uint64_t>([free, load](const NodeParts& node, auto done) {
+  return backup_task.on_loop<uint64_t>([free, space_needed](const NodeParts& node, auto done) {
     const uint64_t room_for_rows = node.admin.disk_facts().room_bytes;
     // The downloaded files do not count for the disk's budget.
-    uint64_t room = std::min(free, room_for_rows + load.download_bytes);
-    for (const RangeId range : load.replaced) {
+    uint64_t room = std::min(free, room_for_rows + space_needed.download_bytes);
+    for (const RangeId range : space_needed.replaced) {
       // A node with a full disk would not receive the FLUSHDB, so the replaced data does not count as free.
       const auto replica = node.admin.replica(range);
       if (replica && room_for_rows != 0) room += replica->tablet.amplification.total_bytes;
@@ -28,12 +28,12 @@ Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const Res
 
 }  // namespace
 
-Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& load) {
+Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& space_needed) {
   // The files of emptied keyspaces leave the disk only after a while.
   constexpr uint64_t kLookMs = 250, kLooksMax = 60;
-  const uint64_t needed = load.row_bytes + load.download_bytes;
+  const uint64_t needed = space_needed.row_bytes + space_needed.download_bytes;
   for (uint64_t looks = 1;; ++looks) {
-    CAIRN_TRY(const uint64_t room, free_bytes_for_restore(backup_task, load));
+    CAIRN_TRY(const uint64_t room, free_bytes_for_restore(backup_task, space_needed));
     if (needed <= room) return {};
     const std::string shortage = fmt::format("not enough free space: it needs {} bytes, and has {}", needed, room);
     if (!backup_task.job.restored.admitted) {

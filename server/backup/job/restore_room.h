@@ -15,6 +15,6 @@ struct RestoreLoad {
 // If space is short and the restore has changed nothing yet, returns kNoSpace, which ends the restore. Later, aborting
 // would leave keyspaces empty or partial. So the node then waits a while for space, and finally returns kUnavailable,
 // which passes its work to another node or attempt.
-Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& load);
+Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& space_needed);
 
 }  // namespace cairn::server::backup

@@ -36,13 +36,13 @@ namespace {
 constexpr uint64_t kGrantLookMs = 100, kGrantTries = 300;
 
 template <class... Args>
-Error restore_refusal(fmt::format_string<Args...> format, Args&&... args) {
+Error restore_rejected_error(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
 // Keeps a leader that was paused from changing the system range after its job has ended. Requires: the directory is
 // current.
-bool is_current_job(const NodeParts& node, const BackupJob& job) {
+bool is_job_step_still_pending(const NodeParts& node, const BackupJob& job) {
   return node.catalog().job_still_awaits_step(job, std::nullopt);
 }
 constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether the job goes on";
@@ -52,7 +52,7 @@ constexpr std::string_view kJobInDoubt = "TRYAGAIN this node cannot tell whether
 Error explain_missing_backup_object(const Store& store, const std::string& id, Error not_found) {
   const Result<Listing> backups = store.objects().list("backups");
   if (!backups || backups->empty() || backups->contains(id)) return not_found;
-  return restore_refusal(
+  return restore_rejected_error(
       "backup {} was deleted from the store {} meanwhile, perhaps by the schedule of another cluster", id,
       store.name());
 }
@@ -67,7 +67,7 @@ class Restoration {
                 store.go_on()) {}
 
   Result<CatalogEdit> step() {
-    CAIRN_TRY(saved_, reader_.directory());
+    CAIRN_TRY(saved_, reader_.load_cluster_metadata());
     CAIRN_TRY_VOID(choose());
     CAIRN_TRY_VOID(look());
     switch (backup_task_.job.stage) {
@@ -97,7 +97,7 @@ class Restoration {
       // The store is reachable, but may have just recovered. Try once more before declaring the chunk missing.
       chunk = store_.get_chunk(name);
       if (chunk || chunk.error().code != ErrorCode::kNotFound) return chunk;
-      store_.mark_as_corrupt(name);
+      store_.mark_chunk_as_corrupt(name);
       return Error{ErrorCode::kCorruption, fmt::format("chunks/{} is missing", name)};
     });
   }
@@ -108,7 +108,7 @@ class Restoration {
       if (id != kCursorKeyspace && (is_whole_backup() || name == order_.keyspace))
         names_[id] = order_.as.empty() ? name : order_.as;
     }
-    if (names_.empty()) return restore_refusal("backup {} has no keyspace {}", manifest_.id, order_.keyspace);
+    if (names_.empty()) return restore_rejected_error("backup {} has no keyspace {}", manifest_.id, order_.keyspace);
     return {};
   }
 
@@ -144,7 +144,7 @@ class Restoration {
   // its place (its "stand-in").
   Result<KeyspaceId> live_id(KeyspaceId saved) const {
     const auto id = stand_in(saved).or_else([&] { return live_.keyspace_named(name_of(saved)); });
-    if (!id) return restore_refusal("the keyspace {} was deleted meanwhile", name_of(saved));
+    if (!id) return restore_rejected_error("the keyspace {} was deleted meanwhile", name_of(saved));
     return *id;
   }
 
@@ -152,7 +152,7 @@ class Restoration {
   // fenced.
   bool may_remove_conflicts() const { return order_.as.empty() && backup_task_.level >= kLiveUndoLevel; }
   bool is_admitted() const { return backup_task_.job.restored.admitted; }
-  uint64_t own_fence() const { return import_number(backup_task_.job.fence().import); }
+  uint64_t own_fence() const { return import_number(backup_task_.job.restore_write_fence().import); }
   std::optional<KeyspaceId> stand_in(KeyspaceId saved) const {
     return may_remove_conflicts() ? auto_created_replacement_of(saved_, saved, live_) : std::nullopt;
   }
@@ -165,7 +165,7 @@ class Restoration {
     const uint64_t fence = live_.import_of(*id);
     if (fence != (is_admitted() ? own_fence() : 0) || Feed::decode(live_.feed(*id)).is_on()) return false;
     if (order_.replace) return true;
-    CAIRN_TRY(const std::string size, client_.call(live_.keyspace(*id).number, {"DBSIZE"}));
+    CAIRN_TRY(const std::string size, client_.send_and_await_reply(live_.keyspace(*id).number, {"DBSIZE"}));
     CAIRN_TRY_VOID(transfer::flatten_reply(size));
     return size == ":0\r\n" && live_.indexes(*id).record.indexes.empty();
   }
@@ -177,16 +177,16 @@ class Restoration {
 
   Result<void> check_empty(KeyspaceId saved, KeyspaceId live) {
     if (consensus::is_convergent(live) && !consensus::is_convergent(saved))
-      return restore_refusal("the keyspace {} of the cluster is eventually consistent, and that of the backup is not",
-                             name_of(saved));
+      return restore_rejected_error(
+          "the keyspace {} of the cluster is eventually consistent, and that of the backup is not", name_of(saved));
     CAIRN_TRY(const auto databases, databases_of(saved));
     for (const auto& [from, database] : databases) {
       if (replaces(live, database)) continue;
-      CAIRN_TRY(const std::string size, client_.call(database, {"DBSIZE"}));
+      CAIRN_TRY(const std::string size, client_.send_and_await_reply(database, {"DBSIZE"}));
       CAIRN_TRY_VOID(transfer::flatten_reply(size));
       if (size == ":0\r\n") continue;
-      return restore_refusal("the keyspace {} (database {}) has keys. {}, or restore with --keyspace and --as",
-                             name_of(saved), database, order_.replace ? "Empty it" : "Give --replace");
+      return restore_rejected_error("the keyspace {} (database {}) has keys. {}, or restore with --keyspace and --as",
+                                    name_of(saved), database, order_.replace ? "Empty it" : "Give --replace");
     }
     return {};
   }
@@ -197,30 +197,31 @@ class Restoration {
       if (present == nullptr) continue;
       search::Definition wanted = index.definition, there = present->definition;
       // These options change no answer, and an index from below kIndexOptionsLevel has lost them.
-      wanted.forget_inert_options();
-      there.forget_inert_options();
+      wanted.clear_inert_options();
+      there.clear_inert_options();
       wanted.id = present->definition.id;
       wanted.folding = present->definition.folding;
       if (wanted != there)
-        return restore_refusal("the keyspace {} has another index {}. Drop it", name_of(saved),
-                               sharding::quoted(wanted.name));
+        return restore_rejected_error("the keyspace {} has another index {}. Drop it", name_of(saved),
+                                      sharding::quoted(wanted.name));
     }
     return {};
   }
 
   Result<void> check_existing(KeyspaceId saved, KeyspaceId live) {
-    if (live == kCursorKeyspace) return restore_refusal("SCAN needs the keyspace {}", name_of(saved));
+    if (live == kCursorKeyspace) return restore_rejected_error("SCAN needs the keyspace {}", name_of(saved));
     if (live_.import_of(live) != 0)
-      return restore_refusal("the keyspace {} follows an import; `cairnd import --abort` ends that", name_of(saved));
+      return restore_rejected_error("the keyspace {} follows an import; `cairnd import --abort` ends that",
+                                    name_of(saved));
     if (order_.replace && live_.level() < kFeedGapsLevel && Feed::decode(live_.feed(live)).is_on())
-      return restore_refusal("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that",
-                             name_of(saved));
+      return restore_rejected_error("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that",
+                                    name_of(saved));
     // Applications SELECT a keyspace by number, so the number must match. An unsharded `default` owns the low numbers
     // as databases.
     const uint32_t number = saved_.keyspace(saved).number;
     if (is_whole_backup() && live_.keyspace(live).number != number && !(live_.whole() && number < kDatabases)) {
-      return restore_refusal("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
-                             name_of(saved), live_.keyspace(live).number, number);
+      return restore_rejected_error("the keyspace {} has the number {}, and in the backup {}. Create it with --number",
+                                    name_of(saved), live_.keyspace(live).number, number);
     }
     if (!order_.replace) CAIRN_TRY_VOID(check_indexes(saved, live));
     return check_empty(saved, live);
@@ -277,25 +278,26 @@ class Restoration {
     if (displaces) record.number = 0;
     const Result<void> granted = check_grant({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
     if (granted) return {};
-    return restore_refusal("the keyspace {} cannot be made as it was: {}. {}", record.name, granted.error().message,
-                           stand_in(saved) && !order_.replace ? "Give --replace" : "Create it yourself first");
+    return restore_rejected_error("the keyspace {} cannot be made as it was: {}. {}", record.name,
+                                  granted.error().message,
+                                  stand_in(saved) && !order_.replace ? "Give --replace" : "Create it yourself first");
   }
 
   Result<void> check_all() {
     if (saved_.level() >= kRestoreInPartsLevel && live_.level() < kRestoreInPartsLevel) {
-      return restore_refusal(
+      return restore_rejected_error(
           "{}", level_too_low("a backup that may have JSON documents and Bloom filters", kRestoreInPartsLevel));
     }
     if (saved_.level() >= kSparseStringsLevel && live_.level() < kSparseStringsLevel) {
-      return restore_refusal(
+      return restore_rejected_error(
           "{}", level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
     }
     CAIRN_TRY_VOID(manifest_.check_chunks_present(store_));
     for (const auto& [id, name] : names_) {
       // The record of `default` is written directly and not through the planner, so check the format level here.
       if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
-        if (const std::string why = leader_zones_objection(saved_.keyspace(), live_.level()); !why.empty())
-          return restore_refusal("the keyspace default cannot be made as it was: {}", why);
+        if (const std::string why = check_leader_zones_setting(saved_.keyspace(), live_.level()); !why.empty())
+          return restore_rejected_error("the keyspace default cannot be made as it was: {}", why);
       }
       const auto live = live_.keyspace_named(name);
       CAIRN_TRY_VOID(live ? check_existing(id, *live) : check_absent(id));
@@ -312,7 +314,7 @@ class Restoration {
     for (const auto& [id, record] : live_.keyspaces()) {
       for (const PrefixRule& rule : record.rules) {
         if (!rule.prefix.starts_with(prefix) || (rule.prefix == prefix && record.name == name_of(saved))) continue;
-        return restore_refusal(
+        return restore_rejected_error(
             "the prefix {} of {} overlaps with the prefix {} of keyspace {}. Restore with --keyspace and --as",
             sharding::quoted(prefix), name_of(saved), sharding::quoted(rule.prefix), record.name);
       }
@@ -355,7 +357,7 @@ class Restoration {
       return std::ranges::count(own, part.range.id) == 0 || backup_task_.job.has_restored(part.range.id);
     });
     backup_task_.bytes = 0;
-    for (const CutPart& part : parts) backup_task_.bytes += manifest_.bytes_of(part.range.id);
+    for (const CutPart& part : parts) backup_task_.bytes += manifest_.bytes_of_range(part.range.id);
     return parts;
   }
 
@@ -368,7 +370,7 @@ class Restoration {
       const auto live = live_.keyspace_named(name_of(id));
       const uint64_t own = live ? live_.replication_factor(*live) : saved_.keyspace(id).replication_factor;
       const uint64_t copies = std::min<uint64_t>(nodes, own != 0 ? own : live_.replication_factor());
-      const uint64_t bytes = manifest_.bytes_of(part.range.id);
+      const uint64_t bytes = manifest_.bytes_of_range(part.range.id);
       load.row_bytes += bytes / (part.convergent() ? part.holders.size() : 1) * copies / nodes;
       load.download_bytes = std::max(load.download_bytes, bytes);
     }
@@ -393,9 +395,9 @@ class Restoration {
       LaterRuleCheck keys(part.range.number,
                           live ? prefix_rules_added_since_backup(saved_, id, live_, *live) : std::vector<LaterRule>());
       if (!order_.replace && !keys.has_rules()) continue;
-      if (const Result<Census> read = reader_.read(part, now_ms(), saved_, keys); !read)
+      if (const Result<Census> read = reader_.read_range_into_sink(part, now_ms(), saved_, keys); !read)
         return with_context(read.error(), "backup " + manifest_.id);
-      backup_task_.moved += manifest_.bytes_of(part.range.id);
+      backup_task_.moved += manifest_.bytes_of_range(part.range.id);
     }
     return end_of_share(backup_task_);
   }
@@ -405,22 +407,24 @@ class Restoration {
   Result<void> request_until_visible(const std::string& what, const std::function<bool()>& shows, const Ask& ask) {
     for (uint64_t tries = 0; !shows(); ++tries) {
       const auto ask_in_time = [ask, job = backup_task_.job](const NodeParts& node, auto done) {
-        const bool may_ask =
-            node.shared.currency() == ClusterWideValues::Currency::kCurrent && is_current_job(node, job);
+        const bool may_ask = node.shared.check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent &&
+                             is_job_step_still_pending(node, job);
         may_ask ? ask(node, done) : done(error_reply(kJobInDoubt));
       };
       CAIRN_TRY(const std::string reply, backup_task_.on_loop<std::string>(ask_in_time));
       CAIRN_TRY_VOID(look());
       if (shows()) break;
       if ((reply.starts_with('-') && !is_passing(reply)) || tries == kGrantTries)
-        return restore_refusal("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
+        return restore_rejected_error("{}: {}", what, reply.empty() ? "it does not come about" : first_line_of(reply));
       CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
       CAIRN_TRY_VOID(look());
     }
     return {};
   }
   static Ask asking(const Request& request) {
-    return [request](const NodeParts& node, auto done) { node.admin.request(request, false, std::move(done)); };
+    return [request](const NodeParts& node, auto done) {
+      node.admin.submit_operator_request(request, false, std::move(done));
+    };
   }
 
   // Returns the settings of the saved `default` that are valid for the cluster's `default`.
@@ -440,7 +444,9 @@ class Restoration {
     const KeyspaceRecord record = saved_default_settings();
     return request_until_visible(
         "the keyspace default", [&] { return live_.keyspace() == record; },
-        [record](const NodeParts& node, auto done) { node.admin.change_keyspace(record, std::move(done)); });
+        [record](const NodeParts& node, auto done) {
+          node.admin.store_default_keyspace_settings(record, std::move(done));
+        });
   }
 
   // Builds the request for a prefix rule. Once the restore has fenced the keyspace, the request must carry the fence's
@@ -455,7 +461,7 @@ class Restoration {
 
   // Creates the missing prefix rules, up to the first that must wait for the fence because its keyspace is missing or
   // conflicting keys exist. Waiting rules are still checked now, so that they cannot fail after the data is deleted.
-  Result<void> create_compaction_rules() {
+  Result<void> create_missing_prefix_rules() {
     bool waits = false;
     for (const auto& [prefix, saved] : missing_rules()) {
       CAIRN_TRY(const KeyspaceId id, live_id(saved));
@@ -484,7 +490,8 @@ class Restoration {
     CAIRN_TRY(const bool displaces, displaces_stand_in(saved));
     if (displaces && !is_admitted()) return {};
     if (is_admitted() && !displaces && stand_in(saved))
-      return restore_refusal("a client has just written to database {}. Give --replace", saved_.keyspace(saved).number);
+      return restore_rejected_error("a client has just written to database {}. Give --replace",
+                                    saved_.keyspace(saved).number);
     if (displaces) record.number = saved_.keyspace(saved).number;
     const Result<void> made = request_until_visible(
         "the keyspace " + record.name, [&] { return live_.keyspace_named(record.name).has_value(); },
@@ -499,7 +506,7 @@ class Restoration {
   Result<CatalogEdit> make_keyspaces() {
     for (const auto& [id, name] : names_) CAIRN_TRY_VOID(make_keyspace(id));
     if (is_whole_backup()) CAIRN_TRY_VOID(restore_default_settings());
-    CAIRN_TRY_VOID(create_compaction_rules());
+    CAIRN_TRY_VOID(create_missing_prefix_rules());
     std::set<uint64_t> fenced;
     bool has_stand_ins = false;
     for (const auto& [id, name] : names_) {
@@ -514,12 +521,12 @@ class Restoration {
     return CatalogEdit([fenced, has_stand_ins, first = first.name,
                         now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
       if (!catalog.job) return;
-      catalog.job->admit_restore({fenced.begin(), fenced.end()});
+      catalog.job->fence_databases_and_begin_copy({fenced.begin(), fenced.end()});
       const std::string* flush_store = catalog.store_for_pre_flush_backup();
       if (catalog.job->must_save_first()) {
-        catalog.job->pause_for_backup(flush_store != nullptr ? *flush_store : first, now_ms);
+        catalog.job->pause_restore_for_safety_backup(flush_store != nullptr ? *flush_store : first, now_ms);
       } else if (has_stand_ins) {
-        catalog.job->begin_again({});
+        catalog.job->start_next_attempt({});
       }
     });
   }
@@ -532,9 +539,9 @@ class Restoration {
       client_.set_consistency(consensus::is_convergent(live) ? Consistency::kDefault : Consistency::kQuorum);
       for (const auto& [from, database] : databases) {
         if (!replaces(live, database)) continue;
-        CAIRN_TRY(const std::string reply, client_.call(database, {"FLUSHDB"}));
+        CAIRN_TRY(const std::string reply, client_.send_and_await_reply(database, {"FLUSHDB"}));
         if (reply.starts_with('-'))
-          return restore_refusal("the keyspace {} cannot be emptied: {}", name, first_line_of(reply));
+          return restore_rejected_error("the keyspace {} cannot be emptied: {}", name, first_line_of(reply));
       }
     }
     client_.set_consistency(Consistency::kQuorum);
@@ -551,7 +558,7 @@ class Restoration {
     for (const CutPart& part : begin_own_parts()) {
       CAIRN_TRY(Census written, write_range(part));
       backup_task_.news.add_range(part.range.id, std::move(written));
-      backup_task_.moved += manifest_.bytes_of(part.range.id);
+      backup_task_.moved += manifest_.bytes_of_range(part.range.id);
     }
     return end_of_share(backup_task_);
   }
@@ -567,11 +574,11 @@ class Restoration {
     RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
                      "restore-" + to_hex(run));
     Census census;
-    CAIRN_TRY_VOID(sink.write([&]() -> Result<void> {
-      CAIRN_TRY(census, reader_.read(part, now_ms(), saved_, sink));
+    CAIRN_TRY_VOID(sink.restore_range([&]() -> Result<void> {
+      CAIRN_TRY(census, reader_.read_range_into_sink(part, now_ms(), saved_, sink));
       return {};
     }));
-    return census.renumbered(databases);
+    return census.select_and_renumber_databases(databases);
   }
 
   // A failed verification ends the job at once, so that a new leader cannot finish it as successful.
@@ -581,7 +588,7 @@ class Restoration {
       return finish({proved.error().message});
     }
     return CatalogEdit([](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->end_verification();
+      if (catalog.job) catalog.job->unfence_and_enter_finish_stage();
     });
   }
 
@@ -597,7 +604,7 @@ class Restoration {
       CAIRN_TRY_VOID(look());
     }
     if (found() == nullptr || found()->failure.empty()) return {};
-    return restore_refusal("{} has failed, because {}", what, found()->failure);
+    return restore_rejected_error("{} has failed, because {}", what, found()->failure);
   }
 
   // The backup may hold an FT.ALTER that was still being built. If that fails, it is undone here too.
@@ -638,7 +645,8 @@ class Restoration {
       CAIRN_TRY(const std::string reply,
                 backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
       if (reply.starts_with('+')) return {};
-      if (!is_passing(reply) || tries == kGrantTries) return restore_refusal("{}: {}", what, first_line_of(reply));
+      if (!is_passing(reply) || tries == kGrantTries)
+        return restore_rejected_error("{}: {}", what, first_line_of(reply));
       CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
     }
   }
@@ -646,7 +654,8 @@ class Restoration {
   Ask guarded_change(ClusterWideValues::Name name, const ClusterWideValues::Change& change) const {
     return [name, change, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, change, job](std::string_view present) {
-        return is_current_job(node, job) ? change(present) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+        return is_job_step_still_pending(node, job) ? change(present)
+                                                    : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
       };
       node.shared.change(name, in_time, [done](std::string_view reply) { done(std::string(reply)); });
     };
@@ -660,7 +669,7 @@ class Restoration {
       for (const auto& [name, library] : added.all()) CAIRN_TRY_VOID(libraries.add(library, true));
       std::string next = libraries.encode();
       if (next.size() > FunctionLibraries::kBytesMax)
-        return restore_refusal("ERR with those of the cluster they are too large");
+        return restore_rejected_error("ERR with those of the cluster they are too large");
       return next;
     };
     if (saved_row(ClusterWideValues::Name::kLibraries).empty()) return {};
@@ -693,7 +702,7 @@ class Restoration {
       for (const auto& [name, saved] : users.users()) {
         acl::User user = *saved;
         for (acl::Selector& selector : user.selectors) {
-          for (const uint32_t number : foreign) selector.drop_database(number);
+          for (const uint32_t number : foreign) selector.remove_allowed_database(number);
         }
         user.born = table.find(name) != nullptr ? table.find(name)->born : table.version();
         table.put(std::move(user));
@@ -702,9 +711,9 @@ class Restoration {
     };
     return change_row("the users", [edit, job = backup_task_.job](const NodeParts& node, auto done) {
       const auto in_time = [&node, edit, job](acl::UserTable& table) {
-        return is_current_job(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+        return is_job_step_still_pending(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
       };
-      node.admin.users().store->edit(in_time, [done](std::string_view reply) { done(std::string(reply)); });
+      node.admin.users().store->edit_user_table(in_time, [done](std::string_view reply) { done(std::string(reply)); });
     });
   }
 
@@ -725,7 +734,7 @@ class Restoration {
       if (!done) flaws.push_back(done.error().message);
       return done.has_value();
     };
-    if (const std::string lacks = backup_task_.job.restored.census.unreadable_text(); !lacks.empty())
+    if (const std::string lacks = backup_task_.job.restored.census.describe_unreadable_keys(); !lacks.empty())
       flaws.push_back("it lacks " + lacks);
     if (is_whole_backup()) {
       note(load_libraries());
@@ -747,11 +756,11 @@ class Restoration {
         }
       }
     }
-    const uint64_t keys = backup_task_.job.restored.census.keys();
+    const uint64_t keys = backup_task_.job.restored.census.total_keys();
     const std::string text = fmt::format("backup {} is restored: {}, with {} key{}{}", manifest_.id,
                                          fmt::join(names, ", "), keys, keys == 1 ? "" : "s", remarks);
     if (flaws.empty()) return end_of_job(backup_task_, text);
-    return end_of_job(backup_task_, restore_refusal("{}. But {}", text, fmt::join(flaws, "; ")));
+    return end_of_job(backup_task_, restore_rejected_error("{}. But {}", text, fmt::join(flaws, "; ")));
   }
 
   BackupTask& backup_task_;
@@ -769,7 +778,7 @@ class Restoration {
 Result<CatalogEdit> run_restore_step(BackupTask& backup_task) {
   CAIRN_TRY(const Store store, outlast_outage(backup_task, [&] { return backup_task.open_store(false); }));
   const auto find_manifest = [&, &id = backup_task.job.order.backup]() -> Result<Manifest> {
-    Result<Manifest> found = Manifest::find(store, id);
+    Result<Manifest> found = Manifest::read_by_id_or_latest(store, id);
     if (found || found.error().code != ErrorCode::kNotFound || !backup_task.job.restored.admitted) return found;
     return explain_missing_backup_object(store, id, found.error());
   };

@@ -17,7 +17,7 @@ Result<KeysByDatabase> fetch_key_counts(BackupTask& backup_task, const Cut& cut)
   }
   RestoreClient client(backup_task, kPatience);
   for (auto& [database, keys] : sizes) {
-    CAIRN_TRY(const std::string reply, client.call(database, {"DBSIZE"}));
+    CAIRN_TRY(const std::string reply, client.send_and_await_reply(database, {"DBSIZE"}));
     CAIRN_TRY(const std::vector<std::string> words, transfer::flatten_reply(reply));
     if (words.size() != 1 || !parse_whole_text(words[0], keys))
       return Error{ErrorCode::kUnsupported, "the answer to DBSIZE is no number"};
@@ -25,7 +25,8 @@ Result<KeysByDatabase> fetch_key_counts(BackupTask& backup_task, const Cut& cut)
   return sizes;
 }
 
-Result<uint64_t> keys_lost_since(const BackupTask& backup_task, const Manifest& previous, const KeysByDatabase& keys) {
+Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, const Manifest& previous,
+                                               const KeysByDatabase& keys) {
   CAIRN_TRY(const std::set<uint64_t> caches,
             backup_task.on_loop<std::set<uint64_t>>([](const NodeParts& node, auto done) {
               std::set<uint64_t> numbers;
@@ -34,7 +35,7 @@ Result<uint64_t> keys_lost_since(const BackupTask& backup_task, const Manifest& 
               }
               done(numbers);
             }));
-  return keys_lost_in_mass_deletion(previous.keys(), keys, caches);
+  return keys_lost_in_mass_deletion(previous.key_counts_by_database(), keys, caches);
 }
 
 }  // namespace
@@ -46,23 +47,25 @@ RetentionNotes initial_retention_notes(BackupTask& backup_task, const Store& sto
   RetentionNotes with_census{.before = order.before};
   if (!order.skips_census) return with_census;
   const Result<KeysByDatabase> sizes = fetch_key_counts(backup_task, cut);
-  const Result<std::optional<Manifest>> previous = previous_backup(store, order.backup);
-  if (!sizes || !previous || !*previous || keys_lost_since(backup_task, **previous, *sizes).value_or(1) != 0)
+  const Result<std::optional<Manifest>> previous = read_newest_other_manifest(store, order.backup);
+  if (!sizes || !previous || !*previous ||
+      count_mass_deleted_keys_since(backup_task, **previous, *sizes).value_or(1) != 0)
     return with_census;
   return {.before = order.before, .skipped_census = true, .keys = *sizes};
 }
 
 Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& store, Manifest& manifest) {
   if (backup_task.level < kKeptBackupsLevel) return {};
-  CAIRN_TRY(const std::optional<Manifest> previous, previous_backup(store, manifest.id));
+  CAIRN_TRY(const std::optional<Manifest> previous, read_newest_other_manifest(store, manifest.id));
   if (!previous) return {};
-  CAIRN_TRY(const uint64_t lost, keys_lost_since(backup_task, *previous, manifest.keys()));
+  CAIRN_TRY(const uint64_t lost,
+            count_mass_deleted_keys_since(backup_task, *previous, manifest.key_counts_by_database()));
   manifest.notes.losses = updated_mass_deletion_holds(
       {.id = previous->id, .wall_ms = previous->cut.wall_ms, .notes = previous->notes}, lost, manifest.cut.wall_ms);
   return {};
 }
 
-Result<void> remove_backup(const Store& store, const std::string& id) {
+Result<void> remove_backup_manifest(const Store& store, const std::string& id) {
   CAIRN_TRY_VOID(store.go_on()());
   return store.objects().remove("backups/" + id);
 }
@@ -72,7 +75,7 @@ Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& stor
             backup_task.on_loop<BackupCatalog>([](const NodeParts& node, auto done) { done(node.catalog()); }));
   const BackupCatalog::Store& known = catalog.stores[store.name()];
   CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
-  CAIRN_TRY_VOID(write_catalog(store, all));
+  CAIRN_TRY_VOID(write_cached_backup_summaries(store, all));
   std::vector<RetainedBackup> readable;
   for (const Summary& one : all) {
     if (one.manifest_damage.empty())
@@ -82,10 +85,11 @@ Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& stor
     return Error{ErrorCode::kIoError, "the store does not list the new backup"};
   // The backup that a paused restore is going to read must stay.
   const bool deletes = !backup_task.job.replacement.paused;
-  const std::vector<std::string> expired =
-      expired_backups(readable, deletes ? known.schedule : BackupSchedule(), restore_sources(catalog, store.name()));
-  for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup(store, id));
-  if (backup_task.level >= kKeptBackupsLevel && !known.needs_sweep(expired.size(), all.size() - expired.size())) {
+  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
+                                                           backups_held_after_restores(catalog, store.name()));
+  for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup_manifest(store, id));
+  if (backup_task.level >= kKeptBackupsLevel &&
+      !known.needs_chunk_garbage_collection(expired.size(), all.size() - expired.size())) {
     CAIRN_TRY_VOID(remove_partial_manifests(store));
     return Cleared{expired.size(), false};
   }

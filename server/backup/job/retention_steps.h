@@ -17,6 +17,6 @@ struct Cleared {
 };
 // Deletes the backups that no retention rule keeps, and from time to time removes unreferenced chunks.
 Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest);
-Result<void> remove_backup(const Store& store, const std::string& id);
+Result<void> remove_backup_manifest(const Store& store, const std::string& id);
 
 }  // namespace cairn::server::backup

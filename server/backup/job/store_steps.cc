@@ -27,7 +27,7 @@ std::string partial_manifest_name(const BackupJob& job, size_t share) {
 // schedule or hide an overdue backup, so its time counts only if the store has no other.
 CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census,
                                          bool is_skipped) {
-  const BackupCatalog::StoreNotes notes{census.unreadable_text(), store.place()};
+  const BackupCatalog::StoreNotes notes{census.describe_unreadable_keys(), store.place()};
   return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
     if (!is_skipped || catalog.stores[name].good_ms == 0) catalog.stores[name].good_ms = good_ms;
     catalog.notes[name] = notes;
@@ -36,10 +36,11 @@ CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, u
 }
 
 Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
-  Result<Cut> cut = backup_task.on_loop<Cut>([](const NodeParts& node, auto done) { node.cuts.take(std::move(done)); });
+  Result<Cut> cut = backup_task.on_loop<Cut>(
+      [](const NodeParts& node, auto done) { node.cuts.take_cluster_snapshot(std::move(done)); });
   if (!cut) {
     return CatalogEdit([why = cut.error().message](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->begin_again(why);
+      if (catalog.job) catalog.job->start_next_attempt(why);
     });
   }
   std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
@@ -67,28 +68,29 @@ Result<ConsistentCutCoordinator::Image> open_range_snapshot_image(const BackupTa
 }
 
 // kUnavailable: this copy of the range cannot be read, so another holder should try.
-Result<SavedCensus> count_keys(const BackupTask& backup_task, BackupUploader& uploader,
-                               const sharding::RangeDescriptor& range, const storage::TabletImage& image,
-                               uint64_t now_ms) {
+Result<SavedCensus> count_range_keys_cached(const BackupTask& backup_task, BackupUploader& uploader,
+                                            const sharding::RangeDescriptor& range, const storage::TabletImage& image,
+                                            uint64_t now_ms) {
   std::string descriptor;
   sharding::encode(descriptor, range);
-  return uploader.cached_census(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
-    Result<Census> census = transfer::count_rows(range, *image.rows(), now_ms, [&] { return backup_task.go_on(); });
+  return uploader.get_or_compute_census(range.id, descriptor, image, [&]() -> Result<SavedCensus> {
+    Result<Census> census = transfer::compute_key_count_and_digest(range, *image.make_row_reader(), now_ms,
+                                                                   [&] { return backup_task.go_on(); });
     if (!census) return Error{ErrorCode::kUnavailable, census.error().message};
     return SavedCensus{now_ms, std::move(*census)};
   });
 }
 
-// Without `sends` it only counts the bytes that the store lacks.
+// Without `should_upload` it only counts the bytes that the store lacks.
 Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& backup_task, const Store& store,
                                                                   const Manifest& begun, BackupUploader& uploader,
-                                                                  bool sends) {
+                                                                  bool should_upload) {
   const Cut& cut = begun.cut;
   const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
   const auto lacking = [&](const std::string& name, uint64_t bytes, const auto& read) -> Result<void> {
     backup_task.bytes = std::max(backup_task.bytes.load(), lacking_bytes += bytes);
-    if (!sends) return {};
+    if (!should_upload) return {};
     const uint64_t rate = backup_task.settings.bytes_per_second,
                    past_ms = (backup_task.node.clock.now() - began) / kMillisecond;
     const uint64_t due_ms = rate == 0 ? 0 : lacking_bytes * 1000 / rate;
@@ -111,8 +113,8 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
     CAIRN_TRY(const ConsistentCutCoordinator::Image image, open_range_snapshot_image(backup_task, cut.id, part));
     // Count the keys first, to use time that the upload rate limit would otherwise spend waiting.
     std::optional<SavedCensus> counted;
-    if (sends && !begun.notes.skipped_census && part.range.id != kSystemRange) {
-      CAIRN_TRY(counted, count_keys(backup_task, uploader, part.range, *image, cut.wall_ms));
+    if (should_upload && !begun.notes.skipped_census && part.range.id != kSystemRange) {
+      CAIRN_TRY(counted, count_range_keys_cached(backup_task, uploader, part.range, *image, cut.wall_ms));
     }
     CAIRN_TRY(saved.emplace_back(),
               uploader.for_each_missing_chunk(store, part.range.id, *image, present, condemned, lacking));
@@ -141,7 +143,8 @@ Result<CatalogEdit> run_node_share_of_backup(BackupTask& backup_task, BackupUplo
 }
 
 Result<CatalogEdit> check_store_free_space(const BackupTask& backup_task, const Store& store) {
-  const uint64_t needed = backup_task.job.progress().second, room = store.objects().free_bytes().value_or(UINT64_MAX);
+  const uint64_t needed = backup_task.job.moved_and_total_bytes().second,
+                 room = store.objects().free_bytes().value_or(UINT64_MAX);
   if (needed <= room) return next_stage(Stage::kCopy);
   return Error{
       ErrorCode::kNoSpace,
@@ -149,10 +152,10 @@ Result<CatalogEdit> check_store_free_space(const BackupTask& backup_task, const 
                   needed, store.name(), room)};
 }
 
-Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& store) {
+Result<Manifest> assemble_and_write_manifest(const BackupTask& backup_task, const Store& store) {
   const BackupJob& job = backup_task.job;
   // An earlier leader may have written the manifest already.
-  Result<Manifest> written = Manifest::find(store, job.order.backup);
+  Result<Manifest> written = Manifest::read_by_id_or_latest(store, job.order.backup);
   if (written || written.error().code != ErrorCode::kNotFound) return written;
   CAIRN_TRY(Manifest manifest, Manifest::read(store, snapshot_manifest_name(job)));
   for (size_t share = 0; share < job.shares.size(); ++share) {
@@ -167,13 +170,14 @@ Result<Manifest> write_manifest(const BackupTask& backup_task, const Store& stor
 }
 
 Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& store) {
-  CAIRN_TRY(const Manifest manifest, write_manifest(backup_task, store));
+  CAIRN_TRY(const Manifest manifest, assemble_and_write_manifest(backup_task, store));
   const Result<Cleared> gone = apply_retention(backup_task, store, manifest.id);
-  const Census census = manifest.census();
-  const std::string verdict =
-      census.unreadable == 0 ? "is complete" : fmt::format("lacks {}. It has all other keys", census.unreadable_text());
+  const Census census = manifest.total_key_counts_and_digests();
+  const std::string verdict = census.unreadable == 0
+                                  ? "is complete"
+                                  : fmt::format("lacks {}. It has all other keys", census.describe_unreadable_keys());
   const std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
-                                       manifest.bytes(), backup_task.job.progress().first,
+                                       manifest.total_bytes(), backup_task.job.moved_and_total_bytes().first,
                                        !gone                ? "; but old ones were not cleared: " + gone.error().message
                                        : gone->deleted != 0 ? fmt::format("; {} older ones are deleted", gone->deleted)
                                                             : "");
@@ -181,7 +185,7 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
   const bool is_good = census.unreadable == 0 || backup_task.job.replacement.paused;
   const CatalogEdit end =
       end_of_job(backup_task, is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text});
-  const bool is_skipped = is_skipped_by_latest(manifest.notes, census.keys());
+  const bool is_skipped = is_skipped_by_latest(manifest.notes, census.total_keys());
   const uint64_t counted_ms = manifest.notes.skipped_census || is_skipped ? 0 : manifest.cut.wall_ms;
   const auto note_upkeep = [end, name = store.name(), counted_ms,
                             cleared = gone.value_or(Cleared{1, false})](BackupCatalog& catalog) {
@@ -214,7 +218,7 @@ Result<CatalogEdit> run_backup_deletion_step(BackupTask& backup_task) {
     return Error{ErrorCode::kNotFound, fmt::format("the store {} has no backup {}", store.name(), id)};
   }
   CAIRN_TRY(const Store store, backup_task.open_store(true));
-  CAIRN_TRY_VOID(remove_backup(store, id));
+  CAIRN_TRY_VOID(remove_backup_manifest(store, id));
   CAIRN_TRY(const std::vector<Summary> left, list_backups(store));
   const Result<uint64_t> freed = remove_unreferenced_objects(store);
   const std::string text = fmt::format(
@@ -227,9 +231,9 @@ Result<CatalogEdit> run_backup_deletion_step(BackupTask& backup_task) {
 
 Result<CatalogEdit> run_backup_verification_step(BackupTask& backup_task) {
   CAIRN_TRY(const Store store, backup_task.open_store(false));
-  CAIRN_TRY(const Manifest manifest, Manifest::find(store, backup_task.job.order.backup));
+  CAIRN_TRY(const Manifest manifest, Manifest::read_by_id_or_latest(store, backup_task.job.order.backup));
   const auto scratch = backup_task.job.order.deep ? std::optional(scratch_dir(backup_task.data_dir)) : std::nullopt;
-  return end_of_job(backup_task, verify(store, manifest, scratch, [&](uint64_t done, uint64_t total) {
+  return end_of_job(backup_task, verify_backup(store, manifest, scratch, [&](uint64_t done, uint64_t total) {
                       backup_task.moved = done;
                       backup_task.bytes = total;
                     }));

@@ -16,7 +16,7 @@ TraceRecorder::Trace& TraceRecorder::find_or_add_trace(TraceId trace) {
   return traces_[trace];
 }
 
-void TraceRecorder::begin(TraceId trace) {
+void TraceRecorder::begin_client_trace(TraceId trace) {
   add(trace, {}, {TraceStepKind::kReceived});
   traces_.at(trace).own = true;
 }
@@ -50,7 +50,7 @@ void TraceRecorder::add_arrival(TraceId trace, RangeId range, NodeId from, const
   add(trace, range, {.kind = TraceStepKind::kArrived, .node = from, .why = what}, message);
 }
 
-void TraceRecorder::add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request) {
+void TraceRecorder::record_forwarded_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request) {
   const std::vector<Step>& steps = find_or_add_trace(trace).steps;
   const auto arrival = std::ranges::find_if(steps, [&](const Step& step) {
     return step.event.kind == TraceStepKind::kArrived && step.event.node == to &&
@@ -60,7 +60,7 @@ void TraceRecorder::add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint
       message_id(TracedMessage::kReply, request));
 }
 
-void TraceRecorder::add_range_event(RangeId range, const consensus::ProtocolEvent& event) {
+void TraceRecorder::record_event_in_range_traces(RangeId range, const consensus::ProtocolEvent& event) {
   if (range.value == 0) return;
   for (const auto& [id, trace] : traces_) {
     if (trace.ranges.contains(range)) add(id, range, event);
@@ -72,7 +72,7 @@ const TraceRecorder::Trace* TraceRecorder::find(TraceId trace) const {
   return found == traces_.end() ? nullptr : &found->second;
 }
 
-void TraceRecorder::tick() {
+void TraceRecorder::drop_expired_traces() {
   entries_.forget_finished();
   std::erase_if(traces_, [this](const auto& entry) {
     return !entry.second.own && now() >= entry.second.steps.back().at + kKeptFor;

@@ -48,22 +48,22 @@ class TraceRecorder {
   TraceRecorder(const TraceRecorder&) = delete;
   TraceRecorder& operator=(const TraceRecorder&) = delete;
 
-  void begin(TraceId trace);  // Notes the arrival of a command from a client of this node.
+  void begin_client_trace(TraceId trace);  // Notes the arrival of a command from a client of this node.
   void end(TraceId trace) { traces_.erase(trace); }
   // These functions require trace != 0. Their callers check that first, so an untraced command costs one comparison.
   void add(TraceId trace, RangeId range, const consensus::ProtocolEvent& event, MessageId message = 0);
   void add_wait(TraceId trace, RangeId range, const char* for_what);
   void add_arrival(TraceId trace, RangeId range, NodeId from, const char* what, MessageId message);
   // Notes the answer to the forwarded command `request` of `to`, under the range at which that command has arrived.
-  void add_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request);
+  void record_forwarded_reply(TraceId trace, TraceStepKind kind, NodeId to, uint64_t request);
   void count_dropped_step(TraceId trace);  // Counts a step that cannot be noted, if the trace is known here.
   // Adds an event of a range, such as an election, to each trace that has a step in this range.
-  void add_range_event(RangeId range, const consensus::ProtocolEvent& event);
+  void record_event_in_range_traces(RangeId range, const consensus::ProtocolEvent& event);
 
   const Trace* find(TraceId trace) const;
   TracedEntries& entries() { return entries_; }
   Instant now() const { return clock_.now(); }
-  void tick();
+  void drop_expired_traces();
 
  private:
   Trace& find_or_add_trace(TraceId trace);

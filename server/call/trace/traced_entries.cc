@@ -23,7 +23,7 @@ constexpr std::array<ExchangeFacts, 4> kExchangeFacts{{
 
 }  // namespace
 
-bool TracedEntries::Followed::finished() const {
+bool TracedEntries::Followed::is_finished() const {
   if (superseded || private_log) return superseded || on_disk;
   const auto is_over = [this](const std::pair<NodeId, Exchange>& begun) {
     return exchanged.contains({begun.first, Exchange::kAck}) && exchanged.contains({begun.first, Exchange::kCommit});
@@ -31,22 +31,22 @@ bool TracedEntries::Followed::finished() const {
   return on_disk && applied && std::ranges::all_of(exchanged, is_over);
 }
 
-bool TracedEntries::is_under_way(TraceId trace) const {
+bool TracedEntries::has_unfinished_entries(TraceId trace) const {
   return std::ranges::any_of(followed_,
-                             [&](const Followed& entry) { return entry.trace == trace && !entry.finished(); });
+                             [&](const Followed& entry) { return entry.trace == trace && !entry.is_finished(); });
 }
 
 void TracedEntries::forget_finished() {
   std::erase_if(followed_, [this](const Followed& entry) {
     const Duration kept_for = entry.applied ? kAppliedKeptFor : TraceRecorder::kKeptFor;
-    return entry.finished() || recorder_.now() >= entry.since + kept_for;
+    return entry.is_finished() || recorder_.now() >= entry.since + kept_for;
   });
 }
 
-void TracedEntries::track_entry(Followed entry) {
+void TracedEntries::start_tracing_entry(Followed entry) {
   if (followed_.size() >= kEntriesMax) {
     const auto spare =
-        std::ranges::find_if(followed_, [](const Followed& one) { return one.applied || one.finished(); });
+        std::ranges::find_if(followed_, [](const Followed& one) { return one.applied || one.is_finished(); });
     if (spare == followed_.end()) return recorder_.count_dropped_step(entry.trace);
     followed_.erase(spare);
   }
@@ -56,12 +56,13 @@ void TracedEntries::track_entry(Followed entry) {
 void TracedEntries::trace_next_proposal(TraceId trace, RangeId range, uint64_t leadership, bool private_log) {
   const TracedEntry awaited{trace, range, {}, {}};
   const auto is_same = [&](const Followed& entry) { return awaited == entry && entry.leadership == leadership; };
-  if (std::ranges::none_of(followed_, is_same)) track_entry({awaited, recorder_.now(), leadership, private_log});
+  if (std::ranges::none_of(followed_, is_same))
+    start_tracing_entry({awaited, recorder_.now(), leadership, private_log});
 }
 
-void TracedEntries::on_entry_announced(const TracedEntry& entry) {
+void TracedEntries::track_announced_entry(const TracedEntry& entry) {
   const auto is_same = [&](const TracedEntry& known) { return known == entry; };
-  if (std::ranges::none_of(followed_, is_same)) track_entry({entry, recorder_.now()});
+  if (std::ranges::none_of(followed_, is_same)) start_tracing_entry({entry, recorder_.now()});
 }
 
 void TracedEntries::record_step(const Followed& entry, TraceStepKind kind) {
@@ -70,7 +71,7 @@ void TracedEntries::record_step(const Followed& entry, TraceStepKind kind) {
                 {.kind = kind, .term = shown ? entry.term : Term(), .index = shown ? entry.index : LogIndex()});
 }
 
-void TracedEntries::on_entry_proposed(RangeId range, uint64_t leadership, Term term, LogIndex index) {
+void TracedEntries::record_entry_proposed(RangeId range, uint64_t leadership, Term term, LogIndex index) {
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value != 0) continue;
     entry.superseded = entry.leadership != leadership;  // That batch has ended with its leadership.
@@ -82,7 +83,7 @@ void TracedEntries::on_entry_proposed(RangeId range, uint64_t leadership, Term t
   }
 }
 
-void TracedEntries::on_entry_written(RangeId range, const consensus::Entry& entry, WriteSeq write) {
+void TracedEntries::record_entry_written(RangeId range, const consensus::Entry& entry, WriteSeq write) {
   for (Followed& known : followed_) {
     if (known.range != range || known.index != entry.index || known.term != entry.term) continue;
     if (known.write.value == 0) known.write = write;
@@ -90,14 +91,14 @@ void TracedEntries::on_entry_written(RangeId range, const consensus::Entry& entr
   }
 }
 
-void TracedEntries::on_log_durable(RangeId range, WriteSeq reached) {
+void TracedEntries::record_entries_durable(RangeId range, WriteSeq reached) {
   for (Followed& entry : followed_) {
     if (entry.range == range && entry.write.value != 0 && entry.write <= reached && !std::exchange(entry.on_disk, true))
       record_step(entry, TraceStepKind::kOnDisk);
   }
 }
 
-void TracedEntries::on_entries_committed(RangeId range, std::span<const consensus::Entry> entries) {
+void TracedEntries::record_entries_committed(RangeId range, std::span<const consensus::Entry> entries) {
   for (Followed& known : followed_) {
     if (known.range != range || known.private_log || known.committed || known.superseded) continue;
     const auto entry = std::ranges::find(entries, known.index, &consensus::Entry::index);
@@ -109,7 +110,7 @@ void TracedEntries::on_entries_committed(RangeId range, std::span<const consensu
   }
 }
 
-void TracedEntries::applied(RangeId range, LogIndex index) {
+void TracedEntries::record_entry_applied(RangeId range, LogIndex index) {
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index != index || !entry.committed || std::exchange(entry.applied, true))
       continue;
@@ -118,8 +119,8 @@ void TracedEntries::applied(RangeId range, LogIndex index) {
   }
 }
 
-std::vector<TracedEntries::Exchange> TracedEntries::exchanges_in(const consensus::Message& message,
-                                                                 const TracedEntry& entry) {
+std::vector<TracedEntries::Exchange> TracedEntries::classify_message_for_entry(const consensus::Message& message,
+                                                                               const TracedEntry& entry) {
   std::vector<Exchange> found;
   const auto covers = [&](Term term, LogIndex index) { return term == entry.term && index >= entry.index; };
   if (const auto* append = std::get_if<consensus::AppendRequest>(&message)) {
@@ -152,7 +153,7 @@ std::vector<TracedEntry> TracedEntries::record_outgoing_message(RangeId range, N
   std::vector<TracedEntry> carried;
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value == 0) continue;
-    for (const Exchange exchange : exchanges_in(message, entry)) {
+    for (const Exchange exchange : classify_message_for_entry(message, entry)) {
       if (exchange == Exchange::kEntry) carried.push_back(entry);
       if (!record_exchange_once(entry, to, exchange)) continue;
       const TraceStepKind kind = kExchangeFacts.at(static_cast<size_t>(exchange)).sending;
@@ -165,7 +166,7 @@ std::vector<TracedEntry> TracedEntries::record_outgoing_message(RangeId range, N
 void TracedEntries::record_incoming_message(RangeId range, NodeId from, const consensus::Message& message) {
   for (Followed& entry : followed_) {
     if (entry.range != range || entry.index.value == 0) continue;
-    for (const Exchange exchange : exchanges_in(message, entry)) {
+    for (const Exchange exchange : classify_message_for_entry(message, entry)) {
       if (!record_exchange_once(entry, from, exchange)) continue;
       const char* noun = kExchangeFacts.at(static_cast<size_t>(exchange)).noun;
       recorder_.add(entry.trace, range, {TraceStepKind::kArrived, from, entry.term, entry.index, noun},

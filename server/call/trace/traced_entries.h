@@ -33,21 +33,21 @@ class TracedEntries {
 
   explicit TracedEntries(TraceRecorder& recorder) : recorder_(recorder) {}
 
-  // The functions from on_entry_proposed() on have nothing to do unless this is true, and their callers ask first.
+  // The functions from record_entry_proposed() on have nothing to do unless this is true, and their callers ask first.
   bool any() const { return !followed_.empty(); }
-  bool is_under_way(TraceId trace) const;  // Whether further steps of the trace are expected on this node.
+  bool has_unfinished_entries(TraceId trace) const;  // Whether further steps of the trace are expected on this node.
   void forget_finished();
 
   // The next entry that this leadership of the range proposes has writes of the trace. The log of a convergent replica
   // is `private_log`: nobody replicates it, so only the disk is of interest.
   void trace_next_proposal(TraceId trace, RangeId range, uint64_t leadership, bool private_log);
-  void on_entry_announced(const TracedEntry& entry);  // The leader says that this entry comes next.
+  void track_announced_entry(const TracedEntry& entry);  // The leader says that this entry comes next.
 
-  void on_entry_proposed(RangeId range, uint64_t leadership, Term term, LogIndex index);
-  void on_entry_written(RangeId range, const consensus::Entry& entry, WriteSeq write);
-  void on_log_durable(RangeId range, WriteSeq reached);
-  void on_entries_committed(RangeId range, std::span<const consensus::Entry> entries);
-  void applied(RangeId range, LogIndex index);
+  void record_entry_proposed(RangeId range, uint64_t leadership, Term term, LogIndex index);
+  void record_entry_written(RangeId range, const consensus::Entry& entry, WriteSeq write);
+  void record_entries_durable(RangeId range, WriteSeq reached);
+  void record_entries_committed(RangeId range, std::span<const consensus::Entry> entries);
+  void record_entry_applied(RangeId range, LogIndex index);
   // Returns the traced entries in the message. They must be announced to `to` ahead of it.
   std::vector<TracedEntry> record_outgoing_message(RangeId range, NodeId to, const consensus::Message& message);
   void record_incoming_message(RangeId range, NodeId from, const consensus::Message& message);
@@ -63,13 +63,13 @@ class TracedEntries {
     bool appended = false, on_disk = false, committed = false, applied = false;
     bool superseded = false;  // An entry of another term was committed at its index.
     std::set<std::pair<NodeId, Exchange>> exchanged = {};
-    bool finished() const;
+    bool is_finished() const;
   };
 
-  static std::vector<Exchange> exchanges_in(const consensus::Message& message, const TracedEntry& entry);
+  static std::vector<Exchange> classify_message_for_entry(const consensus::Message& message, const TracedEntry& entry);
   static bool record_exchange_once(Followed& entry, NodeId peer, Exchange exchange);
   static uint64_t message_id_of(const TracedEntry& entry, Exchange exchange);
-  void track_entry(Followed entry);
+  void start_tracing_entry(Followed entry);
   void record_step(const Followed& entry, consensus::ProtocolEvent::Kind kind);
 
   TraceRecorder& recorder_;

@@ -19,7 +19,7 @@ namespace {
 
 using nlohmann::json;
 
-std::string moment_cell(const json& ms) {
+std::string timestamp_ms_cell(const json& ms) {
   return ms.is_null() || ms == 0 ? "-" : seconds_cell(ms.get<uint64_t>() / 1000);
 }
 
@@ -27,12 +27,12 @@ std::string retention_hold_cell(const json& backup) {
   if (backup.value("kept_until_ms", json()).is_null()) return "-";
   const json& before = backup.at("before");
   const std::string why = before.is_null() ? "for a restore" : "before " + before.get<std::string>();
-  return terminal_text(fmt::format("{}, until {}", why, moment_cell(backup.at("kept_until_ms"))));
+  return terminal_text(fmt::format("{}, until {}", why, timestamp_ms_cell(backup.at("kept_until_ms"))));
 }
 
 JsonView backups_view() {
   return table_view({{"BACKUP", "/id"},
-                     {"MOMENT", "/at_ms", moment_cell},
+                     {"MOMENT", "/at_ms", timestamp_ms_cell},
                      {"SIZE", "/bytes", size_cell},
                      {"KEYS", "/keys"},
                      {"RANGES", "/ranges"},
@@ -49,14 +49,14 @@ JsonView stores_view() {
                      {"KEEP LAST", "/keep_last"},
                      {"KEEP FOR", "/keep_for"},
                      {"BEFORE FLUSH", "/before_flush"},
-                     {"LAST GOOD", "/last_good_ms", moment_cell},
-                     {"NEXT", "/next_ms", moment_cell},
+                     {"LAST GOOD", "/last_good_ms", timestamp_ms_cell},
+                     {"NEXT", "/next_ms", timestamp_ms_cell},
                      {"OVERDUE", "/overdue"}},
                     "backup.stores names no store");
 }
 
 // A store that the command line names, without any cluster.
-Result<backup::Store> store_of_options(const CliInput& input, const Clock& clock) {
+Result<backup::Store> open_store_from_cli_options(const CliInput& input, const Clock& clock) {
   const std::string place = input.text("--from");
   config::NamedStore named{input.text("--store", "default"), place};
   if (place.contains("://")) {
@@ -74,7 +74,7 @@ Result<backup::Store> store_of_options(const CliInput& input, const Clock& clock
   return backup::Store::open(named, settings, "", clock, [] { return Result<void>(); });
 }
 
-Result<void> reject_options_needing_from(const CliInput& input) {
+Result<void> reject_direct_store_options(const CliInput& input) {
   for (const char* option : {"--key-file", "--credentials-file", "--store-cacert"}) {
     if (input.has(option)) return Error{ErrorCode::kInvalidArgument, fmt::format("{} goes with --from", option)};
   }
@@ -86,58 +86,59 @@ Result<void> run_backup_job(const OperatorCall& call, const std::string& method,
   CAIRN_TRY(const json begun, call.client.call(method, target));
   const auto id = begun.at("job").get<std::string>();
   if (!call.input.has("--no-wait")) return wait_for_backup_job(call, call.client, id);
-  call.show(begun, [&](const json&) { return terminal_text("the job " + id + " has begun") + "\n"; });
+  call.print_response(begun, [&](const json&) { return terminal_text("the job " + id + " has begun") + "\n"; });
   return {};
 }
 
-std::string backup_path(const OperatorCall& call) {
+std::string backup_api_path(const OperatorCall& call) {
   return "/v1/backups/" + url_text(call.input.text("backup", "latest"));
 }
 
 Result<void> run_backup_list(const OperatorCall& call) {
   if (!call.input.has("--from")) {
-    CAIRN_TRY_VOID(reject_options_needing_from(call.input));
+    CAIRN_TRY_VOID(reject_direct_store_options(call.input));
     return call.list(call.with_query("/v1/backups", {"--store"}), backups_view());
   }
   const RealClock clock;
-  CAIRN_TRY(const backup::Store store, store_of_options(call.input, clock));
+  CAIRN_TRY(const backup::Store store, open_store_from_cli_options(call.input, clock));
   CAIRN_TRY(const std::vector<backup::Summary> all, backup::list_backups(store));
-  call.show(backups_json(all), backups_view());
+  call.print_response(backups_json(all), backups_view());
   return {};
 }
 
 Result<std::string> verify_without_cluster(const CliInput& input) {
   const RealClock clock;
-  CAIRN_TRY(const backup::Store store, store_of_options(input, clock));
+  CAIRN_TRY(const backup::Store store, open_store_from_cli_options(input, clock));
   const std::string id = input.text("backup", "latest");
-  CAIRN_TRY(const backup::Manifest manifest, backup::Manifest::find(store, id == "latest" ? "" : id));
+  CAIRN_TRY(const backup::Manifest manifest, backup::Manifest::read_by_id_or_latest(store, id == "latest" ? "" : id));
   std::error_code error;
   std::string own = std::filesystem::temp_directory_path(error) / "cairn-verify-XXXXXX";
   if (input.has("--deep") && (error || ::mkdtemp(own.data()) == nullptr))
     return Error{ErrorCode::kIoError, "--deep needs a directory for temporary files; set TMPDIR"};
   ProgressLine line("verifying");
   Result<std::string> verdict =
-      backup::verify(store, manifest, input.has("--deep") ? std::optional(own + "/range") : std::nullopt,
-                     [&](uint64_t done, uint64_t total) {
-                       line.show({done, total, "bytes"});
-                     });
+      backup::verify_backup(store, manifest, input.has("--deep") ? std::optional(own + "/range") : std::nullopt,
+                            [&](uint64_t done, uint64_t total) {
+                              line.show({done, total, "bytes"});
+                            });
   if (input.has("--deep")) std::filesystem::remove_all(own, error);
   return verdict;
 }
 
 Result<void> run_backup_verify(const OperatorCall& call) {
   if (!call.input.has("--from")) {
-    CAIRN_TRY_VOID(reject_options_needing_from(call.input));
-    return run_backup_job(call, "POST", backup_path(call) + "/verify");
+    CAIRN_TRY_VOID(reject_direct_store_options(call.input));
+    return run_backup_job(call, "POST", backup_api_path(call) + "/verify");
   }
   CAIRN_TRY(const std::string verdict, verify_without_cluster(call.input));
-  call.show({{"state", "done"}, {"text", verdict}}, [&](const json&) { return terminal_text(verdict) + "\n"; });
+  call.print_response({{"state", "done"}, {"text", verdict}},
+                      [&](const json&) { return terminal_text(verdict) + "\n"; });
   return {};
 }
 
 Result<void> run_backup_delete(const OperatorCall& call) {
   CAIRN_TRY_VOID(call.confirm(fmt::format("backup {} is permanently deleted", call.input.text("backup"))));
-  return run_backup_job(call, "DELETE", backup_path(call));
+  return run_backup_job(call, "DELETE", backup_api_path(call));
 }
 
 // Older nodes do not report that a backup was skipped. For them, it is inferred from what has followed the backup.
@@ -148,9 +149,10 @@ bool is_skipped_when_choosing_latest(const json& backup) {
 }
 
 // Returns the backup that the command line names, as the list has it.
-Result<json> chosen_backup(const OperatorCall& call) {
+Result<json> find_backup_by_id_or_time(const OperatorCall& call) {
   const std::string id = call.input.text("backup", "latest");
-  const std::optional<uint64_t> until_ms = call.input.has("--at") ? parse_moment(call.input.text("--at")) : UINT64_MAX;
+  const std::optional<uint64_t> until_ms =
+      call.input.has("--at") ? parse_iso8601_to_unix_ms(call.input.text("--at")) : UINT64_MAX;
   if (!until_ms)
     return Error{ErrorCode::kInvalidArgument,
                  "--at takes a time with its zone, such as 2026-12-30T14:05Z or 2026-12-30T15:05:30+01:00"};
@@ -168,8 +170,8 @@ Result<json> chosen_backup(const OperatorCall& call) {
   if (!skipped.empty()) return Error{ErrorCode::kNotFound, backup::only_skipped_backups_text(skipped)};
   if (all.empty() || !call.input.has("--at"))
     return Error{ErrorCode::kNotFound, "the store has no backup " + (all.empty() ? "yet" : id)};
-  return Error{ErrorCode::kNotFound,
-               "the store has no backup up to that time. The oldest is of " + moment_cell(all.back().at("at_ms"))};
+  return Error{ErrorCode::kNotFound, "the store has no backup up to that time. The oldest is of " +
+                                         timestamp_ms_cell(all.back().at("at_ms"))};
 }
 
 // Says what a restore clears away to bring back the keyspaces of `restored` that the cluster lacks. `saved` has the
@@ -195,13 +197,14 @@ std::string describe_keyspaces_restore_removes(const json& restored, const json&
   return text;
 }
 
-// Names all that a restore with --replace is going to replace. `which` describes the backup.
+// Names all that a restore with --replace is going to replace. `backup_description` describes the backup.
 Result<std::string> describe_what_restore_replaces(const OperatorCall& call, const json& backup,
-                                                   const std::string& which) {
+                                                   const std::string& backup_description) {
   const CliInput& input = call.input;
   const json& saved = backup.at("keyspaces");
   const std::string names = input.text("--as", input.text("--keyspace", value_cell(saved)));
-  std::string text = fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, which);
+  std::string text =
+      fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, backup_description);
   if (!input.has("--keyspace")) text += ". So are notify-keyspace-events and the function libraries that it has";
   if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
   if (input.has("--as")) return text;
@@ -211,16 +214,16 @@ Result<std::string> describe_what_restore_replaces(const OperatorCall& call, con
 }
 
 Result<void> run_backup_restore(const OperatorCall& call) {
-  const Result<json> chosen = chosen_backup(call);
+  const Result<json> chosen = find_backup_by_id_or_time(call);
   // Start the job even if the backup could not be looked up. The job waits for an unreachable store, gives the better
   // error message, and names the backup in its result.
   if (!chosen && !call.input.has("--at") && !call.input.has("--replace"))
-    return run_backup_job(call, "POST", backup_path(call) + "/restore");
+    return run_backup_job(call, "POST", backup_api_path(call) + "/restore");
   CAIRN_TRY(const json backup, chosen);
   const auto id = backup.at("id").get<std::string>();
   const std::string keys = backup.at("keys").is_null() ? "an unknown number of" : value_cell(backup.at("keys"));
-  const std::string which = fmt::format("backup {} of {}, with {} {} in all", id, moment_cell(backup.at("at_ms")), keys,
-                                        keys == "1" ? "key" : "keys");
+  const std::string which = fmt::format("backup {} of {}, with {} {} in all", id, timestamp_ms_cell(backup.at("at_ms")),
+                                        keys, keys == "1" ? "key" : "keys");
   if (call.input.has("--replace")) {
     CAIRN_TRY(const std::string question, describe_what_restore_replaces(call, backup, which));
     CAIRN_TRY_VOID(call.confirm(question));
@@ -241,7 +244,7 @@ Result<void> schedule_backups(const OperatorCall& call) {
   if (stores.empty()) return Error{ErrorCode::kNotFound, "backup.stores names no store"};
   const std::string store = call.input.text("--store", stores.front().at("store").get<std::string>());
   CAIRN_TRY(const json set, call.client.call("PUT", "/v1/backup-schedules/" + url_text(store), body));
-  call.show(set, [](const json& one) { return stores_view()(json::array({one})); });
+  call.print_response(set, [](const json& one) { return stores_view()(json::array({one})); });
   return {};
 }
 
@@ -250,12 +253,12 @@ Result<void> show_backup_status(const OperatorCall& call) {
   CAIRN_TRY(const json jobs, call.client.get("/v1/backup-jobs"));
   const JsonView jobs_table = table_view({{"JOB", "/id"},
                                           {"STATE", "/state"},
-                                          {"AT", "/at_ms", moment_cell},
+                                          {"AT", "/at_ms", timestamp_ms_cell},
                                           {"MOVED", "/progress/done", size_cell},
                                           {"TEXT", "/text"}},
                                          "no jobs so far");
-  call.show({{"stores", stores}, {"jobs", jobs}},
-            [&](const json&) { return stores_view()(stores) + "\n" + jobs_table(jobs); });
+  call.print_response({{"stores", stores}, {"jobs", jobs}},
+                      [&](const json&) { return stores_view()(stores) + "\n" + jobs_table(jobs); });
   return {};
 }
 

@@ -43,7 +43,7 @@ class MomentReader {
 
 }  // namespace
 
-std::optional<uint64_t> parse_moment(std::string_view text) {
+std::optional<uint64_t> parse_iso8601_to_unix_ms(std::string_view text) {
   namespace chrono = std::chrono;
   MomentReader in(text);
   const chrono::year year(static_cast<int>(in.number(4, 9999)));

@@ -11,7 +11,7 @@ namespace cairn::server {
 
 int run_restore(const std::string& data_dir, const std::string& name) {
   const auto fs = storage::make_real_file_system();
-  const auto copy = restore_copy(*fs, data_dir, name);
+  const auto copy = assign_dir_to_restored_cluster(*fs, data_dir, name);
   if (!copy) {
     std::fprintf(stderr, "cairnd: %s\n", copy.error().message.c_str());
     if (copy.error().code == ErrorCode::kInUse) return kExitInUse;

@@ -23,7 +23,7 @@ Error lab_unreachable_error(const OperatorCall& call) {
                       call.client.address)};
 }
 
-Result<json> call_lab(const OperatorCall& call, const std::string& method, const std::string& path) {
+Result<json> send_lab_http_request(const OperatorCall& call, const std::string& method, const std::string& path) {
   const AdminClient& lab = call.client;
   const HttpAnswer answer = http_call({lab.address, method, path, lab.token, {}, lab.timeout_s});
   json body = json::parse(answer.body, nullptr, false);
@@ -70,34 +70,36 @@ std::string lab_status_view(const json& lab) {
     links += fmt::format("link {}-{}: {}\n", link.at("a").get<uint64_t>(), link.at("b").get<uint64_t>(),
                          fmt::join(faults, ", "));
   }
-  return aligned_text(std::move(nodes)) + (links.empty() ? "no link is cut or delayed\n" : links);
+  return format_aligned_columns(std::move(nodes)) + (links.empty() ? "no link is cut or delayed\n" : links);
 }
 
 Result<void> show_lab_status(const OperatorCall& call) {
   // This request goes first, because it may take a second.
-  CAIRN_TRY(json views, call_lab(call, "GET", "/v1/lab/views"));
-  CAIRN_TRY(json lab, call_lab(call, "GET", "/v1/lab"));
+  CAIRN_TRY(json views, send_lab_http_request(call, "GET", "/v1/lab/views"));
+  CAIRN_TRY(json lab, send_lab_http_request(call, "GET", "/v1/lab"));
   lab["views"] = std::move(views);
-  call.show(lab, lab_status_view);
+  call.print_response(lab, lab_status_view);
   return {};
 }
 
 Result<void> post_lab_action(const OperatorCall& call, const std::string& path) {
-  CAIRN_TRY(const json answer, call_lab(call, "POST", path));
-  call.show(answer, [](const json& done) { return terminal_text(done.at("effect").get<std::string>()) + "\n"; });
+  CAIRN_TRY(const json answer, send_lab_http_request(call, "POST", path));
+  call.print_response(answer,
+                      [](const json& done) { return terminal_text(done.at("effect").get<std::string>()) + "\n"; });
   return {};
 }
 
 Result<void> run_lab_subcommand(const std::vector<CliArgument>& arguments, const CliInput& input,
                                 const OperatorRun& run) {
-  CAIRN_TRY_VOID(check_numbers(arguments, input));
+  CAIRN_TRY_VOID(check_numeric_arguments(arguments, input));
   OperatorCall call{input, {}};
   const uint64_t port = input.has("--port") ? call.number("--port") : kDemoPort;
   if (port == 0 || port + kDemoLabPorts > UINT16_MAX) {
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("--port takes the first client port of the demo, not '{}'", input.text("--port"))};
   }
-  CAIRN_TRY(call.client, AdminClient::of("http://" + on_loopback(static_cast<unsigned>(port) + kDemoLabPorts), input));
+  CAIRN_TRY(call.client,
+            AdminClient::from_cli_options("http://" + on_loopback(static_cast<unsigned>(port) + kDemoLabPorts), input));
   try {
     return run(call);
   } catch (const json::exception&) {
@@ -105,8 +107,8 @@ Result<void> run_lab_subcommand(const std::vector<CliArgument>& arguments, const
   }
 }
 
-CliCommand lab_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
-                       OperatorRun run) {
+CliCommand make_lab_cli_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments,
+                                OperatorRun run) {
   arguments.insert(arguments.end(), {{"--port", "PORT", "the --port of the demo (6379)"},
                                      {"--token-file", "FILE", "file whose first line is the admin.token of the demo"},
                                      {"--json", "", "print JSON, for programs"}});
@@ -115,44 +117,47 @@ CliCommand lab_command(std::string_view name, std::string_view summary, std::vec
           .arguments = arguments,
           .run = [arguments, run = std::move(run)](const CliInput& input) {
             const Result<void> done = run_lab_subcommand(arguments, input, run);
-            return done ? kExitClean : print_error_for_exit_code(done.error());
+            return done ? kExitClean : print_error_and_get_exit_code(done.error());
           }};
 }
 
-std::string_view lab_verb(std::string_view name) { return name.substr(name.find(' ') + 1); }
+std::string_view lab_subcommand_name(std::string_view name) { return name.substr(name.find(' ') + 1); }
 
 CliCommand lab_node_command(std::string_view name, std::string_view summary) {
-  return lab_command(name, summary, {{"node", "N", "the id of the node", true}}, [name](const OperatorCall& call) {
-    return post_lab_action(call, fmt::format("/v1/lab/nodes/{}/{}", call.number("node"), lab_verb(name)));
-  });
+  return make_lab_cli_command(
+      name, summary, {{"node", "N", "the id of the node", true}}, [name](const OperatorCall& call) {
+        return post_lab_action(call,
+                               fmt::format("/v1/lab/nodes/{}/{}", call.number("node"), lab_subcommand_name(name)));
+      });
 }
 
 CliCommand lab_link_command(std::string_view name, std::string_view summary, std::vector<CliArgument> arguments) {
-  return lab_command(name, summary, std::move(arguments), [name](const OperatorCall& call) -> Result<void> {
+  return make_lab_cli_command(name, summary, std::move(arguments), [name](const OperatorCall& call) -> Result<void> {
     if (call.number("ms") > kLinkDelayMsMax)
       return Error{ErrorCode::kInvalidArgument, fmt::format("a delay is at most {} ms", kLinkDelayMsMax)};
     // An empty argument, as from an unset shell variable, must not select all links.
     if (call.input.text("a", "all").empty() || call.input.text("b", "all").empty())
       return Error{ErrorCode::kInvalidArgument, "a side is empty: name a node or a site"};
-    const std::string path = call.with_query(fmt::format("/v1/lab/{}", lab_verb(name)), {"a", "b", "ms"});
+    const std::string path = call.with_query(fmt::format("/v1/lab/{}", lab_subcommand_name(name)), {"a", "b", "ms"});
     return post_lab_action(call, path + (call.input.has("--one-way") ? "&one_way=true" : ""));
   });
 }
 
 }  // namespace
 
-void add_lab_switch_commands(CliTable& table) {
+void add_lab_fault_commands(CliTable& table) {
   const CliArgument other{"b", "SIDE", "the other node or site; default: all others"};
   table.insert(
       table.end(),
       {{.name = "lab", .summary = "inject faults into the nodes and links of `cairnd demo --lab`"},
-       lab_command("lab status", "show the nodes, what each says, and the disturbed links", {}, show_lab_status),
+       make_lab_cli_command("lab status", "show the nodes, what each says, and the disturbed links", {},
+                            show_lab_status),
        lab_node_command("lab kill", "kill a node without warning"),
        lab_node_command("lab pause", "freeze a node; its connections stay open"),
        lab_node_command("lab resume", "resume a paused node"),
        lab_node_command("lab start", "start a dead node again"),
-       lab_command("lab add", "start one more node, which joins the cluster", {},
-                   [](const OperatorCall& call) { return post_lab_action(call, "/v1/lab/nodes"); }),
+       make_lab_cli_command("lab add", "start one more node, which joins the cluster", {},
+                            [](const OperatorCall& call) { return post_lab_action(call, "/v1/lab/nodes"); }),
        lab_link_command(
            "lab cut", "cut the links between two nodes or sites",
            {{"a", "SIDE", "a node or a site", true}, other, {"--one-way", "", "stop only what the first side sends"}}),

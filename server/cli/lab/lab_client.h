@@ -6,6 +6,6 @@
 namespace cairn::server {
 
 // Exit code 2: the command line or the token is wrong. 1: no lab answers, or the node is not in a state for that.
-void add_lab_switch_commands(CliTable& table);
+void add_lab_fault_commands(CliTable& table);
 
 }  // namespace cairn::server

@@ -13,7 +13,7 @@
 namespace cairn::server {
 namespace {
 
-bool read_number(const CliInput& input, const char* name, std::optional<unsigned>& number) {
+bool parse_optional_number_option(const CliInput& input, const char* name, std::optional<unsigned>& number) {
   if (!input.has(name)) return true;
   const std::string text = input.text(name);
   if (parse_whole_text(text, number.emplace())) return true;
@@ -23,7 +23,8 @@ bool read_number(const CliInput& input, const char* name, std::optional<unsigned
 
 int start_demo(const CliInput& input) {
   DemoOptions options;
-  if (!read_number(input, "--nodes", options.nodes) || !read_number(input, "--port", options.port))
+  if (!parse_optional_number_option(input, "--nodes", options.nodes) ||
+      !parse_optional_number_option(input, "--port", options.port))
     return kExitConfiguration;
   if (input.has("--sharding")) options.sharding = input.text("--sharding");
   options.dir = input.text("--dir", options.dir);
@@ -52,7 +53,7 @@ void add_lab_commands(CliTable& table) {
                                  {"--sites", "NAME,...", "zones that the nodes take in turn (lab: east,west,north)"}},
                    .takes_settings = true,
                    .run = start_demo});
-  add_lab_switch_commands(table);
+  add_lab_fault_commands(table);
 }
 
 }  // namespace cairn::server

@@ -34,7 +34,7 @@ Route lab_route(std::string_view method, std::string_view path, std::string_view
 
 constexpr std::string_view kLabScript = "text/javascript; charset=utf-8";
 
-Route lab_module_route() {
+Route lab_javascript_module_route() {
   return {.method = "GET",
           .path = "/lab/{module}",
           .id = "getLabModule",
@@ -58,7 +58,7 @@ void add_lab_static_file_routes(RouteTable& table) {
   table.push_back(file_route("/lab.css", "getLabStyle", kStyle, "cli/lab/page/lab.css"));
   table.push_back(file_route("/lab.js", "getLabScript", kScript, "cli/lab/page/lab.js"));
   table.push_back(file_route("/console.css", "getConsoleStyle", kStyle, "admin/console/console.css"));
-  table.push_back(lab_module_route());
+  table.push_back(lab_javascript_module_route());
   table.push_back(file_route("/console/api.js", "getConsoleApi", kScript, "admin/console/api.js"));
   table.push_back(file_route("/console/page.js", "getConsoleParts", kScript, "admin/console/page.js"));
   table.push_back(file_route("/console/text.js", "getConsoleText", kScript, "admin/console/text.js"));
@@ -114,7 +114,8 @@ void add_link_fault_routes(RouteTable& table, LabCluster& rig, const LabServer::
           const auto text = [&](const char* name) { return call->text(name) != nullptr ? *call->text(name) : ""; };
           const auto delay_ms = static_cast<uint32_t>(call->number("ms").value_or(0));
           const bool one_way = text("one_way") == "true";
-          done(log_effect_and_make_reply(rig.change_links({kind, text("a"), text("b"), delay_ms, one_way}), say));
+          done(log_effect_and_make_reply(rig.apply_link_fault_change({kind, text("a"), text("b"), delay_ms, one_way}),
+                                         say));
         }));
   };
   add(Kind::kCut, "/v1/lab/cut", "cutLinks", "Cuts the links between two sides");
@@ -152,7 +153,7 @@ RouteTable lab_routes(LabCluster& rig, DemoClusterDirectory& files, LabStatusCac
   return table;
 }
 
-GuardOptions lab_guard(const DemoClusterDirectory& files) {
+GuardOptions lab_access_guard_options(const DemoClusterDirectory& files) {
   GuardOptions options{.token = files.token(), .hosts = {}};
   std::string names = files.hosts();
   std::ranges::replace(names, ',', ' ');
@@ -166,7 +167,7 @@ GuardOptions lab_guard(const DemoClusterDirectory& files) {
 struct LabServer::Parts {
   Parts(LabCluster& rig, DemoClusterDirectory& files, const Say& say)
       : views(rig),
-        guard(lab_guard(files)),
+        guard(lab_access_guard_options(files)),
         router(lab_routes(rig, files, views, say), rig.executor()),
         server(rig.loop(),
                [this](AdminRequest request, AdminDone done) { handle(std::move(request), std::move(done)); }) {}

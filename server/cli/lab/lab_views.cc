@@ -45,8 +45,8 @@ json nodes_and_links_json(const LabCluster& rig) {
     nodes.push_back(lab_node_json(node));
     for (const RigNode& other : rig.nodes()) {
       if (other.number <= node.number) continue;
-      const LabLink link = rig.links().between(node.number, other.number);
-      const LabLink back = rig.links().between(other.number, node.number);
+      const LabLink link = rig.links().faults_between(node.number, other.number);
+      const LabLink back = rig.links().faults_between(other.number, node.number);
       links.push_back({{"a", node.number},
                        {"b", other.number},
                        {"cut", link.cut && back.cut},
@@ -64,11 +64,11 @@ void LabStatusCache::fetch_node_statuses(Done done) {
   for (const RigNode& node : rig_.nodes()) {
     if (node.process.state() != NodeProcess::State::kRunning) continue;
     all->begin();
-    rig_.ask(node, {.address = {}, .path = "/v1/cluster", .timeout_s = 1},
-             [this, all, number = node.number](const HttpAnswer& answer) {
-               views_[number] = parse_node_status(answer, number);
-               all->end(true);
-             });
+    rig_.call_admin_api_async(node, {.address = {}, .path = "/v1/cluster", .timeout_s = 1},
+                              [this, all, number = node.number](const HttpAnswer& answer) {
+                                views_[number] = parse_node_status(answer, number);
+                                all->end(true);
+                              });
   }
   all->end(true);
 }

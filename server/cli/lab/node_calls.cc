@@ -30,13 +30,13 @@ void cut_inbound_links(LabCluster& rig, uint64_t number) {
   LinkChange cut{.kind = LinkChange::Kind::kCut, .b = std::to_string(number), .one_way = true};
   for (const RigNode& other : rig.nodes()) {
     cut.a = std::to_string(other.number);
-    if (other.number != number) (void)rig.change_links(cut);
+    if (other.number != number) (void)rig.apply_link_fault_change(cut);
   }
 }
 
-// `under_way` counts the calls that have no answer yet.
-void call_node(LabCluster& rig, const std::shared_ptr<size_t>& under_way, const RouteCall& call,
-               const AdminDone& done) {
+// `in_flight_count` counts the calls that have no answer yet.
+void proxy_admin_request_to_node(LabCluster& rig, const std::shared_ptr<size_t>& in_flight_count, const RouteCall& call,
+                                 const AdminDone& done) {
   const uint64_t number = call.number("node").value_or(0);
   const auto node = std::ranges::find(rig.nodes(), number, &RigNode::number);
   if (node == rig.nodes().end())
@@ -45,21 +45,22 @@ void call_node(LabCluster& rig, const std::shared_ptr<size_t>& under_way, const 
   if (!is_admin_path(path))
     return done(
         Problem{.status = 400, .detail = "a path begins with /v1/, and is percent-encoded", .field = "path"}.reply());
-  if (*under_way == kLabCallsMax)
+  if (*in_flight_count == kLabCallsMax)
     return done(Problem{.status = 503, .detail = fmt::format("{} calls are under way already", kLabCallsMax)}.reply());
   if (node->process.state() != NodeProcess::State::kRunning)
     return done(json_reply({{"status", 0}, {"body", nullptr}}));
   // The lease of a leader ends within a tenth of a second, which a second request of a browser could miss.
-  if (call.body.value("cut_off", false)) (void)rig.change_links({LinkChange::Kind::kCut, std::to_string(number)});
+  if (call.body.value("cut_off", false))
+    (void)rig.apply_link_fault_change({LinkChange::Kind::kCut, std::to_string(number)});
   if (call.body.value("deafen", false)) cut_inbound_links(rig, number);
-  ++*under_way;
+  ++*in_flight_count;
   const HttpCall passed{.address = {},
                         .method = call.body.at("method"),
                         .path = path,
                         .body = call.body.value("body", ""),
                         .timeout_s = call.body.value("seconds", kNodeCallSeconds)};
-  rig.ask(*node, passed, [under_way, done](const HttpAnswer& answer) {
-    --*under_way;
+  rig.call_admin_api_async(*node, passed, [in_flight_count, done](const HttpAnswer& answer) {
+    --*in_flight_count;
     const json body = json::parse(answer.body, nullptr, false);
     done(json_reply({{"status", answer.status}, {"body", body.is_discarded() ? json() : body}}));
   });
@@ -79,7 +80,7 @@ void add_node_call_route(RouteTable& table, LabCluster& rig) {
        .body = kNodeCallSchema,
        .answers = {{200, kJson, R"({"type": "object"})", "The node's `status` and `body`; status 0 means no answer"}},
        .run = [&rig, under_way = std::make_shared<size_t>(0)](const CallPointer& call, const AdminDone& done) {
-         call_node(rig, under_way, *call, done);
+         proxy_admin_request_to_node(rig, under_way, *call, done);
        }});
 }
 

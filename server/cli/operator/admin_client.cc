@@ -55,23 +55,23 @@ Result<HttpTls> tls_settings_for_address(std::string_view address, const CliInpu
   const bool wanted = address.starts_with("https://") || has_options || config.tls.admin_mode != config::AdminTls::kOff;
   if (!wanted || address.starts_with("http://")) return HttpTls{};
   HttpTls tls;
-  CAIRN_TRY(tls.context, tls_of_options(input, tls_files_of(config.tls, TlsUse::kAdmin).ca));
+  CAIRN_TRY(tls.context, tls_context_from_options(input, tls_files_of(config.tls, TlsUse::kAdmin).ca));
   if (address.empty()) tls.more_names = {split_address(config.admin_advertise).first};
   return tls;
 }
 
-Result<std::string> login_of(const CliInput& input) {
+Result<std::string> basic_auth_from_options(const CliInput& input) {
   if (!input.has("--user")) {
     if (!input.has("--password-file")) return std::string();
     return Error{ErrorCode::kInvalidArgument, "--password-file goes with --user"};
   }
   if (input.has("--token-file")) return Error{ErrorCode::kInvalidArgument, "give either --user or --token-file"};
-  CAIRN_TRY(const std::string password, password_of_options(input));
+  CAIRN_TRY(const std::string password, password_from_file_or_env(input));
   return input.text("--user") + ":" + password;
 }
 
 // A second, harmless request tells a port of another kind from a node that has ended meanwhile.
-Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
+Error error_from_connection_failure(const HttpCall& call, const HttpAnswer& answer) {
   using Failure = HttpAnswer::Failure;
   const auto error = [&](ErrorCode code, std::string_view what) {
     return Error{code, fmt::format("{}: {}", call.address, what)};
@@ -100,7 +100,7 @@ Error failure_of(const HttpCall& call, const HttpAnswer& answer) {
 }
 
 Error error_from_http_status(const AdminClient& client, std::string_view method, const HttpAnswer& answer) {
-  std::string why = problem_text(answer.body);
+  std::string why = format_problem_json_for_cli(answer.body);
   if (why.empty()) {
     return {ErrorCode::kUnsupported,
             fmt::format("{}: it does not answer as a node does (HTTP {})", client.address, answer.status)};
@@ -120,7 +120,7 @@ Error error_from_http_status(const AdminClient& client, std::string_view method,
   }
 }
 
-Result<json> json_of(const AdminClient& client, const HttpAnswer& answer) {
+Result<json> parse_admin_response_json(const AdminClient& client, const HttpAnswer& answer) {
   json parsed = json::parse(answer.body, nullptr, false);
   if (!parsed.is_discarded()) return parsed;
   return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node does"};
@@ -128,7 +128,7 @@ Result<json> json_of(const AdminClient& client, const HttpAnswer& answer) {
 
 // send() adds the parameter `on` by itself. The node that has forwarded the request has put it last.
 std::string next_page_path(const HttpAnswer& answer, uint64_t node) {
-  const std::string link = answer.field("link");
+  const std::string link = answer.header_value("link");
   if (!link.starts_with('<')) return {};
   std::string path = link.substr(1, link.find('>') - 1);
   if (const std::string aim = fmt::format("&on={}", node); path.ends_with(aim)) path.resize(path.size() - aim.size());
@@ -137,7 +137,7 @@ std::string next_page_path(const HttpAnswer& answer, uint64_t node) {
 
 // In these cases the request has run nowhere. A node of an older release does not know the parameter `on`. It would
 // ignore the header Cairn-Node and run the request itself, which is why the command line does not use the header.
-bool is_not_forwarded(const HttpAnswer& answer) {
+bool has_forwarding_failed(const HttpAnswer& answer) {
   if (answer.status != 400 && answer.status != 503) return answer.status == 501;
   const json problem = json::parse(answer.body, nullptr, false);
   return problem.is_object() && problem.value("field", json()) == "on";
@@ -145,7 +145,7 @@ bool is_not_forwarded(const HttpAnswer& answer) {
 
 }  // namespace
 
-Result<std::string> text_of_file(const std::string& path) {
+Result<std::string> read_file_or_stdin(const std::string& path) {
   constexpr size_t kBytesMax = 1U << 20;
   std::FILE* file = path == "-" ? stdin : std::fopen(path.c_str(), "rb");
   std::string text(kBytesMax + 1, '\0');
@@ -158,23 +158,23 @@ Result<std::string> text_of_file(const std::string& path) {
       fmt::format("{}: {}", path, failure != 0 ? std::generic_category().message(failure) : "it is above 1 MiB")};
 }
 
-Result<std::string> password_of_file(const std::string& path) {
-  CAIRN_TRY(std::string text, text_of_file(path));
+Result<std::string> read_password_file(const std::string& path) {
+  CAIRN_TRY(std::string text, read_file_or_stdin(path));
   if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
   text.resize(std::min(text.find_first_of("\r\n"), text.size()));
   if (!text.empty() && !text.contains('\0')) return text;
   return Error{ErrorCode::kInvalidArgument, path + ": its first line is empty, or no text in UTF-8"};
 }
 
-Result<std::string> password_of_options(const CliInput& input) {
-  if (input.has("--password-file")) return password_of_file(input.text("--password-file"));
+Result<std::string> password_from_file_or_env(const CliInput& input) {
+  if (input.has("--password-file")) return read_password_file(input.text("--password-file"));
   const char* variable = std::getenv("CAIRN_PASSWORD");
   const std::string password = variable != nullptr ? variable : "";
   if (!password.empty() || !input.has("--user")) return password;
   return Error{ErrorCode::kInvalidArgument, "--user needs --password-file or CAIRN_PASSWORD"};
 }
 
-Result<std::shared_ptr<const TlsContext>> tls_of_options(const CliInput& input, const std::string& bundle) {
+Result<std::shared_ptr<const TlsContext>> tls_context_from_options(const CliInput& input, const std::string& bundle) {
   const std::string certificate = input.text("--cert");
   if (certificate.empty() && input.has("--key"))
     return Error{ErrorCode::kInvalidArgument, "--key is the private key of a certificate: name that with --cert"};
@@ -184,7 +184,7 @@ Result<std::shared_ptr<const TlsContext>> tls_of_options(const CliInput& input, 
   return TlsContext::make(std::move(files), {.trusts_system = !input.has("--cacert")}, std::time(nullptr));
 }
 
-Result<std::string> admin_address(std::string_view text) {
+Result<std::string> normalize_admin_address(std::string_view text) {
   if (text.starts_with("redis://") || text.starts_with("rediss://")) {
     return Error{ErrorCode::kInvalidArgument,
                  "a redis:// address is for clients. The admin API is at admin.listen, by default on port 8379"};
@@ -201,7 +201,7 @@ Result<std::string> admin_address(std::string_view text) {
 
 std::string url_text(std::string_view text) { return percent_encode(text); }
 
-std::string problem_text(const std::string& body) {
+std::string format_problem_json_for_cli(const std::string& body) {
   const json problem = json::parse(body, nullptr, false);
   if (!problem.is_object()) return {};
   std::string text;
@@ -227,7 +227,7 @@ std::string problem_text(const std::string& body) {
   return text;
 }
 
-Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& input, bool with_token) {
+Result<AdminClient> AdminClient::from_cli_options(const std::string& address, const CliInput& input, bool with_token) {
   std::string file = input.text("--config"), named = address;
   const char* variable = std::getenv("CAIRN_ADDRESS");
   if (named.empty() && file.empty() && variable != nullptr) named = variable;
@@ -235,7 +235,7 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
   if (named.empty() && file.empty() && std::filesystem::exists(kServiceFile, none)) file = kServiceFile;
   const std::string as_written = named;
   if (!named.empty()) {
-    CAIRN_TRY(named, admin_address(named));
+    CAIRN_TRY(named, normalize_admin_address(named));
   }
   ServiceEnvironment environment = service_environment(process_environment(), file);
   auto settings = input.settings;
@@ -250,7 +250,7 @@ Result<AdminClient> AdminClient::of(const std::string& address, const CliInput& 
                      with_token && !by_user ? config->admin_token : "", environment.unreadable};
   if (with_token) {  // What needs none answers without TLS too.
     CAIRN_TRY(client.tls, tls_settings_for_address(as_written, input, *config));
-    CAIRN_TRY(client.login, login_of(input));
+    CAIRN_TRY(client.login, basic_auth_from_options(input));
   }
   return client;
 }
@@ -279,13 +279,13 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
   const std::string target = node == 0 ? path : fmt::format("{}{}on={}", path, path.contains('?') ? '&' : '?', node);
   const HttpCall call{address, method, target, token, body, timeout_s, tls, body_type, login};
   HttpAnswer answer = http_call(call);
-  if (answer.failure != HttpAnswer::Failure::kNone) return failure_of(call, answer);
-  if (node != 0 && is_not_forwarded(answer)) {
+  if (answer.failure != HttpAnswer::Failure::kNone) return error_from_connection_failure(call, answer);
+  if (node != 0 && has_forwarding_failed(answer)) {
     const Result<AdminClient> direct = connect_directly();
     if (direct) return direct->send(method, path, body, body_type);
     if (answer.status == 400) return direct.error();
-    return Error{direct.error().code,
-                 problem_text(answer.body) + (answer.status == 503 ? "; " : " ") + direct.error().message};
+    return Error{direct.error().code, format_problem_json_for_cli(answer.body) + (answer.status == 503 ? "; " : " ") +
+                                          direct.error().message};
   }
   if (answer.status < 200 || answer.status >= 300) return error_from_http_status(*this, method, answer);
   return answer;
@@ -299,7 +299,7 @@ Result<json> AdminClient::call(const std::string& method, const std::string& pat
     return Error{ErrorCode::kInvalidArgument, "an argument is not UTF-8"};
   }
   CAIRN_TRY(const HttpAnswer answer, send(method, path, text));
-  return json_of(*this, answer);
+  return parse_admin_response_json(*this, answer);
 }
 
 Result<json> AdminClient::get_pages(std::string path) const {
@@ -307,7 +307,7 @@ Result<json> AdminClient::get_pages(std::string path) const {
   for (size_t pages = 0; !path.empty(); ++pages) {
     if (pages == kPagesMax) return Error{ErrorCode::kUnsupported, address + ": the list has no end"};
     CAIRN_TRY(const HttpAnswer answer, send("GET", path));
-    CAIRN_TRY(json page, json_of(*this, answer));
+    CAIRN_TRY(json page, parse_admin_response_json(*this, answer));
     if (!page.is_array()) page = json::array({std::move(page)});
     for (json& item : page) all.push_back(std::move(item));
     path = next_page_path(answer, node);
@@ -315,27 +315,28 @@ Result<json> AdminClient::get_pages(std::string path) const {
   return all;
 }
 
-Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only) {
+Result<std::vector<ClusterMember>> fetch_cluster_members(const AdminClient& asked, uint64_t only_node_id) {
   CAIRN_TRY(const json nodes, asked.get("/v1/nodes"));
   std::vector<ClusterMember> members;
   for (const json& node : nodes) {
     const auto id = node.at("id").get<uint64_t>();
-    if (only != 0 ? id != only : node.value("membership", "up") == "lost") continue;
+    if (only_node_id != 0 ? id != only_node_id : node.value("membership", "up") == "lost") continue;
     const json name = node.value("name", json());
     ClusterMember& member = members.emplace_back(id, asked, name.is_string() ? name.get<std::string>() : "");
     if (node.at("self").get<bool>()) continue;
-    if (only == 0 && node.at("state") != "reachable") {
+    if (only_node_id == 0 && node.at("state") != "reachable") {
       member.client = Error{ErrorCode::kUnavailable, fmt::format("node {} does not answer", id)};
     } else {
       member.client = asked.through(id, node.at("admin_addr").get<std::string>());
     }
   }
   if (!members.empty()) return members;
-  return Error{ErrorCode::kNotFound, only == 0 ? asked.address + ": it has not joined a cluster yet"
-                                               : fmt::format("no node {}. `cairnd node list` lists them.", only)};
+  return Error{ErrorCode::kNotFound, only_node_id == 0
+                                         ? asked.address + ": it has not joined a cluster yet"
+                                         : fmt::format("no node {}. `cairnd node list` lists them.", only_node_id)};
 }
 
-Result<uint64_t> node_number(const AdminClient& asked, std::string_view number_or_name) {
+Result<uint64_t> resolve_node_id(const AdminClient& asked, std::string_view number_or_name) {
   if (uint64_t number = 0; parse_whole_text(number_or_name, number)) return number;
   CAIRN_TRY(const json nodes, asked.get("/v1/nodes"));
   uint64_t found = 0;

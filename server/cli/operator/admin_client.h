@@ -26,7 +26,8 @@ struct AdminClient {
 
   // Returns a client for the node at `address`. If that is empty, the address comes from --config, CAIRN_ADDRESS,
   // /etc/cairn/cairn.yaml or the default, in this order.
-  static Result<AdminClient> of(const std::string& address, const CliInput& input, bool with_token = true);
+  static Result<AdminClient> from_cli_options(const std::string& address, const CliInput& input,
+                                              bool with_token = true);
   AdminClient at(std::string other) const {
     return {std::move(other), token, unreadable, timeout_s, {tls.context}, login};
   }
@@ -50,23 +51,24 @@ struct ClusterMember {
   Result<AdminClient> client;  // An error if the member is known to be down.
   std::string name = {};       // Empty if the member has none.
 };
-// Returns the members that may still run, or only the member with the id `only`.
-Result<std::vector<ClusterMember>> members_of(const AdminClient& asked, uint64_t only = 0);
+// Returns the members that may still run, or only the member with the id `only_node_id`.
+Result<std::vector<ClusterMember>> fetch_cluster_members(const AdminClient& asked, uint64_t only_node_id = 0);
 // Returns the id of the member that has this number or name. A number is not checked.
-Result<uint64_t> node_number(const AdminClient& asked, std::string_view number_or_name);
+Result<uint64_t> resolve_node_id(const AdminClient& asked, std::string_view number_or_name);
 
 // "-" is standard input. The text may be as long as the body of a request.
-Result<std::string> text_of_file(const std::string& path);
-Result<std::string> password_of_file(const std::string& path);  // Returns the first line of the file.
-Result<std::string> admin_address(std::string_view text);       // Takes HOST:PORT or a URL, and returns HOST:PORT.
+Result<std::string> read_file_or_stdin(const std::string& path);
+Result<std::string> read_password_file(const std::string& path);     // Returns the first line of the file.
+Result<std::string> normalize_admin_address(std::string_view text);  // Takes HOST:PORT or a URL, and returns HOST:PORT.
 std::string url_text(std::string_view text);  // Encodes `text` for a part of a path, or for a value in a query.
 // Takes the password from --password-file or CAIRN_PASSWORD. With --user there must be one.
-Result<std::string> password_of_options(const CliInput& input);
+Result<std::string> password_from_file_or_env(const CliInput& input);
 // Makes a context from --cacert, --cert and --key. Without --cacert it trusts `bundle` and the authorities of the
 // machine.
-Result<std::shared_ptr<const TlsContext>> tls_of_options(const CliInput& input, const std::string& bundle = {});
+Result<std::shared_ptr<const TlsContext>> tls_context_from_options(const CliInput& input,
+                                                                   const std::string& bundle = {});
 // Returns the reason and the advice of an error answer in one line, with commands of cairnd in place of routes. It is
 // empty if the answer has none.
-std::string problem_text(const std::string& body);
+std::string format_problem_json_for_cli(const std::string& body);
 
 }  // namespace cairn::server

@@ -16,10 +16,10 @@ Result<void> call_api_and_print_answer(const OperatorCall& call, const std::stri
   CAIRN_TRY(const HttpAnswer answer, call.client.send(method, path, call.input.text("--body")));
   const json parsed = json::parse(answer.body, nullptr, false);
   if (!parsed.is_discarded()) {
-    call.show(parsed, json_text);
+    call.print_response(parsed, pretty_json_text);
     return {};
   }
-  call.show(answer.body, [&](const json&) {
+  call.print_response(answer.body, [&](const json&) {
     std::string text;
     for (const auto line : std::views::split(answer.body, '\n')) {
       if (!line.empty()) text += terminal_text(std::string_view(line)) + "\n";

@@ -11,18 +11,18 @@ namespace {
 
 using nlohmann::json;
 
-std::string job_path(const OperatorCall& call) { return "/v1/jobs/" + url_text(call.input.text("job")); }
+std::string job_api_path(const OperatorCall& call) { return "/v1/jobs/" + url_text(call.input.text("job")); }
 
 // Returns the node to ask about the job. Only the sender and the receiver of a snapshot know its job.
-Result<AdminClient> node_of_job(const OperatorCall& call) {
+Result<AdminClient> admin_client_for_job(const OperatorCall& call) {
   if (call.number("--node") == 0) return call.client;
-  CAIRN_TRY(const std::vector<ClusterMember> members, members_of(call.client, call.number("--node")));
+  CAIRN_TRY(const std::vector<ClusterMember> members, fetch_cluster_members(call.client, call.number("--node")));
   return members.front().client;
 }
 
 Result<void> show_job(const OperatorCall& call) {
-  CAIRN_TRY(const AdminClient node, node_of_job(call));
-  return OperatorCall{call.input, node}.list(job_path(call), fields_view);
+  CAIRN_TRY(const AdminClient node, admin_client_for_job(call));
+  return OperatorCall{call.input, node}.list(job_api_path(call), fields_view);
 }
 
 // A snapshot leaves no result, and a node of an older version keeps none.
@@ -54,7 +54,7 @@ Result<void> await_job(const OperatorCall& call) {
   const std::string id = call.input.text("job");
   uint64_t leaving = 0;
   if (id.starts_with(kLeaving)) std::from_chars(id.data() + kLeaving.size(), id.data() + id.size(), leaving);
-  CAIRN_TRY(const AdminClient node, node_of_job(call));
+  CAIRN_TRY(const AdminClient node, admin_client_for_job(call));
   if (id.starts_with("backup-")) return wait_for_backup_job(call, node, id);
   if (id == fmt::format("{}{}", kLeaving, leaving)) {
     CAIRN_TRY(const AdminClient watcher, other_than(node, leaving));
@@ -62,21 +62,22 @@ Result<void> await_job(const OperatorCall& call) {
   } else if (!call.input.has("job")) {
     CAIRN_TRY_VOID(wait_for_jobs(call, node, "a job", [](const json&) { return true; }));
   } else if (id.contains('@') || id.starts_with("index-") || job_keeps_its_result(node, id)) {
-    CAIRN_TRY_VOID(wait_for_result(call, node, id));
+    CAIRN_TRY_VOID(wait_for_job_result(call, node, id));
   } else if (id == "recovery" || id.starts_with("range-") || id.starts_with("snapshot-")) {
     CAIRN_TRY_VOID(await_job_without_result(call, node, id));
   } else {
     return Error{ErrorCode::kInvalidArgument, fmt::format("'{}' is no id of a job. `cairnd job list` lists them", id)};
   }
   // A node keeps no record of how a snapshot has ended.
-  call.show({{"done", true}}, [&](const json&) { return id.starts_with("snapshot-") ? "it has ended\n" : "done\n"; });
+  call.print_response({{"done", true}},
+                      [&](const json&) { return id.starts_with("snapshot-") ? "it has ended\n" : "done\n"; });
   return {};
 }
 
 Result<void> request_job_cancellation(const OperatorCall& call) {
-  CAIRN_TRY(const AdminClient node, node_of_job(call));
+  CAIRN_TRY(const AdminClient node, admin_client_for_job(call));
   const OperatorCall there{call.input, node};
-  CAIRN_TRY_VOID(there.order("DELETE", job_path(call)));
+  CAIRN_TRY_VOID(there.order("DELETE", job_api_path(call)));
   return {};
 }
 

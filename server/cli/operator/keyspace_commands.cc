@@ -22,7 +22,7 @@ struct KeyspaceOption {
   const char* pointer;
 };
 
-std::vector<KeyspaceOption> keyspace_options(bool of_new) {
+std::vector<KeyspaceOption> keyspace_options(bool for_creation) {
   const auto choice = [](std::string_view name, std::string_view help, std::vector<std::string_view> choices) {
     return CliArgument{name, "KIND", help, false, false, std::move(choices)};
   };
@@ -46,7 +46,7 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
               {kEvictionPolicyNames.begin(), kEvictionPolicyNames.end()}),
        "/eviction"},
       {{"--prefix", "PREFIX", "keys with this prefix belong to it; may be repeated", false, true}, "/prefixes"}};
-  if (!of_new) {
+  if (!for_creation) {
     options.insert(
         options.end(),
         {{{"--feed", "KEY|off", "the stream that gets its changes, and is trimmed"}, "/feed/stream"},
@@ -67,19 +67,19 @@ std::vector<KeyspaceOption> keyspace_options(bool of_new) {
 }
 
 // Listings write a blank behind each comma, so blanks may be there. An empty name stays, and the node refuses it.
-json zones_value(std::string_view text) {
+json zone_list_to_json(std::string_view text) {
   json zones = json::array();
   for (const auto zone : std::views::split(text, ',')) zones.push_back(trimmed(std::string_view(zone)));
   return zones.empty() ? json::array({""}) : zones;
 }
 
 // A value that is not a number is sent as text, so that the node reports the error.
-json option_value(const CliArgument& argument, const CliInput& input) {
+json keyspace_option_to_json(const CliArgument& argument, const CliInput& input) {
   if (argument.many) return input.given.find(argument.name)->second;
   if (argument.value.empty()) return true;
   const std::string text = input.text(argument.name);
   if (text == "default") return nullptr;
-  if (argument.value.starts_with("ZONE")) return zones_value(text);
+  if (argument.value.starts_with("ZONE")) return zone_list_to_json(text);
   uint64_t number = 0;
   // The configuration writes 1GiB for what Redis calls 1gb.
   const std::string size = text.ends_with("iB") ? text.substr(0, text.size() - 2) + 'b' : text;
@@ -87,10 +87,10 @@ json option_value(const CliArgument& argument, const CliInput& input) {
   return argument.value.starts_with('N') && parse_whole_text(text, number) ? json(number) : json(text);
 }
 
-json keyspace_body(const CliInput& input, bool of_new) {
+json keyspace_request_from_options(const CliInput& input, bool for_creation) {
   json body = json::object();
-  for (const auto& [argument, pointer] : keyspace_options(of_new)) {
-    if (input.has(argument.name)) body[json::json_pointer(pointer)] = option_value(argument, input);
+  for (const auto& [argument, pointer] : keyspace_options(for_creation)) {
+    if (input.has(argument.name)) body[json::json_pointer(pointer)] = keyspace_option_to_json(argument, input);
   }
   if (input.has("--feed-prefix"))
     body["feed"]["prefix"] = input.text("--feed-prefix");  // It may be the word `default`.
@@ -98,8 +98,8 @@ json keyspace_body(const CliInput& input, bool of_new) {
   return body;
 }
 
-std::string keyspace_path(const OperatorCall& call, std::string_view rest = {}) {
-  return "/v1/keyspaces/" + url_text(call.input.text("name")) + std::string(rest);
+std::string keyspace_api_path(const OperatorCall& call, std::string_view suffix = {}) {
+  return "/v1/keyspaces/" + url_text(call.input.text("name")) + std::string(suffix);
 }
 
 std::string size_limit_cell(const json& keyspace) {
@@ -145,7 +145,7 @@ std::string keyspaces_view(const json& keyspaces) {
 Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std::string& method,
                                              const std::string& path, const json& body) {
   CAIRN_TRY(const json answer, call.client.call(method, call.with_query(path, {"--dry-run"}), body));
-  call.show(answer, [&](const json&) {
+  call.print_response(answer, [&](const json&) {
     if (!answer.contains("effect")) return keyspaces_view(json::array({answer}));
     const json loss = answer.value("loss", json());
     return terminal_text("dry run: " + value_cell(loss.is_null() ? answer.at("effect") : loss)) + "\n" +
@@ -155,20 +155,20 @@ Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std
 }
 
 Result<void> create_a_keyspace(const OperatorCall& call) {
-  json body = keyspace_body(call.input, true);
+  json body = keyspace_request_from_options(call.input, true);
   body["name"] = call.input.text("name");
   return send_keyspace_request_and_print(call, "POST", "/v1/keyspaces", body);
 }
 
 // Asks the operator if the node says that the change loses something.
-Result<void> confirm_loss(const OperatorCall& call, const json& change) {
-  CAIRN_TRY(const json plan, call.client.call("PATCH", keyspace_path(call) + "?dry_run=true", change));
+Result<void> confirm_if_change_loses_data(const OperatorCall& call, const json& change) {
+  CAIRN_TRY(const json plan, call.client.call("PATCH", keyspace_api_path(call) + "?dry_run=true", change));
   const json loss = plan.value("loss", json("the version of this node does not say what the change loses"));
   return loss.is_null() ? Result<void>() : call.confirm(loss.get<std::string>());
 }
 
 Result<void> change_a_keyspace(const OperatorCall& call) {
-  json body = keyspace_body(call.input, false);
+  json body = keyspace_request_from_options(call.input, false);
   if (call.input.has("--feed") && call.input.text("--feed") == "off") {
     if (body.at("feed").size() > 1)
       return Error{ErrorCode::kInvalidArgument, "--feed off cannot be combined with other feed options"};
@@ -176,7 +176,7 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
   }
   if (body.empty())
     return Error{ErrorCode::kInvalidArgument, "nothing is chosen. `cairnd keyspace set --help` lists the choices"};
-  CAIRN_TRY(const json present, call.client.get(keyspace_path(call)));
+  CAIRN_TRY(const json present, call.client.get(keyspace_api_path(call)));
   if (body.contains("prefixes")) {  // the API wants the present ones too
     for (const char* kind : {"prefixes", "pending_prefixes"}) {
       for (const json& prefix : present.at(kind)) {
@@ -184,45 +184,47 @@ Result<void> change_a_keyspace(const OperatorCall& call) {
       }
     }
   }
-  if (!call.input.has("--dry-run") && !call.input.has("--yes")) CAIRN_TRY_VOID(confirm_loss(call, body));
-  return send_keyspace_request_and_print(call, "PATCH", keyspace_path(call), body);
+  if (!call.input.has("--dry-run") && !call.input.has("--yes"))
+    CAIRN_TRY_VOID(confirm_if_change_loses_data(call, body));
+  return send_keyspace_request_and_print(call, "PATCH", keyspace_api_path(call), body);
 }
 
 // The API sends bytes that are not UTF-8 percent-encoded, in a field with another name.
-JsonView bytes_cell(std::string name) {
+JsonView make_binary_field_formatter(std::string name) {
   return [name = std::move(name)](const json& item) {
     const auto escaped = item.find(name + "_escaped");
-    return escaped != item.end() ? escaped_cell(*escaped) : value_cell(item.value(name, json()));
+    return escaped != item.end() ? percent_decoded_cell(*escaped) : value_cell(item.value(name, json()));
   };
 }
 
 Result<void> list_ordered_keys(const OperatorCall& call) {
-  std::vector<ViewColumn> columns{{"KEY", "", bytes_cell("key")}};
-  if (call.input.has("--values")) columns.push_back({"VALUE", "", bytes_cell("value")});
+  std::vector<ViewColumn> columns{{"KEY", "", make_binary_field_formatter("key")}};
+  if (call.input.has("--values")) columns.push_back({"VALUE", "", make_binary_field_formatter("value")});
   return call.list(
-      call.with_query(keyspace_path(call, "/keys"), {"--start", "--end", "--limit", "--reverse", "--values"}),
+      call.with_query(keyspace_api_path(call, "/keys"), {"--start", "--end", "--limit", "--reverse", "--values"}),
       table_view(std::move(columns)));
 }
 
 Result<void> list_time_series(const OperatorCall& call) {
   const auto labels = [](const json& list) {
     std::vector<std::string> pairs;
-    for (const json& label : list) pairs.push_back(bytes_cell("name")(label) + "=" + bytes_cell("value")(label));
+    for (const json& label : list)
+      pairs.push_back(make_binary_field_formatter("name")(label) + "=" + make_binary_field_formatter("value")(label));
     return value_cell(pairs);
   };
-  const JsonView series = table_view({{"KEY", "", bytes_cell("key")}, {"LABELS", "/labels", labels}});
-  return call.list(call.with_query(keyspace_path(call, "/series"), {"filter", "--limit"}), [&](const json& found) {
+  const JsonView series = table_view({{"KEY", "", make_binary_field_formatter("key")}, {"LABELS", "/labels", labels}});
+  return call.list(call.with_query(keyspace_api_path(call, "/series"), {"filter", "--limit"}), [&](const json& found) {
     return series(found.at("series")) + fmt::format("{} in all\n", found.at("total").get<uint64_t>());
   });
 }
 
 Result<void> show_time_series_summary(const OperatorCall& call) {
-  const JsonView columns = table_view({{"FROM", "/first_ms", time_cell},
+  const JsonView columns = table_view({{"FROM", "/first_ms", unix_ms_to_utc_cell},
                                        {"SAMPLES", "/finite"},
                                        {"MIN", "/min"},
                                        {"AVERAGE", "/avg"},
                                        {"MAX", "/max"}});
-  const std::string path = keyspace_path(call, fmt::format("/series/plot?width={}", call.number("--lines", 20)));
+  const std::string path = keyspace_api_path(call, fmt::format("/series/plot?width={}", call.number("--lines", 20)));
   return call.list(call.with_query(path + "&key=" + url_text(call.input.text("series")), {"--from", "--to"}),
                    [&](const json& plot) { return columns(plot.at("columns")); });
 }
@@ -244,11 +246,11 @@ Result<void> list_keyspace_statistics(const OperatorCall& call) {
 // The node deletes the keyspace after the backup that it may have to wait for, unless it stops meanwhile.
 Result<void> delete_a_keyspace(const OperatorCall& call) {
   constexpr uint64_t kLimitSeconds = 30;
-  CAIRN_TRY(const json answer, call.order("DELETE", keyspace_path(call), true));
+  CAIRN_TRY(const json answer, call.order("DELETE", keyspace_api_path(call), true));
   if (!answer.contains("job")) return {};
   CAIRN_TRY_VOID(wait_for_backup_job(call, call.client, answer.at("job").get<std::string>()));
   const auto look = [&]() -> Result<std::optional<WorkLeft>> {
-    const Result<json> keyspace = call.client.get(keyspace_path(call));
+    const Result<json> keyspace = call.client.get(keyspace_api_path(call));
     if (keyspace) return std::optional(WorkLeft{0, 1, "keyspaces"});
     if (keyspace.error().code == ErrorCode::kNotFound) return std::optional<WorkLeft>();
     return keyspace.error();
@@ -276,38 +278,39 @@ void add_keyspace_commands(CliTable& table) {
     if (std::ranges::count(set.arguments, option.argument.name, &CliArgument::name) == 0)
       set.fixed.push_back(option.argument.name);
   }
-  table.insert(table.end(),
-               {{.name = "keyspace", .summary = "inspect keyspaces, and create, change and delete them"},
-                operator_command("keyspace list", "list the keyspaces and their settings", {},
-                                 [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
-                operator_command("keyspace show", "show the details of one keyspace", {name},
-                                 [](const OperatorCall& call) { return call.list(keyspace_path(call), fields_view); }),
-                operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
-                set,
-                operator_command("keyspace delete", "delete a keyspace with all its keys",
-                                 {name, kDryRunOption, kYesOption}, delete_a_keyspace),
-                operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
-                                 {name,
-                                  {"--start", "KEY", "the lowest one"},
-                                  {"--end", "KEY", "only those below it"},
-                                  {"--limit", "N", "maximum number to show (100)"},
-                                  {"--reverse", "", "the highest one first"},
-                                  {"--values", "", "with the values of strings"}},
-                                 list_ordered_keys),
-                operator_command("keyspace series", "list time series by their labels",
-                                 {name,
-                                  {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
-                                  {"--limit", "N", "maximum number to show (100)"}},
-                                 list_time_series),
-                operator_command("keyspace samples", "summarize one time series in a few lines",
-                                 {name,
-                                  {"series", "KEY", "of the series", true},
-                                  {"--from", "N", "the earliest time, in ms since 1970"},
-                                  {"--to", "N", "the latest time"},
-                                  {"--lines", "N", "maximum number to show (20)"}},
-                                 show_time_series_summary),
-                operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
-                                 list_keyspace_statistics)});
+  table.insert(
+      table.end(),
+      {{.name = "keyspace", .summary = "inspect keyspaces, and create, change and delete them"},
+       operator_command("keyspace list", "list the keyspaces and their settings", {},
+                        [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
+       operator_command("keyspace show", "show the details of one keyspace", {name},
+                        [](const OperatorCall& call) { return call.list(keyspace_api_path(call), fields_view); }),
+       operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
+       set,
+       operator_command("keyspace delete", "delete a keyspace with all its keys", {name, kDryRunOption, kYesOption},
+                        delete_a_keyspace),
+       operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
+                        {name,
+                         {"--start", "KEY", "the lowest one"},
+                         {"--end", "KEY", "only those below it"},
+                         {"--limit", "N", "maximum number to show (100)"},
+                         {"--reverse", "", "the highest one first"},
+                         {"--values", "", "with the values of strings"}},
+                        list_ordered_keys),
+       operator_command("keyspace series", "list time series by their labels",
+                        {name,
+                         {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
+                         {"--limit", "N", "maximum number to show (100)"}},
+                        list_time_series),
+       operator_command("keyspace samples", "summarize one time series in a few lines",
+                        {name,
+                         {"series", "KEY", "of the series", true},
+                         {"--from", "N", "the earliest time, in ms since 1970"},
+                         {"--to", "N", "the latest time"},
+                         {"--lines", "N", "maximum number to show (20)"}},
+                        show_time_series_summary),
+       operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
+                        list_keyspace_statistics)});
 }
 
 }  // namespace cairn::server

@@ -23,12 +23,12 @@ using nlohmann::json;
 
 constexpr uint64_t kArgumentMax = (uint64_t{1} << 53U) - 1;  // as in the API
 
-std::optional<uint64_t> whole_number(std::string_view text) {
+std::optional<uint64_t> parse_bounded_cli_number(std::string_view text) {
   uint64_t number = 0;
   return parse_whole_text(text, number) && number <= kArgumentMax ? std::optional(number) : std::nullopt;
 }
 
-std::string effect_view(const json& grant) {
+std::string format_operation_effect(const json& grant) {
   return terminal_text((grant.at("dry_run").get<bool>() ? "dry run: " : "") + grant.at("effect").get<std::string>()) +
          "\n";
 }
@@ -44,8 +44,8 @@ std::string answer_of_node_text(const json& one, const JsonView& view, bool with
 
 // Replaces the names of nodes by their numbers. That happens once, so a question and the change behind it mean the same
 // node even if a name goes to another one in between.
-Result<CliInput> with_node_numbers(const std::vector<CliArgument>& arguments, CliInput input,
-                                   const AdminClient& client) {
+Result<CliInput> resolve_node_names_in_arguments(const std::vector<CliArgument>& arguments, CliInput input,
+                                                 const AdminClient& client) {
   for (const CliArgument& argument : arguments) {
     const std::string text = input.text(argument.name);
     if (!argument.value.starts_with("NODE") || !input.has(argument.name)) continue;
@@ -57,7 +57,7 @@ Result<CliInput> with_node_numbers(const std::vector<CliArgument>& arguments, Cl
       words.push_back(text);
     }
     for (std::string& word : words) {
-      const Result<uint64_t> number = node_number(client, word);
+      const Result<uint64_t> number = resolve_node_id(client, word);
       if (number && *number <= kArgumentMax) {
         word = std::to_string(*number);
         continue;
@@ -74,8 +74,8 @@ Result<CliInput> with_node_numbers(const std::vector<CliArgument>& arguments, Cl
 
 }  // namespace
 
-uint64_t OperatorCall::number(std::string_view name, uint64_t otherwise) const {
-  return whole_number(input.text(name)).value_or(otherwise);
+uint64_t OperatorCall::number(std::string_view name, uint64_t default_value) const {
+  return parse_bounded_cli_number(input.text(name)).value_or(default_value);
 }
 
 std::string OperatorCall::with_query(std::string path, std::initializer_list<std::string_view> options) const {
@@ -88,8 +88,8 @@ std::string OperatorCall::with_query(std::string path, std::initializer_list<std
   return path;
 }
 
-void OperatorCall::show(const json& answer, const JsonView& view) const {
-  fmt::print("{}", input.has("--json") ? json_text(answer) : view(answer));
+void OperatorCall::print_response(const json& answer, const JsonView& view) const {
+  fmt::print("{}", input.has("--json") ? pretty_json_text(answer) : view(answer));
   std::fflush(stdout);
 }
 
@@ -100,7 +100,7 @@ void OperatorCall::tell(std::string_view line) const {
 
 Result<void> OperatorCall::list(const std::string& path, const JsonView& view) const {
   CAIRN_TRY(const json answer, client.get(path));
-  show(answer, view);
+  print_response(answer, view);
   return {};
 }
 
@@ -117,31 +117,31 @@ Result<void> OperatorCall::confirm(std::string_view what) const {
   return Error{ErrorCode::kUnavailable, "nothing was changed"};
 }
 
-Result<json> OperatorCall::order(const std::string& method, const std::string& path, bool destroys) const {
-  if (input.has("--dry-run") || (destroys && !input.has("--yes"))) {
+Result<json> OperatorCall::order(const std::string& method, const std::string& path, bool needs_confirmation) const {
+  if (input.has("--dry-run") || (needs_confirmation && !input.has("--yes"))) {
     CAIRN_TRY(const json plan, client.call(method, path + (path.contains('?') ? '&' : '?') + "dry_run=true"));
     if (input.has("--dry-run")) {
-      show(plan, effect_view);
+      print_response(plan, format_operation_effect);
       return json();
     }
     CAIRN_TRY_VOID(confirm(plan.at("effect").get<std::string>()));
   }
   CAIRN_TRY(json answer, client.call(method, path));
-  show(answer, answer.contains("effect") ? effect_view : fields_view);
+  print_response(answer, answer.contains("effect") ? format_operation_effect : fields_view);
   return answer;
 }
 
-Result<void> OperatorCall::on_nodes(const NodeWork& work, const JsonView& view, std::string_view otherwise) const {
-  const std::string chosen = input.text("--node", otherwise);
+Result<void> OperatorCall::on_nodes(const NodeWork& work, const JsonView& view, std::string_view default_nodes) const {
+  const std::string chosen = input.text("--node", default_nodes);
   if (chosen.empty()) {
     CAIRN_TRY(const json answer, work(client));
-    show(answer, view);
+    print_response(answer, view);
     return {};
   }
   if (chosen != "all" && number("--node") == 0)
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("--node takes the number or name of a node, or all, not '{}'", chosen)};
-  CAIRN_TRY(std::vector<ClusterMember> members, members_of(client, number("--node")));
+  CAIRN_TRY(std::vector<ClusterMember> members, fetch_cluster_members(client, number("--node")));
   // The contacted node forwards the requests, so it is changed last. A change of its TLS settings or its secret could
   // make the others unreachable.
   std::ranges::stable_partition(members, [](const ClusterMember& one) { return !one.client || one.client->node != 0; });
@@ -158,7 +158,7 @@ Result<void> OperatorCall::on_nodes(const NodeWork& work, const JsonView& view, 
   }
   json answers = json::array();
   for (auto& [id, one] : by_node) answers.push_back(std::move(one));
-  show(answers, [&](const json&) {
+  print_response(answers, [&](const json&) {
     std::string all;
     for (const json& one : answers) all += answer_of_node_text(one, view, chosen == "all");
     return all;
@@ -183,18 +183,18 @@ std::vector<CliArgument> connection_options() {
           {"--json", "", "print JSON, for programs"}};
 }
 
-Result<void> check_numbers(const std::vector<CliArgument>& arguments, const CliInput& input) {
+Result<void> check_numeric_arguments(const std::vector<CliArgument>& arguments, const CliInput& input) {
   for (const CliArgument& argument : arguments) {
     const std::string_view kind = argument.value;
     const bool counts = kind == "N" || kind == "RANGE" || kind == "SECONDS";
-    if (!counts || !input.has(argument.name) || whole_number(input.text(argument.name))) continue;
+    if (!counts || !input.has(argument.name) || parse_bounded_cli_number(input.text(argument.name))) continue;
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("{} takes a whole number, not '{}'", argument.name, input.text(argument.name))};
   }
   return {};
 }
 
-int print_error_for_exit_code(const Error& error) {
+int print_error_and_get_exit_code(const Error& error) {
   fmt::print(stderr, "cairnd: {}\n", terminal_text(error.message));
   return error.code == ErrorCode::kInvalidArgument ? kExitConfiguration : kExitRunTime;
 }
@@ -206,16 +206,16 @@ CliCommand operator_command(std::string_view name, std::string_view summary, std
   std::ranges::copy_if(connection_options(), std::back_inserter(arguments),
                        [&](const CliArgument& option) { return !has_own_key || option.name != "--key"; });
   auto attempt = [arguments, has_own_key, run = std::move(run)](const CliInput& input) -> Result<void> {
-    CAIRN_TRY_VOID(check_numbers(arguments, input));
+    CAIRN_TRY_VOID(check_numeric_arguments(arguments, input));
     for (const CliArgument& argument : arguments) {
       if (argument.value == "NAME" && input.has(argument.name))
         CAIRN_TRY_VOID(check_keyspace_name(input.text(argument.name)));
     }
     CliInput of_connection = input;
     if (has_own_key) of_connection.given.erase("--key");
-    CAIRN_TRY(const AdminClient client, AdminClient::of(input.text("--address"), of_connection));
+    CAIRN_TRY(const AdminClient client, AdminClient::from_cli_options(input.text("--address"), of_connection));
     try {
-      CAIRN_TRY(const CliInput resolved, with_node_numbers(arguments, input, client));
+      CAIRN_TRY(const CliInput resolved, resolve_node_names_in_arguments(arguments, input, client));
       return run({resolved, client});
     } catch (const json::exception&) {
       return Error{ErrorCode::kUnsupported, client.address + ": it does not answer as a node of this version does"};
@@ -226,7 +226,7 @@ CliCommand operator_command(std::string_view name, std::string_view summary, std
           .arguments = std::move(arguments),
           .run = [attempt = std::move(attempt)](const CliInput& input) {
             const Result<void> done = attempt(input);
-            return done ? kExitClean : print_error_for_exit_code(done.error());
+            return done ? kExitClean : print_error_and_get_exit_code(done.error());
           }};
 }
 

@@ -16,7 +16,7 @@ using nlohmann::json;
 constexpr uint64_t kTransferLimit = 60;  // in seconds
 constexpr int kOrderAttempts = 50, kOrderPauseMs = 100;
 
-std::string range_path(const OperatorCall& call, std::string_view action = {}) {
+std::string range_api_path(const OperatorCall& call, std::string_view action = {}) {
   return fmt::format("/v1/ranges/{}{}", call.number("range"), action);
 }
 
@@ -25,7 +25,7 @@ std::string bounds_cell(const json& range) {
   const json bounds = by_slot ? range.at("slots") : range.value("keys", json());
   if (bounds.is_null()) return "-";
   if (by_slot) return value_cell(bounds.at(0)) + "-" + value_cell(bounds.at(1));
-  const auto end = [&](size_t i) { return bounds.at(i).is_null() ? "" : escaped_cell(bounds.at(i)); };
+  const auto end = [&](size_t i) { return bounds.at(i).is_null() ? "" : percent_decoded_cell(bounds.at(i)); };
   return fmt::format("[{}, {})", end(0), end(1));
 }
 
@@ -47,15 +47,15 @@ std::string replica_nodes_cell(const json& replicas) {
 Result<void> list_ranges(const OperatorCall& call) {
   CAIRN_TRY(const json ranges, call.client.get_pages(call.with_query(
                                    "/v1/ranges", {"--key", "--keyspace", "--node", "--leader", "--state"})));
-  call.show(ranges, table_view({{"RANGE", "/id"},
-                                {"KEYSPACE", "/keyspace"},
-                                {"BOUNDS", "", bounds_cell},
-                                {"STATE", "/state"},
-                                {"LEADER", "/leader/node"},
-                                {"NODES", "/replicas", replica_nodes_cell},
-                                {"SIZE", "/size_bytes", size_cell},
-                                {"COMMANDS/S", "/commands_per_s"},
-                                {"LEADER-NAME", "/leader/name"}}));
+  call.print_response(ranges, table_view({{"RANGE", "/id"},
+                                          {"KEYSPACE", "/keyspace"},
+                                          {"BOUNDS", "", bounds_cell},
+                                          {"STATE", "/state"},
+                                          {"LEADER", "/leader/node"},
+                                          {"NODES", "/replicas", replica_nodes_cell},
+                                          {"SIZE", "/size_bytes", size_cell},
+                                          {"COMMANDS/S", "/commands_per_s"},
+                                          {"LEADER-NAME", "/leader/name"}}));
   return {};
 }
 
@@ -81,7 +81,7 @@ Result<void> change_range_and_wait(const OperatorCall& call, const std::string& 
   const std::string what = fmt::format("range {}", call.number("range"));
   CAIRN_TRY_VOID(wait_for_jobs_fail_if_cancelled(
       call, call.client, what, [&](const json& job) { return effect.starts_with(job.at("text").get<std::string>()); }));
-  const Result<json> range = call.client.get(range_path(call));
+  const Result<json> range = call.client.get(range_api_path(call));
   if (!range && range.error().code != ErrorCode::kNotFound) return range.error();
   if (!is_done(range.value_or(json())))
     return Error{ErrorCode::kUnavailable, "the operation was cancelled. `cairnd range decisions` says why"};
@@ -90,12 +90,12 @@ Result<void> change_range_and_wait(const OperatorCall& call, const std::string& 
 }
 
 Result<void> split_range(const OperatorCall& call) {
-  return change_range_and_wait(call, call.with_query(range_path(call, "/split"), {"--slot", "--key"}),
+  return change_range_and_wait(call, call.with_query(range_api_path(call, "/split"), {"--slot", "--key"}),
                                [](const json&) { return true; });  // This change cannot be cancelled.
 }
 
 Result<void> merge_range(const OperatorCall& call) {
-  return change_range_and_wait(call, range_path(call, "/merge"), [](const json& range) { return range.is_null(); });
+  return change_range_and_wait(call, range_api_path(call, "/merge"), [](const json& range) { return range.is_null(); });
 }
 
 Result<void> move_range(const OperatorCall& call) {
@@ -103,28 +103,28 @@ Result<void> move_range(const OperatorCall& call) {
     return replica.at("node") == call.number("--to") && replica.at("role") != "learner";
   };
   return change_range_and_wait(
-      call, call.with_query(range_path(call, "/move"), {"--from", "--to"}),
+      call, call.with_query(range_api_path(call, "/move"), {"--from", "--to"}),
       [&](const json& range) { return !range.is_null() && std::ranges::any_of(range.at("replicas"), has_arrived); });
 }
 
 Result<void> transfer_range_leadership(const OperatorCall& call) {
-  CAIRN_TRY(const json granted, post_with_retries(call, call.with_query(range_path(call, "/transfer"), {"--to"})));
+  CAIRN_TRY(const json granted, post_with_retries(call, call.with_query(range_api_path(call, "/transfer"), {"--to"})));
   if (granted.is_null()) return {};
   const auto leads = [&](const json& replica) {
     return replica.at("node") == call.number("--to") && replica.at("role") == "leader";
   };
   const auto look = [&]() -> Result<std::optional<WorkLeft>> {
-    CAIRN_TRY(const json range, call.client.get(range_path(call)));
+    CAIRN_TRY(const json range, call.client.get(range_api_path(call)));
     return std::ranges::any_of(range.at("replicas"), leads) ? std::nullopt
                                                             : std::optional(WorkLeft{0, 1, "leaderships"});
   };
   return wait_for_work(call, "the transfer", look, kTransferLimit);
 }
 
-Result<void> list_decisions(const OperatorCall& call) {
+Result<void> list_balancer_decisions(const OperatorCall& call) {
   return call.list(
       "/v1/balancer/decisions",
-      table_view({{"TIME", "/at_ms", time_cell}, {"RANGE", "/range"}, {"BY", "/by"}, {"DECISION", "/text"}}));
+      table_view({{"TIME", "/at_ms", unix_ms_to_utc_cell}, {"RANGE", "/range"}, {"BY", "/by"}, {"DECISION", "/text"}}));
 }
 
 }  // namespace
@@ -148,10 +148,12 @@ void add_range_commands(CliTable& table) {
             {"--state", "STATE", "only such ones", false, false, {"healthy", "degraded", "leaderless", "damaged"}}},
            list_ranges),
        operator_command("range show", "show the details of one range", {range},
-                        [](const OperatorCall& call) { return call.list(range_path(call), range_view); }),
-       operator_command(
-           "range events", "show the state of a range's replicas and their recent protocol events", {range},
-           [](const OperatorCall& call) { return call.list(range_path(call, "/events?replicas=all"), events_view); }),
+                        [](const OperatorCall& call) { return call.list(range_api_path(call), range_view); }),
+       operator_command("range events", "show the state of a range's replicas and their recent protocol events",
+                        {range},
+                        [](const OperatorCall& call) {
+                          return call.list(range_api_path(call, "/events?replicas=all"), events_view);
+                        }),
        operator_command("range split", "split a range in two, by default in its middle",
                         order({{"--slot", "N", "first slot of the new range"},
                                {"--key", "KEY", "first key of the new range, in an ordered keyspace"}}),
@@ -163,7 +165,7 @@ void add_range_commands(CliTable& table) {
        operator_command("range transfer", "transfer a range's leadership to another node",
                         order({{"--to", "NODE", "the new leader", true}}), transfer_range_leadership),
        operator_command("range decisions", "list recent decisions about ranges, with their reasons", {},
-                        list_decisions)});
+                        list_balancer_decisions)});
 }
 
 }  // namespace cairn::server

@@ -20,12 +20,12 @@ std::string lost_nodes_text(const json& plan) {
 
 std::string recovery_view(const json& plan) {
   const auto survivors = [](const json& nodes) { return nodes.empty() ? "none: it begins empty" : value_cell(nodes); };
-  const JsonView ranges = table_view(
-      {{"RANGE", "/range"},
-       {"KEYSPACE", "/keyspace"},
-       {"BOUNDS", "/bounds"},
-       {"SURVIVORS", "/survivors", survivors},
-       {"NEWEST WRITE HERE", "/applied_here_until_ms", [](const json& ms) { return ms == 0 ? "-" : time_cell(ms); }}});
+  const JsonView ranges = table_view({{"RANGE", "/range"},
+                                      {"KEYSPACE", "/keyspace"},
+                                      {"BOUNDS", "/bounds"},
+                                      {"SURVIVORS", "/survivors", survivors},
+                                      {"NEWEST WRITE HERE", "/applied_here_until_ms",
+                                       [](const json& ms) { return ms == 0 ? "-" : unix_ms_to_utc_cell(ms); }}});
   const std::string lost = lost_nodes_text(plan);
   return ranges(plan.at("ranges")) + "\n" + (lost.empty() ? "" : terminal_text("lost: " + lost) + "\n") +
          terminal_text(plan.at("effect").get<std::string>()) + "\n";
@@ -33,7 +33,8 @@ std::string recovery_view(const json& plan) {
 
 // Returns the surviving nodes, after each has accepted a dry run. Nodes that have started the recovery in an earlier
 // run are included, because repeating it is harmless.
-Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const json& plan, const std::string& path) {
+Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorCall& call, const json& plan,
+                                                                 const std::string& path) {
   CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
   std::vector<ClusterMember> survivors{ClusterMember{cluster.at("node").get<uint64_t>(), call.client}};
   if (call.input.has("--only-here")) return survivors;
@@ -63,9 +64,9 @@ Result<std::vector<ClusterMember>> survivors_of(const OperatorCall& call, const 
 Result<void> recover_cluster(const OperatorCall& call) {
   const std::string path = call.with_query("/v1/recovery", {"--lost"});
   CAIRN_TRY(json plan, call.client.call("POST", path));
-  CAIRN_TRY(const std::vector<ClusterMember> survivors, survivors_of(call, plan, path));
+  CAIRN_TRY(const std::vector<ClusterMember> survivors, dry_run_recovery_on_survivors(call, plan, path));
   const bool dry_run = call.input.has("--dry-run");
-  if (dry_run || !call.input.has("--json")) call.show(plan, recovery_view);
+  if (dry_run || !call.input.has("--json")) call.print_response(plan, recovery_view);
   if (dry_run) return {};
   const std::string lost = lost_nodes_text(plan);
   CAIRN_TRY_VOID(
@@ -79,7 +80,7 @@ Result<void> recover_cluster(const OperatorCall& call) {
     call.tell(fmt::format("node {} has abandoned them", survivor.id));
   }
   plan["dry_run"] = false;
-  if (call.input.has("--json")) call.show(plan, {});
+  if (call.input.has("--json")) call.print_response(plan, {});
   if (call.input.has("--only-here") || call.input.has("--no-wait")) return {};
   for (const ClusterMember& survivor : survivors) {
     CAIRN_TRY_VOID(wait_for_jobs(call, *survivor.client, "the recovery",

@@ -14,11 +14,11 @@ using nlohmann::json;
 
 constexpr const char* kScrubPath = "/v1/storage/scrub";
 
-std::string with_replica_filter(const OperatorCall& call, const char* path) {
+std::string with_range_and_keyspace_query(const OperatorCall& call, const char* path) {
   return call.with_query(path, {"--range", "--keyspace"});
 }
 
-Result<void> list_levels(const OperatorCall& call) {
+Result<void> list_lsm_levels(const OperatorCall& call) {
   const auto count = [](const json& runs) { return std::to_string(runs.size()); };
   const auto bytes = [](const json& runs) {
     uint64_t sum = 0;
@@ -29,7 +29,7 @@ Result<void> list_levels(const OperatorCall& call) {
     const json& why = tablet.at("damage") != "" ? tablet.at("damage") : tablet.at("health").at("reason");
     return value_cell(tablet.at("health").at("condition")) + (why == "" ? "" : ": " + value_cell(why));
   };
-  return call.ask_nodes("GET", with_replica_filter(call, "/v1/storage/levels"),
+  return call.ask_nodes("GET", with_range_and_keyspace_query(call, "/v1/storage/levels"),
                         table_view({{"RANGE", "/range"},
                                     {"STRATEGY", "/strategy"},
                                     {"MEMTABLE", "/memtable_bytes", size_cell},
@@ -50,16 +50,17 @@ Result<void> list_amplification(const OperatorCall& call) {
                                       {"SPACE", "/amplification/space", factor},
                                       {"LIVE", "/amplification/live_bytes", size_cell},
                                       {"ON DISK", "/amplification/total_bytes", size_cell}});
-  return call.ask_nodes("GET", with_replica_filter(call, "/v1/storage/amplification"), [&](const json& answer) {
-    json rows = answer.at("ranges");
-    rows.push_back({{"range", "all"}, {"amplification", answer.at("together")}});
-    return ranges(rows);
-  });
+  return call.ask_nodes("GET", with_range_and_keyspace_query(call, "/v1/storage/amplification"),
+                        [&](const json& answer) {
+                          json rows = answer.at("ranges");
+                          rows.push_back({{"range", "all"}, {"amplification", answer.at("together")}});
+                          return ranges(rows);
+                        });
 }
 
 Result<void> flush_replicas(const OperatorCall& call) {
   const auto flush = [&](const AdminClient& node) -> Result<json> {
-    CAIRN_TRY(json answer, node.call("POST", with_replica_filter(call, "/v1/storage/flush")));
+    CAIRN_TRY(json answer, node.call("POST", with_range_and_keyspace_query(call, "/v1/storage/flush")));
     if (answer.at("ranges_damaged") == 0) return answer;
     return Error{ErrorCode::kCorruption, "corrupt replicas were not flushed. `cairnd storage levels` names them"};
   };
@@ -72,7 +73,7 @@ Result<void> flush_replicas(const OperatorCall& call) {
 
 // Compacts one range at a time, so that progress can be shown and the other ranges can still compact.
 Result<json> compact_node(const OperatorCall& call, const AdminClient& node) {
-  CAIRN_TRY(const json tablets, node.get(with_replica_filter(call, "/v1/storage/levels")));
+  CAIRN_TRY(const json tablets, node.get(with_range_and_keyspace_query(call, "/v1/storage/levels")));
   uint64_t bytes = 0;
   for (const json& tablet : tablets) {
     for (const json& run : tablet.at("runs")) bytes += run.at("bytes").get<uint64_t>();
@@ -121,7 +122,7 @@ std::string scrub_view(const json& scrub) {
 Result<void> scrub_replicas(const OperatorCall& call) {
   bool whole = true;
   const auto scrub = [&](const AdminClient& node) -> Result<json> {
-    CAIRN_TRY(json state, node.call("POST", with_replica_filter(call, kScrubPath)));
+    CAIRN_TRY(json state, node.call("POST", with_range_and_keyspace_query(call, kScrubPath)));
     CAIRN_TRY_VOID(wait_for_work(call, "the scrub", [&]() -> Result<std::optional<WorkLeft>> {
       CAIRN_TRY(state, node.get(kScrubPath));
       if (state.at("state") != "running") return std::optional<WorkLeft>();
@@ -150,7 +151,7 @@ void add_storage_commands(CliTable& table) {
       table.end(),
       {{.name = "storage", .summary = "inspect the files of a node, and flush and compact them"},
        operator_command("storage levels", "list the sorted runs and the health of a node's replicas", replicas(),
-                        list_levels),
+                        list_lsm_levels),
        operator_command("storage amplification", "show the write, read and space amplification of the sorted runs",
                         replicas(), list_amplification),
        operator_command("storage flush", "flush a node's memtables to disk", replicas(), flush_replicas),

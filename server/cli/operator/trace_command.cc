@@ -34,7 +34,7 @@ std::string traced_reply_text(const json& reply) {
     return fmt::format("[{}]", fmt::join(items, ", "));
   }
   const std::string text =
-      reply.contains("text_escaped") ? escaped_cell(reply.at("text_escaped")) : reply.value("text", "");
+      reply.contains("text_escaped") ? percent_decoded_cell(reply.at("text_escaped")) : reply.value("text", "");
   if (type == "string") return '"' + text + '"';
   return type == "error" ? "(error) " + text : type == "nil" ? "(nil)" : text;
 }
@@ -44,9 +44,9 @@ uint64_t whole_number_in(const json& reply) {
 }
 
 // Gives the parts of the reply of CAIRN.TRACE their names.
-json trace_reply_to_json(const json& parts) {
-  json trace = {{"reply", parts.at(1)}, {"steps", json::array()}, {"silent_nodes", json::array()}};
-  for (const json& step : parts.at(3).at("items")) {
+json trace_reply_to_json(const json& reply_items) {
+  json trace = {{"reply", reply_items.at(1)}, {"steps", json::array()}, {"silent_nodes", json::array()}};
+  for (const json& step : reply_items.at(3).at("items")) {
     const json& fields = step.at("items");
     trace["steps"].push_back({{"time_us", whole_number_in(fields.at(0))},
                               {"node", whole_number_in(fields.at(1))},
@@ -58,8 +58,8 @@ json trace_reply_to_json(const json& parts) {
                               {"term", whole_number_in(fields.at(7))},
                               {"index", whole_number_in(fields.at(8))}});
   }
-  for (const json& node : parts.at(5).at("items")) trace["silent_nodes"].push_back(whole_number_in(node));
-  trace["dropped_steps"] = whole_number_in(parts.at(7));
+  for (const json& node : reply_items.at(5).at("items")) trace["silent_nodes"].push_back(whole_number_in(node));
+  trace["dropped_steps"] = whole_number_in(reply_items.at(7));
   return trace;
 }
 
@@ -88,7 +88,7 @@ std::string waterfall_view(const json& trace) {
                     range != 0 ? std::to_string(range) : "-",
                     waterfall_bar(std::min(from_us, time_us), time_us, total_us, sent_in != 0), step.at("text")});
   }
-  std::string text = aligned_text(std::move(rows));
+  std::string text = format_aligned_columns(std::move(rows));
   for (const json& node : trace.at("silent_nodes"))
     text += fmt::format("node {} has not reported all its steps\n", node.get<uint64_t>());
   if (const uint64_t dropped = trace.at("dropped_steps"); dropped != 0)
@@ -96,11 +96,11 @@ std::string waterfall_view(const json& trace) {
   return text + "reply: " + terminal_text(traced_reply_text(trace.at("reply"))) + "\n";
 }
 
-Result<void> run_traced(const OperatorCall& call) {
+Result<void> run_command_and_print_trace(const OperatorCall& call) {
   std::string line = "CAIRN.TRACE";
   for (const std::string& word : call.input.given.at("word")) line += " " + quoted_word(word);
   json request = {{"commands", json::array({line})}, {"keyspace", call.input.text("--keyspace", "default")}};
-  CAIRN_TRY(const std::string password, password_of_options(call.input));
+  CAIRN_TRY(const std::string password, password_from_file_or_env(call.input));
   if (!call.input.has("--user") && !password.empty()) request["password"] = password;
   CAIRN_TRY(const json answer, call.client.call("POST", "/v1/commands", request));
   const json& reply = answer.at("replies").at(0);
@@ -112,7 +112,7 @@ Result<void> run_traced(const OperatorCall& call) {
     return Error{
         ErrorCode::kUnsupported,
         "the command has run, but its reply is too large or too deeply nested for the admin API: use redis-cli"};
-  call.show(trace_reply_to_json(parts), waterfall_view);
+  call.print_response(trace_reply_to_json(parts), waterfall_view);
   return {};
 }
 
@@ -122,7 +122,7 @@ void add_trace_command(CliTable& table) {
   table.push_back(operator_command("trace", "run a command, and show its steps on all nodes as a waterfall",
                                    {{"word", "WORD", "the command and its arguments, such as SET k v", true, true},
                                     {"--keyspace", "NAME", "run it in this keyspace (default)"}},
-                                   run_traced));
+                                   run_command_and_print_trace));
 }
 
 }  // namespace cairn::server

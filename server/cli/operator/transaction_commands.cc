@@ -32,7 +32,7 @@ std::string hot_locks_view(const json& locks) {
   if (locks.is_null())
     return "no keys are shown: clients need a password and the admin API has no token, or the user may not read all\n";
   const auto key = [](const json& lock) {
-    return lock.contains("key") ? lock.at("key").get<std::string>() : escaped_cell(lock.at("key_escaped"));
+    return lock.contains("key") ? lock.at("key").get<std::string>() : percent_decoded_cell(lock.at("key_escaped"));
   };
   return table_view({{"WAITS", "/waits"}, {"KEYSPACE", "/keyspace"}, {"KEY", "", key}},
                     "no command has waited for the lock of a key")(locks);

@@ -16,11 +16,11 @@ using nlohmann::json;
 
 constexpr size_t kBarWidth = 24;
 
-void add_fields(TextRows& rows, const std::string& name, const json& value) {
+void flatten_json_into_rows(TextRows& rows, const std::string& name, const json& value) {
   const bool nested = value.is_object() || (value.is_array() && !value.empty() && value.front().is_structured());
   if (!nested) return rows.push_back({name, value_cell(value)});
   for (const auto& member : value.items())
-    add_fields(rows, (name.empty() ? "" : name + ".") + member.key(), member.value());
+    flatten_json_into_rows(rows, (name.empty() ? "" : name + ".") + member.key(), member.value());
 }
 
 }  // namespace
@@ -36,7 +36,7 @@ std::string value_cell(const json& value) {
   return text;
 }
 
-std::string escaped_cell(const json& text) {
+std::string percent_decoded_cell(const json& text) {
   std::string bytes;
   return percent_decode(text.get<std::string>(), false, bytes) ? bytes : text.get<std::string>();
 }
@@ -50,7 +50,7 @@ std::string seconds_cell(const json& seconds) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%S}Z", parts);
 }
 
-std::string time_cell(const json& milliseconds) {
+std::string unix_ms_to_utc_cell(const json& milliseconds) {
   const auto ms = milliseconds.get<uint64_t>();
   std::string text = seconds_cell(ms / 1000);
   return text.insert(text.size() - 1, fmt::format(".{:03}", ms % 1000));
@@ -68,14 +68,14 @@ JsonView table_view(std::vector<ViewColumn> columns, std::string if_empty) {
         row.push_back(item.contains(place) && !item.at(place).is_null() ? column.cell(item.at(place)) : "-");
       }
     }
-    return aligned_text(std::move(rows));
+    return format_aligned_columns(std::move(rows));
   };
 }
 
 std::string fields_view(const json& object) {
   TextRows rows;
-  add_fields(rows, "", object);
-  return aligned_text(std::move(rows));
+  flatten_json_into_rows(rows, "", object);
+  return format_aligned_columns(std::move(rows));
 }
 
 std::string jobs_view(const json& jobs) {
@@ -106,12 +106,15 @@ std::string events_view(const json& answer) {
   if (std::ranges::any_of(answer.at("replicas"), [](const json& replica) { return replica.contains("name"); }))
     columns.push_back({"NAME", "/name"});
   const JsonView positions = table_view(std::move(columns));
-  const JsonView timeline = table_view(
-      {{"TIME", "/time_ms", time_cell}, {"NODE", "/node"}, {"KIND", "/kind"}, {"EVENT", "/text"}}, "no events");
+  const JsonView timeline =
+      table_view({{"TIME", "/time_ms", unix_ms_to_utc_cell}, {"NODE", "/node"}, {"KIND", "/kind"}, {"EVENT", "/text"}},
+                 "no events");
   return terminal_text(head) + "\n\n" + positions(answer.at("replicas")) + "\n" + timeline(events);
 }
 
-std::string json_text(const json& value) { return value.dump(2, ' ', true, json::error_handler_t::replace) + "\n"; }
+std::string pretty_json_text(const json& value) {
+  return value.dump(2, ' ', true, json::error_handler_t::replace) + "\n";
+}
 
 std::string progress_text(uint64_t done, uint64_t total, const std::string& unit, bool with_bar) {
   std::string text =

@@ -12,11 +12,11 @@ namespace cairn::server {
 using JsonView = std::function<std::string(const nlohmann::json&)>;
 
 // Each of these shows one value. The results become safe for a terminal only in tables and lines.
-std::string value_cell(const nlohmann::json& value);   // "-" for what is empty, "yes" and "no", lists with commas
-std::string escaped_cell(const nlohmann::json& text);  // Returns the bytes that `text` has in percent-encoding.
+std::string value_cell(const nlohmann::json& value);  // "-" for what is empty, "yes" and "no", lists with commas
+std::string percent_decoded_cell(const nlohmann::json& text);  // Returns the bytes that `text` has in percent-encoding.
 std::string size_cell(const nlohmann::json& bytes);
-std::string time_cell(const nlohmann::json& milliseconds);  // UTC
-std::string seconds_cell(const nlohmann::json& seconds);    // Shows a Unix time in seconds.
+std::string unix_ms_to_utc_cell(const nlohmann::json& milliseconds);  // UTC
+std::string seconds_cell(const nlohmann::json& seconds);              // Shows a Unix time in seconds.
 
 struct ViewColumn {
   const char* head;
@@ -33,7 +33,7 @@ std::string jobs_view(const nlohmann::json& jobs);
 // time.
 std::string events_view(const nlohmann::json& answer);
 
-std::string json_text(const nlohmann::json& value);  // in ASCII, with a line end
+std::string pretty_json_text(const nlohmann::json& value);  // in ASCII, with a line end
 
 // "[####------] 2 of 5 ranges" and the like; `unit` "bytes" makes sizes.
 std::string progress_text(uint64_t done, uint64_t total, const std::string& unit, bool with_bar);

@@ -46,7 +46,7 @@ class SnapshotWatch {
     const auto node = move.at("node").get<uint64_t>();
     if (node == 0 || move.at("state") != "running" || move.at("kind") == "decommission") return std::nullopt;
     if (std::exchange(node_, node) != node) {
-      const auto members = members_of(asked_, node);
+      const auto members = fetch_cluster_members(asked_, node);
       receiver_ = members && members->front().client ? std::optional(*members->front().client) : std::nullopt;
     }
     if (!receiver_) return std::nullopt;
@@ -82,7 +82,8 @@ void ProgressLine::show(const WorkLeft& work) {
   line_at_ = steady_clock::now();
 }
 
-Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& look, uint64_t limit_s) {
+Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& poll_remaining,
+                           uint64_t limit_s) {
   if (call.input.has("--no-wait")) return {};
   const bool limited = limit_s != 0 || call.input.has("--timeout");
   const uint64_t limit = call.number("--timeout", limit_s);
@@ -90,7 +91,7 @@ Result<void> wait_for_work(const OperatorCall& call, const std::string& what, co
   std::optional<steady_clock::time_point> answered_at;
   ProgressLine line(what);
   for (int pause_ms = kFirstLookMs;; pause_ms = std::min(pause_ms + pause_ms / 2, kLookMsMax)) {
-    const auto left = look();
+    const auto left = poll_remaining();
     if (left && !*left) return {};
     if (left) {
       answered_at = steady_clock::now();
@@ -146,7 +147,7 @@ Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<st
   return {};
 }
 
-Result<void> wait_for_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {
+Result<void> wait_for_job_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {
   SnapshotWatch snapshot(node);
   return wait_for_work(call, id, [&]() -> Result<std::optional<WorkLeft>> {
     CAIRN_TRY(const json job, node.get("/v1/jobs/" + url_text(id)));
@@ -169,7 +170,7 @@ Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& no
   }));
   const auto text = job.at("text").get<std::string>();
   if (job.at("state") != "done") return Error{ErrorCode::kUnavailable, text};
-  call.show(job, [&](const json&) { return terminal_text(text) + "\n"; });
+  call.print_response(job, [&](const json&) { return terminal_text(text) + "\n"; });
   return {};
 }
 
@@ -195,7 +196,7 @@ Result<void> wait_for_decommission(const OperatorCall& call, const AdminClient& 
 Result<AdminClient> other_than(const AdminClient& asked, uint64_t node) {
   CAIRN_TRY(const json cluster, asked.get("/v1/cluster"));
   if (cluster.at("node") != node) return asked;
-  CAIRN_TRY(const std::vector<ClusterMember> members, members_of(asked));
+  CAIRN_TRY(const std::vector<ClusterMember> members, fetch_cluster_members(asked));
   for (const ClusterMember& member : members) {
     if (member.id == node || !member.client) continue;
     if (Result<AdminClient> direct = member.client->connect_directly())

@@ -32,11 +32,11 @@ class ProgressLine {
   std::chrono::steady_clock::time_point line_at_ = std::chrono::steady_clock::now();
 };
 
-// wait_for_work() calls `look` for the progress of long work until that returns nothing, and tolerates a node that is
-// briefly unreachable. The wait ends at once with --no-wait, and fails after --timeout, or else after `limit_s` unless
-// that is 0.
+// wait_for_work() calls `poll_remaining` for the progress of long work until that returns nothing, and tolerates a node
+// that is briefly unreachable. The wait ends at once with --no-wait, and fails after --timeout, or else after `limit_s`
+// unless that is 0.
 using WorkLook = std::function<Result<std::optional<WorkLeft>>()>;
-Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& look,
+Result<void> wait_for_work(const OperatorCall& call, const std::string& what, const WorkLook& poll_remaining,
                            uint64_t limit_s = 0);
 
 // Waits until `node` lists no job that `wanted` accepts. The progress of a move is that of its snapshot.
@@ -49,7 +49,7 @@ Result<void> wait_for_jobs_fail_if_cancelled(const OperatorCall& call, const Adm
 // Fails if the balancer's list of decisions at `node` shows that one of these jobs was cancelled.
 Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<std::string>& jobs);
 // Waits for a job at a node that keeps results, and fails with the reason if the job has failed or was cancelled.
-Result<void> wait_for_result(const OperatorCall& call, const AdminClient& node, const std::string& id);
+Result<void> wait_for_job_result(const OperatorCall& call, const AdminClient& node, const std::string& id);
 // Waits for a backup job and shows how it has ended. It fails if the job has failed.
 Result<void> wait_for_backup_job(const OperatorCall& call, const AdminClient& node, const std::string& id);
 // Waits until the node has left its cluster. `watcher` must be a node that stays.

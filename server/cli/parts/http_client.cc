@@ -39,7 +39,7 @@ constexpr uint32_t kAnswerHeaderBytesMax = 64 * 1024;
 
 // Reads one message. `unparsed` has the bytes that have come and that the parser has not taken yet.
 using AnswerParser = boost::beast::http::response_parser<boost::beast::http::string_body>;
-HttpAnswer::Failure receive_message(BlockingStream& stream, AnswerParser& parser, std::string& unparsed) {
+HttpAnswer::Failure receive_into_http_parser(BlockingStream& stream, AnswerParser& parser, std::string& unparsed) {
   using Failure = HttpAnswer::Failure;
   constexpr std::string_view kStart = "HTTP/";
   std::array<char, 16384> buffer{};
@@ -66,7 +66,7 @@ HttpAnswer::Failure receive_message(BlockingStream& stream, AnswerParser& parser
 }
 
 // A proxy may send interim answers, such as 100 Continue, before the final one.
-HttpAnswer receive_answer(BlockingStream& stream, bool has_body) {
+HttpAnswer receive_final_http_response(BlockingStream& stream, bool has_body) {
   constexpr int kInterimAnswersMax = 8;
   HttpAnswer answer;
   std::string unparsed;
@@ -75,7 +75,7 @@ HttpAnswer receive_answer(BlockingStream& stream, bool has_body) {
     parser.header_limit(kAnswerHeaderBytesMax);
     parser.body_limit(kHttpAnswerMax);
     parser.skip(!has_body);
-    answer.failure = receive_message(stream, parser, unparsed);
+    answer.failure = receive_into_http_parser(stream, parser, unparsed);
     if (answer.failure == HttpAnswer::Failure::kNotHttp) answer.body = unparsed;
     if (answer.failure != HttpAnswer::Failure::kNone) return answer;
     if (parser.get().result_int() < 200) continue;
@@ -91,7 +91,7 @@ HttpAnswer receive_answer(BlockingStream& stream, bool has_body) {
 
 }  // namespace
 
-std::string HttpAnswer::field(std::string_view name) const {
+std::string HttpAnswer::header_value(std::string_view name) const {
   const std::string start = fmt::format("\r\n{}: ", name);
   const size_t at = head.find(start);
   if (at == std::string::npos) return {};
@@ -112,13 +112,14 @@ HttpAnswer http_call(const HttpCall& call) {
   answer.failure = HttpAnswer::Failure::kSilent;
   if (open) {
     stream.send(request_text(call));
-    answer = receive_answer(stream, call.method != "HEAD");
+    answer = receive_final_http_response(stream, call.method != "HEAD");
   }
   answer.timed_out = stream.timed_out();
-  if (answer.status == 0 && (!stream.failure().empty() || (!open && !answer.timed_out))) {
+  if (answer.status == 0 && (!stream.tls_failure_reason().empty() || (!open && !answer.timed_out))) {
     answer.failure = HttpAnswer::Failure::kTls;
     if (stream.tls() != nullptr) answer.tls_fault = stream.tls()->fault();
-    answer.body = stream.failure().empty() ? "it hung up in the handshake of TLS" : stream.failure();
+    answer.body =
+        stream.tls_failure_reason().empty() ? "it hung up in the handshake of TLS" : stream.tls_failure_reason();
   }
   return answer;
 }

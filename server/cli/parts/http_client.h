@@ -39,7 +39,8 @@ struct HttpAnswer {
   bool timed_out = false;  // After kSilent, this says that the connection was still open.
   TlsFault tls_fault = TlsFault::kOther;  // The cause of kTls.
 
-  std::string field(std::string_view name) const;  // `name` is in lower case. Empty: the header has no such field.
+  // `name` is in lower case. Empty: the header has no such field.
+  std::string header_value(std::string_view name) const;
 };
 
 inline constexpr size_t kHttpAnswerMax = size_t{256} << 20U;

@@ -13,7 +13,7 @@ extern char** environ;
 namespace cairn::server {
 namespace {
 
-bool contains(const Variables& variables, std::string_view name) {
+bool has_environment_variable(const Variables& variables, std::string_view name) {
   return std::ranges::any_of(variables, [&](const auto& variable) { return variable.first == name; });
 }
 
@@ -62,7 +62,8 @@ ServiceEnvironment service_environment(Variables own, const std::string& config_
   std::stringstream text;
   text << in.rdbuf();
   for (auto& [name, value] : parse_environment_file(text.str())) {
-    if (name.starts_with("CAIRN_") && !contains(found.variables, name)) found.variables.emplace_back(name, value);
+    if (name.starts_with("CAIRN_") && !has_environment_variable(found.variables, name))
+      found.variables.emplace_back(name, value);
   }
   return found;
 }

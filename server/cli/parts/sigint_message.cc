@@ -12,12 +12,12 @@ namespace {
 sem_t interrupt_posted;
 std::atomic<int> interrupting_signal = 0;
 
-void handle_interrupts_by(void (*handler)(int)) {
+void set_sigint_and_sigterm_handler(void (*handler)(int)) {
   for (const int number : {SIGINT, SIGTERM}) std::signal(number, handler);
 }
 
-void post_interrupt(int number) {
-  handle_interrupts_by(SIG_DFL);
+void record_signal_and_wake_thread(int number) {
+  set_sigint_and_sigterm_handler(SIG_DFL);
   interrupting_signal = number;
   ::sem_post(&interrupt_posted);
 }
@@ -32,11 +32,11 @@ SigintMessage::SigintMessage(std::string_view advice, std::function<std::string(
     fmt::print(stderr, "\ncairnd: interrupted. {}{}{}\n", undone, undone.empty() ? "" : ". ", advice);
     std::raise(interrupting_signal);
   });
-  handle_interrupts_by(post_interrupt);
+  set_sigint_and_sigterm_handler(record_signal_and_wake_thread);
 }
 
 SigintMessage::~SigintMessage() {
-  handle_interrupts_by(SIG_DFL);
+  set_sigint_and_sigterm_handler(SIG_DFL);
   ::sem_post(&interrupt_posted);
   watcher_.join();
 }

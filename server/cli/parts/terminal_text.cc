@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-bool continues_character(char byte) { return (static_cast<unsigned char>(byte) & 0xC0U) == 0x80U; }
+bool is_utf8_continuation_byte(char byte) { return (static_cast<unsigned char>(byte) & 0xC0U) == 0x80U; }
 
 // Returns the length in bytes of the first character if it is safe to print, and otherwise 0.
 size_t printable_character_length(std::string_view text) {
@@ -19,7 +19,7 @@ size_t printable_character_length(std::string_view text) {
   if (length < 2 || length > 4 || length > text.size()) return 0;
   uint32_t code = first & (0x7FU >> length);
   for (const char byte : text.substr(1, length - 1)) {
-    if (!continues_character(byte)) return 0;
+    if (!is_utf8_continuation_byte(byte)) return 0;
     code = code << 6U | (static_cast<unsigned char>(byte) & 0x3FU);
   }
   constexpr std::array<uint32_t, 3> kLowest{0xA0, 0x800, 0x10000};
@@ -28,8 +28,8 @@ size_t printable_character_length(std::string_view text) {
   return within(kLowest.at(length - 2), 0x10FFFF) && !within(0xD800, 0xDFFF) && !turns ? length : 0;
 }
 
-size_t characters_of(std::string_view text) {
-  return text.size() - static_cast<size_t>(std::ranges::count_if(text, continues_character));
+size_t count_utf8_characters(std::string_view text) {
+  return text.size() - static_cast<size_t>(std::ranges::count_if(text, is_utf8_continuation_byte));
 }
 
 }  // namespace
@@ -45,19 +45,20 @@ std::string terminal_text(std::string_view text) {
   return out;
 }
 
-std::string aligned_text(TextRows rows) {
+std::string format_aligned_columns(TextRows rows) {
   std::vector<size_t> widths;
   for (auto& row : rows) {
     widths.resize(std::max(widths.size(), row.size()));
     for (size_t i = 0; i < row.size(); ++i) {
       row[i] = terminal_text(row[i]);
-      widths[i] = std::max(widths[i], characters_of(row[i]));
+      widths[i] = std::max(widths[i], count_utf8_characters(row[i]));
     }
   }
   std::string text;
   for (const auto& row : rows) {
     std::string line;
-    for (size_t i = 0; i < row.size(); ++i) line += row[i] + std::string(widths[i] - characters_of(row[i]) + 2, ' ');
+    for (size_t i = 0; i < row.size(); ++i)
+      line += row[i] + std::string(widths[i] - count_utf8_characters(row[i]) + 2, ' ');
     text += line.substr(0, line.find_last_not_of(' ') + 1) + "\n";
   }
   return text;

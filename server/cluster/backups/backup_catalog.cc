@@ -75,11 +75,11 @@ void fields(Io& io, BackupCatalog& b) {
     io.added_later(b.job->order.replace, b.job->order.skips_census, b.job->order.before, b.job->replacement, b.queued);
 }
 
-bool BackupSchedule::keeps(uint64_t newer_ones, uint64_t age_ms) const {
+bool BackupSchedule::should_retain_backup(uint64_t newer_ones, uint64_t age_ms) const {
   return (keep_last == 0 && keep_for_ms == 0) || newer_ones < keep_last || age_ms < keep_for_ms;
 }
 
-uint64_t BackupCatalog::Store::next_ms() const {
+uint64_t BackupCatalog::Store::next_backup_due_ms() const {
   if (schedule.every_ms == 0) return 0;
   const uint64_t retry_ms = failure.empty() ? 0 : tried_ms + std::min(schedule.every_ms, kRetryMs);
   return std::max({good_ms == 0 ? 0 : good_ms + schedule.every_ms, scheduled_ms, retry_ms});
@@ -92,20 +92,20 @@ bool BackupCatalog::Store::overdue(uint64_t now_ms) const {
 // A sweep deletes unreferenced chunks, and has to read every manifest. Waiting until a fixed fraction of the backups is
 // deleted keeps the amortized cost per backup constant. After a failed job it always runs, because that may have left
 // many chunks.
-bool BackupCatalog::Store::needs_sweep(uint64_t deleted, uint64_t kept) const {
+bool BackupCatalog::Store::needs_chunk_garbage_collection(uint64_t deleted, uint64_t kept) const {
   constexpr uint64_t kManifestsPerBackup = 12;
   return kept <= kManifestsPerBackup || (unswept + deleted) * kManifestsPerBackup >= kept || !failure.empty();
 }
 
 Result<void> BackupCatalog::start_job(BackupOrder order, uint64_t now_ms) {
-  if (job) return Error{ErrorCode::kInUse, fmt::format("the job {} runs: {}", job->id(), job->text())};
+  if (job) return Error{ErrorCode::kInUse, fmt::format("the job {} runs: {}", job->id(), job->description())};
   ++last_serial;
   if (order.kind == BackupOrder::Kind::kCreate) order.backup = new_backup_id(now_ms, last_serial);
   job = BackupJob{.serial = last_serial, .order = std::move(order), .began_ms = now_ms};
   return {};
 }
 
-void BackupCatalog::end(Result<std::string> outcome, uint64_t now_ms) {
+void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms) {
   if (!job) return;
   std::string& text = outcome ? *outcome : outcome.error().message;
   if (job->order.kind == BackupOrder::Kind::kCreate) {
@@ -114,10 +114,10 @@ void BackupCatalog::end(Result<std::string> outcome, uint64_t now_ms) {
     store.failure = outcome ? "" : text;
   }
   const BackupJob::Replacement& replacement = job->replacement;
-  if (replacement.paused && outcome) return job->resume_after_backup();
+  if (replacement.paused && outcome) return job->resume_restore_after_backup();
   if (replacement.paused) text = "nothing was replaced, because the backup of the present keys has failed: " + text;
   if (!replacement.saved_as.empty()) text += fmt::format(". Backup {} has what was there before", replacement.saved_as);
-  ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->progress().first});
+  ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->moved_and_total_bytes().first});
   forget_old_jobs(*this, now_ms);
   job.reset();
   if (const std::optional<Queued> next = std::exchange(queued, std::nullopt))
@@ -150,7 +150,7 @@ uint64_t BackupCatalog::request_backup_before_flush(const std::string& what, uin
 
 // A census reads and checksums every key. It is never skipped while keys are reported as unreadable, because only a
 // census can clear that warning.
-bool BackupCatalog::may_skip_census(const std::string& store, uint64_t now_ms) const {
+bool BackupCatalog::can_skip_key_counting(const std::string& store, uint64_t now_ms) const {
   if (!stores.contains(store) || (notes.contains(store) && !notes.at(store).lacks.empty())) return false;
   const uint64_t counted_ms = stores.at(store).counted_ms;
   return counted_ms != 0 && counted_ms <= now_ms && now_ms - counted_ms < kCensusEveryMs;
@@ -159,14 +159,14 @@ bool BackupCatalog::may_skip_census(const std::string& store, uint64_t now_ms) c
 const std::string* BackupCatalog::most_overdue_store(uint64_t now_ms) const {
   const std::string* longest = nullptr;
   for (const auto& [name, store] : stores) {
-    if (store.next_ms() == 0 || store.next_ms() > now_ms) continue;
+    if (store.next_backup_due_ms() == 0 || store.next_backup_due_ms() > now_ms) continue;
     longest = &name;
-    now_ms = store.next_ms();
+    now_ms = store.next_backup_due_ms();
   }
   return longest;
 }
 
-const BackupCatalog::Ended* BackupCatalog::find_ended(uint64_t serial) const {
+const BackupCatalog::Ended* BackupCatalog::find_ended_job(uint64_t serial) const {
   const auto found = std::ranges::find(ended, serial, &Ended::serial);
   return found == ended.end() ? nullptr : &*found;
 }
@@ -182,14 +182,16 @@ bool BackupCatalog::has_backups_in(const std::string& store, const std::string& 
   return !notes.contains(store) || notes.at(store).place == place;
 }
 
-bool BackupCatalog::job_still_awaits_step(const BackupJob& then, std::optional<size_t> share) const {
-  if (!job || job->serial != then.serial || job->attempt != then.attempt || job->stage != then.stage) return false;
+bool BackupCatalog::job_still_awaits_step(const BackupJob& job_at_step_start, std::optional<size_t> share) const {
+  if (!job || job->serial != job_at_step_start.serial || job->attempt != job_at_step_start.attempt ||
+      job->stage != job_at_step_start.stage)
+    return false;
   return !job->is_shared() || !share || (!job->shares.at(*share).done && !job->shares.at(*share).ranges.empty());
 }
 
 std::string BackupCatalog::encode() const {
   if (!job || job->restored.fenced.empty()) return cairn::encode_fields(kCatalogFormat, *this);
-  return cairn::encode_fields(RestoreFence::kRowFormat, FencedCatalog{job->fence(), *this});
+  return cairn::encode_fields(RestoreFence::kRowFormat, FencedCatalog{job->restore_write_fence(), *this});
 }
 
 BackupCatalog BackupCatalog::decode(std::string_view row) {

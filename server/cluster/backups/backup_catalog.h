@@ -19,7 +19,7 @@ class Directory;
 struct BackupSchedule {
   uint64_t every_ms = 0, keep_last = 0, keep_for_ms = 0;
   bool before_flush = false;  // Flushes and deletions of keyspaces wait for a backup into this store.
-  bool keeps(uint64_t newer_ones, uint64_t age_ms) const;
+  bool should_retain_backup(uint64_t newer_ones, uint64_t age_ms) const;
 };
 
 struct BackupCatalog {
@@ -31,15 +31,16 @@ struct BackupCatalog {
     uint64_t counted_ms = 0;             // The time of the newest backup that counted and checksummed all keys.
     uint64_t unswept = 0;                // The number of backups deleted since unreferenced chunks were last removed.
 
-    uint64_t next_ms() const;  // When the next scheduled backup is due. 0: never.
+    uint64_t next_backup_due_ms() const;  // When the next scheduled backup is due. 0: never.
     bool overdue(uint64_t now_ms) const;
     // Whether a backup job should finish by removing unreferenced chunks, after it has deleted `deleted` old backups
     // and left `kept`.
-    bool needs_sweep(uint64_t deleted, uint64_t kept) const;
+    bool needs_chunk_garbage_collection(uint64_t deleted, uint64_t kept) const;
   };
   // Further facts about a store. A node whose build knows only format level 13 drops them when it rewrites the catalog.
   struct StoreNotes {
-    std::string lacks;  // The keys that the store's newest backup lacks, as Census::unreadable_text() names them.
+    // The keys that the store's newest backup lacks, as Census::describe_unreadable_keys() names them.
+    std::string lacks;
     std::string place;  // Where the store's newest backup was written.
   };
   struct Ended {
@@ -68,23 +69,23 @@ struct BackupCatalog {
   Result<void> start_job(BackupOrder order, uint64_t now_ms);  // Starts a job. kInUse: another one runs.
   // Moves the running job, if any, to `ended`. If it was the successful safety backup of a restore, the restore resumes
   // instead.
-  void end(Result<std::string> outcome, uint64_t now_ms);
+  void finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms);
   // kInUse: the schedule has `before_flush`, and so has that of another store.
   Result<void> set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms);
   const std::string* store_for_pre_flush_backup() const;  // The store with `before_flush`, or null.
   // Returns the serial of a backup that has not begun before this call, or 0 if flushes need none.
   uint64_t request_backup_before_flush(const std::string& what, uint64_t now_ms);
   // Whether a scheduled backup may skip counting and checksumming all keys.
-  bool may_skip_census(const std::string& store, uint64_t now_ms) const;
+  bool can_skip_key_counting(const std::string& store, uint64_t now_ms) const;
   bool has_ended(uint64_t serial) const { return serial <= last_serial && !(job && job->serial == serial); }
   // The store whose scheduled backup has been due for longest, or null if none is due.
   const std::string* most_overdue_store(uint64_t now_ms) const;
-  const Ended* find_ended(uint64_t serial) const;
+  const Ended* find_ended_job(uint64_t serial) const;
   uint64_t good_ms() const;  // The moment of the newest good backup in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;
-  // Whether the job still waits for the step that a worker began when the job looked like `then`. If the worker copies
-  // a set of ranges, `share` is the index of that set in BackupJob::shares.
-  bool job_still_awaits_step(const BackupJob& then, std::optional<size_t> share) const;
+  // Whether the job still waits for the step that a worker began when the job looked like `job_at_step_start`. If the
+  // worker copies a set of ranges, `share` is the index of that set in BackupJob::shares.
+  bool job_still_awaits_step(const BackupJob& job_at_step_start, std::optional<size_t> share) const;
 
   std::string encode() const;
   static BackupCatalog decode(std::string_view row);  // An empty row gives an empty catalog.

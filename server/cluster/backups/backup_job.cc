@@ -23,14 +23,14 @@ std::string new_backup_id(uint64_t now_ms, uint64_t serial) {
   return fmt::format("{:%Y%m%d-%H%M%S}-{}", fmt::gmtime(static_cast<time_t>(now_ms / 1000)), serial);
 }
 
-std::string BackupJob::text() const {
+std::string BackupJob::description() const {
   constexpr std::array kVerbs{"is written to", "is verified in", "is deleted from", "is restored from"};
   return fmt::format("{} {} the store {}{}", order.backup.empty() ? "the latest backup" : "backup " + order.backup,
                      kVerbs.at(static_cast<size_t>(order.kind)), order.store,
                      order.before.empty() ? "" : ", before " + order.before);
 }
 
-std::pair<uint64_t, uint64_t> BackupJob::progress() const {
+std::pair<uint64_t, uint64_t> BackupJob::moved_and_total_bytes() const {
   std::pair sum(moved, bytes);
   for (const Share& share : shares) {
     if (share.ranges.empty()) continue;
@@ -40,13 +40,13 @@ std::pair<uint64_t, uint64_t> BackupJob::progress() const {
   return sum;
 }
 
-RestoreFence BackupJob::fence() const {
+RestoreFence BackupJob::restore_write_fence() const {
   return {fmt::format("{}{}@{}", kRestoreIdPrefix, serial, restored.epoch), restored.fenced};
 }
 
 bool BackupJob::has_restored(RangeId range) const { return std::ranges::count(restored.ranges, range) != 0; }
 
-void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
+void BackupJob::fence_databases_and_begin_copy(std::vector<uint64_t> fenced_databases) {
   // A restore that began without blocking other writers continues that way, because its earlier workers would not
   // respect a fence.
   if (!std::exchange(restored.admitted, true) || !restored.fenced.empty())
@@ -54,37 +54,37 @@ void BackupJob::admit_restore(std::vector<uint64_t> fenced_databases) {
   stage = Stage::kCopy;
 }
 
-void BackupJob::pause_for_backup(const std::string& store, uint64_t now_ms) {
+void BackupJob::pause_restore_for_safety_backup(const std::string& store, uint64_t now_ms) {
   CAIRN_ASSERT(must_save_first() && !restored.fenced.empty());
   replacement.earlier_attempts = attempt;
   replacement.paused = std::exchange(
       order,
       {.store = store, .backup = new_backup_id(now_ms, serial), .before = std::string(kBeforeRestore) + order.backup});
-  begin_again({});
+  start_next_attempt({});
 }
 
-void BackupJob::resume_after_backup() {
+void BackupJob::resume_restore_after_backup() {
   CAIRN_ASSERT(replacement.paused.has_value());
   replacement.saved_as = order.backup;
   order = *std::exchange(replacement.paused, std::nullopt);
   order.replace = true;  // The row does not store this flag of a paused order.
-  begin_again({});
+  start_next_attempt({});
   stage = Stage::kEmpty;
 }
 
 void BackupJob::restart_after_keyspaces_emptied() {
   CAIRN_ASSERT(!replacement.saved_as.empty());
   ++restored.epoch;  // A new epoch rejects delayed flushes, which would delete restored keys.
-  begin_again({});
+  start_next_attempt({});
 }
 
-void BackupJob::note_restored(RangeId range, const Census& census) {
+void BackupJob::record_restored_range(RangeId range, const Census& census) {
   if (has_restored(range)) return;
   restored.ranges.push_back(range);
-  restored.census.add(census);
+  restored.census.merge_from(census);
 }
 
-void BackupJob::end_verification() {
+void BackupJob::unfence_and_enter_finish_stage() {
   restored.fenced.clear();
   stage = Stage::kFinish;
 }
@@ -96,7 +96,7 @@ void BackupJob::start_measuring_parts(uint64_t of_cut, std::vector<Part> all) {
   assign_ranges_to_nodes();
 }
 
-void BackupJob::begin_again(std::string why) {
+void BackupJob::start_next_attempt(std::string why) {
   *this = {.serial = serial,
            .order = order,
            .began_ms = began_ms,
@@ -106,14 +106,14 @@ void BackupJob::begin_again(std::string why) {
            .replacement = replacement};
 }
 
-void BackupJob::record_progress(size_t share, uint64_t has_moved, uint64_t of_bytes) {
-  (is_shared() ? shares.at(share).moved : moved) = has_moved;
-  (is_shared() ? shares.at(share).bytes : bytes) = of_bytes;
+void BackupJob::record_progress(size_t share, uint64_t moved_bytes, uint64_t total_bytes) {
+  (is_shared() ? shares.at(share).moved : moved) = moved_bytes;
+  (is_shared() ? shares.at(share).bytes : bytes) = total_bytes;
 }
 
-void BackupJob::finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes) {
+void BackupJob::mark_node_share_done(size_t share, uint64_t moved_bytes, uint64_t total_bytes) {
   shares.at(share).done = true;
-  record_progress(share, has_moved, of_bytes);
+  record_progress(share, moved_bytes, total_bytes);
   advance_stage_if_shares_done();
 }
 
@@ -158,7 +158,8 @@ void BackupJob::assign_ranges_to_nodes() {
         added[node].push_back(part.range);
     }
     if (nodes.size() < part.copies)
-      return begin_again(trouble.empty() ? fmt::format("too few nodes have range {}", part.range.value) : trouble);
+      return start_next_attempt(trouble.empty() ? fmt::format("too few nodes have range {}", part.range.value)
+                                                : trouble);
   }
   for (auto& [node, ranges] : added) shares.push_back({node, std::move(ranges)});
 }

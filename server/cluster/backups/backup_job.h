@@ -103,26 +103,29 @@ struct BackupJob {
 
   std::string id() const { return "backup-" + std::to_string(serial); }
   const BackupOrder& ordered() const { return replacement.paused ? *replacement.paused : order; }
-  std::string text() const;
+  std::string description() const;
   bool is_shared() const { return stage == Stage::kMeasure || stage == Stage::kCopy; }
-  std::pair<uint64_t, uint64_t> progress() const;  // Returns the bytes that are moved so far, and the total.
+  // Returns the bytes that are moved so far, and the total.
+  std::pair<uint64_t, uint64_t> moved_and_total_bytes() const;
   bool can_be_cancelled() const { return stage != Stage::kFinish || order.kind == BackupOrder::Kind::kRestore; }
-  RestoreFence fence() const;  // Returns the databases that only this restore may write to. There may be none.
+  // Returns the databases that only this restore may write to. There may be none.
+  RestoreFence restore_write_fence() const;
   bool has_restored(RangeId range) const;
 
-  void admit_restore(std::vector<uint64_t> fenced_databases);  // A later call may close fewer databases.
+  // A later call may close fewer databases.
+  void fence_databases_and_begin_copy(std::vector<uint64_t> fenced_databases);
   bool must_save_first() const { return order.replace && replacement.saved_as.empty(); }
   // Starts the safety backup. Requires: must_save_first(), and other writers are blocked.
-  void pause_for_backup(const std::string& store, uint64_t now_ms);
-  void resume_after_backup();
+  void pause_restore_for_safety_backup(const std::string& store, uint64_t now_ms);
+  void resume_restore_after_backup();
   void restart_after_keyspaces_emptied();
-  void note_restored(RangeId range, const Census& census);  // A range counts once, however often it is noted.
-  void end_verification();
+  void record_restored_range(RangeId range, const Census& census);  // A range counts once, however often it is noted.
+  void unfence_and_enter_finish_stage();
   void start_measuring_parts(uint64_t of_cut, std::vector<Part> all);
   // Records the progress of one node's part of the job, or of the leader in a stage that it does alone.
-  void record_progress(size_t share, uint64_t has_moved, uint64_t of_bytes);
-  void finish_share(size_t share, uint64_t has_moved, uint64_t of_bytes);
-  void begin_again(std::string why);
+  void record_progress(size_t share, uint64_t moved_bytes, uint64_t total_bytes);
+  void mark_node_share_done(size_t share, uint64_t moved_bytes, uint64_t total_bytes);
+  void start_next_attempt(std::string why);
   // Takes the node out of this attempt, and gives the ranges that it has not copied to others. If too few nodes are
   // left for a range, the next attempt begins.
   void reassign_ranges_of_node(NodeId node, std::string why);

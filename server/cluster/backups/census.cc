@@ -19,12 +19,12 @@ void add_tally(Census::Tally& sum, const Census::Tally& more) {
 }
 
 uint64_t keys_in_database(const Census& census, uint64_t database) {
-  return census.renumbered({{database, database}}).keys();
+  return census.select_and_renumber_databases({{database, database}}).total_keys();
 }
 }  // namespace
 
 // It shows more of a key than sharding::quoted() does, so that the key can be found among others with a long prefix.
-std::string key_text(uint64_t database, std::string_view key) {
+std::string describe_key_in_database(uint64_t database, std::string_view key) {
   constexpr size_t kShownBytesMax = 256;
   const std::string shown = hex_escaped(key.substr(0, kShownBytesMax), "\"\\");
   return fmt::format("\"{}\"{} in database {}", shown, key.size() > kShownBytesMax ? "..." : "", database);
@@ -35,10 +35,10 @@ void Census::add_key(Group group, uint64_t checksum) { add_tally(tallies[group],
 
 void Census::add_unreadable(uint64_t database, std::string_view key) {
   ++unreadable;
-  if (unreadable_names.size() < kNamedMax) unreadable_names.push_back(key_text(database, key));
+  if (unreadable_names.size() < kNamedMax) unreadable_names.push_back(describe_key_in_database(database, key));
 }
 
-void Census::add(const Census& other) {
+void Census::merge_from(const Census& other) {
   for (const auto& [group, tally] : other.tallies) add_tally(tallies[group], tally);
   unreadable += other.unreadable;
   for (const std::string& name : other.unreadable_names) {
@@ -46,7 +46,7 @@ void Census::add(const Census& other) {
   }
 }
 
-Census Census::renumbered(const std::map<uint64_t, uint64_t>& numbers) const {
+Census Census::select_and_renumber_databases(const std::map<uint64_t, uint64_t>& numbers) const {
   Census census{.unreadable = unreadable, .unreadable_names = unreadable_names};
   for (const auto& [group, tally] : tallies) {
     const auto number = numbers.find(group.database);
@@ -55,13 +55,13 @@ Census Census::renumbered(const std::map<uint64_t, uint64_t>& numbers) const {
   return census;
 }
 
-uint64_t Census::keys() const {
+uint64_t Census::total_keys() const {
   uint64_t sum = 0;
   for (const auto& [group, tally] : tallies) sum += tally.keys;
   return sum;
 }
 
-std::string Census::difference_from(const Census& expected) const {
+std::string Census::describe_difference_from(const Census& expected) const {
   const auto [own, other] = std::ranges::mismatch(tallies, expected.tallies);
   if (own == tallies.end() && other == expected.tallies.end()) return {};
   const uint64_t database = std::min(own != tallies.end() ? own->first.database : UINT64_MAX,
@@ -71,7 +71,7 @@ std::string Census::difference_from(const Census& expected) const {
   return fmt::format("database {} has {} keys as it should, but another digest", database, has);
 }
 
-std::string Census::unreadable_text() const {
+std::string Census::describe_unreadable_keys() const {
   constexpr size_t kListedMax = 20;
   if (unreadable == 0) return {};
   const auto listed = std::span(unreadable_names).first(std::min(kListedMax, unreadable_names.size()));

@@ -29,27 +29,28 @@ struct Census {
   // The count and the digest of the readable keys, by database and class of key. No entry has zero keys.
   std::map<Group, Tally> tallies = {};
   uint64_t unreadable = 0;
-  std::vector<std::string> unreadable_names = {};  // The first kNamedMax unreadable keys, as key_text() shows them.
+  // The first kNamedMax unreadable keys, as describe_key_in_database() shows them.
+  std::vector<std::string> unreadable_names = {};
 
   // `checksum` is the CRC-64 of the key's record in an RDB file, which has its name, expiry and value.
   void add_key(Group group, uint64_t checksum);
   void add_unreadable(uint64_t database, std::string_view key);
-  void add(const Census& other);
+  void merge_from(const Census& other);
   // Returns the counts and digests of only the databases in `numbers`, which maps old database numbers to new ones.
-  Census renumbered(const std::map<uint64_t, uint64_t>& numbers) const;
+  Census select_and_renumber_databases(const std::map<uint64_t, uint64_t>& numbers) const;
 
-  uint64_t keys() const;
+  uint64_t total_keys() const;
   // Says how the tallies differ from those of `expected`. Empty: they are equal.
-  std::string difference_from(const Census& expected) const;
+  std::string describe_difference_from(const Census& expected) const;
   // A message with the number of unreadable keys and the first names. Empty: all keys were read.
-  std::string unreadable_text() const;
+  std::string describe_unreadable_keys() const;
 
   std::string encode() const;
   static std::optional<Census> decode(std::string_view bytes);
 };
 
 // Names a key for a message, in printable characters and with a bounded length.
-std::string key_text(uint64_t database, std::string_view key);
+std::string describe_key_in_database(uint64_t database, std::string_view key);
 
 template <class Io>
 void fields(Io& io, Census::Group& group) {

@@ -48,7 +48,7 @@ std::vector<HeldLoss> updated_mass_deletion_holds(const RetainedBackup& previous
   return losses;
 }
 
-RestoreSources restore_sources(const BackupCatalog& catalog, const std::string& store) {
+RestoreSources backups_held_after_restores(const BackupCatalog& catalog, const std::string& store) {
   RestoreSources sources;
   for (const BackupCatalog::Ended* restore : recent_restore_jobs(catalog)) {
     if (restore->order.store == store) sources[restore->order.backup] = restore->ended_ms + kHoldMs;
@@ -89,7 +89,7 @@ std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups
     const bool is_newest_whole_one = backup.is_whole && !std::exchange(has_whole_one, true);
     const std::optional<BackupHold> hold = retention_hold_for(backup, newest, sources);
     if (newer_ones == 0 || is_newest_whole_one || (hold && newest.wall_ms < hold->until_ms)) continue;
-    if (!schedule.keeps(newer_ones, newest.wall_ms - std::min(newest.wall_ms, backup.wall_ms)))
+    if (!schedule.should_retain_backup(newer_ones, newest.wall_ms - std::min(newest.wall_ms, backup.wall_ms)))
       expired.push_back(backup.id);
   }
   return expired;

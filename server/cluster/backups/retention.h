@@ -58,7 +58,7 @@ std::vector<HeldLoss> updated_mass_deletion_holds(const RetainedBackup& previous
 // The ids of the backups of one store that restores have asked for lately, each with the end of its hold. A restore may
 // have failed after it had emptied a keyspace, or may have been a first look. Then its backup is needed again.
 using RestoreSources = std::map<std::string, uint64_t>;
-RestoreSources restore_sources(const BackupCatalog& catalog, const std::string& store);
+RestoreSources backups_held_after_restores(const BackupCatalog& catalog, const std::string& store);
 // Shortens `catalog.ended` to the last kEndedKept jobs, and the older restores whose holds last beyond `now_ms`.
 void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms);
 

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kBlockedJobsTold = 3;
 
 // Returns how many replicas can fail while the others still form a majority.
-size_t tolerated_failures(size_t copies) { return (copies - 1) / 2; }
+size_t tolerated_failures(size_t replica_count) { return (replica_count - 1) / 2; }
 
 // The zones of a cluster, or its machines: groups of nodes that fail together. A node that names none is a domain of
 // its own.
@@ -384,7 +384,7 @@ class Adviser {
 
 }  // namespace
 
-void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts) {
+void collect_keyspace_advice_inputs(const PlannerFacts& planner, AdviceFacts& facts) {
   const Directory& directory = *planner.directory;
   facts.split_bytes = planner.settings->split_bytes;
   for (const auto& [id, record] : directory.keyspaces()) {
@@ -409,6 +409,6 @@ void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts) {
   }
 }
 
-Advice advise(const AdviceFacts& facts) { return Adviser(facts).take(); }
+Advice compute_tuning_advice(const AdviceFacts& facts) { return Adviser(facts).take(); }
 
 }  // namespace cairn::server

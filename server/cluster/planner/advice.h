@@ -68,13 +68,13 @@ struct AdviceFacts {
 };
 
 struct PlannerFacts;
-void add_keyspace_facts(const PlannerFacts& planner, AdviceFacts& facts);
+void collect_keyspace_advice_inputs(const PlannerFacts& planner, AdviceFacts& facts);
 
 struct Advice {
   std::vector<HealthMessage> warnings;
   std::vector<HealthMessage> notes;  // Information that needs no action now.
 };
 
-Advice advise(const AdviceFacts& facts);
+Advice compute_tuning_advice(const AdviceFacts& facts);
 
 }  // namespace cairn::server

@@ -24,7 +24,7 @@ double sum_of_counts(const Counts& counts) {
 }
 
 template <class Counts>
-double share_in(const Counts& counts, const typename Counts::key_type& source, double sum) {
+double fraction_from_source(const Counts& counts, const typename Counts::key_type& source, double sum) {
   const auto found = counts.find(source);
   return found == counts.end() ? 0 : static_cast<double>(found->second) / sum;
 }
@@ -36,29 +36,29 @@ double sampling_error_of_share(double share, double commands) {
 // Whether some source's share of the commands differs between `a` and `b` by more than `least` plus `deviations`
 // standard deviations.
 template <class Counts>
-bool shares_differ(const Counts& a, const Counts& b, double least, double deviations) {
+bool do_distributions_differ(const Counts& a, const Counts& b, double least, double deviations) {
   if (a.empty() || b.empty()) return false;
   const double in_a = sum_of_counts(a), in_b = sum_of_counts(b);
   const double margin = least + deviations / 2 * std::sqrt(1 / in_a + 1 / in_b);
   const auto differs = [&](const auto& entry) {
-    return std::abs(share_in(a, entry.first, in_a) - share_in(b, entry.first, in_b)) > margin;
+    return std::abs(fraction_from_source(a, entry.first, in_a) - fraction_from_source(b, entry.first, in_b)) > margin;
   };
   return std::ranges::any_of(a, differs) || std::ranges::any_of(b, differs);
 }
 
 template <class Counts>
-bool halves_differ(const std::vector<Counts>& periods) {
+bool has_distribution_shifted(const std::vector<Counts>& periods) {
   std::array<Counts, 2> halves;
   for (size_t i = 0; i < periods.size(); ++i) {
     for (const auto& [source, count] : periods[i]) halves.at(2 * i / periods.size())[source] += count;
   }
-  return shares_differ(halves[0], halves[1], 0, kDeviationsOfHalves);
+  return do_distributions_differ(halves[0], halves[1], 0, kDeviationsOfHalves);
 }
 
 // Whether `holds` is true of the sum of the newest kOriginPeriods periods, or of more of them. It gets that sum, its
 // number of commands, which is never 0, and the number of periods.
 template <class Counts, class Test>
-bool holds_for_recent_periods(const std::vector<Counts>& periods, Test holds) {
+bool holds_for_any_recent_window(const std::vector<Counts>& periods, Test holds) {
   Counts sum;
   for (size_t taken = 1; taken <= periods.size(); ++taken) {
     for (const auto& [source, count] : periods[taken - 1]) sum[source] += count;
@@ -89,7 +89,7 @@ void LastingMajority<Source>::add(Counts period) {
   for (const auto& [source, count] : periods_.front()) usual_[source] += count;
   choose_winner();
   // The load changed while it was being sampled, so the sample is a poor baseline. Sampling starts again.
-  if (age_ == kJudgedPeriods && halves_differ(periods_)) {
+  if (age_ == kJudgedPeriods && has_distribution_shifted(periods_)) {
     usual_.clear();
     age_ = 0;
   }
@@ -100,15 +100,15 @@ void LastingMajority<Source>::add(Counts period) {
 template <class Source>
 bool LastingMajority<Source>::has_changed() const {
   const double before = sum_of_counts(usual_);
-  return holds_for_recent_periods(periods_, [&](const Counts& sum, double commands, size_t periods) {
+  return holds_for_any_recent_window(periods_, [&](const Counts& sum, double commands, size_t periods) {
     const double expected = before * static_cast<double>(periods) / kJudgedPeriods;
     if (commands >= kCommandsOfChange + kGrowthOfChange * expected) return true;
     if (usual_.empty()) return false;
     const auto overwhelms = [&](const auto& entry) {
-      return entry.first != winner_ && share_in(sum, entry.first, commands) >=
+      return entry.first != winner_ && fraction_from_source(sum, entry.first, commands) >=
                                            kShareAtAnyTime + sampling_error_of_share(kShareAtAnyTime, commands);
     };
-    return std::ranges::any_of(sum, overwhelms) || shares_differ(sum, usual_, kShareOfChange, kDeviations);
+    return std::ranges::any_of(sum, overwhelms) || do_distributions_differ(sum, usual_, kShareOfChange, kDeviations);
   });
 }
 
@@ -117,25 +117,27 @@ void LastingMajority<Source>::choose_winner() {
   const auto periods_led_by = [&](const Source& source) {
     return static_cast<size_t>(std::ranges::count_if(
         periods_ | std::views::take(kOriginPeriods),
-        [&](const Counts& one) { return share_in(one, source, sum_of_counts(one)) > kShareToStay; }));
+        [&](const Counts& one) { return fraction_from_source(one, source, sum_of_counts(one)) > kShareToStay; }));
   };
   const auto has_lost = [&](const Counts& sum, double commands, size_t /*periods*/) {
-    return share_in(sum, winner_, commands) < kShareToStay - sampling_error_of_share(kShareToStay, commands);
+    return fraction_from_source(sum, winner_, commands) <
+           kShareToStay - sampling_error_of_share(kShareToStay, commands);
   };
-  if (winner_ != Source() && periods_led_by(winner_) == 0 && holds_for_recent_periods(periods_, has_lost)) winner_ = {};
+  if (winner_ != Source() && periods_led_by(winner_) == 0 && holds_for_any_recent_window(periods_, has_lost))
+    winner_ = {};
 
   if (periods_.front().empty()) return;
   const Source& first = std::ranges::max_element(periods_.front(), {}, &Counts::value_type::second)->first;
   const auto has_won = [&](const Counts& sum, double commands, size_t /*periods*/) {
-    return share_in(sum, first, commands) >= kShareToWin + sampling_error_of_share(kShareToWin, commands);
+    return fraction_from_source(sum, first, commands) >= kShareToWin + sampling_error_of_share(kShareToWin, commands);
   };
-  if (periods_led_by(first) == kOriginPeriods && holds_for_recent_periods(periods_, has_won)) winner_ = first;
+  if (periods_led_by(first) == kOriginPeriods && holds_for_any_recent_window(periods_, has_won)) winner_ = first;
 }
 
 template class LastingMajority<NodeId>;
 template class LastingMajority<std::string>;
 
-void ClientOrigins::add(const Period& period) {
+void ClientOrigins::record_period_traffic(const Period& period) {
   LastingMajority<NodeId>::Counts by_node;
   LastingMajority<std::string>::Counts by_zone;
   for (const Share& share : period.shares) {

@@ -52,7 +52,7 @@ class ClientOrigins {
     std::vector<Share> shares;
     uint64_t by_map = 0;  // The commands of cluster clients, which count for no node.
   };
-  void add(const Period& period);
+  void record_period_traffic(const Period& period);
   NodeId node() const { return nodes_.winner(); }
   const std::string& zone() const { return zones_.winner(); }
 

@@ -18,15 +18,18 @@ namespace {
 struct Needed {
   size_t to_answer, to_write, to_elect;
 };
-Needed quorum_sizes_of(const Replication& chosen, size_t copies) {
-  const auto quorum = [&](size_t size) { return size == 0 ? consensus::majority(copies) : std::min(size, copies); };
+Needed quorum_sizes_of(const Replication& chosen, size_t replica_count) {
+  const auto quorum = [&](size_t size) {
+    return size == 0 ? consensus::majority(replica_count) : std::min(size, replica_count);
+  };
   if (chosen.protocol == consensus::Protocol::kSites) return {1, 1, 0};
   if (chosen.protocol == consensus::Protocol::kQuorum) {
     return {quorum(chosen.read_quorum), std::max(quorum(chosen.read_quorum), quorum(chosen.write_quorum)), 0};
   }
-  const size_t accepting = consensus::QuorumRule{chosen.write_quorum, false}.of(copies);
+  const size_t accepting = consensus::QuorumRule{chosen.write_quorum, false}.of(replica_count);
   const bool all = chosen.gate && chosen.gate->mode == Durability::kAll;
-  return {accepting, all ? copies : accepting, consensus::QuorumRule{chosen.write_quorum, true}.of(copies)};
+  return {accepting, all ? replica_count : accepting,
+          consensus::QuorumRule{chosen.write_quorum, true}.of(replica_count)};
 }
 
 using ViewedNode = HealthView::Node;
@@ -58,13 +61,13 @@ class Summary {
   HealthSummary take() {
     out_.ranges = view_.ranges.size();
     report_ranges();
-    std::ranges::move(network_messages(view_), std::back_inserter(out_.messages));
+    std::ranges::move(network_health_messages(view_), std::back_inserter(out_.messages));
     report_nodes();
     std::ranges::move(command_failure_and_stall_messages(view_), std::back_inserter(out_.messages));
     report_next_failure();
     report_clocks();
     report_feeds();
-    out_.notes = probation_notes(view_);
+    out_.notes = node_probation_messages(view_);
     return std::move(out_);
   }
 
@@ -73,7 +76,7 @@ class Summary {
   bool has_valid_report(const ViewedNode& node) const {
     return node.report != nullptr && view_.now <= std::max(node.reported_at, node.unchanged_at) + kReportGood;
   }
-  const ViewedNode* find(NodeId id) const { return view_.find(id); }
+  const ViewedNode* find(NodeId id) const { return view_.find_node(id); }
   bool reachable(NodeId id) const {
     const ViewedNode* node = find(id);
     return node != nullptr && (id == view_.self || node->reachable);
@@ -245,8 +248,10 @@ class Summary {
     std::ranges::transform(nodes, std::back_inserter(ids), &ViewedNode::id);
     return ids;
   }
-  std::string name_of(const ViewedNode& node) const { return view_.name_of(node.id); }
-  std::string names_of(const std::vector<const ViewedNode*>& nodes) const { return view_.names_of(ids_of(nodes)); }
+  std::string name_of(const ViewedNode& node) const { return view_.describe_node(node.id); }
+  std::string names_of(const std::vector<const ViewedNode*>& nodes) const {
+    return view_.describe_nodes(ids_of(nodes));
+  }
   template <class Predicate>
   std::vector<const ViewedNode*> nodes_that(Predicate predicate) const {
     std::vector<const ViewedNode*> found;
@@ -517,26 +522,26 @@ class Summary {
 
 }  // namespace
 
-const HealthView::Node* HealthView::find(NodeId id) const {
+const HealthView::Node* HealthView::find_node(NodeId id) const {
   const auto found = std::ranges::find(nodes, id, &Node::id);
   return found == nodes.end() ? nullptr : &*found;
 }
 
-std::string HealthView::name_of(NodeId id) const {
-  const Node* node = find(id);
+std::string HealthView::describe_node(NodeId id) const {
+  const Node* node = find_node(id);
   return node == nullptr ? fmt::format("node {}", id.value) : fmt::format("node {} ({})", id.value, node->address);
 }
 
-std::string HealthView::names_of(const std::vector<NodeId>& ids) const {
+std::string HealthView::describe_nodes(const std::vector<NodeId>& ids) const {
   std::string text;
   for (size_t i = 0; i < ids.size() && i < kNamesMax; ++i) {
     const bool last = i + 1 == ids.size();
-    text += (i == 0 ? "" : last ? " and " : ", ") + name_of(ids[i]);
+    text += (i == 0 ? "" : last ? " and " : ", ") + describe_node(ids[i]);
   }
   if (ids.size() > kNamesMax) text += fmt::format(" and {} more", ids.size() - kNamesMax);
   return text;
 }
 
-HealthSummary summarize(const HealthView& view) { return Summary(view).take(); }
+HealthSummary summarize_cluster_health(const HealthView& view) { return Summary(view).take(); }
 
 }  // namespace cairn::server

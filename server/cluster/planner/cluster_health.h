@@ -60,10 +60,10 @@ struct HealthView {
   std::map<NetworkDiagnosis::Link, Ailment> ill_links = {};
   bool briefed = true;  // See NetworkDiagnosis::briefed().
 
-  const Node* find(NodeId id) const;  // Null: the node is no member.
+  const Node* find_node(NodeId id) const;  // Null: the node is no member.
   // These name nodes in messages.
-  std::string name_of(NodeId id) const;
-  std::string names_of(const std::vector<NodeId>& ids) const;
+  std::string describe_node(NodeId id) const;
+  std::string describe_nodes(const std::vector<NodeId>& ids) const;
 };
 
 struct HealthMessage {
@@ -91,6 +91,6 @@ struct HealthSummary {
 };
 
 // Counts the ranges that are in trouble, and words the messages for the operator. Pure.
-HealthSummary summarize(const HealthView& view);
+HealthSummary summarize_cluster_health(const HealthView& view);
 
 }  // namespace cairn::server

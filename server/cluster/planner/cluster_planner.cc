@@ -21,7 +21,7 @@ constexpr Duration kTransferPause = 2 * kSecond;
 constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
 
 // Whether the node should not be a voter of the system range, because it is unknown, leaving or dead.
-bool is_unfit_voter(const PlannerFacts& facts, NodeId node) {
+bool is_ineligible_system_voter(const PlannerFacts& facts, NodeId node) {
   const auto record = facts.directory->nodes().find(node);
   if (record == facts.directory->nodes().end()) return true;
   return record->second.leaves() || (facts.directory->level() >= kOrdersLevel && facts.is_dead(node));
@@ -32,18 +32,19 @@ bool is_peer_caught_up(const PlannerFacts& facts, const consensus::PeerStatus& p
          peer.match.value + kPromotionLag >= facts.group0->commit.value;
 }
 
-void move_member(consensus::Member member, std::vector<consensus::Member>& from, std::vector<consensus::Member>& to) {
+void move_member_between_lists(consensus::Member member, std::vector<consensus::Member>& from,
+                               std::vector<consensus::Member>& to) {
   std::erase(from, member);
   to.insert(std::ranges::upper_bound(to, member), member);
 }
 
-// Counts the other eligible voters that share the zone or the machine of `node`, ignoring the voter `going`.
-sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId going = {}) {
+// Counts the other eligible voters that share the zone or the machine of `node`, ignoring the voter `departing_voter`.
+sharding::Crowding count_colocated_voters(const PlannerFacts& facts, NodeId node, NodeId departing_voter = {}) {
   const auto& nodes = facts.directory->nodes();
   sharding::Crowding found;
   if (!nodes.contains(node)) return found;
   for (const consensus::Member& voter : facts.group0->configuration.voters) {
-    if (voter.node != node && voter.node != going && !is_unfit_voter(facts, voter.node))
+    if (voter.node != node && voter.node != departing_voter && !is_ineligible_system_voter(facts, voter.node))
       found.add(nodes.at(node), nodes.at(voter.node));
   }
   return found;
@@ -53,12 +54,15 @@ sharding::Crowding voter_crowding(const PlannerFacts& facts, NodeId node, NodeId
 // one that shares its zone and machine with the fewest voters.
 template <class Predicate>
 std::optional<consensus::Member> best_learner_to_promote(const PlannerFacts& facts, Predicate may_vote,
-                                                         NodeId going = {}) {
+                                                         NodeId departing_voter = {}) {
   std::optional<consensus::Member> best;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    if (peer.voter || is_unfit_voter(facts, node) || !is_peer_caught_up(facts, peer) || !may_vote(node)) continue;
-    if (!best || voter_crowding(facts, node, going) < voter_crowding(facts, best->node, going)) best = peer.member;
+    if (peer.voter || is_ineligible_system_voter(facts, node) || !is_peer_caught_up(facts, peer) || !may_vote(node))
+      continue;
+    if (!best || count_colocated_voters(facts, node, departing_voter) <
+                     count_colocated_voters(facts, best->node, departing_voter))
+      best = peer.member;
   }
   return best;
 }
@@ -74,7 +78,7 @@ std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFac
     const PlannedNode& seen = facts.node(node);
     return record.membership == Membership::kUp && seen.has_room && !seen.leaving && seen.is_located_by(record);
   };
-  const auto crowding = [&](const consensus::Member& voter) { return voter_crowding(facts, voter.node); };
+  const auto crowding = [&](const consensus::Member& voter) { return count_colocated_voters(facts, voter.node); };
   std::vector<consensus::Member> crowded = configuration.voters;
   std::erase_if(crowded, [&](const consensus::Member& voter) {
     return voter.node == facts.self || crowding(voter) == sharding::Crowding();
@@ -82,10 +86,10 @@ std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFac
   std::ranges::stable_sort(crowded, std::ranges::greater(), crowding);
   for (const consensus::Member& going : crowded) {
     const auto coming = best_learner_to_promote(facts, may_vote, going.node);
-    if (!coming || voter_crowding(facts, coming->node, going.node) >= crowding(going)) continue;
+    if (!coming || count_colocated_voters(facts, coming->node, going.node) >= crowding(going)) continue;
     consensus::ChangeConfig change{configuration.voters, configuration.learners};
-    move_member(*coming, change.learners, change.voters);
-    move_member(going, change.voters, change.learners);
+    move_member_between_lists(*coming, change.learners, change.voters);
+    move_member_between_lists(going, change.voters, change.learners);
     return change;
   }
   return std::nullopt;
@@ -100,17 +104,17 @@ std::optional<consensus::ChangeConfig> next_system_voter_change(const PlannerFac
     return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
   };
   const auto coming = best_learner_to_promote(facts, [](NodeId) { return true; });
-  if (coming && count([&](NodeId node) { return !is_unfit_voter(facts, node); }) < kSystemVotersMax)
-    move_member(*coming, change.learners, change.voters);
+  if (coming && count([&](NodeId node) { return !is_ineligible_system_voter(facts, node); }) < kSystemVotersMax)
+    move_member_between_lists(*coming, change.learners, change.voters);
   const auto staying = static_cast<size_t>(
       std::ranges::count_if(facts.directory->nodes(), [](const auto& node) { return !node.second.leaves(); }));
   const size_t others = change.voters.size() - 1;
   const auto going = std::ranges::find_if(configuration.voters, [&](const consensus::Member& voter) {
     const size_t heard = count([&](NodeId node) { return node != voter.node && facts.reaches(node); });
-    return voter.node != facts.self && is_unfit_voter(facts, voter.node) && 2 * heard > others;
+    return voter.node != facts.self && is_ineligible_system_voter(facts, voter.node) && 2 * heard > others;
   });
   if (going != configuration.voters.end() && others >= std::min(kSystemVotersKept, staying))
-    move_member(*going, change.voters, change.learners);
+    move_member_between_lists(*going, change.voters, change.learners);
   return change.voters == configuration.voters ? voter_swap_for_diversity(facts) : std::optional(change);
 }
 
@@ -124,11 +128,11 @@ std::optional<consensus::ChangeConfig> next_system_membership_change(const Plann
     const bool gone = record.membership == Membership::kGone;
     const consensus::Member member{id, ReplicaId{id.value}};
     if (!gone && configuration.find(id) == nullptr) {
-      move_member(member, change.voters, change.learners);
+      move_member_between_lists(member, change.voters, change.learners);
       return change;
     }
     if (facts.directory->cluster()->given_up.contains(id) && configuration.is_voter(id))
-      move_member(member, change.voters, change.learners);
+      move_member_between_lists(member, change.voters, change.learners);
     // A removed node stays a learner while it is reachable, so that it learns of its removal from the log.
     if (gone && !facts.reaches(id) && std::erase(change.learners, member) > 0) return change;
   }
@@ -155,8 +159,8 @@ bool preferred_leaders_are_assigned(const Directory& directory) {
 }
 
 // Returns the ranges of each keyspace as they will be after `change`. The slot maps are built from them.
-std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const DirectoryChange& change,
-                                                                     const PlannerFacts& facts) {
+std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_by_keyspace_after_change(const DirectoryChange& change,
+                                                                                        const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   std::vector<const sharding::RangeDescriptor*> rows;
   for (const auto& [id, row] : directory.ranges()) {
@@ -181,7 +185,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_after(const Direc
 }
 
 // Only cluster clients read a slot map, and they are told that of `default`.
-bool lends_slots(const Directory& directory, KeyspaceId keyspace) {
+bool should_lend_slots_to_idle_nodes(const Directory& directory, KeyspaceId keyspace) {
   return is_default(keyspace) && !directory.whole() && directory.level() >= kLentSlotsLevel;
 }
 
@@ -211,7 +215,7 @@ PlannedStep plan_initial_ranges(const PlannerFacts& facts) {
     map.owners.push_back({range.first_slot, range.last_slot, range.id, place.preferred_leader});
     sharding::encode(step.rows.emplace_back(range_row_key(range.id), "").second, range);
   }
-  if (lends_slots(directory, {})) map.lent = sharding::lend_slots(map, nodes);
+  if (should_lend_slots_to_idle_nodes(directory, {})) map.lent = sharding::lend_slots(map, nodes);
   sharding::encode(step.rows.front().second, map);
   step.events = {fmt::format("creating {} ranges on {} nodes", placed.size(), nodes.size())};
   return step;
@@ -219,7 +223,7 @@ PlannedStep plan_initial_ranges(const PlannerFacts& facts) {
 
 // Counts, for each node, how many observers reach it. The observers are this node and its reachable peers, and `alive`
 // is set to their number.
-std::map<NodeId, size_t> count_observers(const PlannerFacts& facts, size_t& alive) {
+std::map<NodeId, size_t> count_peers_reaching_each_node(const PlannerFacts& facts, size_t& alive) {
   std::map<NodeId, size_t> heard_by;
   alive = 1;
   for (const auto& [id, node] : facts.nodes) {
@@ -234,23 +238,23 @@ std::map<NodeId, size_t> count_observers(const PlannerFacts& facts, size_t& aliv
 }
 }  // namespace
 
-PlannedStep Planner::next(const PlannerFacts& facts) {
+PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   if (!directory.cluster()) {
     if (!facts.bootstrap_check) return {};
     const auto& [cluster, self] = *facts.bootstrap_check;
     return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
   }
-  if (facts.given_up != nullptr && recovery_is_due(*facts.given_up, directory)) {
+  if (facts.given_up != nullptr && has_unrecorded_lost_nodes(*facts.given_up, directory)) {
     DirectoryChange change = recovery_.plan_recovery_step(facts);
-    return change.empty() ? PlannedStep{} : rows_of(std::move(change), facts);
+    return change.empty() ? PlannedStep{} : encode_change_with_slot_maps(std::move(change), facts);
   }
   const std::optional<consensus::ChangeConfig> members = next_system_membership_change(facts);
   if (directory.ranges().empty()) {
     if (members) return *members;
     return facts.group0->configuration.joint() ? PlannedStep{} : plan_initial_ranges(facts);
   }
-  if (auto step = plan_level_upgrade(facts)) return std::move(*step);
+  if (auto step = plan_format_level_upgrade(facts)) return std::move(*step);
   DirectoryChange change;
   if (directory.level() >= kOrdersLevel && !directory.foreign()) {
     if (preferred_leaders_are_assigned(directory)) {
@@ -260,13 +264,13 @@ PlannedStep Planner::next(const PlannerFacts& facts) {
         change.ranges[id].emplace(*directory.find_range(id)).preferred = node;
     }
   }
-  if (SystemRows rows = rows_of(std::move(change), facts); !rows.rows.empty()) return rows;
+  if (SystemRows rows = encode_change_with_slot_maps(std::move(change), facts); !rows.rows.empty()) return rows;
   if (members) return *members;
-  return plan_leader_transfer(facts).value_or(PlannedStep{});
+  return plan_system_leader_transfer(facts).value_or(PlannedStep{});
 }
 
 // Transfers the leadership of the system range if this node is drained or being decommissioned.
-std::optional<PlannedStep> Planner::plan_leader_transfer(const PlannerFacts& facts) {
+std::optional<PlannedStep> Planner::plan_system_leader_transfer(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);
     return record != facts.directory->nodes().end() && record->second.membership == Membership::kUp;
@@ -275,8 +279,8 @@ std::optional<PlannedStep> Planner::plan_leader_transfer(const PlannerFacts& fac
   const consensus::PeerStatus* best = nullptr;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    const bool better =
-        is_up(node) || (is_unfit_voter(facts, facts.self) && !is_unfit_voter(facts, node) && best == nullptr);
+    const bool better = is_up(node) || (is_ineligible_system_voter(facts, facts.self) &&
+                                        !is_ineligible_system_voter(facts, node) && best == nullptr);
     if (peer.voter && better && is_peer_caught_up(facts, peer)) best = &peer;
   }
   if (best == nullptr) return std::nullopt;
@@ -286,7 +290,7 @@ std::optional<PlannedStep> Planner::plan_leader_transfer(const PlannerFacts& fac
 
 // Raises the cluster's format level once all nodes have supported a higher one for the upgrade delay. Until then an
 // operator can still downgrade.
-std::optional<PlannedStep> Planner::plan_level_upgrade(const PlannerFacts& facts) {
+std::optional<PlannedStep> Planner::plan_format_level_upgrade(const PlannerFacts& facts) {
   if (facts.directory->level() >= kBuildLevel) return std::nullopt;
   uint32_t level = kBuildLevel;
   for (const auto& [id, record] : facts.directory->nodes()) {
@@ -305,10 +309,10 @@ std::optional<PlannedStep> Planner::plan_level_upgrade(const PlannerFacts& facts
 
 // Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk, is on probation or is
 // drained, and back when that has been over for a while.
-std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& facts) {
+std::map<NodeId, sharding::NodeFacts> Planner::update_node_serving_states(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   size_t alive = 0;
-  std::map<NodeId, size_t> heard_by = count_observers(facts, alive);
+  std::map<NodeId, size_t> heard_by = count_peers_reaching_each_node(facts, alive);
   std::map<NodeId, sharding::NodeFacts> states;
   for (const auto& [id, record] : directory.nodes()) {
     const PlannedNode& node = facts.node(id);
@@ -322,9 +326,9 @@ std::map<NodeId, sharding::NodeFacts> Planner::node_states(const PlannerFacts& f
   return states;
 }
 
-SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
+SystemRows Planner::encode_change_with_slot_maps(DirectoryChange change, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  const std::map<NodeId, sharding::NodeFacts> states = node_states(facts);
+  const std::map<NodeId, sharding::NodeFacts> states = update_node_serving_states(facts);
   std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version, directory.level()};
   for (const auto& [id, state] : states) {
     const bool for_long = state.since >= (state.reachable ? kOwners.return_after : kOwners.down_after);
@@ -347,9 +351,9 @@ SystemRows Planner::rows_of(DirectoryChange change, const PlannerFacts& facts) {
   }
   for (const auto& [id, record] : change.indexes) step.rows.emplace_back(indexes_row_key(id), record.encode());
   for (const auto& [id, feed] : change.feeds) step.rows.emplace_back(feed_row_key(id), feed);
-  for (const auto& [keyspace, ranges] : ranges_after(change, facts)) {
+  for (const auto& [keyspace, ranges] : ranges_by_keyspace_after_change(change, facts)) {
     sharding::SlotMapPolicy policy = kOwners;
-    policy.lends = lends_slots(directory, keyspace);
+    policy.lends = should_lend_slots_to_idle_nodes(directory, keyspace);
     const auto next = sharding::next_slot_map(directory.slot_map(keyspace), ranges, states, policy);
     if (!next) continue;
     sharding::encode(step.rows.emplace_back(slot_map_row_key(keyspace), "").second, *next);

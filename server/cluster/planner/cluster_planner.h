@@ -29,16 +29,16 @@ class Planner {
  public:
   // Returns the next step, or std::monostate if there is nothing to do now. Call it again when that step is done, or
   // time has passed.
-  PlannedStep next(const PlannerFacts& facts);
+  PlannedStep plan_next_step(const PlannerFacts& facts);
   void record_order_completion(const Request& report) { director_.record_order_completion(report); }
   QuorumLossPlanner& recovery() { return recovery_; }
   // Encodes a change as rows of the system range, and adds the slot maps that follow from it.
-  SystemRows rows_of(DirectoryChange change, const PlannerFacts& facts);
+  SystemRows encode_change_with_slot_maps(DirectoryChange change, const PlannerFacts& facts);
 
  private:
-  std::optional<PlannedStep> plan_level_upgrade(const PlannerFacts& facts);
-  std::optional<PlannedStep> plan_leader_transfer(const PlannerFacts& facts);
-  std::map<NodeId, sharding::NodeFacts> node_states(const PlannerFacts& facts);
+  std::optional<PlannedStep> plan_format_level_upgrade(const PlannerFacts& facts);
+  std::optional<PlannedStep> plan_system_leader_transfer(const PlannerFacts& facts);
+  std::map<NodeId, sharding::NodeFacts> update_node_serving_states(const PlannerFacts& facts);
 
   RangeDirector director_;
   QuorumLossPlanner recovery_;

@@ -73,8 +73,8 @@ std::string append_to_ended_feeds(const Feed& before, uint32_t level) {
   return bytes;
 }
 
-std::string objection_to_feed(const Directory& directory, KeyspaceId source, const Feed& feed) {
-  if (const auto mistake = mistake_in_feed(feed)) return mistake->text;
+std::string check_feed_allowed(const Directory& directory, KeyspaceId source, const Feed& feed) {
+  if (const auto mistake = check_feed_settings(feed)) return mistake->text;
   if (consensus::is_convergent(source)) return "a feed needs one leader: the consensus quorum and sites have no events";
   if (has_retention(source)) return "a keyspace with a retention has no feed, because its samples go without an event";
   if (directory.import_of(source) != 0) return "a keyspace that follows an import or a restore cannot get a feed";
@@ -92,7 +92,7 @@ std::string objection_to_feed(const Directory& directory, KeyspaceId source, con
 }
 }  // namespace
 
-std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed) {
+std::optional<KeyspaceMistake> check_feed_settings(const Feed& feed) {
   constexpr uint32_t kNoChanges = kOnKeyspaceChannel | kOnEventChannel | kNewKeyEvent | kKeyMissEvent;
   if (std::max(feed.stream.size(), feed.prefix.size()) > kFeedNameBytesMax) {
     return KeyspaceMistake{feed.stream.size() > kFeedNameBytesMax ? "feed.stream" : "feed.prefix",
@@ -128,7 +128,7 @@ Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerF
   const auto keyspace = keyspace_of_stream(directory, feed.stream);
   if (!keyspace) return refuse("a rule for the prefix of the stream is not active yet");
   feed.keyspace = *keyspace;
-  if (std::string why = objection_to_feed(directory, id, feed); !why.empty()) return refuse(std::move(why));
+  if (std::string why = check_feed_allowed(directory, id, feed); !why.empty()) return refuse(std::move(why));
   const bool goes_on = before.is_on() && before.stream == feed.stream;
   feed.version = next_feed_version(facts);
   feed.id = goes_on ? before.id : feed.version;
@@ -161,7 +161,7 @@ bool all_ranges_use_feed(const Directory& directory, KeyspaceId keyspace, uint64
          });
 }
 
-std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId keyspace) {
+std::string check_feeds_allow_deletion(const Directory& directory, KeyspaceId keyspace) {
   const bool has_feed = Feed::decode(directory.feed(keyspace)).is_on();
   const std::string source =
       has_feed ? keyspace_name(directory, keyspace) : name_of_keyspace_feeding_into(directory, keyspace);
@@ -170,14 +170,15 @@ std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId ke
                      has_feed ? "a feed" : "the stream of a feed", source);
 }
 
-std::string feed_objection_to_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit) {
+std::string check_feeds_allow_size_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit) {
   const std::string source = has_eviction(limit) ? name_of_keyspace_feeding_into(directory, keyspace) : "";
   return source.empty() ? "" : fmt::format("it has the stream of the feed of {}, so it cannot evict", source);
 }
 
-std::string feed_objection_to_rule(const Directory& directory, KeyspaceId giver, std::string_view prefix) {
+std::string check_feeds_allow_prefix_rule(const Directory& directory, KeyspaceId current_keyspace,
+                                          std::string_view prefix) {
   const auto is_taken = [&](KeyspaceId /*source*/, std::string_view key) { return key.starts_with(prefix); };
-  const std::string source = name_of_keyspace_feeding_into(directory, giver, is_taken);
+  const std::string source = name_of_keyspace_feeding_into(directory, current_keyspace, is_taken);
   return source.empty() ? "" : fmt::format("the prefix would take the stream of the feed of {}", source);
 }
 

@@ -13,7 +13,8 @@ namespace cairn::server {
 
 struct Feed;
 
-std::optional<KeyspaceMistake> mistake_in_feed(const Feed& feed);  // Checks only what does not depend on the cluster.
+// Checks only what does not depend on the cluster.
+std::optional<KeyspaceMistake> check_feed_settings(const Feed& feed);
 
 inline constexpr size_t kFeedNameBytesMax = 256;  // The limit holds for the key of the stream, and for the prefix.
 
@@ -26,8 +27,9 @@ void restart_feeds_after_data_loss(const PlannerFacts& facts, DirectoryChange& c
 bool all_ranges_use_feed(const Directory& directory, KeyspaceId keyspace, uint64_t feed);
 
 // These return why a feed forbids the change of the keyspace, or nothing.
-std::string feed_objection_to_deletion(const Directory& directory, KeyspaceId keyspace);
-std::string feed_objection_to_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit);
-std::string feed_objection_to_rule(const Directory& directory, KeyspaceId giver, std::string_view prefix);
+std::string check_feeds_allow_deletion(const Directory& directory, KeyspaceId keyspace);
+std::string check_feeds_allow_size_limit(const Directory& directory, KeyspaceId keyspace, const SizeLimit& limit);
+std::string check_feeds_allow_prefix_rule(const Directory& directory, KeyspaceId current_keyspace,
+                                          std::string_view prefix);
 
 }  // namespace cairn::server

@@ -19,11 +19,11 @@ namespace {
 constexpr size_t kHindrancesMax = 10;
 
 template <class... Args>
-Error refusal(fmt::format_string<Args...> format, Args&&... args) {
+Error operator_request_error(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
-bool has_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+bool has_reachable_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
   const auto reached =
       std::ranges::count_if(row.members, [&](const auto& member) { return facts.reaches(member.first); });
   return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
@@ -44,8 +44,9 @@ class Grant {
       : request_(request), facts_(facts), directory_(*facts.directory), edits_(facts, true) {}
 
   Result<DirectoryChange> decide() {
-    if (directory_.ranges().empty()) return refusal("the cluster has no ranges yet");
-    if (directory_.level() < kOrdersLevel) return refusal("{}", level_too_low("this request", kOrdersLevel));
+    if (directory_.ranges().empty()) return operator_request_error("the cluster has no ranges yet");
+    if (directory_.level() < kOrdersLevel)
+      return operator_request_error("{}", level_too_low("this request", kOrdersLevel));
     switch (request_.kind) {
       case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
       case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;
@@ -65,7 +66,7 @@ class Grant {
       case Request::Kind::kTellOfIndex: return plan_index_request(request_, *facts_.directory);
       case Request::Kind::kSetFeed: return plan_feed_request(request_, facts_);
       case Request::Kind::kSurvivors:
-      case Request::Kind::kCarriedOut: return refusal("that is no request of an operator");
+      case Request::Kind::kCarriedOut: return operator_request_error("that is no request of an operator");
     }
     return std::move(edits_.change);
   }
@@ -80,16 +81,18 @@ class Grant {
   // Returns the range's descriptor if a new change may be ordered for it. With `whole`, all its replicas must be
   // healthy.
   Result<sharding::RangeDescriptor> range_without_order(RangeId id, bool whole) const {
-    if (id == kSystemRange) return refusal("range 0 holds the records of the cluster, and every node has it");
+    if (id == kSystemRange)
+      return operator_request_error("range 0 holds the records of the cluster, and every node has it");
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
-    if (directory_.with_orders().contains(id)) return refusal("range {} is busy: {}", id.value, row->decision.text);
+    if (directory_.with_orders().contains(id))
+      return operator_request_error("range {} is busy: {}", id.value, row->decision.text);
     const RangeFacts* led = facts_.led(*row);
-    if (led == nullptr || !has_quorums(*row, facts_))
-      return refusal("no leader of range {} is known{}", id.value, kJustNow);
+    if (led == nullptr || !has_reachable_quorums(*row, facts_))
+      return operator_request_error("no leader of range {} is known{}", id.value, kJustNow);
     const auto reached = [&](const auto& member) { return facts_.reaches(member.first); };
     if (whole && (!led->healthy || !std::ranges::all_of(row->members, reached))) {
-      return refusal("a replica of range {} is silent or behind{}", id.value, kJustNow);
+      return operator_request_error("a replica of range {} is silent or behind{}", id.value, kJustNow);
     }
     return *row;
   }
@@ -98,52 +101,59 @@ class Grant {
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     const consensus::Protocol protocol = consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{});
     if (protocol == consensus::Protocol::kRaft) return range_without_order(id, true);
-    return refusal("the ranges of a keyspace with the consensus {} keep their bounds", to_string(protocol));
+    return operator_request_error("the ranges of a keyspace with the consensus {} keep their bounds",
+                                  to_string(protocol));
   }
 
   Result<void> split() {
     CAIRN_TRY(const auto row, range_to_reshape(request_.range));
-    if (row.whole) return refusal("a keyspace with the sharding whole has one range");
+    if (row.whole) return operator_request_error("a keyspace with the sharding whole has one range");
     if (directory_.range_map().spans(row.keyspace_id).size() >= sharding::kSlots)
-      return refusal("a keyspace has at most {} ranges", sharding::kSlots);
+      return operator_request_error("a keyspace has at most {} ranges", sharding::kSlots);
     if (is_ordered(row.keyspace_id)) return split_by_key(row);
-    if (!request_.text.empty()) return refusal("range {} splits before a slot, not before a key", row.id.value);
-    if (row.first_slot == row.last_slot) return refusal("range {} has only one slot", row.id.value);
+    if (!request_.text.empty())
+      return operator_request_error("range {} splits before a slot, not before a key", row.id.value);
+    if (row.first_slot == row.last_slot) return operator_request_error("range {} has only one slot", row.id.value);
     const uint64_t slot = request_.slot != 0 ? request_.slot : (row.first_slot + row.last_slot + 1) / 2;
     if (slot <= row.first_slot || slot > row.last_slot) {
-      return refusal("range {} can split before the slots {} to {}", row.id.value, row.first_slot + 1, row.last_slot);
+      return operator_request_error("range {} can split before the slots {} to {}", row.id.value, row.first_slot + 1,
+                                    row.last_slot);
     }
-    edits_.split(row, static_cast<uint32_t>(slot), {}, {});
+    edits_.plan_split(row, static_cast<uint32_t>(slot), {}, {});
     return {};
   }
 
   Result<void> split_by_key(const sharding::RangeDescriptor& row) {
-    if (request_.slot != 0) return refusal("range {} splits before a key, not before a slot", row.id.value);
+    if (request_.slot != 0)
+      return operator_request_error("range {} splits before a key, not before a slot", row.id.value);
     const std::string& key = request_.text.empty() ? facts_.led(row)->middle : request_.text;
-    if (key.empty()) return refusal("range {} has too little on the disk to find its middle; name a key", row.id.value);
-    if (key.size() > kSplitKeyMax) return refusal("a key to split before has at most {} bytes", kSplitKeyMax);
+    if (key.empty())
+      return operator_request_error("range {} has too little on the disk to find its middle; name a key", row.id.value);
+    if (key.size() > kSplitKeyMax)
+      return operator_request_error("a key to split before has at most {} bytes", kSplitKeyMax);
     if (!sharding::splits_at(row, 0, key))
-      return refusal("range {} has the {}, and must keep the first", row.id.value, sharding::bounds_text(row));
-    edits_.split(row, 0, key, {});
+      return operator_request_error("range {} has the {}, and must keep the first", row.id.value,
+                                    sharding::bounds_text(row));
+    edits_.plan_split(row, 0, key, {});
     return {};
   }
 
   Result<void> merge() {
     CAIRN_TRY(const auto left, range_to_reshape(request_.range));
     const auto* next = directory_.range_map().span_behind(left);
-    if (next == nullptr) return refusal("range {} has no right neighbour", left.id.value);
+    if (next == nullptr) return operator_request_error("range {} has no right neighbour", left.id.value);
     CAIRN_TRY(const auto right, range_without_order(next->range, true));
     for (const auto& [node, replica] : left.members) {
       if (right.replica_on(node).value == 0) CAIRN_TRY_VOID(check_destination(node));
     }
-    edits_.merge(left, right, {});
+    edits_.plan_merge(left, right, {});
     return {};
   }
 
   Result<void> check_destination(NodeId id) const {
     CAIRN_TRY(const NodeRecord node, member(id));
     const std::string why = why_node_cannot_take_replica(node, facts_);
-    return why.empty() ? Result<void>() : refusal("{}", why);
+    return why.empty() ? Result<void>() : operator_request_error("{}", why);
   }
 
   Result<void> move() {
@@ -152,11 +162,11 @@ class Grant {
     CAIRN_TRY_VOID(check_destination(request_.node));
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     if (std::erase(nodes, request_.from) == 0)
-      return refusal("node {} has no replica of range {}", request_.from.value, row.id.value);
+      return operator_request_error("node {} has no replica of range {}", request_.from.value, row.id.value);
     if (row.replica_on(request_.node).value != 0)
-      return refusal("node {} has a replica of range {} already", request_.node.value, row.id.value);
+      return operator_request_error("node {} has a replica of range {} already", request_.node.value, row.id.value);
     nodes.push_back(request_.node);
-    edits_.move(row, nodes, {});
+    edits_.plan_replica_move(row, nodes, {});
     warn_of_majority(nodes, "zone", &NodeRecord::zone);
     warn_of_majority(nodes, "machine", &NodeRecord::machine);
     return {};
@@ -184,7 +194,7 @@ class Grant {
       return Error{ErrorCode::kNotFound, "it is too late: that job has ended"};
     std::vector<const sharding::RangeDescriptor*> rows{row};
     if (row->order.kind == sharding::RangeOrder::Kind::kSplit) {
-      return refusal(
+      return operator_request_error(
           "it is too late: a split is one entry in the log of range {}, which may have it already. When it has "
           "ended, `cairnd range merge {}` joins the halves",
           row->id.value, row->id.value);
@@ -195,7 +205,7 @@ class Grant {
       rows.push_back(other);
     }
     for (const sharding::RangeDescriptor* one : rows)
-      edits_.move(*one, sharding::nodes_of(one->members), "an operator has cancelled its job");
+      edits_.plan_replica_move(*one, sharding::nodes_of(one->members), "an operator has cancelled its job");
     return {};
   }
 
@@ -203,20 +213,20 @@ class Grant {
   // unreachable node.
   Result<void> check_cancellable(const sharding::RangeDescriptor& row) const {
     if (row.order.members == row.members)
-      return refusal("range {} keeps its nodes already: {}", row.id.value, row.decision.text);
+      return operator_request_error("range {} keeps its nodes already: {}", row.id.value, row.decision.text);
     for (const auto& member : row.members) {
       if (std::ranges::count(row.order.members, member) > 0) continue;
       const auto node = directory_.nodes().find(member.first);
       if (node != directory_.nodes().end() && node->second.membership == Membership::kLeaving) {
-        return refusal("range {} moves because node {} leaves; cancel the job decommission-{} first", row.id.value,
-                       member.first.value, member.first.value);
+        return operator_request_error("range {} moves because node {} leaves; cancel the job decommission-{} first",
+                                      row.id.value, member.first.value, member.first.value);
       }
       if (node == directory_.nodes().end() || node->second.leaves() || !facts_.reaches(member.first))
-        return refusal("node {} does not answer, so it cannot keep its replica", member.first.value);
+        return operator_request_error("node {} does not answer, so it cannot keep its replica", member.first.value);
     }
     const size_t wanted = directory_.replication_factor(row.keyspace_id);
     if (row.order.members.size() == row.members.size() || row.members.size() == wanted) return {};
-    return refusal(
+    return operator_request_error(
         "range {} has {} replicas, and its keyspace wants {}; change that first: `cairnd keyspace set {} "
         "--replication-factor {}`",
         row.id.value, row.members.size(), wanted, row.keyspace, row.members.size());
@@ -226,7 +236,7 @@ class Grant {
     CAIRN_TRY(const auto row, range_without_order(request_.range, false));
     CAIRN_TRY_VOID(check_destination(request_.node));
     if (row.replica_on(request_.node).value == 0)
-      return refusal("node {} has no replica of range {}", request_.node.value, row.id.value);
+      return operator_request_error("node {} has no replica of range {}", request_.node.value, row.id.value);
     CAIRN_TRY_VOID(check_leader_zones(row));
     edits_.set_preferred_leader(row, request_.node, {});
     return {};
@@ -238,8 +248,9 @@ class Grant {
     const auto rank = [&](NodeId node) { return std::ranges::find(zones, directory_.nodes().at(node).zone); };
     for (const auto& [node, replica] : row.members) {
       if (!facts_.can_lead(node) || rank(node) >= rank(request_.node)) continue;
-      return refusal("keyspace {} wants its leaders in the zone {}; `cairnd keyspace set --leader-zones` changes that",
-                     row.keyspace, sharding::quoted(*rank(node)));
+      return operator_request_error(
+          "keyspace {} wants its leaders in the zone {}; `cairnd keyspace set --leader-zones` changes that",
+          row.keyspace, sharding::quoted(*rank(node)));
     }
     return {};
   }
@@ -251,7 +262,7 @@ class Grant {
 
   Result<void> drain() {
     CAIRN_TRY(const NodeRecord node, member(request_.node));
-    if (node.leaves()) return refusal("node {} is {}", node.id.value, to_string(node.membership));
+    if (node.leaves()) return operator_request_error("node {} is {}", node.id.value, to_string(node.membership));
     size_t owned = 0;
     for (const auto& [id, row] : directory_.ranges()) {
       owned += !consensus::is_convergent(row.keyspace_id) && directory_.owner(id) == node.id ? 1 : 0;
@@ -260,7 +271,7 @@ class Grant {
                why_node_cannot_take_replica(directory_.nodes().at(other.first), facts_).empty();
       };
       if (row.replica_on(node.id).value != 0 && std::ranges::none_of(row.members, can_lead)) {
-        return refusal("no other node can lead range {}", id.value);
+        return operator_request_error("no other node can lead range {}", id.value);
       }
     }
     become(node, Membership::kDrained,
@@ -270,7 +281,8 @@ class Grant {
 
   Result<void> resume() {
     CAIRN_TRY(const NodeRecord node, member(request_.node));
-    if (node.membership == Membership::kLost) return refusal("node {} is lost permanently", node.id.value);
+    if (node.membership == Membership::kLost)
+      return operator_request_error("node {} is lost permanently", node.id.value);
     become(node, Membership::kUp, fmt::format("node {} takes its share of replicas and leaderships", node.id.value));
     return {};
   }
@@ -299,7 +311,7 @@ class Grant {
       const size_t copies = std::min<size_t>(row.members.size(), directory_.replication_factor(row.keyspace_id));
       if (moves && !node.leaves() && staying < copies) {
         if (staying == 0) break;
-        return refusal(
+        return operator_request_error(
             "range {} has {} replicas, and only {} nodes would be left; add a node first, or keep fewer replicas: "
             "`cairnd keyspace set {} --replication-factor {}`",
             id.value, copies, staying, row.keyspace, staying);
@@ -308,26 +320,26 @@ class Grant {
       ++held;
       if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
       if (node.leaves()) continue;
-      if (!has_quorums(row, facts_)) {
-        return refusal(
+      if (!has_reachable_quorums(row, facts_)) {
+        return operator_request_error(
             "most replicas of range {} do not answer, so it cannot move. Start their nodes; if they are lost "
             "permanently, `cairnd recover` continues without them",
             id.value);
       }
       if (!facts_.reaches(node.id)) continue;  // An unreachable node adds no failure domain.
       if (!node.zone.empty() && !zones.contains(node.zone) && zones.size() < copies) {
-        return refusal(
+        return operator_request_error(
             "node {} is the last one of zone {}, and only {} zones would be left for {} replicas; add a node first",
             node.id.value, node.zone, zones.size(), copies);
       }
       if (!node.machine.empty() && !machines.contains(node.machine) && machines_left + 1 == copies) {
-        return refusal(
+        return operator_request_error(
             "node {} is the last one of machine {}, and only {} machines would be left for {} replicas; add a node "
             "first",
             node.id.value, node.machine, machines_left, copies);
       }
     }
-    if (staying == 0) return refusal("node {} is the last one", node.id.value);
+    if (staying == 0) return operator_request_error("node {} is the last one", node.id.value);
     node.leaves_with = held;
     become(node, std::max(node.membership, Membership::kLeaving),
            fmt::format("node {} hands over {} replicas with {} bytes, and then leaves the cluster permanently",
@@ -347,20 +359,21 @@ Result<DirectoryChange> plan_operator_request(const Request& request, const Plan
   return Grant(request, facts).decide();
 }
 
-std::string reply_of(const Result<DirectoryChange>& granted) {
+std::string plan_result_to_resp_reply(const Result<DirectoryChange>& granted) {
   std::string text = granted ? "+" + granted->events.front()
                              : std::string(granted.error().code == ErrorCode::kNotFound ? kNoSuchThing : kCannotBe) +
                                    granted.error().message;
+  // A zone name may contain line breaks.
   std::ranges::replace_if(
-      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');  // A zone name may contain line breaks.
+      text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   return text + "\r\n";
 }
 
-std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts) {
+std::vector<std::string> decommission_blocking_reasons(NodeId node, const PlannerFacts& facts) {
   std::vector<std::string> found;
   for (const auto& [id, row] : facts.directory->ranges()) {
     if (row.replica_on(node).value == 0 || found.size() == kHindrancesMax) continue;
-    if (!has_quorums(row, facts)) {
+    if (!has_reachable_quorums(row, facts)) {
       found.push_back(fmt::format("most replicas of range {} do not answer", id.value));
       continue;
     }
@@ -379,9 +392,11 @@ std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts
   return found;
 }
 
-std::vector<std::string> blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+std::vector<std::string> range_change_blocking_reasons(const sharding::RangeDescriptor& row,
+                                                       const PlannerFacts& facts) {
   std::vector<std::string> found;
-  if (!has_quorums(row, facts)) found.push_back(fmt::format("most replicas of range {} do not answer", row.id.value));
+  if (!has_reachable_quorums(row, facts))
+    found.push_back(fmt::format("most replicas of range {} do not answer", row.id.value));
   for (const auto& member : row.joining) {
     if (std::ranges::count(row.order.members, member) == 0) continue;
     if (!facts.reaches(member.first)) {

@@ -22,11 +22,11 @@ inline constexpr std::string_view kJustNow = " just now";
 Result<DirectoryChange> plan_operator_request(const Request& request, const PlannerFacts& facts);
 
 // The RESP reply for a result of plan_operator_request(): a simple string, or an error of requests.h.
-std::string reply_of(const Result<DirectoryChange>& granted);
+std::string plan_result_to_resp_reply(const Result<DirectoryChange>& granted);
 
 // The reasons, as sentences, why a leaving node cannot give its replicas away just now.
-std::vector<std::string> blocking_reasons(NodeId node, const PlannerFacts& facts);
+std::vector<std::string> decommission_blocking_reasons(NodeId node, const PlannerFacts& facts);
 // The reasons, as sentences, why the planned move, split or merge of a range cannot be carried out just now.
-std::vector<std::string> blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
+std::vector<std::string> range_change_blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
 
 }  // namespace cairn::server

@@ -11,11 +11,11 @@
 namespace cairn::server {
 namespace {
 
-bool overlaps(const search::Definition& index, std::string_view prefix) {
+bool index_overlaps_prefix(const search::Definition& index, std::string_view prefix) {
   const auto refines = [&](const std::string& own) { return own.starts_with(prefix); };
   const bool takes_terms = indexing::kTermKey.starts_with(prefix) || prefix.starts_with(indexing::kTermKey);
   if (takes_terms && index.scope != search::Scope::kLocal) return true;
-  return !index.of_labels() && (index.covers(prefix) || std::ranges::any_of(index.prefixes, refines));
+  return !index.of_labels() && (index.has_prefix_matching(prefix) || std::ranges::any_of(index.prefixes, refines));
 }
 
 class IndexGrant {
@@ -26,7 +26,7 @@ class IndexGrant {
   Result<DirectoryChange> create() {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
-    CAIRN_TRY_VOID(drop_options_above_level(*wanted, directory_.level()));
+    CAIRN_TRY_VOID(drop_or_reject_newer_options(*wanted, directory_.level()));
     if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse(std::string(kIndexExists));
     CAIRN_TRY_VOID(check_keyspace(*wanted));
     wanted->id = ++record_.last_id;
@@ -105,7 +105,7 @@ class IndexGrant {
     if (index == nullptr) return Error{ErrorCode::kNotFound, std::string(kNoSuchIndex)};
     if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
-    CAIRN_TRY_VOID(drop_options_above_level(altered, directory_.level()));
+    CAIRN_TRY_VOID(drop_or_reject_newer_options(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
     if (!index->predecessor && std::ranges::any_of(altered.fields, &search::Field::unique))
       index->predecessor = std::move(index->definition);
@@ -174,7 +174,7 @@ class IndexGrant {
       return refuse("ERR Cairn does not support SCOPE GLOBAL in a keyspace with the sharding whole");
     for (const auto& [id, other] : directory_.keyspaces()) {
       for (const PrefixRule& rule : other.rules) {
-        if (rule.from != keyspace_ || !overlaps(wanted, rule.prefix)) continue;
+        if (rule.from != keyspace_ || !index_overlaps_prefix(wanted, rule.prefix)) continue;
         return refuse(
             fmt::format("ERR a rule gives the keys with the prefix {} to keyspace {}: choose a PREFIX without them, or "
                         "SELECT {} and make the index there",
@@ -213,13 +213,13 @@ Result<DirectoryChange> plan_index_request(const Request& request, const Directo
   return request.kind == Request::Kind::kDropIndex ? grant.drop() : grant.tell();
 }
 
-Result<void> drop_options_above_level(search::Definition& index, uint32_t level) {
+Result<void> drop_or_reject_newer_options(search::Definition& index, uint32_t level) {
   if (level >= kIndexOptionsLevel) return {};
-  if (level < kDocumentIndexesLevel && index.needs_documents_level())
+  if (level < kDocumentIndexesLevel && index.needs_documents_feature_level())
     return Error{ErrorCode::kInvalidArgument,
                  needs_level("an index with JSON, vectors or a filter", kDocumentIndexesLevel)};
-  index.forget_inert_options();
-  if (!index.needs_options_level()) return {};
+  index.clear_inert_options();
+  if (!index.needs_options_feature_level()) return {};
   return Error{ErrorCode::kInvalidArgument,
                needs_level("an indexed path that compares several values", kIndexOptionsLevel)};
 }
@@ -233,7 +233,7 @@ Request make_index_change_request(KeyspaceId keyspace, search::Words words) {
 const search::Definition* index_conflicting_with_prefix(const Directory& directory, KeyspaceId keyspace,
                                                         std::string_view prefix) {
   for (const IndexRecord::Index& index : directory.indexes(keyspace).record.indexes) {
-    if (overlaps(index.definition, prefix)) return &index.definition;
+    if (index_overlaps_prefix(index.definition, prefix)) return &index.definition;
   }
   return nullptr;
 }

@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-bool has_merged(const Directory& directory, RangeId range) {
+bool was_merged_into_new_range(const Directory& directory, RangeId range) {
   // The merged range has a new id, so the search begins with the highest.
   return std::ranges::any_of(std::views::reverse(directory.ranges()), [&](const auto& other) {
     return std::ranges::any_of(other.second.made_from, [&](const auto& parent) { return parent.first == range; });
@@ -25,24 +25,26 @@ void JobHistory::update_job_from_directory(Entry& entry, const Directory& direct
   const bool merges = job.kind == Job::Kind::kMerge;
   const sharding::RangeDescriptor* row = directory.find_range(job.range);
   if (row == nullptr) {
-    if (merges && has_merged(directory, job.range)) return job.end(Job::State::kDone);
-    return job.end(Job::State::kFailed, fmt::format("range {} was deleted", job.range.value));
+    if (merges && was_merged_into_new_range(directory, job.range)) return job.mark_ended(Job::State::kDone);
+    return job.mark_ended(Job::State::kFailed, fmt::format("range {} was deleted", job.range.value));
   }
   if (row->serial == job.serial && row->order.kind != sharding::RangeOrder::Kind::kNone) return;
   if (row->decision.text.ends_with(cancelled_job_suffix(entry.ids.back())))
-    return job.end(row->decision.by_operator ? Job::State::kCancelled : Job::State::kFailed, row->decision.text);
+    return job.mark_ended(row->decision.by_operator ? Job::State::kCancelled : Job::State::kFailed, row->decision.text);
   if (merges && row->order.merges() && row->order.other == entry.order.other) {
     job.serial = row->serial;
     entry.ids.push_back(job_id(row->id, row->serial));
     return;
   }
   if (merges) {
-    return job.end(Job::State::kFailed, fmt::format("range {} has changed meanwhile, so range {} did not merge with it",
-                                                    entry.order.other.value, job.range.value));
+    return job.mark_ended(Job::State::kFailed,
+                          fmt::format("range {} has changed meanwhile, so range {} did not merge with it",
+                                      entry.order.other.value, job.range.value));
   }
   const bool is_carried_out = job.kind == Job::Kind::kSplit ? directory.find_range(entry.order.other) != nullptr
                                                             : row->members == entry.order.members;
-  is_carried_out ? job.end(Job::State::kDone) : job.end(Job::State::kFailed, "it was overtaken: " + row->decision.text);
+  is_carried_out ? job.mark_ended(Job::State::kDone)
+                 : job.mark_ended(Job::State::kFailed, "it was overtaken: " + row->decision.text);
 }
 
 void JobHistory::observe(const Directory& directory) {
@@ -58,7 +60,7 @@ void JobHistory::observe(const Directory& directory) {
   for (const RangeId range : directory.with_orders()) {
     if (running_.contains(range)) continue;
     const sharding::RangeDescriptor& row = *directory.find_range(range);
-    running_[range] = {.job = job_of_order(row),
+    running_[range] = {.job = describe_range_change_job(row),
                        .ids = {job_id(range, row.serial)},
                        .number = ++orders_seen_,
                        .by_operator = row.decision.by_operator && !row.order.fences,
@@ -72,10 +74,11 @@ void JobHistory::track_cancelled_decommissions(const Directory& directory) {
   for (const auto& [id, record] : directory.nodes()) {
     if (record.leaves()) {
       if (!leaving_.insert(id).second) continue;
-      std::erase_if(ended_.back(), [name = decommission_id(id)](const Entry& entry) { return entry.job.id == name; });
+      std::erase_if(ended_.back(),
+                    [name = decommission_job_id(id)](const Entry& entry) { return entry.job.id == name; });
     } else if (leaving_.erase(id) != 0) {
-      Entry entry{.job = decommission_job(record), .ids = {decommission_id(id)}};
-      entry.job.end(Job::State::kCancelled, "an operator has resumed the node");
+      Entry entry{.job = describe_decommission_job(record), .ids = {decommission_job_id(id)}};
+      entry.job.mark_ended(Job::State::kCancelled, "an operator has resumed the node");
       record_ended(std::move(entry));
     }
   }
@@ -113,7 +116,7 @@ std::optional<Job> JobHistory::find(std::string_view id) const {
   return job;
 }
 
-std::vector<Job> JobHistory::ended() const {
+std::vector<Job> JobHistory::ended_jobs() const {
   std::vector<Job> jobs;
   for (const std::deque<Entry>& kept : ended_) {
     for (const Entry& entry : kept) jobs.push_back(entry.job);
@@ -122,7 +125,7 @@ std::vector<Job> JobHistory::ended() const {
 }
 
 // A warning may follow the description of the order, after a semicolon.
-std::optional<Job> JobHistory::find_by_effect(std::string_view effect, uint64_t after) const {
+std::optional<Job> JobHistory::find_by_description(std::string_view effect, uint64_t after) const {
   effect = effect.substr(0, effect.find(';'));
   const Entry* found = find_entry([&](const Entry& entry) {
     const std::string_view text = entry.job.text;

@@ -30,12 +30,12 @@ class JobHistory {
 
   // Also finds a merge by the id of any of its steps. The job then has that id, and the serial of its newest step.
   std::optional<Job> find(std::string_view id) const;
-  std::vector<Job> ended() const;
+  std::vector<Job> ended_jobs() const;
 
   uint64_t orders_seen() const { return orders_seen_; }
   // Finds the job that a grant with this description has started, among those that came after orders_seen() was
   // `after`.
-  std::optional<Job> find_by_effect(std::string_view effect, uint64_t after) const;
+  std::optional<Job> find_by_description(std::string_view effect, uint64_t after) const;
 
  private:
   struct Entry {

@@ -18,18 +18,18 @@ Job with_blocked_state(Job job) {
   return job;
 }
 
-Job decommission_progress(const NodeRecord& node, const PlannerFacts& facts) {
-  Job job = decommission_job(node);
+Job decommission_job_with_progress(const NodeRecord& node, const PlannerFacts& facts) {
+  Job job = describe_decommission_job(node);
   if (job.has_ended()) return job;
   const auto held = static_cast<uint64_t>(std::ranges::count_if(
       facts.directory->ranges(), [&](const auto& range) { return range.second.replica_on(node.id).value != 0; }));
   job.total = std::max(held, node.leaves_with);
   job.done = job.total - held;
-  job.blocked_by = blocking_reasons(node.id, facts);
+  job.blocked_by = decommission_blocking_reasons(node.id, facts);
   return with_blocked_state(std::move(job));
 }
 
-Job job_of_index(KeyspaceId keyspace, const IndexRecord::Index& index, const Directory& directory) {
+Job describe_index_build_job(KeyspaceId keyspace, const IndexRecord::Index& index, const Directory& directory) {
   const search::Definition& definition = index.definition;
   const std::string& name = directory.keyspace(keyspace).name;
   Job job{.id = fmt::format("index-{}-{}", serial_of(keyspace), definition.id),
@@ -44,7 +44,7 @@ Job job_of_index(KeyspaceId keyspace, const IndexRecord::Index& index, const Dir
   return with_blocked_state(std::move(job));
 }
 
-Job job_of_recovery(const PlannerFacts& facts) {
+Job describe_recovery_job(const PlannerFacts& facts) {
   Job job{.id = "recovery",
           .kind = Job::Kind::kRecovery,
           .text = "this node has abandoned others; the cluster continues when every survivor has done so"};
@@ -55,27 +55,28 @@ Job job_of_recovery(const PlannerFacts& facts) {
   return with_blocked_state(std::move(job));
 }
 
-Job job_of_ended_backup(const BackupCatalog::Ended& ended) {
+Job describe_ended_backup_job(const BackupCatalog::Ended& ended) {
   BackupJob described;
   described.serial = ended.serial;
   described.order = ended.order;
   Job job{.id = described.id(),
           .kind = Job::Kind::kBackup,
-          .text = ended.good ? ended.text : described.text(),
+          .text = ended.good ? ended.text : described.description(),
           .serial = ended.serial,
           .done = ended.bytes,
           .total = ended.bytes};
-  ended.good ? job.end(Job::State::kDone) : job.end(state_of_unfinished_backup(ended.text), ended.text);
+  ended.good ? job.mark_ended(Job::State::kDone)
+             : job.mark_ended(state_from_backup_failure_reason(ended.text), ended.text);
   return job;
 }
 
 }  // namespace
 
-Job::State state_of_unfinished_backup(std::string_view reason) {
+Job::State state_from_backup_failure_reason(std::string_view reason) {
   return reason.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed;
 }
 
-void Job::end(State result, std::string why) {
+void Job::mark_ended(State result, std::string why) {
   state = result;
   CAIRN_ASSERT(has_ended());
   reason = std::move(why);
@@ -83,7 +84,7 @@ void Job::end(State result, std::string why) {
   if (result == State::kDone) done = total;
 }
 
-Job job_of_order(const sharding::RangeDescriptor& row) {
+Job describe_range_change_job(const sharding::RangeDescriptor& row) {
   return {.id = job_id(row.id, row.serial),
           .kind = row.order.kind == sharding::RangeOrder::Kind::kSplit ? Job::Kind::kSplit
                   : row.order.other.value != 0                         ? Job::Kind::kMerge
@@ -94,9 +95,9 @@ Job job_of_order(const sharding::RangeDescriptor& row) {
           .serial = row.serial};
 }
 
-Job decommission_job(const NodeRecord& node) {
+Job describe_decommission_job(const NodeRecord& node) {
   const bool gone = node.membership == Membership::kGone;
-  return {.id = decommission_id(node.id),
+  return {.id = decommission_job_id(node.id),
           .kind = Job::Kind::kDecommission,
           .state = gone ? Job::State::kDone : Job::State::kRunning,
           .text = fmt::format("node {}{} {} the cluster", node.id.value,
@@ -121,47 +122,47 @@ std::string_view to_string(Job::State state) {
 
 std::string job_id(RangeId range, uint64_t serial) { return fmt::format("range-{}-{}", range.value, serial); }
 
-std::string decommission_id(NodeId node) { return fmt::format("decommission-{}", node.value); }
+std::string decommission_job_id(NodeId node) { return fmt::format("decommission-{}", node.value); }
 
 std::string cancelled_job_suffix(std::string_view job) { return fmt::format(" ({} is taken back)", job); }
 
-std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers) {
+std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool is_recovering) {
   const Directory& directory = *facts.directory;
   std::vector<Job> jobs;
-  if (recovers) jobs.push_back(job_of_recovery(facts));
+  if (is_recovering) jobs.push_back(describe_recovery_job(facts));
   for (const auto& [id, record] : directory.all_nodes()) {
-    if (record.leaves()) jobs.push_back(decommission_progress(record, facts));
+    if (record.leaves()) jobs.push_back(decommission_job_with_progress(record, facts));
   }
   for (const RangeId range : directory.with_orders()) {
     const sharding::RangeDescriptor& row = *directory.find_range(range);
-    Job job = job_of_order(row);
-    job.blocked_by = blocking_reasons(row, facts);
+    Job job = describe_range_change_job(row);
+    job.blocked_by = range_change_blocking_reasons(row, facts);
     jobs.push_back(with_blocked_state(std::move(job)));
   }
   for (const auto& [keyspace, known] : directory.all_indexes()) {
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.percent < IndexRecord::kBuilt || !index.failure.empty())
-        jobs.push_back(job_of_index(keyspace, index, directory));
+        jobs.push_back(describe_index_build_job(keyspace, index, directory));
     }
   }
   return jobs;
 }
 
-std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& given_up) {
+std::vector<Job> ended_jobs_in_directory(const Directory& directory, const std::set<NodeId>& given_up) {
   std::vector<Job> jobs;
   for (const auto& [keyspace, known] : directory.all_indexes()) {
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.percent < IndexRecord::kBuilt || !index.failure.empty()) continue;
-      jobs.emplace_back(job_of_index(keyspace, index, directory)).end(Job::State::kDone);
+      jobs.emplace_back(describe_index_build_job(keyspace, index, directory)).mark_ended(Job::State::kDone);
     }
   }
   if (!given_up.empty() && directory.cluster() && std::ranges::includes(directory.cluster()->given_up, given_up)) {
     jobs.push_back(
         {.id = "recovery", .kind = Job::Kind::kRecovery, .text = "the cluster continues without the lost nodes"});
-    jobs.back().end(Job::State::kDone);
+    jobs.back().mark_ended(Job::State::kDone);
   }
   const BackupCatalog catalog = BackupCatalog::of(directory);
-  for (const BackupCatalog::Ended& ended : catalog.ended) jobs.push_back(job_of_ended_backup(ended));
+  for (const BackupCatalog::Ended& ended : catalog.ended) jobs.push_back(describe_ended_backup_job(ended));
   return jobs;
 }
 

@@ -60,32 +60,32 @@ struct Job {
 
   bool counts_bytes() const { return is_snapshot() || kind == Kind::kBackup || kind == Kind::kScrub; }
   bool has_ended() const { return state >= State::kDone; }
-  void end(State result, std::string why = {});  // Requires: `result` is kDone, kFailed or kCancelled.
+  void mark_ended(State result, std::string why = {});  // Requires: `result` is kDone, kFailed or kCancelled.
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
 
 // Returns kCancelled or kFailed for a backup job that did not succeed, from the reason that the catalog has stored.
-Job::State state_of_unfinished_backup(std::string_view reason);
+Job::State state_from_backup_failure_reason(std::string_view reason);
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
 // The id of the job for the range's move, split or merge with this serial number.
 std::string job_id(RangeId range, uint64_t serial);
-std::string decommission_id(NodeId node);
+std::string decommission_job_id(NodeId node);
 // Returns the suffix for the description of a planned move that replaces, and so cancels, the given job.
 std::string cancelled_job_suffix(std::string_view job);
 
 // These describe a job that runs, without its progress and without what blocks it.
-Job job_of_order(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
-Job decommission_job(const NodeRecord& node);
+Job describe_range_change_job(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
+Job describe_decommission_job(const NodeRecord& node);
 
 // Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, and the indexes
 // that are being built.
-std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool recovers);
+std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool is_recovering);
 
 // Lists the other results that the directory holds: the last jobs on backups, the indexes that are built, and the
 // recovery, if this node has given up the nodes in `given_up` and the cluster has followed.
-std::vector<Job> ended_jobs(const Directory& directory, const std::set<NodeId>& given_up);
+std::vector<Job> ended_jobs_in_directory(const Directory& directory, const std::set<NodeId>& given_up);
 
 // The request to the leader of the system range that cancels a job. An error says why no request does.
 Result<Request> cancellation_request_for(const Job& job);

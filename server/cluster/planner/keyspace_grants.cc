@@ -25,11 +25,11 @@ constexpr size_t kFenceOrdersMax = 64;
 constexpr std::string_view kCursorsName = "cursors";
 
 template <class... Args>
-Error objection(fmt::format_string<Args...> format, Args&&... args) {
+Error keyspace_request_error(fmt::format_string<Args...> format, Args&&... args) {
   return {ErrorCode::kInvalidArgument, fmt::format(format, std::forward<Args>(args)...)};
 }
 
-uint32_t id_bits_of(Sharding sharding) {
+uint32_t keyspace_id_flag_for_sharding(Sharding sharding) {
   switch (sharding) {
     case Sharding::kHash: break;
     case Sharding::kWhole: return kWholeKeyspace;
@@ -39,12 +39,12 @@ uint32_t id_bits_of(Sharding sharding) {
   return 0;
 }
 
-Result<void> check_rebalancing(Sharding kind, std::optional<sharding::Rebalancing> policy) {
+Result<void> check_rebalancing_suits_sharding(Sharding kind, std::optional<sharding::Rebalancing> policy) {
   using sharding::Rebalancing;
   if (kind == Sharding::kWhole && policy.value_or(Rebalancing::kFixed) != Rebalancing::kFixed)
-    return objection("a keyspace with the sharding whole has one range");
+    return keyspace_request_error("a keyspace with the sharding whole has one range");
   if (kind == Sharding::kRange && policy == Rebalancing::kProportional)
-    return objection("the ring of proportional places slots, and an ordered keyspace has none");
+    return keyspace_request_error("the ring of proportional places slots, and an ordered keyspace has none");
   return {};
 }
 
@@ -110,16 +110,17 @@ class KeyspaceGrant {
         edits_(facts, true) {}
 
   Result<DirectoryChange> create() {
-    if (const auto mistake = check_name_and_sharding(wanted_)) return objection("{}", mistake->text);
-    if (directory_.keyspace_named(wanted_.name)) return objection("a keyspace {} exists already", wanted_.name);
+    if (const auto mistake = check_name_and_sharding(wanted_)) return keyspace_request_error("{}", mistake->text);
+    if (directory_.keyspace_named(wanted_.name))
+      return keyspace_request_error("a keyspace {} exists already", wanted_.name);
     if (directory_.keyspaces().size() > kKeyspacesMax)
-      return objection("a cluster has at most {} keyspaces", kKeyspacesMax);
+      return keyspace_request_error("a cluster has at most {} keyspaces", kKeyspacesMax);
     ClusterRecord& cluster = edits_.change.cluster.emplace(*directory_.cluster());
     CAIRN_TRY_VOID(choose_number(cluster));
     const bool compound = wanted_.sharding == Sharding::kCompound, ordered = wanted_.sharding == Sharding::kRange;
     const bool hash = compound || wanted_.sharding == Sharding::kHash;
     if (compound && directory_.level() < kCompoundShardingLevel)
-      return objection("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
+      return keyspace_request_error("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
     const consensus::Protocol protocol = wanted_.replication.protocol;
     // The initial number of ranges limits merges only if the user has chosen it.
     if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
@@ -129,9 +130,11 @@ class KeyspaceGrant {
     if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
       wanted_.replication_factor = std::max(cluster.replication_factor, static_cast<uint32_t>(count_sites(directory_)));
     }
-    if (cluster.last_keyspace + 1 >= kRetentionKeyspace) return objection("the cluster has used all ids of keyspaces");
+    if (cluster.last_keyspace + 1 >= kRetentionKeyspace)
+      return keyspace_request_error("the cluster has used all ids of keyspaces");
     const KeyspaceId id{++cluster.last_keyspace | static_cast<uint32_t>(protocol) * kProtocolUnit |
-                        (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) | id_bits_of(wanted_.sharding)};
+                        (wanted_.retention_ms != 0 ? kRetentionKeyspace : 0) |
+                        keyspace_id_flag_for_sharding(wanted_.sharding)};
     KeyspaceRecord record = wanted_;
     record.rules.clear();
     CAIRN_TRY_VOID(apply_settings(id, record));
@@ -153,7 +156,7 @@ class KeyspaceGrant {
 
   Result<DirectoryChange> remove() {
     CAIRN_TRY(const KeyspaceId id, existing());
-    if (id == kCursorKeyspace) return objection("SCAN needs the keyspace {}", kCursorsName);
+    if (id == kCursorKeyspace) return keyspace_request_error("SCAN needs the keyspace {}", kCursorsName);
     edits_.change.cluster.emplace(*directory_.cluster());
     CAIRN_TRY_VOID(drop(id));
     uint64_t bytes = 0;
@@ -171,22 +174,24 @@ class KeyspaceGrant {
   }
 
   bool is_closed(KeyspaceId id) const {
-    return !fence_refusal(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
+    return !import_fence_error(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
   }
 
   // Requires: the pending change already contains the ClusterRecord.
   Result<void> drop(KeyspaceId id) {
-    if (const std::string why = feed_objection_to_deletion(directory_, id); !why.empty()) return objection("{}", why);
+    if (const std::string why = check_feeds_allow_deletion(directory_, id); !why.empty())
+      return keyspace_request_error("{}", why);
     if (is_closed(id))
-      return objection("it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
+      return keyspace_request_error(
+          "it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
     for (const auto& [other, record] : directory_.keyspaces()) {
       const auto inner = std::ranges::find(record.rules, id, &PrefixRule::from);
       if (inner != record.rules.end()) {
-        return objection("keyspace {} has its prefix {} from this one; delete that keyspace first", record.name,
-                         sharding::quoted(inner->prefix));
+        return keyspace_request_error("keyspace {} has its prefix {} from this one; delete that keyspace first",
+                                      record.name, sharding::quoted(inner->prefix));
       }
     }
-    if (edits_.change.cluster) edits_.change.cluster->last_range = edits_.new_id();
+    if (edits_.change.cluster) edits_.change.cluster->last_range = edits_.allocate_range_id();
     edits_.change.keyspaces[id] = std::nullopt;
     for (const auto& span : directory_.range_map().spans(id)) edits_.change.ranges[span.range] = std::nullopt;
     return {};
@@ -195,7 +200,7 @@ class KeyspaceGrant {
   Result<KeyspaceId> existing() const {
     const auto id = directory_.keyspace_named(wanted_.name);
     if (!id) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
-    if (is_default(*id)) return objection("the keyspace default has no prefix rules, and it stays");
+    if (is_default(*id)) return keyspace_request_error("the keyspace default has no prefix rules, and it stays");
     return *id;
   }
 
@@ -207,10 +212,11 @@ class KeyspaceGrant {
       const auto number = [](const auto& keyspace) { return keyspace.second.number; };
       while (std::ranges::count(directory_.keyspaces(), wanted_.number, number) != 0) ++wanted_.number;
     }
-    if (wanted_.number < lowest) return objection("the numbers below {} are the databases of default", lowest);
+    if (wanted_.number < lowest)
+      return keyspace_request_error("the numbers below {} are the databases of default", lowest);
     for (const auto& [id, record] : directory_.keyspaces()) {
       if (record.number != wanted_.number) continue;
-      if (restore_ == 0) return objection("keyspace {} has the number {}", record.name, record.number);
+      if (restore_ == 0) return keyspace_request_error("keyspace {} has the number {}", record.name, record.number);
       // The automatically created keyspace with this number is replaced in one atomic change. Otherwise a client could
       // create it again in between.
       CAIRN_TRY_VOID(drop(id));
@@ -222,7 +228,7 @@ class KeyspaceGrant {
 
   // Validates and applies the settings that can be changed after a keyspace is created.
   Result<void> apply_settings(KeyspaceId id, KeyspaceRecord& record) const {
-    CAIRN_TRY_VOID(check_rebalancing(record.sharding, wanted_.rebalancing));
+    CAIRN_TRY_VOID(check_rebalancing_suits_sharding(record.sharding, wanted_.rebalancing));
     record.strategy = wanted_.strategy;
     record.compression = wanted_.compression;
     record.rebalancing = wanted_.rebalancing;
@@ -230,32 +236,34 @@ class KeyspaceGrant {
     record.replication.gate = wanted_.replication.gate;
     record.replication.read_quorum = wanted_.replication.read_quorum;
     if (!consensus::is_convergent(id) && record.replication.write_quorum != wanted_.replication.write_quorum)
-      return objection("the write_quorum of a keyspace with one leader stays as it was created");
+      return keyspace_request_error("the write_quorum of a keyspace with one leader stays as it was created");
     record.replication.write_quorum = wanted_.replication.write_quorum;
-    if (const std::string why = replication_objection(record, directory_); !why.empty()) return objection("{}", why);
+    if (const std::string why = check_keyspace_replication(record, directory_); !why.empty())
+      return keyspace_request_error("{}", why);
     record.ranges_min = wanted_.ranges_min;
     const bool whole = record.sharding == Sharding::kWhole;
-    if (const std::string why = ranges_min_objection(record, whole, directory_.level()); !why.empty())
-      return objection("{}", why);
+    if (const std::string why = check_ranges_min_setting(record, whole, directory_.level()); !why.empty())
+      return keyspace_request_error("{}", why);
     record.leader_zones = wanted_.leader_zones;
-    if (const std::string why = leader_zones_objection(record, directory_.level()); !why.empty())
-      return objection("{}", why);
+    if (const std::string why = check_leader_zones_setting(record, directory_.level()); !why.empty())
+      return keyspace_request_error("{}", why);
     record.window_ms = wanted_.window_ms;
     record.retention_ms = wanted_.retention_ms;
-    if (const std::string why = retention_objection(record, has_retention(id), directory_.level()); !why.empty())
-      return objection("{}", why);
+    if (const std::string why = check_retention_setting(record, has_retention(id), directory_.level()); !why.empty())
+      return keyspace_request_error("{}", why);
     record.limit = wanted_.limit;
     if (id == kCursorKeyspace && record.limit != SizeLimit())
-      return objection("the keyspace {} holds no keys of clients", kCursorsName);
-    if (const std::string why = size_limit_objection(record, directory_.level()); !why.empty())
-      return objection("{}", why);
-    if (const std::string why = feed_objection_to_limit(directory_, id, record.limit); !why.empty())
-      return objection("{}", why);
+      return keyspace_request_error("the keyspace {} holds no keys of clients", kCursorsName);
+    if (const std::string why = check_size_limit_setting(record, directory_.level()); !why.empty())
+      return keyspace_request_error("{}", why);
+    if (const std::string why = check_feeds_allow_size_limit(directory_, id, record.limit); !why.empty())
+      return keyspace_request_error("{}", why);
     for (const PrefixRule& rule : wanted_.rules) {
       if (std::ranges::find(record.rules, rule.prefix, &PrefixRule::prefix) != record.rules.end()) continue;
       CAIRN_TRY(const KeyspaceId from, previous_owner_of(id, record, rule.prefix));
       if (is_closed(from))
-        return objection("the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
+        return keyspace_request_error(
+            "the keyspace that has these keys follows an import; `cairnd import --abort` ends that");
       record.rules.push_back({rule.prefix, from});
     }
     return {};
@@ -264,8 +272,8 @@ class KeyspaceGrant {
   // Returns the keyspace that has owned the keys with `prefix` so far. The prefix may extend an active rule of another
   // keyspace; any other overlap is an error.
   Result<KeyspaceId> previous_owner_of(KeyspaceId id, const KeyspaceRecord& own, const std::string& prefix) const {
-    CAIRN_TRY_VOID(check_prefix(prefix));
-    if (id == kCursorKeyspace) return objection("the keyspace {} holds no keys of clients", kCursorsName);
+    CAIRN_TRY_VOID(check_prefix_length(prefix));
+    if (id == kCursorKeyspace) return keyspace_request_error("the keyspace {} holds no keys of clients", kCursorsName);
     std::map<KeyspaceId, KeyspaceRecord> all = directory_.keyspaces();
     all[id] = own;
     KeyspaceId giver;
@@ -275,22 +283,23 @@ class KeyspaceGrant {
         ++count;
         const bool refines = prefix.starts_with(rule.prefix);
         if (rule.prefix.starts_with(prefix) || (refines && (other == id || !rule.active()))) {
-          return objection("the prefix {} overlaps with the prefix {} of keyspace {}", sharding::quoted(prefix),
-                           sharding::quoted(rule.prefix), record.name);
+          return keyspace_request_error("the prefix {} overlaps with the prefix {} of keyspace {}",
+                                        sharding::quoted(prefix), sharding::quoted(rule.prefix), record.name);
         }
         if (!refines || rule.prefix.size() < longest) continue;
         longest = rule.prefix.size();
         giver = other;
       }
     }
-    if (count >= kPrefixRulesMax) return objection("a cluster has at most {} prefix rules", kPrefixRulesMax);
+    if (count >= kPrefixRulesMax)
+      return keyspace_request_error("a cluster has at most {} prefix rules", kPrefixRulesMax);
     if (consensus::is_convergent(giver))
-      return objection("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
+      return keyspace_request_error("keyspace {} has no leader that could stop taking these keys", all.at(giver).name);
     if (const search::Definition* index = index_conflicting_with_prefix(directory_, giver, prefix))
-      return objection("the prefix {} would take keys from the index {}", sharding::quoted(prefix),
-                       sharding::quoted(index->name));
-    if (const std::string why = feed_objection_to_rule(directory_, giver, prefix); !why.empty())
-      return objection("{}", why);
+      return keyspace_request_error("the prefix {} would take keys from the index {}", sharding::quoted(prefix),
+                                    sharding::quoted(index->name));
+    if (const std::string why = check_feeds_allow_prefix_rule(directory_, giver, prefix); !why.empty())
+      return keyspace_request_error("{}", why);
     return giver;
   }
 
@@ -300,11 +309,11 @@ class KeyspaceGrant {
         record.replication_factor != 0 ? record.replication_factor : directory_.cluster()->replication_factor;
     const size_t wanted = std::min(asked, places.nodes());
     if (2 * places.reached() <= wanted)
-      return objection("only {} nodes answer, too few for {} replicas", places.reached(), wanted);
+      return keyspace_request_error("only {} nodes answer, too few for {} replicas", places.reached(), wanted);
     for (const auto& [first, last] : sharding::equal_slot_ranges(record.ranges)) {
       sharding::RangeDescriptor range =
-          is_ordered(id) ? sharding::make_ordered_range(edits_.new_id(), record.name, id, {})
-                         : sharding::make_slot_range(edits_.new_id(), record.name, id, first, last, {});
+          is_ordered(id) ? sharding::make_ordered_range(edits_.allocate_range_id(), record.name, id, {})
+                         : sharding::make_slot_range(edits_.allocate_range_id(), record.name, id, first, last, {});
       range.whole = record.sharding == Sharding::kWhole;
       range.number = record.number;
       if (!consensus::is_convergent(id)) range.accept_quorum = record.replication.write_quorum;
@@ -338,12 +347,13 @@ Result<void> check_keyspace_name(std::string_view name) {
   constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
   if (!name.empty() && name.size() <= kNameBytesMax && name.find_first_not_of(kLetters) == std::string_view::npos)
     return {};
-  return objection("the name of a keyspace has 1 to {} letters, digits, hyphens and underscores", kNameBytesMax);
+  return keyspace_request_error("the name of a keyspace has 1 to {} letters, digits, hyphens and underscores",
+                                kNameBytesMax);
 }
 
-Result<void> check_prefix(std::string_view prefix) {
+Result<void> check_prefix_length(std::string_view prefix) {
   if (prefix.empty() || prefix.size() > kPrefixBytesMax)
-    return objection("a prefix has 1 to {} bytes", kPrefixBytesMax);
+    return keyspace_request_error("a prefix has 1 to {} bytes", kPrefixBytesMax);
   return {};
 }
 
@@ -355,14 +365,14 @@ std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wan
   const bool has_slots = wanted.sharding == Sharding::kHash || wanted.sharding == Sharding::kCompound;
   if (const uint32_t most = has_slots ? kNewRangesMax : 1; wanted.ranges > most)
     return KeyspaceMistake{"ranges", fmt::format("it can begin with at most {} ranges", most)};
-  if (const Result<void> good = check_rebalancing(wanted.sharding, wanted.rebalancing); !good)
+  if (const Result<void> good = check_rebalancing_suits_sharding(wanted.sharding, wanted.rebalancing); !good)
     return KeyspaceMistake{"rebalancing", good.error().message};
   return std::nullopt;
 }
 
 Result<DirectoryChange> plan_keyspace_request(const Request& request, const PlannerFacts& facts) {
   auto wanted = KeyspaceRecord::decode(request.text);
-  if (!wanted) return objection("the leader of the system range cannot read this keyspace");
+  if (!wanted) return keyspace_request_error("the leader of the system range cannot read this keyspace");
   KeyspaceGrant grant(facts, std::move(*wanted), request.serial);
   if (request.kind == Request::Kind::kCreateKeyspace) return grant.create();
   return request.kind == Request::Kind::kChangeKeyspace ? grant.change() : grant.remove();
@@ -371,15 +381,15 @@ Result<DirectoryChange> plan_keyspace_request(const Request& request, const Plan
 Result<DirectoryChange> plan_size_limit_change(const Request& request, const Directory& directory) {
   const KeyspaceId id{static_cast<uint32_t>(request.slot)};
   const auto wanted = SizeLimitChange::decode(request.text);
-  if (!wanted) return objection("the leader of the system range cannot read this size limit");
+  if (!wanted) return keyspace_request_error("the leader of the system range cannot read this size limit");
   if (!directory.keyspaces().contains(id) || id == kCursorKeyspace)
     return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   KeyspaceRecord record = directory.keyspace(id);
   record.limit = wanted->applied_to(record.limit);
-  if (const std::string why = size_limit_objection(record, directory.level()); !why.empty())
-    return objection("{}", why);
-  if (const std::string why = feed_objection_to_limit(directory, id, record.limit); !why.empty())
-    return objection("{}", why);
+  if (const std::string why = check_size_limit_setting(record, directory.level()); !why.empty())
+    return keyspace_request_error("{}", why);
+  if (const std::string why = check_feeds_allow_size_limit(directory, id, record.limit); !why.empty())
+    return keyspace_request_error("{}", why);
   DirectoryChange change;
   change.events = {fmt::format("keyspace {} has maxmemory {} and the policy {}",
                                is_default(id) ? "default" : record.name, record.limit.max_bytes,
@@ -391,7 +401,7 @@ Result<DirectoryChange> plan_size_limit_change(const Request& request, const Dir
 Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kVacanciesLevel)
-    return objection("the number {} gets no keyspace automatically", number);
+    return keyspace_request_error("the number {} gets no keyspace automatically", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;
     DirectoryChange nothing;
@@ -425,7 +435,7 @@ void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeO
   }
 }
 
-bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace) {
+bool are_rules_applied_to_all_ranges(const Directory& directory, KeyspaceId keyspace) {
   const std::vector<std::string> wanted = fenced_prefixes_by_keyspace(directory)[keyspace];
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
@@ -436,7 +446,8 @@ bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace) {
 std::optional<std::pair<KeyspaceId, PrefixRule>> next_prefix_rule_to_check(const Directory& directory) {
   for (const auto& [id, record] : directory.keyspaces()) {
     for (const PrefixRule& rule : record.rules) {
-      if (rule.state == PrefixRule::State::kAsked || (!rule.active() && ranges_enforce_rules(directory, rule.from)))
+      if (rule.state == PrefixRule::State::kAsked ||
+          (!rule.active() && are_rules_applied_to_all_ranges(directory, rule.from)))
         return std::pair(id, rule);
     }
   }
@@ -444,14 +455,14 @@ std::optional<std::pair<KeyspaceId, PrefixRule>> next_prefix_rule_to_check(const
 }
 
 DirectoryChange advance_or_drop_prefix_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule,
-                                            bool found) {
+                                            bool has_existing_key) {
   KeyspaceRecord record = directory.keyspace(keyspace);
   const auto known = std::ranges::find(record.rules, rule);
   if (known == record.rules.end()) return {};
   DirectoryChange change;
   known->state = rule.state == PrefixRule::State::kAsked ? PrefixRule::State::kFenced : PrefixRule::State::kActive;
   const std::string prefix = sharding::quoted(rule.prefix);
-  if (found) {
+  if (has_existing_key) {
     record.rules.erase(known);
     change.events = {fmt::format("keyspace {} does not get the prefix {}: such a key exists", record.name, prefix)};
   } else if (known->active()) {

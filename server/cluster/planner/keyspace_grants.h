@@ -28,7 +28,7 @@ struct KeyspaceMistake {
 };
 // Checks the name and the sharding of a new keyspace, and the choices that depend on the sharding.
 std::optional<KeyspaceMistake> check_name_and_sharding(const KeyspaceRecord& wanted);
-Result<void> check_prefix(std::string_view prefix);  // Checks only the length.
+Result<void> check_prefix_length(std::string_view prefix);  // Checks only the length.
 
 // As plan_operator_request(), for the requests that name a keyspace.
 Result<DirectoryChange> plan_keyspace_request(const Request& request, const PlannerFacts& facts);
@@ -43,12 +43,12 @@ Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const Planne
 void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits);
 // Whether all ranges of the keyspace refuse exactly those key prefixes that rules send to other keyspaces, and
 // have its feed.
-bool ranges_enforce_rules(const Directory& directory, KeyspaceId keyspace);
+bool are_rules_applied_to_all_ranges(const Directory& directory, KeyspaceId keyspace);
 // A prefix rule that waits for a search for existing keys, with the keyspace that has the rule.
 std::optional<std::pair<KeyspaceId, PrefixRule>> next_prefix_rule_to_check(const Directory& directory);
-// Ends the search for a prefix rule. If a key was `found` in the old keyspace, the rule is dropped. Otherwise it gets
-// its next state.
+// Ends the search for a prefix rule. If a key was `has_existing_key` in the old keyspace, the rule is dropped.
+// Otherwise it gets its next state.
 DirectoryChange advance_or_drop_prefix_rule(const Directory& directory, KeyspaceId keyspace, const PrefixRule& rule,
-                                            bool found);
+                                            bool has_existing_key);
 
 }  // namespace cairn::server

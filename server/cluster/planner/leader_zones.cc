@@ -16,7 +16,7 @@ bool is_in_zone(const PlannerFacts& facts, NodeId node, std::string_view zone) {
   return record != facts.directory->nodes().end() && record->second.zone == zone;
 }
 
-HealthMessage unknown_zone_note(std::string_view keyspace, std::string_view zone) {
+HealthMessage unknown_leader_zone_message(std::string_view keyspace, std::string_view zone) {
   return {kUnmetName, false,
           fmt::format("keyspace {} wants leaders in the zone {}, which no node has", keyspace, sharding::quoted(zone)),
           fmt::format("Compare it with cluster.zone in `cairnd node list`. `cairnd keyspace set {} --leader-zones` "
@@ -48,7 +48,7 @@ std::optional<HealthMessage> unmet_leader_zone_message(const PlannerFacts& facts
   const std::string name = is_default(id) ? "default" : record.name;
   for (const std::string& zone : record.leader_zones) {
     const auto has_it = [&](const auto& node) { return node.second.zone == zone; };
-    if (std::ranges::none_of(directory.nodes(), has_it)) return unknown_zone_note(name, zone);
+    if (std::ranges::none_of(directory.nodes(), has_it)) return unknown_leader_zone_message(name, zone);
   }
   const std::string& zone = record.leader_zones.front();
   const auto spans = directory.range_map().spans(id);
@@ -70,7 +70,7 @@ std::optional<HealthMessage> unmet_leader_zone_message(const PlannerFacts& facts
 }
 }  // namespace
 
-std::vector<HealthMessage> leader_zone_notes(const PlannerFacts& facts) {
+std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts) {
   std::vector<HealthMessage> notes;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
     if (record.leader_zones.empty()) continue;

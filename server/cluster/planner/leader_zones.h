@@ -10,6 +10,6 @@ namespace cairn::server {
 struct PlannerFacts;
 
 // Returns at most one note for each keyspace.
-std::vector<HealthMessage> leader_zone_notes(const PlannerFacts& facts);
+std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts);
 
 }  // namespace cairn::server

@@ -13,7 +13,7 @@ void LoopRelief::enter_state(State state, uint64_t load) {
   rounds_ = sum_ = 0;
 }
 
-void LoopRelief::add(const Round& round) {
+void LoopRelief::update_state_from_load_sample(const Round& round) {
   if (state_ == State::kTries) {
     const bool has_harmed = round.load < load_ - load_ / kTolerableLossShare;
     return has_harmed ? enter_state(State::kKeeps, load_) : enter_state(State::kYields, round.load);

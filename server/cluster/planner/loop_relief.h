@@ -16,7 +16,7 @@ class LoopRelief {
     bool leads = false;     // The node leads one of these ranges.
   };
 
-  void add(const Round& round);
+  void update_state_from_load_sample(const Round& round);
   bool yields() const { return state_ == State::kTries || state_ == State::kYields; }
 
  private:

@@ -24,7 +24,7 @@ bool is_this_node_rejected_by_peers(const HealthView& view) {
          std::ranges::none_of(view.nodes, is_peer_reached);
 }
 
-std::string_view cause_of(Contact contact) {
+std::string_view describe_contact_failure(Contact contact) {
   switch (contact) {
     case Contact::kUnanswered: return ": heartbeats pass in one direction only";
     case Contact::kNoData: return ": heartbeats pass, but data does not";
@@ -34,10 +34,10 @@ std::string_view cause_of(Contact contact) {
 
 // Returns the locally observed cause of lost contact with `node`. If that is this node, any peer's cause is used.
 std::string_view observed_cause_of_disconnect(const HealthView& view, const HealthView::Node& node) {
-  if (node.id != view.self) return cause_of(node.contact);
-  const auto has_cause = [](const HealthView::Node& peer) { return !cause_of(peer.contact).empty(); };
+  if (node.id != view.self) return describe_contact_failure(node.contact);
+  const auto has_cause = [](const HealthView::Node& peer) { return !describe_contact_failure(peer.contact).empty(); };
   const auto peer = std::ranges::find_if(view.nodes, has_cause);
-  return peer == view.nodes.end() ? "" : cause_of(peer->contact);
+  return peer == view.nodes.end() ? "" : describe_contact_failure(peer->contact);
 }
 
 constexpr const char* kBrokenHint =
@@ -48,7 +48,7 @@ void add_handshake_rejection_messages(const HealthView& view, std::vector<Health
   if (is_this_node_rejected_by_peers(view)) {
     messages.push_back({"node_rejects",
                         false,
-                        fmt::format("the other nodes refuse the handshake of {}", view.name_of(view.self)),
+                        fmt::format("the other nodes refuse the handshake of {}", view.describe_node(view.self)),
                         kRejectedHint,
                         {view.self}});
     return;
@@ -58,49 +58,50 @@ void add_handshake_rejection_messages(const HealthView& view, std::vector<Health
     messages.push_back(
         {"node_rejects",
          false,
-         fmt::format("a process runs at the address of {}, but refuses the handshake", view.name_of(node.id)),
+         fmt::format("a process runs at the address of {}, but refuses the handshake", view.describe_node(node.id)),
          kRejectedHint,
          {node.id}});
   }
 }
 
-void add_faulty_node(const HealthView& view, const HealthView::Node& node, std::vector<HealthMessage>& messages) {
+void add_message_if_node_faulty(const HealthView& view, const HealthView::Node& node,
+                                std::vector<HealthMessage>& messages) {
   // Peers treat a node with a hung disk as unreachable. The message `disk_slow` covers that case.
   const bool hangs = node.report != nullptr && node.report->disk == DiskPace::kHung;
   if (node.ailment == Ailment::kSlow) {
-    messages.push_back(
-        {"node_slow",
-         false,
-         view.name_of(node.id) + " keeps answering late: it lacks CPU time, or its network is slow or loses packets",
-         "Check its CPU limit and its network. Other nodes lead its ranges until it is healthy.",
-         {node.id}});
+    messages.push_back({"node_slow",
+                        false,
+                        view.describe_node(node.id) +
+                            " keeps answering late: it lacks CPU time, or its network is slow or loses packets",
+                        "Check its CPU limit and its network. Other nodes lead its ranges until it is healthy.",
+                        {node.id}});
   } else if (node.keeps_restarting) {
     messages.push_back({"node_restarts",
                         false,
-                        view.name_of(node.id) + " keeps restarting",
+                        view.describe_node(node.id) + " keeps restarting",
                         "Its log says why it exits. Other nodes lead its ranges until it has run for some seconds.",
                         {node.id}});
   } else if (node.ailment == Ailment::kBroken && !hangs) {
     messages.push_back({"node_cut_off",
                         false,
-                        fmt::format("{} runs, but is cut off from most other nodes{}", view.name_of(node.id),
+                        fmt::format("{} runs, but is cut off from most other nodes{}", view.describe_node(node.id),
                                     observed_cause_of_disconnect(view, node)),
                         kBrokenHint,
                         {node.id}});
   }
 }
 
-void add_faulty_links(const HealthView& view, std::vector<HealthMessage>& messages) {
+void add_faulty_link_messages(const HealthView& view, std::vector<HealthMessage>& messages) {
   size_t told = 0;
   for (const auto& [link, ailment] : view.ill_links) {
     if (told++ == kLinksToldMax) break;
     const bool slow = ailment == Ailment::kSlow;
-    const HealthView::Node* other = link.first == view.self    ? view.find(link.second)
-                                    : link.second == view.self ? view.find(link.first)
+    const HealthView::Node* other = link.first == view.self    ? view.find_node(link.second)
+                                    : link.second == view.self ? view.find_node(link.first)
                                                                : nullptr;
-    std::string text = fmt::format("the link between {} and {} is {}{}", view.name_of(link.first),
-                                   view.name_of(link.second), slow ? "slow or loses packets" : "broken",
-                                   slow || other == nullptr ? "" : cause_of(other->contact));
+    std::string text = fmt::format("the link between {} and {} is {}{}", view.describe_node(link.first),
+                                   view.describe_node(link.second), slow ? "slow or loses packets" : "broken",
+                                   slow || other == nullptr ? "" : describe_contact_failure(other->contact));
     if (told == kLinksToldMax && view.ill_links.size() > told)
       text += fmt::format("; {} more links are faulty", view.ill_links.size() - told);
     messages.push_back({slow ? "link_slow" : "link_broken",
@@ -122,18 +123,18 @@ bool knows_most_link_reports(const HealthView& view) {
   const auto members = std::ranges::count(view.nodes, false, &HealthView::Node::given_up);
   const auto well =
       std::ranges::count_if(view.nodes, [](const HealthView::Node& node) { return is_healthy_node(&node); });
-  return view.briefed && is_healthy_node(view.find(view.self)) && 2 * well > members;
+  return view.briefed && is_healthy_node(view.find_node(view.self)) && 2 * well > members;
 }
 
 // A node that is at one end of several blocked connections is blamed alone. A node without an overview may know only
 // one of them, and would blame its healthy end too.
-void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>& messages) {
+void add_blocked_connection_messages(const HealthView& view, std::vector<HealthMessage>& messages) {
   if (!knows_most_link_reports(view)) return;
   std::set<NetworkDiagnosis::Link> links;
   std::map<NodeId, size_t> ends;
   for (const HealthView::Node& node : view.nodes) {
     for (const NodeId peer : node.bypasses) {
-      if (!is_healthy_node(&node) || !is_healthy_node(view.find(peer)) ||
+      if (!is_healthy_node(&node) || !is_healthy_node(view.find_node(peer)) ||
           !links.insert(NetworkDiagnosis::link(node.id, peer)).second)
         continue;
       ++ends[node.id];
@@ -150,11 +151,11 @@ void add_blocked_connections(const HealthView& view, std::vector<HealthMessage>&
   messages.push_back({"connection_blocked", false,
                       fmt::format("connections for snapshots or large commands are blocked at {}: their frames share "
                                   "the connection of the small commands",
-                                  view.names_of(nodes)),
+                                  view.describe_nodes(nodes)),
                       kBrokenHint, nodes});
 }
 
-std::vector<NodeId> nodes_with(const HealthView& view, bool Outcomes::*outcome) {
+std::vector<NodeId> nodes_with_outcome_flag(const HealthView& view, bool Outcomes::*outcome) {
   std::vector<NodeId> nodes;
   for (const HealthView::Node& node : view.nodes) {
     if (node.outcomes.*outcome) nodes.push_back(node.id);
@@ -163,18 +164,18 @@ std::vector<NodeId> nodes_with(const HealthView& view, bool Outcomes::*outcome) 
 }
 }  // namespace
 
-std::vector<HealthMessage> network_messages(const HealthView& view) {
+std::vector<HealthMessage> network_health_messages(const HealthView& view) {
   std::vector<HealthMessage> messages;
   add_handshake_rejection_messages(view, messages);
-  for (const HealthView::Node& node : view.nodes) add_faulty_node(view, node, messages);
-  add_faulty_links(view, messages);
-  add_blocked_connections(view, messages);
+  for (const HealthView::Node& node : view.nodes) add_message_if_node_faulty(view, node, messages);
+  add_faulty_link_messages(view, messages);
+  add_blocked_connection_messages(view, messages);
   return messages;
 }
 
 bool network_fault_explains_silence(const HealthView& view, const HealthView::Node& node) {
   if (rejects_our_connections(node) || node.ailment != Ailment::kNone) return true;
-  const HealthView::Node* self = view.find(view.self);
+  const HealthView::Node* self = view.find_node(view.self);
   if (self == nullptr || self->ailment == Ailment::kNone) return false;
   // A slow node that has long reached nobody cannot tell whether the others still run.
   return self->ailment != Ailment::kSlow || std::ranges::any_of(view.nodes, [&](const HealthView::Node& peer) {
@@ -182,7 +183,7 @@ bool network_fault_explains_silence(const HealthView& view, const HealthView::No
          });
 }
 
-std::vector<HealthMessage> probation_notes(const HealthView& view) {
+std::vector<HealthMessage> node_probation_messages(const HealthView& view) {
   std::vector<NodeId> nodes;
   for (const HealthView::Node& node : view.nodes) {
     const auto ends_here = [&](const auto& link) {
@@ -193,25 +194,26 @@ std::vector<HealthMessage> probation_notes(const HealthView& view) {
       nodes.push_back(node.id);
   }
   if (nodes.empty()) return {};
-  return {
-      {"on_probation", false,
-       fmt::format("other nodes lead the ranges of {}, after faulty links or repeated absences", view.names_of(nodes)),
-       "This ends automatically within eleven minutes. If it keeps coming back, check that node's log and network.",
-       nodes}};
+  return {{"on_probation", false,
+           fmt::format("other nodes lead the ranges of {}, after faulty links or repeated absences",
+                       view.describe_nodes(nodes)),
+           "This ends automatically within eleven minutes. If it keeps coming back, check that node's log and network.",
+           nodes}};
 }
 
 std::vector<HealthMessage> command_failure_and_stall_messages(const HealthView& view) {
   std::vector<HealthMessage> messages;
-  if (const auto nodes = nodes_with(view, &Outcomes::commands_fail); !nodes.empty()) {
+  if (const auto nodes = nodes_with_outcome_flag(view, &Outcomes::commands_fail); !nodes.empty()) {
     messages.push_back({"commands_fail", false,
                         fmt::format("clients of {} have had CLUSTERDOWN, INDETERMINATE or MISCONF in the last seconds",
-                                    view.names_of(nodes)),
+                                    view.describe_nodes(nodes)),
                         "The other messages say why. If there is none, the errors of the clients do."});
   }
-  if (const auto nodes = nodes_with(view, &Outcomes::commits_stall); !nodes.empty()) {
+  if (const auto nodes = nodes_with_outcome_flag(view, &Outcomes::commits_stall); !nodes.empty()) {
     messages.push_back(
         {"range_stuck", false,
-         fmt::format("a range that is led by {} has committed none of its writes for seconds", view.names_of(nodes)),
+         fmt::format("a range that is led by {} has committed none of its writes for seconds",
+                     view.describe_nodes(nodes)),
          "The other messages say why. `cairnd range list` shows how far its replicas lag. If that node's INFO counts "
          "long_scripts, one of them may hold the writes, and SCRIPT KILL ends it."});
   }

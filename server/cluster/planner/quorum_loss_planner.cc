@@ -22,13 +22,14 @@ constexpr Duration kElectionsAwaited = 30 * kSecond;
 // avoid reusing one.
 constexpr uint64_t kIdsSkipped = 1000;
 
-std::vector<NodeId> without(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
+std::vector<NodeId> without_lost_nodes(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
   std::erase_if(nodes, [&](NodeId node) { return lost.contains(node); });
   return nodes;
 }
 
-bool keeps_quorums(const std::vector<NodeId>& voters, const std::set<NodeId>& lost, uint32_t accept_quorum = 0) {
-  return consensus::can_elect_and_accept(without(voters, lost).size(), voters.size(), accept_quorum);
+bool has_quorums_without_lost_nodes(const std::vector<NodeId>& voters, const std::set<NodeId>& lost,
+                                    uint32_t accept_quorum = 0) {
+  return consensus::can_elect_and_accept(without_lost_nodes(voters, lost).size(), voters.size(), accept_quorum);
 }
 
 // Whether the node has joined but has no replica yet, not even of the system range. Such a node cannot learn of a
@@ -39,11 +40,12 @@ bool has_no_replica_yet(NodeId node, const PlannerFacts& facts) {
                               [&](const auto& range) { return range.second.replica_on(node).value != 0; });
 }
 
-// Whether the surviving replicas' view of a range (`shape`) differs from its stored descriptor in a way that no
-// ordinary order could reconcile.
-bool contradicts_stored_descriptor(const RangeDescriptor& shape, const RangeDescriptor* row) {
-  if (row == nullptr || row->generation != shape.generation || row->serial < shape.serial) return true;
-  return std::ranges::any_of(shape.members,
+// Whether the surviving replicas' view of a range (`survivor_descriptor`) differs from its stored descriptor in a way
+// that no ordinary order could reconcile.
+bool contradicts_stored_descriptor(const RangeDescriptor& survivor_descriptor, const RangeDescriptor* row) {
+  if (row == nullptr || row->generation != survivor_descriptor.generation || row->serial < survivor_descriptor.serial)
+    return true;
+  return std::ranges::any_of(survivor_descriptor.members,
                              [&](const auto& member) { return row->replica_on(member.first) != member.second; });
 }
 
@@ -72,7 +74,7 @@ class Rebuild {
 
  private:
   void look_at_replicas(ClusterRecord& cluster) {
-    cluster.last_range = edits_.new_id();
+    cluster.last_range = edits_.allocate_range_id();
     for (const auto& [node, replicas] : held_) {
       for (const auto& [state, shape] : replicas) {
         cluster.last_range = std::max({cluster.last_range, shape.id, shape.order.other});
@@ -123,9 +125,9 @@ class Rebuild {
     shape.serial += kIdsSkipped;
     shape.last_replica.value += kIdsSkipped;
     shape.order.fences = false;
-    const std::vector<NodeId> nodes = without(sharding::nodes_of(shape.members), *facts_.given_up);
+    const std::vector<NodeId> nodes = without_lost_nodes(sharding::nodes_of(shape.members), *facts_.given_up);
     shape.preferred = nodes.front();
-    edits_.move(shape, nodes, "its row did not match its surviving replicas");
+    edits_.plan_replica_move(shape, nodes, "its row did not match its surviving replicas");
   }
 
   void fill(RangeDescriptor gap, ClusterRecord& cluster) {
@@ -147,7 +149,7 @@ class Rebuild {
   void cancel_orphaned_merges() {
     for (const auto& [id, row] : backed_) {
       if (row.order.merges() && !edits_.change.ranges.contains(id))
-        edits_.move(row, sharding::nodes_of(row.members), "nodes were given up");
+        edits_.plan_replica_move(row, sharding::nodes_of(row.members), "nodes were given up");
     }
   }
 
@@ -193,7 +195,7 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
   return replicas;
 }
 
-Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
+Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   const auto refusal = [](std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; };
   const Directory& directory = *facts.directory;
   if (facts.group0 == nullptr) return refusal("this node has not read the rows of the system range yet");
@@ -219,17 +221,19 @@ Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts) {
   }
   std::vector<NodeId> voters;
   for (const consensus::Member& voter : facts.group0->configuration.voters) voters.push_back(voter.node);
-  if (without(voters, lost).empty()) return refusal("no voter of the system range has survived; restore a backup");
-  if (!keeps_quorums(voters, lost)) found.ranges.push_back({kSystemRange, without(voters, lost), "system", {}});
+  if (without_lost_nodes(voters, lost).empty())
+    return refusal("no voter of the system range has survived; restore a backup");
+  if (!has_quorums_without_lost_nodes(voters, lost))
+    found.ranges.push_back({kSystemRange, without_lost_nodes(voters, lost), "system", {}});
   for (const auto& [id, row] : directory.ranges()) {
     voters = sharding::nodes_of(row.members);
-    if (!keeps_quorums(voters, lost, row.accept_quorum))
-      found.ranges.push_back({id, without(voters, lost), row.keyspace, sharding::bounds_text(row)});
+    if (!has_quorums_without_lost_nodes(voters, lost, row.accept_quorum))
+      found.ranges.push_back({id, without_lost_nodes(voters, lost), row.keyspace, sharding::bounds_text(row)});
   }
   return found;
 }
 
-bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& directory) {
+bool has_unrecorded_lost_nodes(const std::set<NodeId>& given_up, const Directory& directory) {
   return directory.cluster() && !std::ranges::includes(directory.cluster()->given_up, given_up);
 }
 
@@ -258,16 +262,19 @@ DirectoryChange QuorumLossPlanner::plan_recovery_step(const PlannerFacts& facts)
   return Rebuild(facts, held).run();
 }
 
-void plan_removal_of_lost_nodes(const Directory& directory, RangeChangeOrders& edits) {
+void plan_shrinking_quorumless_ranges(const Directory& directory, RangeChangeOrders& edits) {
   const std::set<NodeId>& lost = directory.cluster()->given_up;
   if (std::ranges::none_of(lost, [&](NodeId id) { return directory.nodes().contains(id); })) return;
   for (const auto& [id, row] : directory.ranges()) {
     const bool moves = row.order.kind == sharding::RangeOrder::Kind::kMove;
     if (directory.with_orders().contains(id) && !moves) continue;
-    if (keeps_quorums(sharding::nodes_of(moves ? row.order.members : row.members), lost, row.accept_quorum)) continue;
+    if (has_quorums_without_lost_nodes(sharding::nodes_of(moves ? row.order.members : row.members), lost,
+                                       row.accept_quorum))
+      continue;
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     std::ranges::copy(sharding::nodes_of(row.joining), std::back_inserter(nodes));
-    if (nodes = without(nodes, lost); !nodes.empty()) edits.move(row, nodes, "the others were abandoned");
+    if (nodes = without_lost_nodes(nodes, lost); !nodes.empty())
+      edits.plan_replica_move(row, nodes, "the others were abandoned");
   }
 }
 

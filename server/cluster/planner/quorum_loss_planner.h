@@ -43,17 +43,17 @@ struct Losses {
   std::vector<NodeId> other_nodes;  // The same nodes, in the same order.
 };
 // Works out what declaring these nodes lost permanently would cost. An error says why that is not allowed.
-Result<Losses> losses(const std::set<NodeId>& lost, const PlannerFacts& facts);
+Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const PlannerFacts& facts);
 
 // `given_up` are the nodes that the operator has declared lost permanently. Returns true if the cluster's metadata does
 // not record all of them as lost yet.
-bool recovery_is_due(const std::set<NodeId>& given_up, const Directory& directory);
+bool has_unrecorded_lost_nodes(const std::set<NodeId>& given_up, const Directory& directory);
 
 class QuorumLossPlanner {
  public:
   void told(NodeId node, std::vector<SurvivingReplica> replicas) { held_[node] = std::move(replicas); }
   // Rebuilds the rows of the ranges from what the survivors hold. An empty change means that it still waits for
-  // survivors, or for their elections. Requires: recovery_is_due().
+  // survivors, or for their elections. Requires: has_unrecorded_lost_nodes().
   DirectoryChange plan_recovery_step(const PlannerFacts& facts);
 
  private:
@@ -64,6 +64,6 @@ class QuorumLossPlanner {
 };
 
 // Plans moves for the ranges that have lost their majority, so that the lost nodes are no longer their members.
-void plan_removal_of_lost_nodes(const Directory& directory, RangeChangeOrders& edits);
+void plan_shrinking_quorumless_ranges(const Directory& directory, RangeChangeOrders& edits);
 
 }  // namespace cairn::server

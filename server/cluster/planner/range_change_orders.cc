@@ -12,7 +12,7 @@ namespace cairn::server {
 using sharding::nodes_of;
 using sharding::RangeDescriptor;
 
-std::string nodes_text(const std::vector<NodeId>& nodes) {
+std::string comma_separated_node_ids(const std::vector<NodeId>& nodes) {
   std::string text;
   for (const NodeId node : nodes) text += fmt::format("{}{}", text.empty() ? "" : ", ", node.value);
   return text;
@@ -24,7 +24,7 @@ sharding::Decision RangeChangeOrders::record_decision(std::string what, const st
 }
 
 // A merged range gets a higher id than the two that it replaces, so their ids are not reused.
-RangeId RangeChangeOrders::new_id() {
+RangeId RangeChangeOrders::allocate_range_id() {
   const Directory& directory = *facts_.directory;
   last_id_ = std::max({last_id_, directory.ranges().rbegin()->first, directory.cluster()->last_range});
   for (const RangeId range : directory.with_orders())
@@ -32,9 +32,11 @@ RangeId RangeChangeOrders::new_id() {
   return last_id_ = last_id_.next();
 }
 
-void RangeChangeOrders::move(const RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why) {
+void RangeChangeOrders::plan_replica_move(const RangeDescriptor& row, const std::vector<NodeId>& nodes,
+                                          const std::string& why) {
   RangeDescriptor next = sharding::order_move(row, nodes);
-  const std::string before = nodes_text(nodes_of(row.members)), after = nodes_text(nodes_of(next.order.members));
+  const std::string before = comma_separated_node_ids(nodes_of(row.members)),
+                    after = comma_separated_node_ids(nodes_of(next.order.members));
   const Directory& directory = *facts_.directory;
   const bool replaces = directory.with_orders().contains(row.id);
   next.decision = record_decision(
@@ -44,9 +46,9 @@ void RangeChangeOrders::move(const RangeDescriptor& row, const std::vector<NodeI
   put(std::move(next));
 }
 
-void RangeChangeOrders::split(const RangeDescriptor& row, uint32_t slot, const std::string& key,
-                              const std::string& why) {
-  RangeDescriptor next = sharding::order_split(row, slot, new_id(), key);
+void RangeChangeOrders::plan_split(const RangeDescriptor& row, uint32_t slot, const std::string& key,
+                                   const std::string& why) {
+  RangeDescriptor next = sharding::order_split(row, slot, allocate_range_id(), key);
   next.decision =
       record_decision(fmt::format("range {} gives {} to the new range {}", row.id.value,
                                   sharding::bounds_text(sharding::after_split(next).second), next.order.other.value),
@@ -71,18 +73,19 @@ void RangeChangeOrders::order_keyspace_rules_update(const RangeDescriptor& row,
   put(std::move(next));
 }
 
-void RangeChangeOrders::merge(const RangeDescriptor& left, const RangeDescriptor& right, const std::string& why) {
+void RangeChangeOrders::plan_merge(const RangeDescriptor& left, const RangeDescriptor& right, const std::string& why) {
   const std::vector<NodeId> nodes = nodes_of(left.members);
   RangeDescriptor decided = right;
   decided.decision = record_decision(
-      fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, nodes_text(nodes)), why);
-  if (nodes_of(right.members) == nodes) return advance_merge(left, decided);
+      fmt::format("ranges {} and {} merge on nodes {}", left.id.value, right.id.value, comma_separated_node_ids(nodes)),
+      why);
+  if (nodes_of(right.members) == nodes) return plan_merge_prepare_or_freeze(left, decided);
   decided = sharding::order_move(std::move(decided), nodes);
   decided.order.other = left.id;
   put(std::move(decided));
 }
 
-void RangeChangeOrders::advance_merge(const RangeDescriptor& left, const RangeDescriptor& right) {
+void RangeChangeOrders::plan_merge_prepare_or_freeze(const RangeDescriptor& left, const RangeDescriptor& right) {
   const bool freezes =
       left.order.kind == sharding::RangeOrder::Kind::kPrepareMerge || facts_.directory->level() < kPreparedMergesLevel;
   const auto order = freezes ? &sharding::order_freeze : &sharding::order_prepare_merge;

@@ -12,20 +12,22 @@ class RangeChangeOrders {
  public:
   RangeChangeOrders(const PlannerFacts& facts, bool by_operator) : facts_(facts), by_operator_(by_operator) {}
 
-  // In all functions `why` may be empty. Requires: no change is planned for the ranges yet; only move() may replace
-  // one.
-  void move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes, const std::string& why);
-  void split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
+  // In all functions `why` may be empty. Requires: no change is planned for the ranges yet; only plan_replica_move()
+  // may replace one.
+  void plan_replica_move(const sharding::RangeDescriptor& row, const std::vector<NodeId>& nodes,
+                         const std::string& why);
+  void plan_split(const sharding::RangeDescriptor& row, uint32_t slot, const std::string& key, const std::string& why);
   void order_keyspace_rules_update(const sharding::RangeDescriptor& row, const std::vector<std::string>& prefixes);
   // Orders a merge. If the right range is on other nodes, it first moves to those of the left one.
-  void merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right, const std::string& why);
+  void plan_merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right,
+                  const std::string& why);
   void set_preferred_leader(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
 
   // Gives two neighbours on the same nodes the next order of their merge: first to prepare while they serve, and then
   // to freeze. Below kPreparedMergesLevel they freeze at once. Both keep the reason that is recorded for `right`.
-  void advance_merge(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
+  void plan_merge_prepare_or_freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
   void put(sharding::RangeDescriptor row) { change.ranges[row.id] = std::move(row); }
-  RangeId new_id();  // Returns a range id that was never used before.
+  RangeId allocate_range_id();  // Returns a range id that was never used before.
 
   DirectoryChange change;
 
@@ -37,6 +39,6 @@ class RangeChangeOrders {
   RangeId last_id_;
 };
 
-std::string nodes_text(const std::vector<NodeId>& nodes);  // Lists the ids, as in "1, 2, 4".
+std::string comma_separated_node_ids(const std::vector<NodeId>& nodes);  // Lists the ids, as in "1, 2, 4".
 
 }  // namespace cairn::server

@@ -33,7 +33,7 @@ constexpr Duration kPlanAtLeastEvery = 5 * kSecond;
 // Both planning intervals grow in proportion to the number of ranges divided by this.
 constexpr size_t kRangesAPause = 500;
 
-std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) {
+std::vector<sharding::NodeCondition> node_states_for_placement(const PlannerFacts& facts) {
   std::vector<sharding::NodeCondition> nodes;
   for (const auto& [id, record] : facts.directory->nodes()) {
     const PlannedNode& node = facts.node(id);
@@ -51,8 +51,8 @@ std::vector<sharding::NodeCondition> node_conditions(const PlannerFacts& facts) 
 
 // Keeps the nodes of a wholly unreachable site from counting as dead. The site may only be partitioned and still accept
 // writes, so its replicas must not be replaced.
-std::vector<sharding::NodeCondition> keep_partitioned_sites(std::vector<sharding::NodeCondition> nodes,
-                                                            const PlannerFacts& facts) {
+std::vector<sharding::NodeCondition> treat_partitioned_sites_as_up(std::vector<sharding::NodeCondition> nodes,
+                                                                   const PlannerFacts& facts) {
   for (sharding::NodeCondition& node : nodes) {
     const auto speaks_for_it = [&](const auto& other) { return other.zone == node.zone && facts.reaches(other.id); };
     if (node.role == NodeRole::kDead && !facts.directory->nodes().at(node.id).leaves() &&
@@ -64,9 +64,9 @@ std::vector<sharding::NodeCondition> keep_partitioned_sites(std::vector<sharding
 
 // The placement planner works with hash slots. So a range of an ordered keyspace is given two artificial slots, or one
 // if it cannot split.
-void assign_artificial_slots(sharding::RangeCondition& range, size_t place, bool splits) {
-  range.first_slot = static_cast<uint32_t>(2 * place);
-  range.last_slot = range.first_slot + (splits ? 1 : 0);
+void assign_artificial_slots(sharding::RangeCondition& range, size_t range_index, bool can_split) {
+  range.first_slot = static_cast<uint32_t>(2 * range_index);
+  range.last_slot = range.first_slot + (can_split ? 1 : 0);
   if (range.hot_split != 0) range.hot_split = range.last_slot;
 }
 
@@ -113,7 +113,7 @@ void append_keyspace_range_conditions(const PlannerFacts& facts, KeyspaceId keys
 
 // Groups the ranges for planning. Single-range keyspaces with the same replication factor form one group, so that they
 // are spread over the nodes.
-std::map<KeyspaceId, std::vector<sharding::RangeCondition>> range_conditions(const PlannerFacts& facts) {
+std::map<KeyspaceId, std::vector<sharding::RangeCondition>> group_ranges_for_placement(const PlannerFacts& facts) {
   std::map<KeyspaceId, std::vector<sharding::RangeCondition>> plans;
   std::map<uint32_t, KeyspaceId> first_whole;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
@@ -145,7 +145,7 @@ sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId k
 }
 
 // An import or a restore is about to make its keyspace large, so its own commands are no reason for a merge.
-std::optional<sharding::Traffic> planned_traffic(const PlannerFacts& facts, KeyspaceId keyspace) {
+std::optional<sharding::Traffic> traffic_pattern_for_planning(const PlannerFacts& facts, KeyspaceId keyspace) {
   const std::optional<WorkloadHistory::Verdict> verdict = facts.traffic_of(keyspace);
   if (!verdict) return std::nullopt;
   sharding::Traffic traffic = verdict->traffic;
@@ -170,7 +170,7 @@ bool holds_replicas(const Directory& directory, NodeId node) {
                              [&](const auto& range) { return range.second.replica_on(node).value != 0; });
 }
 
-void plan_node_record_updates(const PlannerFacts& facts, DirectoryChange& change) {
+void plan_node_exit_or_location_update(const PlannerFacts& facts, DirectoryChange& change) {
   for (auto [id, record] : facts.directory->nodes()) {
     const PlannedNode& node = facts.node(id);
     if (record.leaves() && !facts.group0->configuration.is_voter(id) && !holds_replicas(*facts.directory, id)) {
@@ -186,14 +186,16 @@ void plan_node_record_updates(const PlannerFacts& facts, DirectoryChange& change
   }
 }
 
-void issue_order(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
+void apply_placement_order(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
   const RangeDescriptor& row = *facts.directory->find_range(order.range);
   const bool by_key = is_ordered(row.keyspace_id);
   switch (order.kind) {
-    case sharding::Order::Kind::kMove: return edits.move(row, order.nodes, order.reason);
+    case sharding::Order::Kind::kMove: return edits.plan_replica_move(row, order.nodes, order.reason);
     case sharding::Order::Kind::kSplit:
-      return edits.split(row, by_key ? 0 : order.slot, by_key ? facts.ranges->at(row.id).middle : "", order.reason);
-    case sharding::Order::Kind::kMerge: return edits.merge(*facts.directory->find_range(order.left), row, order.reason);
+      return edits.plan_split(row, by_key ? 0 : order.slot, by_key ? facts.ranges->at(row.id).middle : "",
+                              order.reason);
+    case sharding::Order::Kind::kMerge:
+      return edits.plan_merge(*facts.directory->find_range(order.left), row, order.reason);
     case sharding::Order::Kind::kLead: return edits.set_preferred_leader(row, order.nodes.front(), order.reason);
   }
 }
@@ -204,21 +206,21 @@ bool only_one_uses_marked_versions(uint64_t counter, uint64_t other) {
 }
 }  // namespace
 
-RangeDirector::Progress& RangeDirector::progress_of(RangeId range, uint64_t serial) {
+RangeDirector::Progress& RangeDirector::get_or_reset_order_progress(RangeId range, uint64_t serial) {
   Progress& progress = progress_[range];
   if (progress.serial < serial) progress = {serial, kNever, {}};
   return progress;
 }
 
 void RangeDirector::record_order_completion(const Request& report) {
-  Progress& progress = progress_of(report.range, report.serial);
+  Progress& progress = get_or_reset_order_progress(report.range, report.serial);
   if (progress.serial == report.serial) progress.done[report.node] = report.position;
 }
 
 // Whether a move is complete. With consensus one report is enough. In an eventually consistent range each replica has
 // its own log, and reports separately that it has fetched the data.
 bool RangeDirector::is_move_complete(const PlannerFacts& facts, const RangeDescriptor& row) {
-  const auto& done = progress_of(row.id, row.serial).done;
+  const auto& done = get_or_reset_order_progress(row.id, row.serial).done;
   if (!consensus::is_convergent(row.keyspace_id)) return !done.empty();
   const auto excused = [&](const auto& member) {
     return done.contains(member.first) || (!facts.reaches(member.first) && std::ranges::count(row.members, member) > 0);
@@ -227,7 +229,7 @@ bool RangeDirector::is_move_complete(const PlannerFacts& facts, const RangeDescr
 }
 
 // True: the moves that have ended are not recorded yet, because more of them are about to end.
-bool RangeDirector::waits_to_batch_moves(const PlannerFacts& facts) {
+bool RangeDirector::should_wait_to_batch_moves(const PlannerFacts& facts) {
   if (facts.gather_moves_for == 0) return false;
   size_t moves = 0, ended = 0;
   for (const RangeId id : facts.directory->with_orders()) {
@@ -242,10 +244,11 @@ bool RangeDirector::waits_to_batch_moves(const PlannerFacts& facts) {
   return gathers;
 }
 
-void RangeDirector::complete_order(const PlannerFacts& facts, const RangeDescriptor& row, RangeChangeOrders& edits) {
+void RangeDirector::finalize_range_change_if_done(const PlannerFacts& facts, const RangeDescriptor& row,
+                                                  RangeChangeOrders& edits) {
   const RangeDescriptor* other = facts.directory->find_range(row.order.other);
   if (row.order.merges()) {
-    if (other != nullptr && row.start_key < other->start_key) conclude_merge(facts, row, *other, edits);
+    if (other != nullptr && row.start_key < other->start_key) advance_finish_or_abort_merge(facts, row, *other, edits);
     return;
   }
   if (!is_move_complete(facts, row)) return;
@@ -258,14 +261,15 @@ void RangeDirector::complete_order(const PlannerFacts& facts, const RangeDescrip
   const bool merges = other != nullptr && other->order.kind == OrderKind::kNone &&
                       !edits.change.ranges.contains(other->id) && other->end_key == row.start_key &&
                       sharding::nodes_of(other->members) == sharding::nodes_of(moved.members);
-  merges ? edits.advance_merge(*other, moved) : edits.put(std::move(moved));
+  merges ? edits.plan_merge_prepare_or_freeze(*other, moved) : edits.put(std::move(moved));
 }
 
 // The log of the system range alone decides whether two prepared ranges freeze, and whether two frozen ones merge or
 // thaw.
-void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescriptor& left, const RangeDescriptor& right,
-                                   RangeChangeOrders& edits) {
-  Progress &first = progress_of(left.id, left.serial), &second = progress_of(right.id, right.serial);
+void RangeDirector::advance_finish_or_abort_merge(const PlannerFacts& facts, const RangeDescriptor& left,
+                                                  const RangeDescriptor& right, RangeChangeOrders& edits) {
+  Progress &first = get_or_reset_order_progress(left.id, left.serial),
+           &second = get_or_reset_order_progress(right.id, right.serial);
   first.since = std::min(first.since, facts.now);
   const bool prepares = left.order.kind == OrderKind::kPrepareMerge;
   std::string hindrance;
@@ -288,14 +292,15 @@ void RangeDirector::conclude_merge(const PlannerFacts& facts, const RangeDescrip
     MergePause& pause = merge_pauses_[left.id];
     pause.length = std::clamp(2 * pause.length, kFirstMergePause, kLongestMergePause);
     pause.until = facts.now + pause.length;
-    for (const RangeDescriptor* row : {&left, &right}) edits.move(*row, sharding::nodes_of(row->members), hindrance);
+    for (const RangeDescriptor* row : {&left, &right})
+      edits.plan_replica_move(*row, sharding::nodes_of(row->members), hindrance);
     return;
   }
   if (prepares) {
-    if (facts.now >= first.since + kPreparesAtLeast) edits.advance_merge(left, right);
+    if (facts.now >= first.since + kPreparesAtLeast) edits.plan_merge_prepare_or_freeze(left, right);
     return;
   }
-  edits.put(sharding::after_merge(left, right, edits.new_id(), last.index.next(), last.term));
+  edits.put(sharding::after_merge(left, right, edits.allocate_range_id(), last.index.next(), last.term));
   edits.change.ranges[left.id] = edits.change.ranges[right.id] = std::nullopt;
 }
 
@@ -311,7 +316,8 @@ void RangeDirector::update_leader_eligibility(const PlannerFacts& facts, std::ve
   }
 }
 
-bool RangeDirector::plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes) {
+bool RangeDirector::begin_planning_if_due(const PlannerFacts& facts,
+                                          const std::vector<sharding::NodeCondition>& nodes) {
   const Duration pause = (facts.ranges_version != planned_facts_ ? kPlanAfterFacts : kPlanAtLeastEvery) *
                          std::max<size_t>(1, facts.directory->ranges().size() / kRangesAPause);
   if (facts.now < planned_at_ + pause && planned_rows_ == facts.directory->ranges_version() && planned_nodes_ == nodes)
@@ -327,34 +333,34 @@ DirectoryChange RangeDirector::plan_range_changes(const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   RangeChangeOrders edits(facts, false);
   std::erase_if(progress_, [&](const auto& entry) { return !directory.with_orders().contains(entry.first); });
-  const bool gathers = waits_to_batch_moves(facts);
+  const bool gathers = should_wait_to_batch_moves(facts);
   for (const RangeId id : directory.with_orders()) {
     const RangeDescriptor& row = *directory.find_range(id);
-    if (!gathers || row.order.kind != OrderKind::kMove) complete_order(facts, row, edits);
+    if (!gathers || row.order.kind != OrderKind::kMove) finalize_range_change_if_done(facts, row, edits);
   }
-  plan_node_record_updates(facts, edits.change);
+  plan_node_exit_or_location_update(facts, edits.change);
   if (!edits.change.empty()) return std::move(edits.change);
 
-  sharding::ClusterFacts cluster{node_conditions(facts), {}};
+  sharding::ClusterFacts cluster{node_states_for_placement(facts), {}};
   update_leader_eligibility(facts, cluster.nodes);
-  if (!plan_is_due(facts, cluster.nodes)) return {};
-  plan_removal_of_lost_nodes(directory, edits);
+  if (!begin_planning_if_due(facts, cluster.nodes)) return {};
+  plan_shrinking_quorumless_ranges(directory, edits);
   if (edits.change.empty()) restart_feeds_after_data_loss(facts, edits.change);
   if (edits.change.empty()) propagate_keyspace_rules_to_ranges(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
   record_multi_slot_keyspaces(facts, edits.change);
   std::erase_if(merge_pauses_, [&](const auto& pause) { return directory.find_range(pause.first) == nullptr; });
-  for (auto& [keyspace, ranges] : range_conditions(facts)) {
+  for (auto& [keyspace, ranges] : group_ranges_for_placement(facts)) {
     for (sharding::RangeCondition& range : ranges) {
       const auto pause = merge_pauses_.find(range.id);
       range.merge_failed = pause != merge_pauses_.end() && facts.now < pause->second.until;
     }
     cluster.ranges = std::move(ranges);
-    cluster.traffic = planned_traffic(facts, keyspace);
+    cluster.traffic = traffic_pattern_for_planning(facts, keyspace);
     const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
-    cluster.nodes = sites ? keep_partitioned_sites(planned_nodes_, facts) : planned_nodes_;
+    cluster.nodes = sites ? treat_partitioned_sites_as_up(planned_nodes_, facts) : planned_nodes_;
     for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
-      issue_order(order, facts, edits);
+      apply_placement_order(order, facts, edits);
   }
   return std::move(edits.change);
 }

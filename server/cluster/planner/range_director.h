@@ -18,8 +18,8 @@ class RangeChangeOrders;
 class RangeDirector {
  public:
   void record_order_completion(const Request& report);
-  DirectoryChange plan_range_changes(
-      const PlannerFacts& facts);  // An empty change means that there is nothing to do now.
+  // An empty change means that there is nothing to do now.
+  DirectoryChange plan_range_changes(const PlannerFacts& facts);
 
  private:
   struct Progress {
@@ -40,12 +40,13 @@ class RangeDirector {
   };
   void update_leader_eligibility(const PlannerFacts& facts, std::vector<sharding::NodeCondition>& nodes);
   bool is_move_complete(const PlannerFacts& facts, const sharding::RangeDescriptor& row);
-  bool waits_to_batch_moves(const PlannerFacts& facts);
-  void complete_order(const PlannerFacts& facts, const sharding::RangeDescriptor& row, RangeChangeOrders& edits);
-  void conclude_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
-                      const sharding::RangeDescriptor& right, RangeChangeOrders& edits);
-  Progress& progress_of(RangeId range, uint64_t serial);
-  bool plan_is_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes);
+  bool should_wait_to_batch_moves(const PlannerFacts& facts);
+  void finalize_range_change_if_done(const PlannerFacts& facts, const sharding::RangeDescriptor& row,
+                                     RangeChangeOrders& edits);
+  void advance_finish_or_abort_merge(const PlannerFacts& facts, const sharding::RangeDescriptor& left,
+                                     const sharding::RangeDescriptor& right, RangeChangeOrders& edits);
+  Progress& get_or_reset_order_progress(RangeId range, uint64_t serial);
+  bool begin_planning_if_due(const PlannerFacts& facts, const std::vector<sharding::NodeCondition>& nodes);
 
   std::map<RangeId, Progress> progress_;
   std::map<RangeId, MergePause> merge_pauses_;  // The key is the left range of the merge.

@@ -23,13 +23,13 @@ constexpr ptrdiff_t kSteadySecondsMin = 25;
 constexpr uint64_t kSteadyWritesMin = 1000;
 }  // namespace
 
-void WorkloadHistory::sample(const std::map<KeyspaceId, Second>& seconds, Instant now) {
+void WorkloadHistory::record_traffic_sample(const std::map<KeyspaceId, Second>& seconds, Instant now) {
   std::erase_if(histories_, [&](const auto& entry) { return !seconds.contains(entry.first); });
   for (const auto& [keyspace, second] : seconds)
-    add(histories_.try_emplace(keyspace, History{.began = now}).first->second, second, now);
+    add_sample_to_history(histories_.try_emplace(keyspace, History{.began = now}).first->second, second, now);
 }
 
-void WorkloadHistory::add(History& history, const Second& second, Instant now) {
+void WorkloadHistory::add_sample_to_history(History& history, const Second& second, Instant now) {
   history.seconds.push_front({second.load, second.mix.writes, second.mix.crossing});
   if (history.seconds.size() > kHistorySeconds) history.seconds.pop_back();
   uint64_t load = 0, crossing = 0;
@@ -42,7 +42,7 @@ void WorkloadHistory::add(History& history, const Second& second, Instant now) {
   if (second.mix.too_large) history.too_large_at = now;
   if (second.mix.crossing > 0 || second.mix.too_large) history.prefix = second.mix.prefix;
 
-  if (mostly_crosses(history)) history.mostly_crossed_at = now;
+  if (is_mostly_multi_slot(history)) history.mostly_crossed_at = now;
   const size_t before = std::exchange(history.ranges, second.ranges);
   history.has_split = history.has_split || (before != 0 && second.ranges > before);
   if (second.ranges < before && history.has_split && history.mostly_crossed_at &&
@@ -56,7 +56,7 @@ void WorkloadHistory::add(History& history, const Second& second, Instant now) {
     history.split_undone_at = now;
 }
 
-bool WorkloadHistory::mostly_crosses(const History& history) {
+bool WorkloadHistory::is_mostly_multi_slot(const History& history) {
   const auto speaks_for_merge = [](const Counts& second) {
     return second.crossing >= kMostlyPerSecondMin && 100 * second.crossing > kMostlyPercent * second.load;
   };
@@ -64,20 +64,20 @@ bool WorkloadHistory::mostly_crosses(const History& history) {
          kMostlySecondsMin;
 }
 
-WorkloadHistory::Verdict WorkloadHistory::classify_workload(KeyspaceId keyspace, bool recorded,
+WorkloadHistory::Verdict WorkloadHistory::classify_workload(KeyspaceId keyspace, bool known_as_multi_slot,
                                                             const config::NodeSettings& settings, Instant now) const {
   const auto found = histories_.find(keyspace);
-  if (found == histories_.end()) return {.traffic = {.crosses = recorded}};
+  if (found == histories_.end()) return {.traffic = {.crosses = known_as_multi_slot}};
   const History& history = found->second;
   const auto within = [now](std::optional<Instant> at, Duration time) {
     return at && now < *at + std::max<Duration>(time, kCrossingSeconds * kSecond);
   };
   const auto writes = [](const Counts& second) { return second.writes >= kSteadyWritesMin; };
   return {.traffic = {.crosses = within(history.crossed_at, settings.settle_time) ||
-                                 (recorded && within(history.began, settings.settle_time)),
+                                 (known_as_multi_slot && within(history.began, settings.settle_time)),
                       .split_is_costly = within(history.costly_at, settings.split_load_time) ||
                                          within(history.split_undone_at, settings.settle_time),
-                      .mostly_crosses = mostly_crosses(history),
+                      .mostly_crosses = is_mostly_multi_slot(history),
                       .steady_writes = std::ranges::count_if(history.seconds, writes) >= kSteadySecondsMin,
                       .peak_load = std::ranges::max(history.seconds, {}, &Counts::load).load},
           .too_large = within(history.too_large_at, settings.settle_time),

@@ -31,12 +31,12 @@ class WorkloadHistory {
   };
 
   // Records one second of traffic. Keyspaces that `seconds` lacks are forgotten.
-  void sample(const std::map<KeyspaceId, Second>& seconds, Instant now);
+  void record_traffic_sample(const std::map<KeyspaceId, Second>& seconds, Instant now);
 
-  // Classifies the keyspace's workload. `recorded` says that the cluster's metadata lists the keyspace as having
-  // commands on several slots. That is trusted until this node has watched the keyspace for the settle time, so that a
-  // restart of all nodes does not split a large range.
-  Verdict classify_workload(KeyspaceId keyspace, bool recorded, const config::NodeSettings& settings,
+  // Classifies the keyspace's workload. `known_as_multi_slot` says that the cluster's metadata lists the keyspace as
+  // having commands on several slots. That is trusted until this node has watched the keyspace for the settle time, so
+  // that a restart of all nodes does not split a large range.
+  Verdict classify_workload(KeyspaceId keyspace, bool known_as_multi_slot, const config::NodeSettings& settings,
                             Instant now) const;
 
  private:
@@ -56,8 +56,8 @@ class WorkloadHistory {
     std::optional<Instant> split_undone_at = {};
     uint64_t undone_load = 0;  // The most commands in one of the seconds before that merge.
   };
-  static bool mostly_crosses(const History& history);
-  static void add(History& history, const Second& second, Instant now);
+  static bool is_mostly_multi_slot(const History& history);
+  static void add_sample_to_history(History& history, const Second& second, Instant now);
 
   std::map<KeyspaceId, History> histories_;
 };

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-KeyspaceMetrics& DataPlanePart::counters_of(RangeId range) const {
+KeyspaceMetrics& DataPlanePart::keyspace_counters_for_range(RangeId range) const {
   const sharding::RangeDescriptor* row = range == kSystemRange ? nullptr : node_.directory.find_range(range);
   return row != nullptr ? counters_.keyspaces.of(row->keyspace_id) : counters_.of_no_keyspace;
 }

@@ -17,7 +17,7 @@ class DataPlanePart {
       : loop_(loop), node_(node), sender_(sender), counters_(counters) {}
 
  protected:
-  KeyspaceMetrics& counters_of(RangeId range) const;  // The counters of the range's keyspace.
+  KeyspaceMetrics& keyspace_counters_for_range(RangeId range) const;  // The counters of the range's keyspace.
 
   const Loop& loop_;
   const NodeState& node_;

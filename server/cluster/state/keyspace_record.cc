@@ -10,7 +10,7 @@ namespace cairn::server {
 namespace {
 constexpr uint8_t kKeyspaceRowVersion = 1;
 
-void get_identity(Decoder& in, KeyspaceRecord& r) {
+void decode_keyspace_basic_fields(Decoder& in, KeyspaceRecord& r) {
   r.name = in.bytes();
   r.number = static_cast<uint32_t>(in.varint());
   r.sharding = static_cast<Sharding>(in.u8());
@@ -23,7 +23,7 @@ void get_identity(Decoder& in, KeyspaceRecord& r) {
   if (r.sharding > Sharding::kCompound) in.fail();
 }
 
-void put_replication(std::string& out, const Replication& r) {
+void encode_replication_settings(std::string& out, const Replication& r) {
   put_u8(out, static_cast<uint8_t>(r.protocol));
   put_varint(out, r.read_quorum);
   put_varint(out, r.write_quorum);
@@ -36,7 +36,7 @@ void put_replication(std::string& out, const Replication& r) {
   put_varint(out, r.gate->limit_ms);
 }
 
-void get_replication(Decoder& in, Replication& r) {
+void decode_replication_settings(Decoder& in, Replication& r) {
   const auto number = [&] { return static_cast<uint32_t>(in.varint()); };
   r.protocol = static_cast<consensus::Protocol>(in.u8());
   r.read_quorum = number();
@@ -76,7 +76,7 @@ std::string KeyspaceRecord::encode() const {
     put_varint(out, rule.from.value);
     put_u8(out, static_cast<uint8_t>(rule.state));
   }
-  if (!plain) put_replication(out, replication);
+  if (!plain) encode_replication_settings(out, replication);
   if (!has_tail) return out;
   put_varint(out, window_ms);
   put_varint(out, retention_ms);
@@ -109,8 +109,8 @@ std::optional<KeyspaceRecord> KeyspaceRecord::decode(std::string_view bytes) {
     r.rebalancing = sharding::parse_rebalancing(in.bytes());
     r.replication_factor = static_cast<uint32_t>(in.varint());
   }
-  if (!in.at_end()) get_identity(in, r);
-  if (!in.at_end()) get_replication(in, r.replication);
+  if (!in.at_end()) decode_keyspace_basic_fields(in, r);
+  if (!in.at_end()) decode_replication_settings(in, r.replication);
   if (!in.at_end()) {
     r.window_ms = in.varint();
     r.retention_ms = in.varint();

@@ -24,7 +24,7 @@ constexpr Duration kNewcomerFor = kBrokenConfirmedAfter + kBriefingMax;
 using LinkViews = std::map<NodeId, LinkView>;
 
 // Combines the available reports of the link's two ends. If they disagree, the worse one counts.
-Ailment ailment_of_link(const LinkViews& views, NodeId a, NodeId b) {
+Ailment classify_link_fault(const LinkViews& views, NodeId a, NodeId b) {
   bool told = false, broken = false;
   for (const auto& [from, to] : {std::pair(a, b), std::pair(b, a)}) {
     const auto view = views.find(from);
@@ -37,7 +37,7 @@ Ailment ailment_of_link(const LinkViews& views, NodeId a, NodeId b) {
 }
 
 // A node lives if somebody hears it. One that loses many packets is silent at times, but still counts as slow.
-std::set<NodeId> living_nodes(const LinkViews& views) {
+std::set<NodeId> nodes_seen_by_any_peer(const LinkViews& views) {
   std::set<NodeId> living;
   for (const auto& [id, view] : views) {
     living.insert(id);
@@ -48,7 +48,7 @@ std::set<NodeId> living_nodes(const LinkViews& views) {
 }
 
 // A fast check for the common case in which all links are healthy.
-bool all_reach_all(const LinkViews& views) {
+bool are_all_links_healthy(const LinkViews& views) {
   const auto reaches_all = [&](const auto& entry) {
     return entry.second.slow.empty() && entry.second.reaches.size() + 1 == views.size() &&
            std::ranges::equal(entry.second.reaches, views | std::views::keys | std::views::filter([&](NodeId node) {
@@ -67,17 +67,17 @@ struct Found {
 // Finds the nodes and links that look faulty now. Only a loaded link looks slow, so the links of a node with little
 // bandwidth look slow one at a time. A link that is `known` as slow therefore still counts against its ends, and a slow
 // link is attributed to an end for which `is_to_blame` holds.
-Found find_faults(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
-                  const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
-  if (all_reach_all(views)) return {views.size(), {}, {}};
-  const std::set<NodeId> living = living_nodes(views);
+Found find_faulty_nodes_and_links(const LinkViews& views, const std::map<NetworkDiagnosis::Link, Ailment>& known,
+                                  const std::function<bool(NodeId end, NodeId other)>& is_to_blame) {
+  if (are_all_links_healthy(views)) return {views.size(), {}, {}};
+  const std::set<NodeId> living = nodes_seen_by_any_peer(views);
   Found found{living.size(), {}, {}};
   for (const NodeId node : living) {
     size_t good = 1;
     Ailment worst = Ailment::kNone;
     for (const NodeId other : living) {
       if (other == node) continue;
-      const Ailment ailment = ailment_of_link(views, node, other);
+      const Ailment ailment = classify_link_fault(views, node, other);
       const auto before = known.find(NetworkDiagnosis::link(node, other));
       good += ailment == Ailment::kNone && (before == known.end() || before->second != Ailment::kSlow) ? 1 : 0;
       worst = std::max(worst, ailment);
@@ -119,11 +119,12 @@ void NetworkDiagnosis::DebouncedFaults<Subject>::update(Instant now, const std::
   std::erase_if(confirmed, [&](const auto& entry) { return !seen.contains(entry.first); });
 }
 
-void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation) {
+void NetworkDiagnosis::update_faults_and_probations(Instant now, const std::map<NodeId, LinkView>& views,
+                                                    Duration first_probation) {
   CAIRN_ASSERT(first_probation > 0 && first_probation <= kProbationMax);
-  track_older_probations(views);
-  Found found =
-      find_faults(views, links_.confirmed, [&](NodeId end, NodeId other) { return is_to_blame(end, other, views); });
+  track_preexisting_probations(views);
+  Found found = find_faulty_nodes_and_links(
+      views, links_.confirmed, [&](NodeId end, NodeId other) { return is_cause_of_slow_link(end, other, views); });
   // A slow node stays slow while it reaches no majority, because there is no evidence of its recovery.
   for (const auto& [node, view] : views) {
     const bool reaches_most = !view.reaches.empty() && 2 * (view.reaches.size() + 1) > found.living;
@@ -136,7 +137,7 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
   };
   std::erase_if(found.links, has_ill_end);
   std::erase_if(links_.seen, has_ill_end);
-  end_probation_of_healthy_ends();
+  end_probation_if_peer_was_slow();
   for (const Link& link : slow_links_needing_probation(now, views)) found.links.try_emplace(link, Ailment::kSlow);
   // A link with little bandwidth looks healthy as soon as relays carry its load. So it stays slow, and commands avoid
   // it, while both its ends are on the probation that it has caused.
@@ -152,12 +153,12 @@ void NetworkDiagnosis::update(Instant now, const std::map<NodeId, LinkView>& vie
     links_.seen[link] = seen;
     links_.confirmed[link] = Ailment::kSlow;
   }
-  update_probations(now, unfit_to_lead(now, found.living), views, first_probation);
+  update_probations(now, nodes_ineligible_to_lead(now, found.living), views, first_probation);
   put_crash_loopers_on_probation(now, views);
   put_flapping_nodes_on_probation(now, views, first_probation);
 }
 
-std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(Instant now) const {
+std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::faulty_links_to_report(Instant now) const {
   std::map<Link, Ailment> links = links_.confirmed;
   std::erase_if(links, [&](const auto& link) {
     return link.second == Ailment::kSlow && now > links_.seen.at(link.first).last + kSlowHolds;
@@ -166,7 +167,7 @@ std::map<NetworkDiagnosis::Link, Ailment> NetworkDiagnosis::links_with_symptoms(
 }
 
 // A link whose fault has been traced to a slow end no longer counts against its other end.
-void NetworkDiagnosis::end_probation_of_healthy_ends() {
+void NetworkDiagnosis::end_probation_if_peer_was_slow() {
   for (const Link& link : links_.confirmed | std::views::keys) {
     if (of(link.first) != Ailment::kSlow && of(link.second) != Ailment::kSlow) continue;
     const NodeId end = of(link.first) == Ailment::kSlow ? link.second : link.first;
@@ -187,30 +188,30 @@ std::vector<NetworkDiagnosis::Link> NetworkDiagnosis::slow_links_needing_probati
     if (links_.of(link) != Ailment::kSlow || now < seen.last + kSlowHolds ||
         seen.last >= seen.first + kLinkMovesLeadersAfter)
       continue;
-    const std::set<NodeId> living = living_nodes(views);
+    const std::set<NodeId> living = nodes_seen_by_any_peer(views);
     if (living.contains(link.first) && living.contains(link.second)) relieved.push_back(link);
   }
   return relieved;
 }
 
-bool NetworkDiagnosis::keeps_disappearing(NodeId node) const {
+bool NetworkDiagnosis::is_on_probation_for_flapping(NodeId node) const {
   return on_probation(node) && lives_.contains(node) && lives_.at(node).probation != 0;
 }
 
-bool NetworkDiagnosis::may_keep_restarting(NodeId node, Incarnation life) const {
+bool NetworkDiagnosis::is_possibly_crash_looping(NodeId node, Incarnation incarnation) const {
   const auto known = lives_.find(node);
-  return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < life);
+  return keeps_restarting(node) || (known != lives_.end() && known->second.incarnation < incarnation);
 }
 
-void NetworkDiagnosis::track_initial_link_reports(Instant now, NodeId self, bool all_have_told) {
+void NetworkDiagnosis::track_initial_link_reports(Instant now, NodeId self, bool all_have_reported) {
   CAIRN_ASSERT(self.value != 0);
   self_ = self;
   if (!briefing_since_) briefing_since_ = now;
-  if (!briefed_at_ && (all_have_told || now >= *briefing_since_ + kBriefingMax)) briefed_at_ = now;
+  if (!briefed_at_ && (all_have_reported || now >= *briefing_since_ + kBriefingMax)) briefed_at_ = now;
   is_newcomer_ = briefed_at_ && now < *briefed_at_ + kNewcomerFor;
 }
 
-void NetworkDiagnosis::track_older_probations(const std::map<NodeId, LinkView>& views) {
+void NetworkDiagnosis::track_preexisting_probations(const std::map<NodeId, LinkView>& views) {
   for (const auto& [node, view] : views) {
     if (!view.on_probation) {
       older_probations_.erase(node);
@@ -223,7 +224,7 @@ void NetworkDiagnosis::track_older_probations(const std::map<NodeId, LinkView>& 
 // A node on probation for slowness is to blame for its slow links. If the probation began before this process started,
 // its cause is unknown. But a faulty link would have put its other end on probation too, unless that end has restarted
 // since.
-bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const {
+bool NetworkDiagnosis::is_cause_of_slow_link(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const {
   if (older_probations_.contains(end) && end != self_ && other != self_) {
     const auto view = views.find(other);
     return view != views.end() && !view->second.on_probation;
@@ -234,14 +235,14 @@ bool NetworkDiagnosis::is_to_blame(NodeId end, NodeId other, const std::map<Node
 
 // Returns the slow nodes and the ends of faulty links. With a leader at one end, the replica at the other would never
 // catch up. The ends are included only if some other node is left to lead.
-std::set<NodeId> NetworkDiagnosis::unfit_to_lead(Instant now, size_t living) const {
+std::set<NodeId> NetworkDiagnosis::nodes_ineligible_to_lead(Instant now, size_t live_node_count) const {
   std::set<NodeId> unfit;
   for (const Link& link : links_.confirmed | std::views::keys) {
     const auto& seen = links_.seen.at(link);
     if (seen.last != now || now < seen.first + kLinkMovesLeadersAfter) continue;
     unfit.insert({link.first, link.second});
   }
-  if (unfit.size() + nodes_.confirmed.size() >= living) unfit.clear();
+  if (unfit.size() + nodes_.confirmed.size() >= live_node_count) unfit.clear();
   for (const auto& [node, ailment] : nodes_.confirmed) {
     if (ailment == Ailment::kSlow) unfit.insert(node);
   }

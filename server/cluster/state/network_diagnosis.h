@@ -34,7 +34,7 @@ class NetworkDiagnosis {
   static Link link(NodeId a, NodeId b) { return a < b ? Link(a, b) : Link(b, a); }
 
   // `views` has this node and the members that it hears. `first_probation` is the setting cluster.probation_time.
-  void update(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
+  void update_faults_and_probations(Instant now, const std::map<NodeId, LinkView>& views, Duration first_probation);
 
   Ailment of(NodeId node) const { return nodes_.of(node); }
   // A link counts as faulty only if neither of its ends does.
@@ -43,20 +43,21 @@ class NetworkDiagnosis {
   const std::map<Link, Ailment>& ill_links() const { return links_.confirmed; }
   // The part of ill_links() that status warns of. Commands avoid a slow link until the probation of its ends is over,
   // but once the link looks healthy, a warning would send the operator after a fault that may be gone.
-  std::map<Link, Ailment> links_with_symptoms(Instant now) const;
+  std::map<Link, Ailment> faulty_links_to_report(Instant now) const;
   // Whether the node should lead no range, because it is or recently was slow, or at the end of a faulty link. Each
   // relapse doubles the probation, because a weak link often looks healthy as soon as it carries less. Nodes that keep
   // restarting or disappearing are on probation too.
   bool on_probation(NodeId node) const { return on_probation_.contains(node); }
   bool keeps_restarting(NodeId node) const { return restarting_.contains(node); }
-  bool keeps_disappearing(NodeId node) const;
-  // Like keeps_restarting(), but also true if update() has not seen this incarnation of the node yet.
-  bool may_keep_restarting(NodeId node, Incarnation life) const;
+  bool is_on_probation_for_flapping(NodeId node) const;
+  // Like keeps_restarting(), but also true if update_faults_and_probations() has not seen this incarnation of the node
+  // yet.
+  bool is_possibly_crash_looping(NodeId node, Incarnation incarnation) const;
 
   // A node that has just started knows nothing of earlier faults, and has link reports from only a few peers. It is
-  // *briefed* once every member has reported its links, or has had the time to. Call this after each update(), as soon
-  // as the members are known.
-  void track_initial_link_reports(Instant now, NodeId self, bool all_have_told);
+  // *briefed* once every member has reported its links, or has had the time to. Call this after each
+  // update_faults_and_probations(), as soon as the members are known.
+  void track_initial_link_reports(Instant now, NodeId self, bool all_have_reported);
   bool briefed() const { return briefed_at_.has_value(); }
   // Whether a node that was briefed just now has signs that this other node, or this link between two others, is
   // faulty. The fault may have lasted for long, although this node has not yet had the time to confirm it.
@@ -104,11 +105,11 @@ class NetworkDiagnosis {
     Duration probation = 0;   // The length of the probation after each absence.
   };
 
-  void track_older_probations(const std::map<NodeId, LinkView>& views);
-  bool is_to_blame(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
-  void end_probation_of_healthy_ends();
+  void track_preexisting_probations(const std::map<NodeId, LinkView>& views);
+  bool is_cause_of_slow_link(NodeId end, NodeId other, const std::map<NodeId, LinkView>& views) const;
+  void end_probation_if_peer_was_slow();
   std::vector<Link> slow_links_needing_probation(Instant now, const std::map<NodeId, LinkView>& views) const;
-  std::set<NodeId> unfit_to_lead(Instant now, size_t living) const;
+  std::set<NodeId> nodes_ineligible_to_lead(Instant now, size_t live_node_count) const;
   void update_probations(Instant now, const std::set<NodeId>& unfit, const std::map<NodeId, LinkView>& views,
                          Duration first_probation);
   void put_crash_loopers_on_probation(Instant now, const std::map<NodeId, LinkView>& views);

@@ -12,30 +12,33 @@ namespace cairn::server {
 namespace {
 using consensus::Protocol;
 
-std::string one_leader_objection(const Replication& chosen, uint32_t copies) {
+std::string check_single_leader_settings(const Replication& chosen, uint32_t replication_factor) {
   if (chosen.sloppy || chosen.siblings || chosen.read_quorum != 0)
     return "read_quorum, sloppy_quorum and siblings need the consensus quorum or sites";
   if (chosen.write_quorum != 0 && chosen.protocol != Protocol::kMultiPaxos)
     return fmt::format("{} commits with a majority, so it takes no write_quorum", to_string(chosen.protocol));
-  if (chosen.write_quorum != 0 && (chosen.write_quorum < 2 || chosen.write_quorum >= copies))
+  if (chosen.write_quorum != 0 && (chosen.write_quorum < 2 || chosen.write_quorum >= replication_factor))
     return "the write_quorum of multipaxos is at least 2, and below the replication_factor";
-  if (chosen.gate && chosen.gate->mode == Durability::kSemiSync && chosen.gate->followers >= copies)
-    return fmt::format("semi-sync waits for {} followers, and a range has only {}", chosen.gate->followers, copies - 1);
+  if (chosen.gate && chosen.gate->mode == Durability::kSemiSync && chosen.gate->followers >= replication_factor)
+    return fmt::format("semi-sync waits for {} followers, and a range has only {}", chosen.gate->followers,
+                       replication_factor - 1);
   return {};
 }
 
-std::string convergent_objection(const KeyspaceRecord& record, uint32_t copies, const Directory& directory) {
+std::string check_leaderless_settings(const KeyspaceRecord& record, uint32_t replication_factor,
+                                      const Directory& directory) {
   const Replication& chosen = record.replication;
   if (record.sharding == Sharding::kRange || record.sharding == Sharding::kCompound)
     return "the consensus quorum and sites need the sharding hash or whole";
   if (chosen.gate && *chosen.gate != AckGate())
     return "a durability needs one leader; here write_quorum says how many disks have a write";
-  if (std::max(chosen.read_quorum, chosen.write_quorum) > copies)
-    return fmt::format("read_quorum and write_quorum are at most the replication_factor, {}", copies);
+  if (std::max(chosen.read_quorum, chosen.write_quorum) > replication_factor)
+    return fmt::format("read_quorum and write_quorum are at most the replication_factor, {}", replication_factor);
   if (chosen.protocol != Protocol::kSites) return {};
   if (chosen.sloppy) return "sloppy_quorum needs the consensus quorum";
-  if (const size_t sites = count_sites(directory); copies < sites)
-    return fmt::format("each of the {} sites needs a replica, and the replication_factor is {}", sites, copies);
+  if (const size_t sites = count_sites(directory); replication_factor < sites)
+    return fmt::format("each of the {} sites needs a replica, and the replication_factor is {}", sites,
+                       replication_factor);
   return {};
 }
 }  // namespace
@@ -48,7 +51,7 @@ size_t count_sites(const Directory& directory) {
   return sites.size();
 }
 
-std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint32_t level) {
+std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole, uint32_t level) {
   if (record.ranges_min == 0) return {};
   if (level < kRangesMinLevel) return level_too_low("ranges_min", kRangesMinLevel);
   if (whole) return "a keyspace with the sharding whole has one range";
@@ -57,7 +60,7 @@ std::string ranges_min_objection(const KeyspaceRecord& record, bool whole, uint3
   return fmt::format("the ranges of {} keep their bounds, so it has no ranges_min", to_string(protocol));
 }
 
-std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level) {
+std::string check_leader_zones_setting(const KeyspaceRecord& record, uint32_t level) {
   constexpr size_t kZonesMax = 7, kZoneBytesMax = 255;  // A range has at most seven replicas.
   const std::vector<std::string>& zones = record.leader_zones;
   if (zones.empty()) return {};
@@ -75,7 +78,7 @@ std::string leader_zones_objection(const KeyspaceRecord& record, uint32_t level)
   return {};
 }
 
-std::string replication_objection(const KeyspaceRecord& record, const Directory& directory) {
+std::string check_keyspace_replication(const KeyspaceRecord& record, const Directory& directory) {
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};
   if (directory.level() < kProtocolsLevel) return level_too_low("this kind of replication", kProtocolsLevel);
@@ -85,8 +88,8 @@ std::string replication_objection(const KeyspaceRecord& record, const Directory&
   }
   const uint32_t copies =
       record.replication_factor != 0 ? record.replication_factor : directory.cluster()->replication_factor;
-  std::string objection = is_convergent(chosen.protocol) ? convergent_objection(record, copies, directory)
-                                                         : one_leader_objection(chosen, copies);
+  std::string objection = is_convergent(chosen.protocol) ? check_leaderless_settings(record, copies, directory)
+                                                         : check_single_leader_settings(chosen, copies);
   const auto nodes = std::ranges::count_if(directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
   if (objection.empty() && std::cmp_greater(chosen.write_quorum, nodes))
     return fmt::format("a write_quorum of {} needs as many nodes, and the cluster has {}", chosen.write_quorum, nodes);

@@ -16,25 +16,25 @@ constexpr uint64_t kSocketBufferBytes = 800'000;  // This many bytes may still b
 constexpr uint64_t kProvingBytes = 64U << 10U;  // Receiving this many bytes proves that full-sized packets get through.
 constexpr Duration kWatchedAfterLateness = 4 * kSecond;
 constexpr Duration kSideInterval = kSecond;
-constexpr Duration kBlockedSideInterval =
-    15 * kSecond;  // Each probe that fails costs the commands in progress a retry.
+// Each probe that fails costs the commands in progress a retry.
+constexpr Duration kBlockedSideInterval = 15 * kSecond;
 constexpr Duration kSideBlockedAfter = 2 * kSecond;
 constexpr size_t kPendingProbesMax = 256;
 
-uint64_t bytes_of(const DataPath::Situation& situation) {
+uint64_t total_transferred_bytes(const DataPath::Situation& situation) {
   return situation.traffic.sent + situation.traffic.received + situation.side_bytes;
 }
 }  // namespace
 
-std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
+std::vector<ProbeFrame> DataPath::check_path_and_make_probes(const Situation& situation) {
   detect_stall_and_delay(situation);
   const Instant now = situation.now;
   std::vector<ProbeFrame> probes;
-  if (now >= probe_at_) probes.push_back(next_probe(situation));
+  if (now >= probe_at_) probes.push_back(make_data_channel_probe(situation));
   for (SideChannel& side : sides_) {
     // All probes are answered on the data channel. While that is slow or stalled, a missing answer is no evidence
     // against a side channel.
-    if (situation.excused || stalled_ || situation.misses_our_data || delay(now) > kProbeLateAfter)
+    if (situation.excused || stalled_ || situation.misses_our_data || current_round_trip_time(now) > kProbeLateAfter)
       side.unanswered_since = 0;
     if (now < side.probe_at || situation.excused || !(side.failed || situation.probes_side_channels)) continue;
     const Duration interval = side.blocked ? kBlockedSideInterval : kSideInterval;
@@ -45,7 +45,7 @@ std::vector<ProbeFrame> DataPath::tick(const Situation& situation) {
   return probes;
 }
 
-void DataPath::pause(const Situation& situation) {
+void DataPath::update_without_probing(const Situation& situation) {
   CAIRN_ASSERT(situation.excused);
   pending_probes_.clear();
   round_trip_ = 0;
@@ -67,14 +67,14 @@ void DataPath::detect_stall_and_delay(const Situation& situation) {
   if (pending_probes_.empty()) return;
   const PendingProbe& oldest = pending_probes_.front();
   const uint64_t ahead = std::min(oldest.bytes - answered_bytes_, kSocketBufferBytes);
-  const uint64_t moved = std::max(ahead, bytes_of(situation) - oldest.bytes);
+  const uint64_t moved = std::max(ahead, total_transferred_bytes(situation) - oldest.bytes);
   const uint64_t round_trips = (now - oldest.sent_at) / std::max(situation.distance, kBusyRoundTripMin);
   late_ = now > std::max(oldest.sent_at, excused_at_) + kProbeLateAfter + 2 * situation.distance &&
           moved < round_trips * kBusyWindowBytes;
   if (late_) late_at_ = now;
 }
 
-ProbeFrame DataPath::next_probe(const Situation& situation) {
+ProbeFrame DataPath::make_data_channel_probe(const Situation& situation) {
   const Instant now = situation.now;
   const bool doubted = wants_padding_ || situation.misses_our_data;
   const bool watched = doubted || !pending_probes_.empty() || (late_at_ != 0 && now < late_at_ + kWatchedAfterLateness);
@@ -84,11 +84,11 @@ ProbeFrame DataPath::next_probe(const Situation& situation) {
                       (pending_probes_.empty() || now >= padded_at_ + kDataSilenceMax);
   if (padded) padded_at_ = now;
   probe_at_ = now + interval;
-  if (pending_probes_.size() < kPendingProbesMax) pending_probes_.push_back({now, bytes_of(situation)});
+  if (pending_probes_.size() < kPendingProbesMax) pending_probes_.push_back({now, total_transferred_bytes(situation)});
   return {.sent_at = now, .next_in = interval, .padded = padded};
 }
 
-ProbeAnswerFrame DataPath::on_probe(Instant now, const ProbeFrame& probe) {
+ProbeAnswerFrame DataPath::record_probe_and_make_answer(Instant now, const ProbeFrame& probe) {
   if (probe.channel == Channel::kData) {
     proven_ = proven_ || probe.padded;
     if (proven_) {
@@ -100,7 +100,7 @@ ProbeAnswerFrame DataPath::on_probe(Instant now, const ProbeFrame& probe) {
   return {.channel = probe.channel, .sent_at = probe.sent_at, .wants_padding = !proven_};
 }
 
-void DataPath::on_answer(Instant now, const ProbeAnswerFrame& answer) {
+void DataPath::record_probe_answer(Instant now, const ProbeAnswerFrame& answer) {
   if (answer.sent_at > now) return;
   if (answer.channel != Channel::kData) {
     SideChannel& side = sides_[side_index(answer.channel)];
@@ -118,7 +118,7 @@ void DataPath::on_answer(Instant now, const ProbeAnswerFrame& answer) {
   if (wants_padding_) probe_at_ = std::min(probe_at_, answer.sent_at + kInterval);
 }
 
-void DataPath::connection_lost(Instant now, Channel channel, const Traffic& traffic) {
+void DataPath::record_connection_loss(Instant now, Channel channel, const Traffic& traffic) {
   if (channel != Channel::kData) {
     SideChannel& side = sides_[side_index(channel)];
     side.failed = true;
@@ -133,7 +133,7 @@ void DataPath::connection_lost(Instant now, Channel channel, const Traffic& traf
   probe_at_ = std::min(probe_at_, std::max(now, padded_at_ + kInterval));
 }
 
-Duration DataPath::delay(Instant now) const {
+Duration DataPath::current_round_trip_time(Instant now) const {
   return std::max(round_trip_, pending_probes_.empty() ? 0 : now - pending_probes_.front().sent_at);
 }
 

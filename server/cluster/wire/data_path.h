@@ -35,17 +35,18 @@ class DataPath {
   static constexpr Duration kIntervalMax = 3 * kSecond;
 
   // Judges the path, and returns the probes to send now.
-  std::vector<ProbeFrame> tick(const Situation& situation);
-  void pause(const Situation& situation);  // Call this instead of tick() while the peer is not being probed.
-  ProbeAnswerFrame on_probe(Instant now, const ProbeFrame& probe);
-  void on_answer(Instant now, const ProbeAnswerFrame& answer);
+  std::vector<ProbeFrame> check_path_and_make_probes(const Situation& situation);
+  // Call this instead of check_path_and_make_probes() while the peer is not being probed.
+  void update_without_probing(const Situation& situation);
+  ProbeAnswerFrame record_probe_and_make_answer(Instant now, const ProbeFrame& probe);
+  void record_probe_answer(Instant now, const ProbeAnswerFrame& answer);
   // A connection of the channel, in either direction, was lost or could not be made.
-  void connection_lost(Instant now, Channel channel, const Traffic& traffic);
+  void record_connection_loss(Instant now, Channel channel, const Traffic& traffic);
 
   bool stalled() const { return stalled_; }  // The peer's data does not arrive here.
   bool late() const { return late_; }        // The oldest probe that awaits its answer is overdue.
   // How long frames have lately taken to the peer and back, whatever the cause.
-  Duration delay(Instant now) const;
+  Duration current_round_trip_time(Instant now) const;
   // Whether the connections of Channel::kBulk or Channel::kLarge keep failing, while probes on them get no answer.
   bool blocked(Channel channel) const { return sides_[side_index(channel)].blocked; }
   // Whether no connection of that channel has failed since the last answer to a probe on it.
@@ -69,7 +70,7 @@ class DataPath {
   static size_t side_index(Channel channel) { return channel == Channel::kBulk ? 0 : 1; }
 
   void detect_stall_and_delay(const Situation& situation);
-  ProbeFrame next_probe(const Situation& situation);
+  ProbeFrame make_data_channel_probe(const Situation& situation);
 
   // These members describe the direction from the peer to this node.
   Instant flowed_at_ = 0;  // When data has last arrived on a proven connection, or none could be expected.

@@ -17,7 +17,7 @@ constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 1
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
 
 // Run-length encodes the differences between ascending ids. Ranges are placed round-robin, so the differences repeat.
-void put_ranges(std::string& out, const std::vector<RangeId>& ranges) {
+void encode_range_id_runs(std::string& out, const std::vector<RangeId>& ranges) {
   std::vector<std::pair<uint64_t, uint64_t>> runs;  // Each run is a difference and its count.
   uint64_t last = 0;
   for (const RangeId range : ranges) {
@@ -33,35 +33,36 @@ void put_ranges(std::string& out, const std::vector<RangeId>& ranges) {
   }
 }
 
-uint64_t get_count(Decoder& in) {
+uint64_t decode_bounded_count(Decoder& in) {
   const uint64_t n = in.varint();
   if (n <= in.remaining()) return n;
   in.fail();
   return 0;
 }
 
-std::vector<RangeId> get_ranges(Decoder& in, uint64_t& left) {
+std::vector<RangeId> decode_range_id_runs(Decoder& in, uint64_t& remaining_id_budget) {
   std::vector<RangeId> ranges;
   uint64_t last = 0;
-  for (uint64_t runs = get_count(in); runs > 0 && in.ok(); --runs) {
+  for (uint64_t runs = decode_bounded_count(in); runs > 0 && in.ok(); --runs) {
     const uint64_t distance = in.varint(), times = in.varint();
     const bool ascends = distance > 0 || (ranges.empty() && times == 1);
-    if (!in.ok() || !ascends || times > left || distance > (~uint64_t{0} - last) / std::max<uint64_t>(times, 1)) {
+    if (!in.ok() || !ascends || times > remaining_id_budget ||
+        distance > (~uint64_t{0} - last) / std::max<uint64_t>(times, 1)) {
       in.fail();
       break;
     }
-    left -= times;
+    remaining_id_budget -= times;
     for (uint64_t i = 0; i < times; ++i) ranges.push_back({last += distance});
   }
   return ranges;
 }
 
-CopyState get_state(Decoder& in) {
+CopyState decode_replica_state(Decoder& in) {
   const auto state = static_cast<CopyState>(in.u8());
   return state > CopyState::kHalted ? CopyState::kOther : state;
 }
 
-void put_transactions(std::string& out, const TransactionFacts& facts) {
+void encode_transaction_statistics(std::string& out, const TransactionFacts& facts) {
   for (const uint64_t number : {facts.committed, facts.read, facts.failed, facts.commits, facts.retries, facts.settled,
                                 facts.lock_waits, facts.intents, facts.decisions, facts.oldest_intent_ms}) {
     put_varint(out, number);
@@ -76,21 +77,21 @@ void put_transactions(std::string& out, const TransactionFacts& facts) {
   }
 }
 
-TransactionFacts get_transactions(Decoder& in) {
+TransactionFacts decode_transaction_statistics(Decoder& in) {
   TransactionFacts facts;
   for (uint64_t* number : {&facts.committed, &facts.read, &facts.failed, &facts.commits, &facts.retries, &facts.settled,
                            &facts.lock_waits, &facts.intents, &facts.decisions, &facts.oldest_intent_ms}) {
     *number = in.varint();
   }
-  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) facts.durations.push_back(in.varint());
-  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+  for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) facts.durations.push_back(in.varint());
+  for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
     TransactionFacts::HotLock lock{std::string(in.bytes()), std::string(in.bytes()), in.varint()};
     if (facts.hot_locks.size() < TransactionFacts::kHotLocksMax) facts.hot_locks.push_back(std::move(lock));
   }
   return facts;
 }
 
-void put_load(std::string& out, const LoadFacts& load) {
+void encode_load_counters(std::string& out, const LoadFacts& load) {
   for (const uint64_t number :
        {load.incarnation, load.uptime_ms, load.commands, load.log_syncs, load.busy_us, load.connections}) {
     put_varint(out, number);
@@ -101,20 +102,20 @@ void put_load(std::string& out, const LoadFacts& load) {
   }
 }
 
-LoadFacts get_load(Decoder& in) {
+LoadFacts decode_load_counters(Decoder& in) {
   LoadFacts load;
   for (uint64_t* number :
        {&load.incarnation, &load.uptime_ms, &load.commands, &load.log_syncs, &load.busy_us, &load.connections}) {
     *number = in.varint();
   }
   for (std::vector<uint64_t>* buckets : {&load.reads, &load.writes}) {
-    for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) buckets->push_back(in.varint());
+    for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) buckets->push_back(in.varint());
   }
   return load;
 }
 
 // Each optional part is written if it or a later one is there.
-void put_facts(std::string& out, const NodeFacts& facts, bool certificate_expired) {
+void encode_node_statistics(std::string& out, const NodeFacts& facts, bool certificate_expired) {
   put_bytes(out, facts.version);
   for (const uint64_t number : {facts.uptime_s, facts.commands_per_s, facts.memory_bytes, facts.disk_bytes,
                                 facts.disk_free_bytes, facts.disk_size_bytes}) {
@@ -123,12 +124,12 @@ void put_facts(std::string& out, const NodeFacts& facts, bool certificate_expire
   put_varint(out, facts.level);
   const bool has_users = facts.users.version != 0;
   if (!facts.transactions && !has_users && !facts.load) return;
-  put_transactions(out, facts.transactions.value_or(TransactionFacts()));
+  encode_transaction_statistics(out, facts.transactions.value_or(TransactionFacts()));
   if (!has_users && !facts.load) return;
   put_varint(out, facts.users.version);
   put_u8(out, has_users && facts.users.stale ? 1 : 0);
   if (!facts.load) return;
-  put_load(out, *facts.load);
+  encode_load_counters(out, *facts.load);
   if (!facts.disk) return;
   put_varint(out, facts.disk->room_bytes);
   put_varint(out, facts.disk->scale_bytes);
@@ -141,7 +142,7 @@ void put_facts(std::string& out, const NodeFacts& facts, bool certificate_expire
   if (certificate_expired) put_u8(out, 1);
 }
 
-NodeFacts get_facts(Decoder& in) {
+NodeFacts decode_node_statistics(Decoder& in) {
   NodeFacts facts;
   facts.version = in.bytes().substr(0, kVersionMax);
   for (uint64_t* number : {&facts.uptime_s, &facts.commands_per_s, &facts.memory_bytes, &facts.disk_bytes,
@@ -149,9 +150,9 @@ NodeFacts get_facts(Decoder& in) {
     *number = in.varint();
   }
   facts.level = in.at_end() ? kFirstLevel : static_cast<uint32_t>(in.varint());
-  if (in.ok() && !in.at_end()) facts.transactions = get_transactions(in);
+  if (in.ok() && !in.at_end()) facts.transactions = decode_transaction_statistics(in);
   if (in.ok() && !in.at_end()) facts.users = {in.varint(), in.u8() != 0};
-  if (in.ok() && !in.at_end()) facts.load = get_load(in);
+  if (in.ok() && !in.at_end()) facts.load = decode_load_counters(in);
   if (in.ok() && !in.at_end())
     facts.disk = {in.varint(), in.varint(), static_cast<DiskFacts::Part>(in.u8()), in.varint()};
   if (in.ok() && !in.at_end()) facts.table_indexes = {in.varint(), in.varint(), in.varint()};
@@ -188,7 +189,7 @@ std::string HealthReport::encode() const {
       put_varint(out, copy.node.value);
       put_u8(out, static_cast<uint8_t>(copy.state));
     }
-    put_ranges(out, group.ranges);
+    encode_range_id_runs(out, group.ranges);
   }
   put_varint(out, lags.size());
   for (const Lag& lag : lags) {
@@ -199,7 +200,7 @@ std::string HealthReport::encode() const {
   put_varint(out, unwell.size());
   for (const Unwell& part : unwell) {
     put_u8(out, static_cast<uint8_t>(part.state));
-    put_ranges(out, part.ranges);
+    encode_range_id_runs(out, part.ranges);
   }
   if (!feeds.empty()) put_varint(out += kFeedsFollow, feeds.size());
   for (const Feed& feed : feeds) {
@@ -208,7 +209,7 @@ std::string HealthReport::encode() const {
     for (const bool flag : {feed.lags, feed.has_dropped}) put_u8(out, flag ? 1 : 0);
     put_bytes(out, feed.trouble);
   }
-  if (facts) put_facts(out, *facts, tls.client_certificate_expired);
+  if (facts) encode_node_statistics(out, *facts, tls.client_certificate_expired);
   return out;
 }
 
@@ -225,33 +226,33 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
   report.tls = {static_cast<config::PeerTls>(flags >> kPeerStepShift & kPeerStepMask), (flags & kCertificateEnds) != 0};
   report.wall_ms = in.varint();
   uint64_t left = kRangesMax;
-  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+  for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
     Group& group = report.led.emplace_back();
-    for (uint64_t copies = get_count(in); copies > 0 && in.ok(); --copies) {
+    for (uint64_t copies = decode_bounded_count(in); copies > 0 && in.ok(); --copies) {
       const auto node = in.number<NodeIdTag>();
-      group.copies.push_back({node, get_state(in)});
+      group.copies.push_back({node, decode_replica_state(in)});
     }
-    group.ranges = get_ranges(in, left);
+    group.ranges = decode_range_id_runs(in, left);
   }
-  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+  for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
     Lag& lag = report.lags.emplace_back();
     lag.node = in.number<NodeIdTag>();
     lag.entries = in.varint();
     lag.ms = in.varint();
   }
-  for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+  for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
     Unwell& part = report.unwell.emplace_back();
-    part.state = get_state(in);
-    part.ranges = get_ranges(in, left);
+    part.state = decode_replica_state(in);
+    part.ranges = decode_range_id_runs(in, left);
   }
   if (in.ok() && !in.at_end() && frame[frame.size() - in.remaining()] == kFeedsFollow) {
     (void)in.u8();
-    for (uint64_t n = get_count(in); n > 0 && in.ok(); --n) {
+    for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
       report.feeds.push_back(
           {std::string(in.bytes()), in.varint(), in.varint(), in.u8() != 0, in.u8() != 0, std::string(in.bytes())});
     }
   }
-  if (in.ok() && !in.at_end()) report.facts = get_facts(in);
+  if (in.ok() && !in.at_end()) report.facts = decode_node_statistics(in);
   if (in.ok() && !in.at_end()) report.tls.client_certificate_expired = in.u8() == 1;
   if (!in.ok()) return std::nullopt;
   return report;

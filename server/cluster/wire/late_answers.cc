@@ -27,13 +27,13 @@ Duration delay_of_most(std::vector<Duration> delays, size_t count) {
 }
 
 void LateAnswers::note(Instant now, Duration delay) {
-  record_in_slot(now / kDelaySlot, delay);
-  if (delay > kDelaySlot) record_in_slot(now / kDelaySlot - 1, delay - kDelaySlot);
+  record_delay_in_time_slot(now / kDelaySlot, delay);
+  if (delay > kDelaySlot) record_delay_in_time_slot(now / kDelaySlot - 1, delay - kDelaySlot);
 }
 
-void LateAnswers::note_overdue_probe(Instant now) { record_in_slot(now / kDelaySlot, kOverdueProbeDelay); }
+void LateAnswers::note_overdue_probe(Instant now) { record_delay_in_time_slot(now / kDelaySlot, kOverdueProbeDelay); }
 
-void LateAnswers::record_in_slot(uint64_t number, Duration delay) {
+void LateAnswers::record_delay_in_time_slot(uint64_t number, Duration delay) {
   if (kClearlyWorse * delay <= kHarmless) return;
   auto slot = std::ranges::find(slots_, number, &Slot::number);
   if (slot == slots_.end()) slot = slots_.insert(slot, {number, 0});

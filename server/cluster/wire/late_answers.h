@@ -33,7 +33,7 @@ class LateAnswers {
     uint64_t number = 0;
     Duration delay = 0;
   };
-  void record_in_slot(uint64_t number, Duration delay);
+  void record_delay_in_time_slot(uint64_t number, Duration delay);
 
   std::vector<Slot> slots_;  // The longest delay comes first. A healthy link has no slots.
   Duration expected_ = 0;

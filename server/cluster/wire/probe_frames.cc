@@ -8,7 +8,7 @@ namespace cairn::server {
 namespace {
 constexpr unsigned kLoopLags = 1, kCommandsFail = 2, kCommitsStall = 4, kOnProbation = 8;
 
-Channel get_probed_channel(Decoder& in) {
+Channel decode_probed_channel(Decoder& in) {
   const auto channel = static_cast<Channel>(in.u8());
   if (channel != Channel::kData && channel != Channel::kBulk && channel != Channel::kLarge) in.fail();
   return channel;
@@ -55,7 +55,7 @@ std::string ProbeFrame::encode() const {
 std::optional<ProbeFrame> ProbeFrame::decode(std::string_view frame) {
   Decoder in(frame);
   if (!expect(in, FrameKind::kProbe)) return std::nullopt;
-  ProbeFrame probe{.channel = get_probed_channel(in), .sent_at = in.u64(), .next_in = in.varint()};
+  ProbeFrame probe{.channel = decode_probed_channel(in), .sent_at = in.u64(), .next_in = in.varint()};
   probe.padded = in.remaining() >= kPaddingBytes;
   return in.ok() ? std::optional(probe) : std::nullopt;
 }
@@ -72,7 +72,7 @@ std::optional<ProbeAnswerFrame> ProbeAnswerFrame::decode(std::string_view frame)
   Decoder in(frame);
   if (!expect(in, FrameKind::kProbeAnswer)) return std::nullopt;
   return finish(
-      in, ProbeAnswerFrame{.channel = get_probed_channel(in), .sent_at = in.u64(), .wants_padding = in.u8() != 0});
+      in, ProbeAnswerFrame{.channel = decode_probed_channel(in), .sent_at = in.u64(), .wants_padding = in.u8() != 0});
 }
 
 }  // namespace cairn::server

@@ -9,7 +9,7 @@ namespace {
 constexpr uint64_t kReportedEventsMax = 1024;
 
 // ACL LOG entries are encoded in place of a replica report. An empty role marks them.
-void put_denials(std::string& out, const std::vector<ReportedDenial>& denials) {
+void encode_acl_denials(std::string& out, const std::vector<ReportedDenial>& denials) {
   put_bytes(out, {});
   for (const ReportedDenial& d : denials) {
     for (const uint64_t n : {d.node, d.count, d.age_ms}) put_varint(out, n);
@@ -17,7 +17,7 @@ void put_denials(std::string& out, const std::vector<ReportedDenial>& denials) {
   }
 }
 
-std::vector<ReportedDenial> get_denials(Decoder& in) {
+std::vector<ReportedDenial> decode_acl_denials(Decoder& in) {
   std::vector<ReportedDenial> denials;
   while (in.ok() && !in.at_end() && denials.size() < kReportedEventsMax) {
     ReportedDenial& d = denials.emplace_back();
@@ -31,7 +31,7 @@ enum class ReportSubject : uint8_t { kDenials = 1, kTrace = 2 };
 constexpr uint8_t kReportDetails = 1;  // This byte stands between the events and the details.
 
 // The details stand behind the events, where older builds stop reading.
-void put_details(std::string& out, const ReplicaReport& report) {
+void encode_report_extension(std::string& out, const ReplicaReport& report) {
   put_u8(out, kReportDetails);
   for (const ReplicaReport::Event& e : report.events) {
     for (const uint64_t n : {e.index, e.range, e.at, e.message}) put_varint(out, n);
@@ -41,7 +41,7 @@ void put_details(std::string& out, const ReplicaReport& report) {
   for (const uint64_t n : {report.clock, report.dropped, uint64_t{report.under_way}}) put_varint(out, n);
 }
 
-void get_details(Decoder& in, ReplicaReport& report) {
+void decode_report_extension(Decoder& in, ReplicaReport& report) {
   for (ReplicaReport::Event& e : report.events) {
     for (uint64_t* n : {&e.index, &e.range, &e.at, &e.message}) *n = in.varint();
   }
@@ -51,7 +51,7 @@ void get_details(Decoder& in, ReplicaReport& report) {
   report.under_way = in.varint() != 0;
 }
 
-bool has_details(const ReplicaReport& report) {
+bool needs_report_extension(const ReplicaReport& report) {
   const auto has_index = [](const ReplicaReport::Event& event) { return event.index != 0; };
   return report.clock != 0 || !report.terms.empty() || std::ranges::any_of(report.events, has_index);
 }
@@ -82,7 +82,7 @@ std::optional<ReportRequestFrame> ReportRequestFrame::decode(std::string_view fr
 std::string ReportFrame::encode() const {
   std::string out = begin(FrameKind::kReport);
   put_varint(out, request);
-  if (!report && !denials.empty()) put_denials(out, denials);
+  if (!report && !denials.empty()) encode_acl_denials(out, denials);
   if (!report) return out;
   const ReplicaReport& r = *report;
   put_bytes(out, r.role);
@@ -93,7 +93,7 @@ std::string ReportFrame::encode() const {
     put_bytes(out, e.kind);
     put_bytes(out, e.text);
   }
-  if (has_details(r)) put_details(out, r);
+  if (needs_report_extension(r)) encode_report_extension(out, r);
   return out;
 }
 
@@ -105,7 +105,7 @@ std::optional<ReportFrame> ReportFrame::decode(std::string_view frame) {
   if (in.at_end()) return finish(in, read);
   const std::string_view role = in.bytes();
   if (role.empty()) {
-    read.denials = get_denials(in);
+    read.denials = decode_acl_denials(in);
     return finish(in, read);
   }
   ReplicaReport& r = read.report.emplace();
@@ -119,7 +119,7 @@ std::optional<ReportFrame> ReportFrame::decode(std::string_view frame) {
     e.kind = in.bytes();
     e.text = in.bytes();
   }
-  if (in.ok() && !in.at_end() && in.u8() == kReportDetails) get_details(in, r);
+  if (in.ok() && !in.at_end() && in.u8() == kReportDetails) decode_report_extension(in, r);
   return in.ok() ? std::optional(std::move(read)) : std::nullopt;
 }
 

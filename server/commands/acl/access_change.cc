@@ -15,7 +15,9 @@ bool clients_need_no_login(const AccessSettings& access) {
   return lets_anybody_in(access.users, !access.node.requirepass.empty());
 }
 
-bool admin_api_is_open(const AccessSettings& access) { return !access.node.admin_token && !has_roles(access.users); }
+bool admin_api_needs_no_login(const AccessSettings& access) {
+  return !access.node.admin_token && !has_user_with_admin_api_role(access.users);
+}
 
 // A token that expires does not count, because it only puts the lockout off.
 bool has_working_admin(const AccessSettings& access) {
@@ -25,7 +27,8 @@ bool has_working_admin(const AccessSettings& access) {
            (!user.password_hashes.empty() || access.node.admin_certificates ||
             std::ranges::count(user.tokens, uint64_t{0}, &Token::expires_ms) != 0);
   };
-  return access.node.admin_token || !has_roles(access.users) || std::ranges::any_of(access.users.users(), can_log_in);
+  return access.node.admin_token || !has_user_with_admin_api_role(access.users) ||
+         std::ranges::any_of(access.users.users(), can_log_in);
 }
 
 Result<void> check_defaults_keep_protection(const NodeLocks& before, const NodeLocks& after) {
@@ -41,7 +44,7 @@ Result<void> check_defaults_keep_protection(const NodeLocks& before, const NodeL
 
 // Reports settings that protect nothing: when a setting loses its effect, and when an unused password is changed.
 Result<void> check_ineffective_settings(const AccessSettings& before, const AccessSettings& after, const Intent& intent,
-                                        Words& remarks) {
+                                        Words& warnings) {
   const std::vector<IdleSetting> known = idle_settings(before);
   const bool new_password = before.node.requirepass != after.node.requirepass ||
                             before.node.requirepass_second != after.node.requirepass_second;
@@ -49,7 +52,7 @@ Result<void> check_ineffective_settings(const AccessSettings& before, const Acce
     if (std::ranges::count(intent.keys, idle.key) != 0) return access_change_error(std::move(idle.text));
     if (std::ranges::count(known, idle.key, &IdleSetting::key) == 0 ||
         (new_password && idle.key.starts_with("requirepass")))
-      remarks.push_back(std::move(idle.text));
+      warnings.push_back(std::move(idle.text));
   }
   return {};
 }
@@ -61,7 +64,7 @@ bool lets_anybody_in(const UserTable& users, bool node_has_password) {
   return usual.enabled && usual.no_password && !(usual.node_passwords && node_has_password);
 }
 
-bool has_roles(const UserTable& users) {
+bool has_user_with_admin_api_role(const UserTable& users) {
   return std::ranges::any_of(users.users(), [](const auto& entry) { return entry.second->role != Role::kNone; });
 }
 
@@ -97,7 +100,7 @@ Result<std::vector<std::string>> check_access_change(const AccessSettings& befor
     }
     remarks.emplace_back("the ports of clients are now open: every client gets in without a password");
   }
-  if (admin_api_is_open(after) && !admin_api_is_open(before)) {
+  if (admin_api_needs_no_login(after) && !admin_api_needs_no_login(before)) {
     if (!intent.may_open)
       return access_change_error("no user would keep a role, so the admin API would be open. Set admin.token first");
     remarks.emplace_back("the admin API is now open: no user has a role, and admin.token is not set");

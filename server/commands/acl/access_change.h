@@ -49,7 +49,7 @@ struct IdleSetting {
 };
 
 bool lets_anybody_in(const UserTable& users, bool node_has_password);  // Whether the client ports need no login.
-bool has_roles(const UserTable& users);
+bool has_user_with_admin_api_role(const UserTable& users);
 std::vector<IdleSetting> idle_settings(const AccessSettings& access);
 
 // An error says why the change is refused: it lets people in without a login and does not say so in `intent`, leaves no

@@ -51,7 +51,7 @@ Result<Words> split_user_line(size_t number, std::string_view line, bool in_conf
 }
 
 // A misspelt `user`, or the rest of a wrapped line, must not pass for a directive of Redis.
-bool is_directive(const Words& words) {
+bool looks_like_redis_conf_directive(const Words& words) {
   const std::string name = ascii_lower(words.front());
   if (name.front() == '-' || name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-_.") != std::string::npos)
     return false;
@@ -104,7 +104,7 @@ Words split_at_blanks(std::string_view text) {
   return words;
 }
 
-Result<void> apply_rules(UserTable& table, std::string_view name, const Words& rules, uint32_t level) {
+Result<void> apply_acl_rules_to_user(UserTable& table, std::string_view name, const Words& rules, uint32_t level) {
   const std::vector<std::string_view> views(rules.begin(), rules.end());
   if (const Result<void> set = table.set_user(name, views, Role::kAdmin, level); !set)
     return rule_error(redacted_rule_error(set.error().message));
@@ -126,7 +126,7 @@ Result<AclFile> AclFile::parse(std::string_view text) {
       of_users.push_back(number);
       continue;
     }
-    if (!is_directive(words)) return line_error(number, kStrangeLine);
+    if (!looks_like_redis_conf_directive(words)) return line_error(number, kStrangeLine);
     is_configuration = is_configuration || is_common_redis_conf_directive(name);
     if (first_other == 0) first_other = number;
     if (name == "acl-pubsub-default") all_channels = ascii_lower(words[1]).contains("allchannels");
@@ -152,7 +152,7 @@ Result<AclFile> AclFile::parse(std::string_view text) {
 
 Result<void> AclFile::apply_to(UserTable& table, uint32_t level) const {
   for (const Line& line : lines) {
-    if (const Result<void> applied = apply_rules(table, line.user, line.rules, level); !applied)
+    if (const Result<void> applied = apply_acl_rules_to_user(table, line.user, line.rules, level); !applied)
       return line_error(line.number, applied.error().message);
   }
   return {};

@@ -27,6 +27,6 @@ struct AclFile {
 
 Words split_at_blanks(std::string_view text);
 // Applies rules as UserTable::set_user() does for an admin, with errors that are worded for people.
-Result<void> apply_rules(UserTable& table, std::string_view name, const Words& rules, uint32_t level);
+Result<void> apply_acl_rules_to_user(UserTable& table, std::string_view name, const Words& rules, uint32_t level);
 
 }  // namespace cairn::server::acl

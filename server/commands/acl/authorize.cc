@@ -18,7 +18,7 @@ using Reason = Denial::Reason;
 constexpr size_t kObjectBytesMax = 1024;
 
 // A size limit can empty the selected keyspace, and with the sharding `whole` that is every database.
-bool may_cause_eviction(const Invocation& command) {
+bool is_config_set_enabling_eviction(const Invocation& command) {
   const Argv argv = command.argv;
   if (command.spec->name != "CONFIG" || command.subcommand == nullptr || !equals_ignoring_case(argv[1], "SET"))
     return false;
@@ -37,7 +37,7 @@ class Hearing {
       : selector_(selector),
         command_(command),
         argv_(command.argv),
-        needs_(permissions_for(command)),
+        needs_(cached_required_permissions(command)),
         context_(context) {}
 
   bool allows() {
@@ -72,7 +72,8 @@ class Hearing {
 
   bool named_databases() {
     switch (needs_.databases) {
-      case RequiredPermissions::Databases::kNone: return !may_cause_eviction(command_) || deny(Reason::kDatabase, "*");
+      case RequiredPermissions::Databases::kNone:
+        return !is_config_set_enabling_eviction(command_) || deny(Reason::kDatabase, "*");
       case RequiredPermissions::Databases::kSelected: return database(context_.selected());
       case RequiredPermissions::Databases::kAll: return deny(Reason::kDatabase, "*");
       case RequiredPermissions::Databases::kFirst: return database(argv_[1]);
@@ -111,7 +112,7 @@ class Hearing {
   }
 
   bool prefix(std::string_view head, uint8_t need) {
-    return selector_.allows_prefix(head, need) ||
+    return selector_.allows_all_keys_with_prefix(head, need) ||
            deny(Reason::kKey, std::string(head.substr(0, kObjectBytesMax)) + "*");
   }
 
@@ -123,9 +124,11 @@ class Hearing {
                (!selector_.databases() ||
                 std::ranges::all_of(context_.databases_of_rules(), [&](uint32_t one) { return database(one); }));
       case RequiredPermissions::Unnamed::kInterval:
-        return database_of(argv_[1]) && database_of(argv_[2]) && prefix(prefix_of_interval(argv_[1], argv_[2]), kReads);
+        return database_of(argv_[1]) && database_of(argv_[2]) &&
+               prefix(common_prefix_of_key_range(argv_[1], argv_[2]), kReads);
       case RequiredPermissions::Unnamed::kSortPatterns: {
-        const std::string_view option = selector_.allows_prefix({}, kReads) ? "" : first_sort_pattern(argv_);
+        const std::string_view option =
+            selector_.allows_all_keys_with_prefix({}, kReads) ? "" : first_sort_by_or_get_option(argv_);
         return option.empty() || deny(Reason::kSortPattern, option);
       }
       case RequiredPermissions::Unnamed::kIndex: break;
@@ -133,12 +136,12 @@ class Hearing {
     // Changing an index needs write access to its keys: an index can refuse writes, and dropping it can delete its
     // hashes.
     const uint8_t need = (command_.flags() & kWrite) != 0 ? kReadsAndWrites : kReads;
-    if (selector_.allows_prefix({}, need)) return true;
+    if (selector_.allows_all_keys_with_prefix({}, need)) return true;
     // The command must not run: it would ask the system range, and could find an index that was made after this
     // judgement.
     const std::string_view name = command_.spec->name;
-    if (name != "FT.CREATE" && !context_.knows_index(index_named_by(name, argv_)))
-      return deny(Reason::kUnknownIndex, unknown_index_error(name, index_named_by(name, argv_)));
+    if (name != "FT.CREATE" && !context_.knows_index(search_index_name_argument(name, argv_)))
+      return deny(Reason::kUnknownIndex, unknown_index_error(name, search_index_name_argument(name, argv_)));
     return std::ranges::all_of(context_.index_prefixes(command_), [&](const auto& head) { return prefix(head, need); });
   }
 
@@ -163,12 +166,12 @@ std::optional<Denial> find_single_command_denial(Selectors selectors, const Invo
   return closest ? closest->denial() : Denial{};
 }
 
-std::string sort_denial(std::string_view option) {
+std::string sort_option_denied_error(std::string_view option) {
   return fmt::format("ERR {} option of SORT denied due to insufficient ACL permissions.", option);
 }
 }  // namespace
 
-std::string_view index_named_by(std::string_view command, Argv argv) {
+std::string_view search_index_name_argument(std::string_view command, Argv argv) {
   const size_t at = command == "FT.ALIASADD" || command == "FT.ALIASUPDATE" || command == "FT.CURSOR" ? 2 : 1;
   return at < argv.size() ? argv[at] : std::string_view();
 }
@@ -184,7 +187,8 @@ std::string unknown_index_error(std::string_view command, std::string_view index
   return fmt::format("{}; {}: no such index", kNoSuchIndex, std::string_view(quoted).substr(1, quoted.size() - 2));
 }
 
-std::optional<Denial> find_denial(Selectors selectors, const Invocation& command, const AccessContext& context) {
+std::optional<Denial> find_command_acl_denial(Selectors selectors, const Invocation& command,
+                                              const AccessContext& context) {
   for (Invocation next = command; next.known() && next.has_arity(); next = behind_prefix(next)) {
     if (std::optional<Denial> denial = find_single_command_denial(selectors, next, context)) return denial;
     if (next.spec->session != SessionCommand::kWith) break;
@@ -202,17 +206,17 @@ std::string_view Denial::reason_name() const {
   }
 }
 
-std::string Denial::reply() const {
+std::string Denial::client_error_text() const {
   if (reason == Reason::kUnknownIndex) return object;
-  if (reason == Reason::kSortPattern) return sort_denial(object);
+  if (reason == Reason::kSortPattern) return sort_option_denied_error(object);
   if (reason == Reason::kCommand)
     return fmt::format("NOPERM this user has no permissions to run the '{}' command", object);
   if (reason == Reason::kDatabase) return "NOPERM this user has no permissions to access one of the databases used";
   return fmt::format("NOPERM this user has no permissions to access one of the {}s used as arguments", reason_name());
 }
 
-std::string Denial::script_reply() const {
-  if (reason == Reason::kSortPattern) return sort_denial(object);
+std::string Denial::script_error_text() const {
+  if (reason == Reason::kSortPattern) return sort_option_denied_error(object);
   const std::string_view what = reason == Reason::kCommand   ? "run this command or subcommand"
                                 : reason == Reason::kChannel ? "publish to the channel mentioned in the command"
                                 : reason == Reason::kDatabase
@@ -221,7 +225,7 @@ std::string Denial::script_reply() const {
   return fmt::format("ERR The user executing the script can't {}", what);
 }
 
-std::string Denial::dry_run_reply() const {
+std::string Denial::acl_dryrun_text() const {
   if (reason == Reason::kSortPattern)
     return "This user has no permissions to read all keys, which " + object + " needs";
   return fmt::format("This user has no permissions to {} the '{}' {}", reason == Reason::kCommand ? "run" : "access",

@@ -19,20 +19,20 @@ struct Denial {
     kChannel,
     kSortPattern,   // A pattern of SORT is denied. `object` is BY or GET.
     kUnknownIndex,  // No right is missing. `object` is the error that the command itself would answer.
-    kLogin,         // A login has failed. find_denial() never gives this reason.
+    kLogin,         // A login has failed. find_command_acl_denial() never gives this reason.
   };
   Reason reason = Reason::kCommand;
   std::string object;  // What was denied: the name of the command, the key, and so on.
   size_t place = 0;    // The number of keys or channels in front of the denied one.
 
   // These three give the error texts of Redis 7.0.
-  std::string reply() const;
-  std::string script_reply() const;
-  std::string dry_run_reply() const;
+  std::string client_error_text() const;
+  std::string script_error_text() const;
+  std::string acl_dryrun_text() const;
   std::string_view reason_name() const;  // The reason as ACL LOG shows it.
 };
 
-// What find_denial() needs to know beyond a command's words: the databases of its keys, and the indexes.
+// What find_command_acl_denial() needs to know beyond a command's words: the databases of its keys, and the indexes.
 class AccessContext {
  public:
   explicit AccessContext(uint32_t selected) : selected_(selected) {}
@@ -52,10 +52,11 @@ class AccessContext {
 
 // Returns why the command is denied, or nothing if one selector allows it. Prefixes such as CAIRN.WITH are judged with
 // the command behind them. A command that is unknown, or has the wrong number of arguments, is never denied here.
-std::optional<Denial> find_denial(Selectors selectors, const Invocation& command, const AccessContext& context);
+std::optional<Denial> find_command_acl_denial(Selectors selectors, const Invocation& command,
+                                              const AccessContext& context);
 
 // Returns the name or alias of the index that an FT command works on. `command` is the name in its CommandSpec.
-std::string_view index_named_by(std::string_view command, Argv argv);
+std::string_view search_index_name_argument(std::string_view command, Argv argv);
 // Returns what an FT command answers if there is no such index.
 std::string unknown_index_error(std::string_view command, std::string_view index);
 

@@ -20,7 +20,7 @@ Result<void> check_unimplemented_name_in_rule(std::string_view name, uint32_t le
 }
 }  // namespace
 
-size_t number_of(const Invocation& command) {
+size_t command_table_index_of(const Invocation& command) {
   static const std::span<const CommandSpec> commands = command_table();
   return command.subcommand == nullptr
              ? static_cast<size_t>(command.spec - commands.data())
@@ -29,7 +29,7 @@ size_t number_of(const Invocation& command) {
 
 Error rule_error(std::string_view reason) { return {ErrorCode::kInvalidArgument, std::string(reason)}; }
 
-Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
+Result<void> CommandRules::apply_rule(std::string_view rule, uint32_t level) {
   const std::string lower = ascii_lower(rule);
   const std::string_view name = std::string_view(lower).substr(1);
   const bool allowed = rule.front() == '+';
@@ -47,7 +47,7 @@ Result<void> CommandRules::apply(std::string_view rule, uint32_t level) {
     static const std::vector<Invocation> all = with_subcommands(command_table());
     for (const Invocation& one : all) {
       if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)
-        set(one, allowed);
+        set_command_allowed(one, allowed);
     }
   } else if (const Result<void> applied = apply_command_name_rule(name, allowed, level); !applied) {
     return applied;
@@ -70,22 +70,22 @@ Result<void> CommandRules::apply_command_name_rule(std::string_view name, bool a
     if (command.subcommand != nullptr) return rule_error("Allowing first-arg of a subcommand is not supported");
     if (bar + 1 == name.size()) return rule_error();
     if (!has_subcommands(*command.spec)) {
-      first_arguments_[number_of(command)].emplace(name.substr(bar + 1));
+      first_arguments_[command_table_index_of(command)].emplace(name.substr(bar + 1));
       return {};
     }
     command = find(name);
   }
   if (command.spec == nullptr) return check_unimplemented_name_in_rule(name, level);
-  set(command, allowed);
+  set_command_allowed(command, allowed);
   return {};
 }
 
-void CommandRules::set(const Invocation& command, bool allowed) {
-  allowed_.set(number_of(command), allowed);
-  first_arguments_.erase(number_of(command));
+void CommandRules::set_command_allowed(const Invocation& command, bool allowed) {
+  allowed_.set(command_table_index_of(command), allowed);
+  first_arguments_.erase(command_table_index_of(command));
   if (command.subcommand != nullptr || !has_subcommands(*command.spec)) return;
   for (const SubcommandSpec& sub : subcommands_of(*command.spec))
-    allowed_.set(number_of({command.spec, &sub, {}}), allowed);
+    allowed_.set(command_table_index_of({command.spec, &sub, {}}), allowed);
 }
 
 // A rule makes the earlier ones of its name needless. Leading rules that change nothing go too.
@@ -101,14 +101,14 @@ void CommandRules::append_and_simplify_rules(const std::string& rule) {
 }
 
 bool CommandRules::allows_first_argument(const Invocation& command) const {
-  const auto found = first_arguments_.find(number_of(command));
+  const auto found = first_arguments_.find(command_table_index_of(command));
   return found != first_arguments_.end() && command.argv.size() > 1 &&
          std::ranges::any_of(found->second, [&](const std::string& first) {
            return first.size() == command.argv[1].size() && first == ascii_lower(command.argv[1]);
          });
 }
 
-std::vector<std::string> CommandRules::words() const {
+std::vector<std::string> CommandRules::to_rule_strings() const {
   std::vector<std::string> all{from_all_ ? "+@all" : "-@all"};
   all.insert(all.end(), rules_.begin(), rules_.end());
   return all;

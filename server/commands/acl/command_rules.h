@@ -17,7 +17,7 @@ inline constexpr size_t kCommandsMax = 1024;  // Subcommands count as commands o
 // This level reads a stored rule. It takes every name that a build has ever taken.
 inline constexpr uint32_t kStoredRules = UINT32_MAX;
 // A unique number for the command or subcommand, below kCommandsMax. Requires: the command is known.
-size_t number_of(const Invocation& command);
+size_t command_table_index_of(const Invocation& command);
 
 // Here and in all of this folder, the message of a rule's error is the reason that ACL SETUSER gives.
 Error rule_error(std::string_view reason = "Syntax error");
@@ -29,24 +29,24 @@ class CommandRules {
   // Applies one ACL rule, such as `+name`, `-name|subcommand`, `+name|first` or `+@category`. Commands that need a
   // higher cluster feature level than `level` count as unknown. A name of foreign_names.h is kept as text, so the rule
   // holds if a later build gets that command.
-  Result<void> apply(std::string_view rule, uint32_t level);
+  Result<void> apply_rule(std::string_view rule, uint32_t level);
 
   bool allows(const Invocation& command) const {
-    return allowed_[number_of(command)] || allows_first_argument(command);
+    return allowed_[command_table_index_of(command)] || allows_first_argument(command);
   }
   bool allows_all() const { return from_all_ && allowed_.all(); }
-  std::vector<std::string> words() const;
+  std::vector<std::string> to_rule_strings() const;
 
  private:
   bool allows_first_argument(const Invocation& command) const;
   Result<void> apply_command_name_rule(std::string_view name, bool allowed, uint32_t level);
-  void set(const Invocation& command, bool allowed);
+  void set_command_allowed(const Invocation& command, bool allowed);
   void append_and_simplify_rules(const std::string& rule);
 
   bool from_all_ = false;
   std::vector<std::string> rules_;  // The rules since the last +@all or -@all, in lower case.
   std::bitset<kCommandsMax> allowed_;
-  // The first arguments that rules allow, by the number_of() their command.
+  // The first arguments that rules allow, by the command_table_index_of() their command.
   std::map<size_t, std::set<std::string>> first_arguments_;
 };
 

@@ -25,7 +25,7 @@ constexpr std::string_view kForeignNames =
 constexpr std::string_view kForeignPrefixes = "_ft. cf. cms. search. tdigest. timeseries. topk.";
 
 template <class Predicate>
-bool any_word_of(std::string_view list, Predicate predicate) {
+bool any_word_satisfies(std::string_view list, Predicate predicate) {
   return std::ranges::any_of(std::views::split(list, ' '),
                              [&](const auto word) { return predicate(std::string_view(word.begin(), word.end())); });
 }
@@ -41,8 +41,8 @@ bool is_unimplemented_command_name(std::string_view name, bool as_before_documen
   if (!std::ranges::all_of(name, is_plain) || (bar != std::string_view::npos && subcommand.empty())) return false;
   if (as_before_documents && (command.starts_with("json.") || command.starts_with("bf."))) return true;
   return find_refusal(command) || find_refusal(command, subcommand) ||
-         any_word_of(kForeignNames, [&](std::string_view known) { return known == name || known == command; }) ||
-         any_word_of(kForeignPrefixes, [&](std::string_view prefix) { return command.starts_with(prefix); });
+         any_word_satisfies(kForeignNames, [&](std::string_view known) { return known == name || known == command; }) ||
+         any_word_satisfies(kForeignPrefixes, [&](std::string_view prefix) { return command.starts_with(prefix); });
 }
 
 }  // namespace cairn::server::acl

@@ -14,14 +14,14 @@ uint8_t key_access_from_flags(std::string_view flags) {
   return static_cast<uint8_t>((flags.contains("access") ? kReads : kNames) | (writes ? kWrites : kNames));
 }
 
-RequiredPermissions::Channels channels_of(const CommandSpec& spec) {
+RequiredPermissions::Channels channel_argument_kind_of(const CommandSpec& spec) {
   if (spec.place == CommandPlace::kHome) return RequiredPermissions::Channels::kFirst;
   if ((spec.flags & kNamesChannels) != 0) return RequiredPermissions::Channels::kAll;
   return (spec.flags & kNamesPatterns) != 0 ? RequiredPermissions::Channels::kPatterns
                                             : RequiredPermissions::Channels::kNone;
 }
 
-RequiredPermissions::Unnamed implicit_keys_of(const CommandSpec& spec) {
+RequiredPermissions::Unnamed implicit_key_access_of(const CommandSpec& spec) {
   using enum RequiredPermissions::Unnamed;
   if (reads_by_pattern(spec)) return kSortPatterns;
   if (spec.session == SessionCommand::kImport || (spec.flags & kExports) != 0) return kAllKeys;
@@ -30,7 +30,7 @@ RequiredPermissions::Unnamed implicit_keys_of(const CommandSpec& spec) {
   return spec.place == CommandPlace::kEverywhere && (spec.categories & kAclTimeSeries) != 0 ? kAllKeys : kNone;
 }
 
-RequiredPermissions::Databases databases_of(const Invocation& command) {
+RequiredPermissions::Databases database_access_kind_of(const Invocation& command) {
   using enum RequiredPermissions::Databases;
   const CommandSpec& spec = *command.spec;
   if (spec.form == CommandForm::kAllKeyspaces || spec.session == SessionCommand::kImport ||
@@ -53,9 +53,9 @@ RequiredPermissions derive_permissions(const Invocation& command) {
   needs.of_first_key = key_access_from_flags(flags.substr(0, flags.find('|')));
   needs.of_other_keys = key_access_from_flags(flags.substr(flags.rfind('|') + 1));
   needs.by_arguments = flags.contains("variable_flags") || (spec.flags & kCompares) != 0;
-  needs.channels = channels_of(spec);
-  needs.unnamed = implicit_keys_of(spec);
-  needs.databases = databases_of(command);
+  needs.channels = channel_argument_kind_of(spec);
+  needs.unnamed = implicit_key_access_of(spec);
+  needs.databases = database_access_kind_of(command);
   return needs;
 }
 
@@ -71,15 +71,15 @@ uint8_t key_access_of_bitfield(Argv argv) {
 }
 }  // namespace
 
-const RequiredPermissions& permissions_for(const Invocation& command) {
+const RequiredPermissions& cached_required_permissions(const Invocation& command) {
   static const std::vector<RequiredPermissions> all = [] {
     const std::vector<Invocation> commands = with_subcommands(command_table());
     CAIRN_ASSERT(commands.size() <= kCommandsMax);
     std::vector<RequiredPermissions> derived(commands.size());
-    for (const Invocation& one : commands) derived.at(number_of(one)) = derive_permissions(one);
+    for (const Invocation& one : commands) derived.at(command_table_index_of(one)) = derive_permissions(one);
     return derived;
   }();
-  return all[number_of(command)];
+  return all[command_table_index_of(command)];
 }
 
 uint8_t key_access_from_arguments(const Invocation& command) {
@@ -91,7 +91,7 @@ uint8_t key_access_from_arguments(const Invocation& command) {
   return std::ranges::any_of(command.argv.subspan(3), reads) ? kReadsAndWrites : kWrites;
 }
 
-std::string_view prefix_of_interval(std::string_view start, std::string_view end) {
+std::string_view common_prefix_of_key_range(std::string_view start, std::string_view end) {
   if (start == "-" || end == "+") return {};
   auto common = static_cast<size_t>(std::ranges::mismatch(start, end).in1 - start.begin());
   // `user:` to `user;` are all keys that begin with `user:`.
@@ -101,7 +101,7 @@ std::string_view prefix_of_interval(std::string_view start, std::string_view end
   return start.substr(0, common);
 }
 
-std::string_view first_sort_pattern(Argv argv) {
+std::string_view first_sort_by_or_get_option(Argv argv) {
   for (size_t at = 2; at + 1 < argv.size(); ++at) {
     const auto is = [&](std::string_view word) { return equals_ignoring_case(argv[at], word); };
     if (is("GET")) return "GET";

@@ -24,13 +24,13 @@ struct RequiredPermissions {
   Databases databases = Databases::kNone;  // The databases that the command needs besides those of its keys.
 };
 
-const RequiredPermissions& permissions_for(const Invocation& command);
+const RequiredPermissions& cached_required_permissions(const Invocation& command);
 // The Need bits of SET, BITFIELD, DELEX or DELIFEQ, which depend on the options.
 uint8_t key_access_from_arguments(const Invocation& command);
 
 // The prefix that all keys from `start` up to, but without, `end` share. The bounds are those of CAIRN.RANGE.
-std::string_view prefix_of_interval(std::string_view start, std::string_view end);
+std::string_view common_prefix_of_key_range(std::string_view start, std::string_view end);
 // "BY" or "GET": the first option of a SORT that may read other keys. Empty: there is none.
-std::string_view first_sort_pattern(Argv argv);
+std::string_view first_sort_by_or_get_option(Argv argv);
 
 }  // namespace cairn::server::acl

@@ -10,13 +10,13 @@
 
 namespace cairn::server::acl {
 
-std::string hash_of_secret(std::string_view secret) {
+std::string sha256_hex_of_secret(std::string_view secret) {
   std::array<unsigned char, SHA256_DIGEST_LENGTH> hash{};
   SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(), hash.data());
   return to_hex(hash);
 }
 
-bool same_hash(std::string_view a, std::string_view b) {
+bool constant_time_hash_equals(std::string_view a, std::string_view b) {
   return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
 }
 

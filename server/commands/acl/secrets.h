@@ -8,8 +8,10 @@
 
 namespace cairn::server::acl {
 
-std::string hash_of_secret(std::string_view secret);     // Returns the SHA-256, as 64 hexadecimal digits in lower case.
-bool same_hash(std::string_view a, std::string_view b);  // It takes the same time wherever the two differ.
+// Returns the SHA-256, as 64 hexadecimal digits in lower case.
+std::string sha256_hex_of_secret(std::string_view secret);
+// It takes the same time wherever the two differ.
+bool constant_time_hash_equals(std::string_view a, std::string_view b);
 
 // Whether the argument at this index is a secret, which no log and no monitor may show.
 bool is_secret(Argv argv, size_t at);

@@ -14,9 +14,11 @@ namespace cairn::server::acl {
 namespace {
 constexpr size_t kPatternsMax = 10'000;  // The limit on key patterns, on channel patterns, and on database numbers.
 
-bool has_blank(std::string_view text) { return text.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos; }
+bool has_whitespace_or_nul(std::string_view text) {
+  return text.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos;
+}
 // In Redis 7.0 no star matches the empty name.
-bool matches(std::string_view pattern, std::string_view name) {
+bool acl_glob_matches(std::string_view pattern, std::string_view name) {
   return name.empty() ? pattern.empty() : glob_matches(pattern, name);
 }
 Error too_many_patterns_error(std::string_view what) {
@@ -24,9 +26,9 @@ Error too_many_patterns_error(std::string_view what) {
 }
 }  // namespace
 
-std::string joined(const Words& words) { return fmt::format("{}", fmt::join(words, " ")); }
+std::string join_with_spaces(const Words& words) { return fmt::format("{}", fmt::join(words, " ")); }
 
-Result<void> Selector::apply(std::string_view rule, uint32_t level) {
+Result<void> Selector::apply_rule(std::string_view rule, uint32_t level) {
   const std::string word = ascii_lower(rule);
   if (word == "allkeys" || word == "~*" || word == "resetkeys") {
     all_keys_ = word != "resetkeys";
@@ -39,22 +41,22 @@ Result<void> Selector::apply(std::string_view rule, uint32_t level) {
   } else if (word == "resetdbs") {
     databases_.emplace();
   } else if (word == "allcommands" || word == "nocommands") {
-    return commands_.apply(word == "allcommands" ? "+@all" : "-@all", level);
+    return commands_.apply_rule(word == "allcommands" ? "+@all" : "-@all", level);
   } else if (word.starts_with("db=")) {
-    return set_databases(rule.substr(3));
+    return set_allowed_databases(rule.substr(3));
   } else if (rule.starts_with('~') || rule.starts_with('%')) {
-    return add_keys(rule);
+    return add_key_pattern_rule(rule);
   } else if (rule.starts_with('&')) {
-    return add_channels(rule.substr(1));
-  } else if ((rule.starts_with('+') || rule.starts_with('-')) && !has_blank(rule)) {
-    return commands_.apply(rule, level);
+    return add_channel_pattern(rule.substr(1));
+  } else if ((rule.starts_with('+') || rule.starts_with('-')) && !has_whitespace_or_nul(rule)) {
+    return commands_.apply_rule(rule, level);
   } else {
     return rule_error();
   }
   return {};
 }
 
-Result<void> Selector::add_keys(std::string_view rule) {
+Result<void> Selector::add_key_pattern_rule(std::string_view rule) {
   if (all_keys_) {
     return rule_error(
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try "
@@ -68,7 +70,7 @@ Result<void> Selector::add_keys(std::string_view rule) {
     need |= bit;
   }
   const std::string_view text = rule.substr(std::min(tilde + 1, rule.size()));
-  if (need == kNames || has_blank(text)) return rule_error();
+  if (need == kNames || has_whitespace_or_nul(text)) return rule_error();
   const auto known = given_again(text) ? std::ranges::find(keys_, text, &KeyPattern::text) : keys_.end();
   if (known != keys_.end()) {
     known->need |= need;
@@ -79,20 +81,20 @@ Result<void> Selector::add_keys(std::string_view rule) {
   return {};
 }
 
-Result<void> Selector::add_channels(std::string_view pattern) {
+Result<void> Selector::add_channel_pattern(std::string_view pattern) {
   if (all_channels_) {
     return rule_error(
         "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. "
         "Try 'resetchannels' to start with an empty list of channels");
   }
-  if (has_blank(pattern)) return rule_error();
+  if (has_whitespace_or_nul(pattern)) return rule_error();
   if (given_again(pattern) && allows_channel(pattern, true)) return {};
   if (channels_.size() == kPatternsMax) return too_many_patterns_error("channel patterns");
   channels_.emplace_back(pattern);
   return {};
 }
 
-Result<void> Selector::set_databases(std::string_view list) {
+Result<void> Selector::set_allowed_databases(std::string_view list) {
   std::set<uint32_t> numbers;
   for (const auto part : std::views::split(list, ',')) {
     int64_t number = 0;
@@ -106,18 +108,19 @@ Result<void> Selector::set_databases(std::string_view list) {
   return {};
 }
 
-void Selector::drop_database(uint32_t number) {
+void Selector::remove_allowed_database(uint32_t number) {
   if (databases_) databases_->erase(number);
 }
 
 bool Selector::allows_key(std::string_view key, uint8_t need) const {
   return all_keys_ || std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
            if ((pattern.need & need) != need) return false;
-           return pattern.is_prefix && !key.empty() ? key.starts_with(pattern.head()) : matches(pattern.text, key);
+           return pattern.is_prefix && !key.empty() ? key.starts_with(pattern.head())
+                                                    : acl_glob_matches(pattern.text, key);
          });
 }
 
-bool Selector::allows_prefix(std::string_view prefix, uint8_t need) const {
+bool Selector::allows_all_keys_with_prefix(std::string_view prefix, uint8_t need) const {
   return all_keys_ || std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
            return (pattern.need & need) == need && pattern.is_prefix && prefix.starts_with(pattern.head());
          });
@@ -125,11 +128,11 @@ bool Selector::allows_prefix(std::string_view prefix, uint8_t need) const {
 
 bool Selector::allows_channel(std::string_view name, bool is_pattern) const {
   return all_channels_ || std::ranges::any_of(channels_, [&](const std::string& pattern) {
-           return is_pattern ? pattern == name : matches(pattern, name);
+           return is_pattern ? pattern == name : acl_glob_matches(pattern, name);
          });
 }
 
-Words Selector::key_rule_words() const {
+Words Selector::key_rule_strings() const {
   if (all_keys_) return {"~*"};
   Words all;
   for (const KeyPattern& pattern : keys_) {
@@ -141,24 +144,24 @@ Words Selector::key_rule_words() const {
   return all;
 }
 
-Words Selector::channel_rule_words() const {
+Words Selector::channel_rule_strings() const {
   if (all_channels_) return {"&*"};
   Words all;
   for (const std::string& pattern : channels_) all.push_back("&" + pattern);
   return all;
 }
 
-std::string Selector::database_rule_word() const {
+std::string Selector::database_rule_string() const {
   if (!databases_) return {};
   return databases_->empty() ? "resetdbs" : fmt::format("db={}", fmt::join(*databases_, ","));
 }
 
-Words Selector::words() const {
-  Words all = key_rule_words();
+Words Selector::to_rule_strings() const {
+  Words all = key_rule_strings();
   if (!all_channels_) all.emplace_back("resetchannels");
-  std::ranges::move(channel_rule_words(), std::back_inserter(all));
-  if (databases_) all.push_back(database_rule_word());
-  std::ranges::move(commands_.words(), std::back_inserter(all));
+  std::ranges::move(channel_rule_strings(), std::back_inserter(all));
+  if (databases_) all.push_back(database_rule_string());
+  std::ranges::move(commands_.to_rule_strings(), std::back_inserter(all));
   return all;
 }
 

@@ -19,7 +19,7 @@ Result<Selector> parse_selector(std::string_view rules, uint32_t level) {
   Selector selector;
   for (const auto part : std::views::split(rules, ' ')) {
     if (part.empty()) continue;
-    if (const Result<void> applied = selector.apply({part.begin(), part.end()}, level); !applied)
+    if (const Result<void> applied = selector.apply_rule({part.begin(), part.end()}, level); !applied)
       return applied.error();
   }
   return selector;
@@ -39,7 +39,7 @@ std::optional<Role> parse_role(std::string_view name) {
 
 std::string encode_selectors(Selectors selectors) {
   std::string out;
-  for (const Selector& selector : selectors) put_bytes(out, joined(selector.words()));
+  for (const Selector& selector : selectors) put_bytes(out, join_with_spaces(selector.to_rule_strings()));
   return out;
 }
 
@@ -51,13 +51,13 @@ std::vector<Selector> decode_selectors(std::string_view bytes) {
   return all;
 }
 
-User User::initial_default() {
+User User::make_initial_default_user() {
   User user{.name = std::string(kDefaultName), .enabled = true, .no_password = true, .node_passwords = true};
   user.selectors.front() = *parse_selector("~* &* +@all", kBuildLevel);
   return user;
 }
 
-Result<void> User::apply(Argv rules, uint32_t level) {
+Result<void> User::apply_setuser_rules(Argv rules, uint32_t level) {
   Words whole;  // a selector may come in several words
   std::optional<std::string_view> opening;
   for (const std::string_view rule : rules) {
@@ -69,14 +69,14 @@ Result<void> User::apply(Argv rules, uint32_t level) {
     return rule_error(
         fmt::format("ERR Unmatched parenthesis in acl selector starting at '{}'.", truncate_rule_for_error(*opening)));
   for (const std::string& rule : whole) {
-    if (const Result<void> applied = apply_one(rule, level); !applied)
+    if (const Result<void> applied = apply_single_rule(rule, level); !applied)
       return rule_error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", truncate_rule_for_error(rule),
                                     applied.error().message));
   }
   return {};
 }
 
-Result<void> User::apply_one(std::string_view rule, uint32_t level) {
+Result<void> User::apply_single_rule(std::string_view rule, uint32_t level) {
   if (rule.empty()) return {};
   if (std::string_view("><#!").contains(rule.front())) return add_or_remove_password(rule);
   if (rule.starts_with('(')) return add_selector(rule.substr(1, rule.size() - 2), level);
@@ -94,14 +94,14 @@ Result<void> User::apply_one(std::string_view rule, uint32_t level) {
   } else if (word == "reset") {
     *this = {.name = name, .born = born, .payload_flag = "sanitize-payload", .role = role, .tokens = tokens};
   } else {
-    return selectors.front().apply(rule, level);
+    return selectors.front().apply_rule(rule, level);
   }
   return {};
 }
 
 Result<void> User::add_or_remove_password(std::string_view rule) {
   const bool adds = rule.front() == '>' || rule.front() == '#', clear = rule.front() == '>' || rule.front() == '<';
-  const std::string hash = clear ? hash_of_secret(rule.substr(1)) : std::string(rule.substr(1));
+  const std::string hash = clear ? sha256_hex_of_secret(rule.substr(1)) : std::string(rule.substr(1));
   if (hash.size() != 64 || hash.find_first_not_of("0123456789abcdef") != std::string::npos)
     return rule_error(
         "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters");
@@ -125,11 +125,14 @@ Result<void> User::add_selector(std::string_view rules, uint32_t level) {
   return {};
 }
 
-bool User::is_open(NodePasswords node) const { return no_password && (!node_passwords || node.first.empty()); }
+bool User::accepts_any_password(NodePasswords node) const {
+  return no_password && (!node_passwords || node.first.empty());
+}
 
-bool User::accepts(std::string_view password_hash, NodePasswords node) const {
-  bool right = is_open(node);
-  for (const std::string& hash : hashes(node)) right = same_hash(hash, password_hash) || right;
+bool User::accepts_password_hash(std::string_view password_hash, NodePasswords node) const {
+  bool right = accepts_any_password(node);
+  for (const std::string& hash : all_password_hashes(node))
+    right = constant_time_hash_equals(hash, password_hash) || right;
   return right && enabled;
 }
 
@@ -143,17 +146,17 @@ bool User::may_subscribe_to(std::string_view channel, bool is_pattern) const {
   return std::ranges::any_of(selectors, [&](const Selector& one) { return one.allows_channel(channel, is_pattern); });
 }
 
-Words User::flags(NodePasswords node) const {
+Words User::acl_flag_names(NodePasswords node) const {
   Words all{enabled ? "on" : "off"};
-  if (is_open(node)) all.emplace_back("nopass");
+  if (accepts_any_password(node)) all.emplace_back("nopass");
   if (!payload_flag.empty()) all.push_back(payload_flag);
   return all;
 }
 
-Words User::hashes(NodePasswords node) const {
+Words User::all_password_hashes(NodePasswords node) const {
   Words all;
   for (const std::string_view password : {node.first, node.second}) {
-    if (node_passwords && !password.empty()) all.push_back(hash_of_secret(password));
+    if (node_passwords && !password.empty()) all.push_back(sha256_hex_of_secret(password));
   }
   for (const std::string& hash : password_hashes) {
     if (!node_passwords || std::ranges::count(all, hash) == 0) all.push_back(hash);
@@ -161,11 +164,12 @@ Words User::hashes(NodePasswords node) const {
   return all;
 }
 
-Words User::words(NodePasswords node) const {
-  Words all = flags(node);
-  for (const std::string& hash : hashes(node)) all.push_back("#" + hash);
-  std::ranges::move(selectors.front().words(), std::back_inserter(all));
-  for (const Selector& selector : Selectors(selectors).subspan(1)) all.push_back("(" + joined(selector.words()) + ")");
+Words User::to_rule_strings(NodePasswords node) const {
+  Words all = acl_flag_names(node);
+  for (const std::string& hash : all_password_hashes(node)) all.push_back("#" + hash);
+  std::ranges::move(selectors.front().to_rule_strings(), std::back_inserter(all));
+  for (const Selector& selector : Selectors(selectors).subspan(1))
+    all.push_back("(" + join_with_spaces(selector.to_rule_strings()) + ")");
   return all;
 }
 

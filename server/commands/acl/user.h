@@ -25,7 +25,7 @@ struct NodePasswords {
 
 // A bearer token of the admin API.
 struct Token {
-  std::string name, hash;   // `hash` is hash_of_secret() of the token.
+  std::string name, hash;   // `hash` is sha256_hex_of_secret() of the token.
   uint64_t expires_ms = 0;  // The Unix time at which the token expires. 0: never.
 };
 
@@ -53,23 +53,23 @@ struct User {
   std::string encoded_selectors = {};  // The result of encode_selectors(). UserTable::put() sets it.
   std::string encoded = {};            // The user's part of the table's row. UserTable::put() sets it.
 
-  static User initial_default();
+  static User make_initial_default_user();
 
   // The rules of ACL SETUSER. The message of an error is the text of its reply; some rules may have been applied.
-  Result<void> apply(Argv rules, uint32_t level);
+  Result<void> apply_setuser_rules(Argv rules, uint32_t level);
 
-  bool is_open(NodePasswords node) const;  // Whether any password logs the user in.
-  bool accepts(std::string_view password_hash, NodePasswords node) const;
+  bool accepts_any_password(NodePasswords node) const;  // Whether any password logs the user in.
+  bool accepts_password_hash(std::string_view password_hash, NodePasswords node) const;
   bool unrestricted() const { return selectors.front().allows_all(); }
   bool may_read(std::string_view key, bool in_all_databases) const;
   bool may_subscribe_to(std::string_view channel, bool is_pattern) const;
 
-  Words flags(NodePasswords node) const;
-  Words hashes(NodePasswords node) const;
-  Words words(NodePasswords node) const;  // The rules that turn a new user into this one.
+  Words acl_flag_names(NodePasswords node) const;
+  Words all_password_hashes(NodePasswords node) const;
+  Words to_rule_strings(NodePasswords node) const;  // The rules that turn a new user into this one.
 
  private:
-  Result<void> apply_one(std::string_view rule, uint32_t level);
+  Result<void> apply_single_rule(std::string_view rule, uint32_t level);
   Result<void> add_or_remove_password(std::string_view rule);
   Result<void> add_selector(std::string_view rules, uint32_t level);
 };

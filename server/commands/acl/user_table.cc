@@ -11,7 +11,7 @@ namespace {
 constexpr uint8_t kRowFormat = 1;
 constexpr uint8_t kEnabledBit = 1, kNoPasswordBit = 2, kNodePasswordsBit = 4;
 
-void put_user(std::string& out, const User& user) {
+void encode_acl_user(std::string& out, const User& user) {
   put_bytes(out, user.name);
   put_varint(out, user.born);
   put_u8(out, static_cast<uint8_t>((user.enabled ? kEnabledBit : 0) | (user.no_password ? kNoPasswordBit : 0) |
@@ -29,7 +29,7 @@ void put_user(std::string& out, const User& user) {
   }
 }
 
-User get_user(Decoder& in) {
+User decode_acl_user(Decoder& in) {
   User user{std::string(in.bytes()), in.varint()};
   const uint8_t bits = in.u8(), role = in.u8();
   user.enabled = (bits & kEnabledBit) != 0;
@@ -51,7 +51,7 @@ Result<void> check_role_may_edit_user(const UserTable::Pointer& user, Role edito
 }
 }  // namespace
 
-UserTable::UserTable() { put(User::initial_default()); }
+UserTable::UserTable() { put(User::make_initial_default_user()); }
 
 UserTable UserTable::decode(std::string_view row, const UserTable* known) {
   UserTable table;
@@ -69,7 +69,7 @@ UserTable UserTable::decode(std::string_view row, const UserTable* known) {
     // The encoding of a user says where it ends, so equal first bytes mean an equal user.
     const Pointer same = known != nullptr ? known->find(Decoder(in.rest()).bytes()) : nullptr;
     if (same == nullptr || !in.rest().starts_with(same->encoded)) {
-      table.put(get_user(in));
+      table.put(decode_acl_user(in));
       continue;
     }
     in.raw(same->encoded.size());
@@ -100,7 +100,7 @@ UserTable::Pointer UserTable::find(std::string_view name) const {
 void UserTable::put(User user) {
   user.encoded_selectors = encode_selectors(user.selectors);
   user.encoded.clear();
-  put_user(user.encoded, user);
+  encode_acl_user(user.encoded, user);
   Pointer& place = users_[user.name];
   place = std::make_shared<const User>(std::move(user));
   if (place->name == kDefaultName) default_ = place;
@@ -117,7 +117,7 @@ Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor,
   const Pointer before = find(name);
   if (const Result<void> allowed = check_role_may_edit_user(before, editor); !allowed) return allowed;
   User user = before != nullptr ? *before : User{std::string(name), version_};
-  if (const Result<void> applied = user.apply(rules, level); !applied) return applied;
+  if (const Result<void> applied = user.apply_setuser_rules(rules, level); !applied) return applied;
   if (user.role != Role::kNone && user.no_password) return rule_error("ERR a user with a role cannot be nopass");
   put(std::move(user));
   return {};
@@ -129,12 +129,12 @@ Result<bool> UserTable::delete_user(std::string_view name, Role editor) {
   return users_.erase(std::string(name)) != 0;
 }
 
-void UserTable::drop_database(uint32_t number) {
+void UserTable::revoke_database_from_all_users(uint32_t number) {
   const auto names_it = [number](const Selector& one) { return one.databases() && one.allows_database(number); };
   for (const auto& [name, before] : users_) {
     if (std::ranges::none_of(before->selectors, names_it)) continue;
     User user = *before;
-    for (Selector& selector : user.selectors) selector.drop_database(number);
+    for (Selector& selector : user.selectors) selector.remove_allowed_database(number);
     put(std::move(user));
   }
 }
@@ -142,7 +142,7 @@ void UserTable::drop_database(uint32_t number) {
 bool UserTable::revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number) {
   for (const auto& [number, keyspace] : keyspaces_) {
     const auto now = by_number.find(number);
-    if (now == by_number.end() || now->second != keyspace) drop_database(number);
+    if (now == by_number.end() || now->second != keyspace) revoke_database_from_all_users(number);
   }
   std::map<uint32_t, KeyspaceId> named;
   for (const auto& [name, user] : users_) {

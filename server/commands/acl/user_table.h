@@ -44,7 +44,7 @@ class UserTable {
   bool revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number);
 
  private:
-  void drop_database(uint32_t number);
+  void revoke_database_from_all_users(uint32_t number);
 
   uint64_t version_ = 0;
   Users users_;

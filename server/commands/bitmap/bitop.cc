@@ -105,7 +105,7 @@ std::vector<std::string_view> sources_affecting_result(BitOp op, Argv keys) {
 }
 
 // Combines one source at a time, so that for long strings only the result is held in memory.
-Answered fold_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& result) {
+Answered fold_all_bitop_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& result) {
   const bool first_apart = op >= BitOp::kDiff;
   const BitOp of_others = first_apart ? BitOp::kOr : op;
   std::string seen(op == BitOp::kOne ? result.bytes.size() + sizeof(uint64_t) : 0, '\0');
@@ -170,7 +170,7 @@ Answered initialize_bitop_result(EvalContext& ctx, BitOp op, Argv sources, size_
   return std::nullopt;
 }
 
-Answered store_sparse(EvalContext& ctx, KeyAccess& target, const BitopResult& result) {
+Answered store_sparse_bitop_result(EvalContext& ctx, KeyAccess& target, const BitopResult& result) {
   target.drop();
   StringEditor editor(ctx, target);
   if (const Answered answered = editor.load(result.ranges))
@@ -206,7 +206,7 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
 
   BitopResult result;
   if (const Answered answered = initialize_bitop_result(ctx, op, argv.subspan(3), longest, result)) return *answered;
-  if (const Answered answered = fold_sources(ctx, op, argv.subspan(3), result)) return *answered;
+  if (const Answered answered = fold_all_bitop_sources(ctx, op, argv.subspan(3), result)) return *answered;
   KeyAccess target(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, target)) return *answered;
   if (longest == 0) {
@@ -215,7 +215,7 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   }
   if (longest <= kStringBytesMax) {
     target.put_string(result.bytes, {}, 0);
-  } else if (const Answered answered = store_sparse(ctx, target, result)) {
+  } else if (const Answered answered = store_sparse_bitop_result(ctx, target, result)) {
     return *answered;
   }
   notify(ctx, kStringEvent, "set", argv[2]);

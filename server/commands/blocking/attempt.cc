@@ -16,7 +16,7 @@ std::optional<BlockingTicket> decode_ticket(std::string_view bytes) {
   return in.ok() && ticket.mode <= BlockingTicket::Mode::kWithdraw ? std::optional(ticket) : std::nullopt;
 }
 
-EvalStatus answer_verdict(EvalContext& ctx, Verdict verdict, std::string_view error = {}) {
+EvalStatus reply_with_attempt_outcome(EvalContext& ctx, Verdict verdict, std::string_view error = {}) {
   ctx.reply.raw(verdict_text(verdict));
   if (!error.empty()) ctx.reply.error(error);
   return EvalStatus::kDone;
@@ -25,9 +25,10 @@ EvalStatus answer_verdict(EvalContext& ctx, Verdict verdict, std::string_view er
 // Resolves XREAD's "$" to the newest id now, so that it keeps its meaning after a change of leader.
 EvalStatus answer_must_wait(EvalContext& ctx, const Attempt& attempt) {
   const Argv ids = attempt.argv.last(attempt.wait.keys.size());
-  if (attempt.wait.takes() || std::ranges::find(ids, "$") == ids.end()) return answer_verdict(ctx, Verdict::kNothing);
+  if (attempt.wait.takes() || std::ranges::find(ids, "$") == ids.end())
+    return reply_with_attempt_outcome(ctx, Verdict::kNothing);
   Call call(ctx, attempt.argv);
-  answer_verdict(ctx, Verdict::kIds);
+  reply_with_attempt_outcome(ctx, Verdict::kIds);
   for (size_t i = 0; i < ids.size(); ++i) {
     put_bytes(ctx.reply.buffer(),
               ids[i] == "$" ? Stream(call, attempt.wait.keys[i]).last_id().text() : std::string(ids[i]));
@@ -35,9 +36,9 @@ EvalStatus answer_must_wait(EvalContext& ctx, const Attempt& attempt) {
   return call.finish();
 }
 
-EvalStatus try_command(EvalContext& ctx, const Attempt& attempt, bool woken) {
+EvalStatus try_blocking_command_once(EvalContext& ctx, const Attempt& attempt, bool woken) {
   const size_t start = ctx.reply.size();
-  answer_verdict(ctx, Verdict::kReply);
+  reply_with_attempt_outcome(ctx, Verdict::kReply);
   const EvaluateFn evaluate = woken && attempt.wait.group ? &with_call<run_blocked_xreadgroup> : attempt.spec->evaluate;
   const EvalStatus status = evaluate(ctx, attempt.argv);
   if (status != EvalStatus::kDone) return status;
@@ -46,7 +47,8 @@ EvalStatus try_command(EvalContext& ctx, const Attempt& attempt, bool woken) {
   if (!nothing && !(woken && reply.starts_with("-NOGROUP"))) return status;
   ctx.reply.rollback(start);
   if (nothing) return answer_must_wait(ctx, attempt);
-  return answer_verdict(ctx, Verdict::kReply, "NOGROUP the consumer group this client was blocked on no longer exists");
+  return reply_with_attempt_outcome(ctx, Verdict::kReply,
+                                    "NOGROUP the consumer group this client was blocked on no longer exists");
 }
 
 // A key that has become another type is no error for a client that waits.
@@ -55,13 +57,13 @@ EvalStatus evaluate_attempt_after_wake(EvalContext& ctx, Argv argv) {
   if (!attempt) return fail(ctx, kMalformedAttempt);
   KeyAccess key(ctx, attempt->wait.keys[0]);
   if (const Answered answered = load_key(ctx, key)) return *answered;
-  if (key.meta().type() == attempt->wait.type) return try_command(ctx, *attempt, true);
-  if (!attempt->wait.group) return answer_verdict(ctx, Verdict::kNothing);
-  return answer_verdict(ctx, Verdict::kReply, "UNBLOCKED the stream key no longer exists");
+  if (key.meta().type() == attempt->wait.type) return try_blocking_command_once(ctx, *attempt, true);
+  if (!attempt->wait.group) return reply_with_attempt_outcome(ctx, Verdict::kNothing);
+  return reply_with_attempt_outcome(ctx, Verdict::kReply, "UNBLOCKED the stream key no longer exists");
 }
 
 // A client that waits across ranges is not told which key has changed.
-EvalStatus retry_on_each_key(EvalContext& ctx, const Attempt& attempt, std::string_view ticket) {
+EvalStatus retry_keys_until_one_replies(EvalContext& ctx, const Attempt& attempt, std::string_view ticket) {
   const size_t start = ctx.reply.size();
   for (size_t key = 0; key < attempt.wait.keys.size(); ++key) {
     ctx.reply.rollback(start);
@@ -76,8 +78,8 @@ EvalStatus retry_on_each_key(EvalContext& ctx, const Attempt& attempt, std::stri
 EvalStatus evaluate_first_attempt(EvalContext& ctx, Argv argv) {
   const auto attempt = Attempt::parse(argv);
   if (!attempt) return fail(ctx, kMalformedAttempt);
-  return ctx.rows.across_ranges && attempt->ticket.waited ? retry_on_each_key(ctx, *attempt, argv[1])
-                                                          : try_command(ctx, *attempt, false);
+  return ctx.rows.across_ranges && attempt->ticket.waited ? retry_keys_until_one_replies(ctx, *attempt, argv[1])
+                                                          : try_blocking_command_once(ctx, *attempt, false);
 }
 
 }  // namespace

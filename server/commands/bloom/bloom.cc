@@ -21,27 +21,27 @@ struct Creation {
 // The functions that parse answer an error themselves if they return false.
 bool parse_error_rate(Call& call, std::string_view text, Creation& creation) {
   long double rate = 0;
-  if (!parse_float(text, rate)) return call.reject("ERR bad error rate");
+  if (!parse_float(text, rate)) return call.reject_with_error("ERR bad error rate");
   creation.error_rate = rate > 0 && rate < 1 ? static_cast<double>(rate) : 0;
   return (creation.error_rate >= kErrorRateMin && creation.error_rate < 1) ||
-         call.reject("ERR error rate must be in the range [1e-15, 1)");
+         call.reject_with_error("ERR error rate must be in the range [1e-15, 1)");
 }
 
 bool parse_capacity(Call& call, std::string_view text, Creation& creation) {
-  if (!parse_integer(text, creation.capacity)) return call.reject("ERR bad capacity");
+  if (!parse_integer(text, creation.capacity)) return call.reject_with_error("ERR bad capacity");
   return (creation.capacity >= 1 && creation.capacity <= kCapacityMax) ||
-         call.reject("ERR capacity must be in the range [1, 1073741824]");
+         call.reject_with_error("ERR capacity must be in the range [1, 1073741824]");
 }
 
 bool parse_expansion(Call& call, std::string_view text, Creation& creation) {
   creation.names_expansion = true;
-  if (!parse_integer(text, creation.expansion)) return call.reject("ERR bad expansion");
+  if (!parse_integer(text, creation.expansion)) return call.reject_with_error("ERR bad expansion");
   return (creation.expansion >= 0 && creation.expansion <= kExpansionMax) ||
-         call.reject("ERR expansion must be in the range [0, 32768]");
+         call.reject_with_error("ERR expansion must be in the range [0, 32768]");
 }
 
 // Reads options up to the word ITEMS, or to the end.
-bool parse_creation(Call& call, OptionReader& options, Creation& creation) {
+bool parse_bloom_creation_options(Call& call, OptionReader& options, Creation& creation) {
   while (options.next() && !options.is("ITEMS")) {
     if (options.is("ERROR") && !parse_error_rate(call, options.value(), creation)) return false;
     if (options.is("CAPACITY") && !parse_capacity(call, options.value(), creation)) return false;
@@ -49,14 +49,14 @@ bool parse_creation(Call& call, OptionReader& options, Creation& creation) {
     if (options.is("NONSCALING")) creation.scales = false;
     if (options.is("NOCREATE")) creation.allowed = false;
   }
-  return options.error().empty() || call.reject("ERR " + options.error());
+  return options.error().empty() || call.reject_with_error("ERR " + options.error());
 }
 
-void answer_boolean(Call& call, bool truth) {
-  call.reply.proto() == 3 ? call.reply.raw(truth ? "#t\r\n" : "#f\r\n") : call.count(truth ? 1 : 0);
+void answer_boolean(Call& call, bool value) {
+  call.reply.proto() == 3 ? call.reply.raw(value ? "#t\r\n" : "#f\r\n") : call.count(value ? 1 : 0);
 }
 
-void add_items(Call& call, Argv items, const Creation& creation, bool as_array) {
+void add_bloom_items_and_reply(Call& call, Argv items, const Creation& creation, bool as_array) {
   Filter filter(call, call.argv[1]);
   if (!filter.usable()) return;
   if (!filter.exists() && !creation.allowed) return call.reply.error("ERR not found");
@@ -71,17 +71,17 @@ void add_items(Call& call, Argv items, const Creation& creation, bool as_array) 
                                                    : "ERR the filter is full, and has 256 layers");
     }
   }
-  filter.save("bloom.add");
+  filter.save_and_notify_if_changed("bloom.add");
 }
 
-void look_up_items(Call& call, bool as_array) {
+void check_bloom_items_and_reply(Call& call, bool as_array) {
   Filter filter(call, call.argv[1]);
   if (!filter.usable()) return;
   if (as_array) call.reply.array(call.argv.size() - 2);
   for (const std::string_view item : call.argv.subspan(2)) answer_boolean(call, filter.contains(item));
 }
 
-uint64_t sum_of(const Filter& filter, uint64_t Layer::*member) {
+uint64_t sum_over_bloom_layers(const Filter& filter, uint64_t Layer::*member) {
   uint64_t sum = 0;
   for (const Layer& layer : filter.shape.layers) sum += layer.*member;
   return sum;
@@ -89,19 +89,19 @@ uint64_t sum_of(const Filter& filter, uint64_t Layer::*member) {
 
 }  // namespace
 
-void run_add(Call& call) { add_items(call, call.argv.subspan(2), {}, false); }
-void run_madd(Call& call) { add_items(call, call.argv.subspan(2), {}, true); }
-void run_exists(Call& call) { look_up_items(call, false); }
-void run_mexists(Call& call) { look_up_items(call, true); }
+void run_add(Call& call) { add_bloom_items_and_reply(call, call.argv.subspan(2), {}, false); }
+void run_madd(Call& call) { add_bloom_items_and_reply(call, call.argv.subspan(2), {}, true); }
+void run_exists(Call& call) { check_bloom_items_and_reply(call, false); }
+void run_mexists(Call& call) { check_bloom_items_and_reply(call, true); }
 
 void run_insert(Call& call) {
   constexpr OptionSpec kOptions[] = {{"CAPACITY", 1}, {"ERROR", 1},   {"EXPANSION", 1},
                                      {"NOCREATE"},    {"NONSCALING"}, {"ITEMS"}};
   Creation creation;
   OptionReader options(call.argv.subspan(2), kOptions);
-  if (!parse_creation(call, options, creation)) return;
+  if (!parse_bloom_creation_options(call, options, creation)) return;
   if (options.rest().empty()) return call.reply.error("ERR wrong number of arguments for 'bf.insert' command");
-  add_items(call, options.rest(), creation, true);
+  add_bloom_items_and_reply(call, options.rest(), creation, true);
 }
 
 void run_reserve(Call& call) {
@@ -109,7 +109,7 @@ void run_reserve(Call& call) {
   Creation creation;
   OptionReader options(call.argv.subspan(4), kOptions);
   if (!parse_error_rate(call, call.argv[2], creation) || !parse_capacity(call, call.argv[3], creation) ||
-      !parse_creation(call, options, creation))
+      !parse_bloom_creation_options(call, options, creation))
     return;
   if (!creation.scales && creation.names_expansion && creation.expansion > 0)
     return call.reply.error("ERR Nonscaling filters cannot expand");
@@ -117,13 +117,13 @@ void run_reserve(Call& call) {
   if (!filter.usable()) return;
   if (filter.exists()) return call.reply.error("ERR item exists");
   creation.apply(filter);
-  filter.save("bloom.reserve");
+  filter.save_and_notify_if_changed("bloom.reserve");
   call.reply.ok();
 }
 
 void run_card(Call& call) {
   Filter filter(call, call.argv[1]);
-  if (filter.usable()) call.count(sum_of(filter, &Layer::items));
+  if (filter.usable()) call.count(sum_over_bloom_layers(filter, &Layer::items));
 }
 
 void run_info(Call& call) {
@@ -137,8 +137,9 @@ void run_info(Call& call) {
   Filter filter(call, call.argv[1]);
   if (!filter.usable()) return;
   if (!filter.exists()) return call.reply.error("ERR not found");
-  const uint64_t numbers[] = {sum_of(filter, &Layer::capacity), sum_of(filter, &Layer::blocks) * kBlockBytes,
-                              filter.shape.layers.size(), sum_of(filter, &Layer::items), filter.shape.expansion};
+  const uint64_t numbers[] = {sum_over_bloom_layers(filter, &Layer::capacity),
+                              sum_over_bloom_layers(filter, &Layer::blocks) * kBlockBytes, filter.shape.layers.size(),
+                              sum_over_bloom_layers(filter, &Layer::items), filter.shape.expansion};
   const bool titled = !one || call.reply.proto() == 3;
   titled ? call.reply.map(one ? 1 : std::size(kFacts)) : call.reply.array(1);
   for (size_t i = 0; i < std::size(kFacts); ++i) {

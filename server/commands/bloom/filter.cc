@@ -13,14 +13,14 @@ constexpr uint64_t kBlockBits = 8 * kBlockBytes, kLayerCapacityMax = uint64_t{1}
 constexpr uint32_t kHashesMax = 80;
 constexpr size_t kRowNameBytes = 10;
 
-// The rate of false hits if a block has `mean` items on average. Their number follows Poisson's distribution, and the
-// fuller blocks cause most of the false hits.
-double false_hit_rate(double mean, uint32_t hashes) {
+// The rate of false hits if a block has `items_per_block` items on average. Their number follows Poisson's
+// distribution, and the fuller blocks cause most of the false hits.
+double blocked_bloom_false_positive_rate(double items_per_block, uint32_t hashes) {
   const double clear_after_item = std::pow(1 - 1.0 / kBlockBits, hashes);
-  const auto most = static_cast<uint32_t>(mean + 12 * std::sqrt(mean) + 30);
-  double rate = 0, log_share = -mean, clear = 1;
+  const auto most = static_cast<uint32_t>(items_per_block + 12 * std::sqrt(items_per_block) + 30);
+  double rate = 0, log_share = -items_per_block, clear = 1;
   for (uint32_t items = 1; items <= most; ++items) {
-    log_share += std::log(mean / items);
+    log_share += std::log(items_per_block / items);
     clear *= clear_after_item;
     rate += std::exp(log_share + hashes * std::log1p(-clear));
   }
@@ -71,7 +71,7 @@ class Probe {
 };
 
 std::optional<std::string_view> read_block(Collection& rows, const Probe& probe) {
-  const std::optional<std::string_view> block = rows.get(probe.row_name());
+  const std::optional<std::string_view> block = rows.get_row(probe.row_name());
   if (!block || block->size() == kBlockBytes) return block;
   rows.call().refuse(kCorruptRow);
   return std::nullopt;
@@ -83,7 +83,7 @@ Layer Layer::sized_for(uint64_t capacity, double error_rate) {
   constexpr double kLn2 = std::numbers::ln2, kMargin = 0.9, kStep = 0.97, kMeanMax = kBlockBits;
   const auto hashes = static_cast<uint32_t>(std::clamp(std::round(-std::log2(error_rate)), 1.0, double{kHashesMax}));
   double mean = std::min(kBlockBits * kLn2 * kLn2 / -std::log(error_rate), kMeanMax) * kStep;
-  while (false_hit_rate(mean, hashes) > error_rate * kMargin) mean *= kStep;
+  while (blocked_bloom_false_positive_rate(mean, hashes) > error_rate * kMargin) mean *= kStep;
   return {capacity, 0, static_cast<uint64_t>(std::ceil(static_cast<double>(capacity) / mean)), hashes};
 }
 
@@ -159,15 +159,15 @@ Filter::Added Filter::add(std::string_view item) {
   if (before) before->copy(block.data(), block.size());
   if (!before) ++rows.count;
   probe.set_in(block);
-  rows.put(probe.row_name(), {block.data(), block.size()});
+  rows.put_row(probe.row_name(), {block.data(), block.size()});
   ++shape.layers.back().items;
   changed_ = true;
   return Added::kNew;
 }
 
-void Filter::save(std::string_view event) {
+void Filter::save_and_notify_if_changed(std::string_view event) {
   if (!changed_) return;
-  rows.save(shape.encode());
+  rows.save_or_delete_if_empty(shape.encode());
   rows.announce(event);
 }
 

@@ -47,7 +47,7 @@ class Filter {
   // These continue past a row that is not in memory, so that all such rows are fetched together.
   bool contains(std::string_view item);
   Added add(std::string_view item);
-  void save(std::string_view event);  // Writes the header, if anything has changed.
+  void save_and_notify_if_changed(std::string_view event);  // Writes the header, if anything has changed.
 
   Collection rows;  // Its count is the number of stored blocks plus one. A block without a row has no bit set.
   Shape shape;

@@ -46,7 +46,7 @@ class MemberCursor {
   void read_packed() {
     piece_.reserve(rows_->count);
     visit_members(*rows_, [&](std::string_view member, std::string_view value) {
-      piece_.push_back({member_row(member), std::string(value)});
+      piece_.push_back({row_name_for_member(member), std::string(value)});
       return rows_->call().reserve_memory(member.size());
     });
     std::ranges::sort(piece_, {}, &SourceRow::name);
@@ -56,11 +56,11 @@ class MemberCursor {
   void refill() {
     if (rows_->packed() != nullptr) return read_packed();
     const size_t wanted = std::min(std::max(2 * piece_.size(), kFirstPieceRows), piece_rows_);
-    Interval rest = member_rows();
+    Interval rest = interval_of_all_member_rows();
     if (!piece_.empty()) rest.from = next_name(piece_.back().name);
     piece_.clear();
     next_ = 0;
-    rows_->scan(rest, {.expected = wanted}, [&](std::string_view name, std::string_view value) {
+    rows_->scan_rows(rest, {.expected = wanted}, [&](std::string_view name, std::string_view value) {
       piece_.push_back({std::string(name), std::string(value)});
       return piece_.size() < wanted;
     });
@@ -143,7 +143,7 @@ void visit_union(std::deque<Collection>& sources, const CombinedVisit& visit) {
   std::vector<SourceValue> values;
   while (const std::string* name = merged.lowest()) {
     merged.take(values);
-    if (!visit(member_of_row(*name), values)) return;
+    if (!visit(member_from_row_name(*name), values)) return;
   }
 }
 
@@ -160,11 +160,12 @@ void visit_difference(std::deque<Collection>& sources, const CombinedVisit& visi
     const std::string* other = others.lowest();
     for (; other != nullptr && *other < row->name; other = others.lowest()) others.take(values);
     if (other != nullptr && *other == row->name) continue;
-    if (std::ranges::any_of(asked,
-                            [&](size_t i) { return find_member(sources[i], member_of_row(row->name)).has_value(); }))
+    if (std::ranges::any_of(asked, [&](size_t i) {
+          return find_member_value(sources[i], member_from_row_name(row->name)).has_value();
+        }))
       continue;
     values.assign(1, {0, row->value});
-    if (first.call().ok() && !visit(member_of_row(row->name), values)) return;
+    if (first.call().ok() && !visit(member_from_row_name(row->name), values)) return;
   }
 }
 
@@ -180,7 +181,9 @@ void visit_intersection(std::deque<Collection>& sources, const CombinedVisit& vi
   if (std::ranges::all_of(sources, is_packed_set)) {
     for (size_t i = 0; i < sources.size(); ++i) values.push_back({i, {}});
     return visit_members(*smallest, [&](std::string_view member, std::string_view /*value*/) {
-      const auto has_it = [&](Collection& source) { return &source == &*smallest || find_member(source, member); };
+      const auto has_it = [&](Collection& source) {
+        return &source == &*smallest || find_member_value(source, member);
+      };
       return smallest->call().spend(sources.size() - 1) &&
              (!std::ranges::all_of(sources, has_it) || visit(member, values));
     });
@@ -191,17 +194,19 @@ void visit_intersection(std::deque<Collection>& sources, const CombinedVisit& vi
   for (MemberCursor& cursor = cursors[driver]; const SourceRow* row = cursor.peek(); cursor.advance()) {
     values.clear();
     for (size_t i = 0; i < sources.size(); ++i) {
-      const auto value = is_much_larger(sources[i], *smallest) ? find_member(sources[i], member_of_row(row->name))
-                                                               : cursors[i].find(row->name);
+      const auto value = is_much_larger(sources[i], *smallest)
+                             ? find_member_value(sources[i], member_from_row_name(row->name))
+                             : cursors[i].find(row->name);
       if (!value) break;
       values.push_back({i, *value});
     }
-    if (values.size() == sources.size() && smallest->call().ok() && !visit(member_of_row(row->name), values)) return;
+    if (values.size() == sources.size() && smallest->call().ok() && !visit(member_from_row_name(row->name), values))
+      return;
   }
 }
 }  // namespace
 
-void combine(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit) {
+void visit_set_operation_result(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit) {
   switch (algebra) {
     case Algebra::kUnion: visit_union(sources, visit); break;
     case Algebra::kDifference: visit_difference(sources, visit); break;

@@ -20,6 +20,6 @@ struct SourceValue {
 // false to stop.
 using CombinedVisit = std::function<bool(std::string_view member, std::span<SourceValue> values)>;
 
-void combine(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit);
+void visit_set_operation_result(Algebra algebra, std::deque<Collection>& sources, const CombinedVisit& visit);
 
 }  // namespace cairn::server

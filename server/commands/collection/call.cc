@@ -55,7 +55,7 @@ bool Call::reserve_memory(size_t bytes) {
 bool Call::check_timeout_argument(size_t at) {
   uint64_t ms = 0;
   const std::string_view error = parse_timeout_seconds(argv[at], ms);
-  return error.empty() || reject(error);
+  return error.empty() || reject_with_error(error);
 }
 
 EvalStatus Call::finish() {
@@ -66,23 +66,24 @@ EvalStatus Call::finish() {
   return EvalStatus::kRefused;
 }
 
-bool Call::reject(std::string_view error) {
+bool Call::reject_with_error(std::string_view error) {
   reply.error(error);
   return false;
 }
 
-bool Call::integer(size_t at, int64_t& value, std::string_view error) {
-  return parse_integer(argv[at], value) || reject(error);
+bool Call::parse_integer_argument(size_t at, int64_t& value, std::string_view error) {
+  return parse_integer(argv[at], value) || reject_with_error(error);
 }
 
-bool Call::integer_at_least(size_t at, int64_t least, int64_t& value, std::string_view error) {
-  return (parse_integer(argv[at], value) && value >= least) || reject(error);
+bool Call::parse_integer_at_least(size_t at, int64_t least, int64_t& value, std::string_view error) {
+  return (parse_integer(argv[at], value) && value >= least) || reject_with_error(error);
 }
 
 bool Call::parse_negatable_integer(size_t at, int64_t& value) {
-  if (!integer(at, value)) return false;
+  if (!parse_integer_argument(at, value)) return false;
   return value >= -kIntegerMax ||
-         reject("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
+         reject_with_error(
+             "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
 }
 
 bool Call::reply_bulk(std::string_view bytes) {
@@ -97,7 +98,7 @@ void Call::insert_array_header(size_t start, size_t items) {
   reply.buffer().insert(start, header);
 }
 
-Slice slice_of(int64_t start, int64_t stop, uint64_t total) {
+Slice normalize_redis_index_range(int64_t start, int64_t stop, uint64_t total) {
   const auto size = static_cast<int64_t>(total);
   if (start < 0) start = std::max<int64_t>(start + size, 0);
   stop = stop < 0 ? stop + size : std::min(stop, size - 1);
@@ -105,10 +106,11 @@ Slice slice_of(int64_t start, int64_t stop, uint64_t total) {
   return {static_cast<uint64_t>(start), static_cast<uint64_t>(stop - start + 1)};
 }
 
-std::optional<End> parse_end(Call& call, size_t at, std::string_view low_word, std::string_view high_word) {
+std::optional<End> parse_low_or_high_end_keyword(Call& call, size_t at, std::string_view low_word,
+                                                 std::string_view high_word) {
   if (call.is(at, low_word)) return End::kLow;
   if (call.is(at, high_word)) return End::kHigh;
-  call.reject(kSyntaxError);
+  call.reject_with_error(kSyntaxError);
   return std::nullopt;
 }
 
@@ -116,17 +118,17 @@ std::optional<MultiPop> parse_multi_pop(Call& call, bool blocking, std::string_v
                                         std::string_view high_word) {
   int64_t keys = 0;
   const size_t keys_at = blocking ? 3 : 2;
-  if (!call.integer_at_least(keys_at - 1, 1, keys, "ERR numkeys should be greater than 0")) return std::nullopt;
+  if (!call.parse_integer_at_least(keys_at - 1, 1, keys, "ERR numkeys should be greater than 0")) return std::nullopt;
   size_t at = keys_at + static_cast<size_t>(keys);
-  const auto end = parse_end(call, at++, low_word, high_word);
+  const auto end = parse_low_or_high_end_keyword(call, at++, low_word, high_word);
   if (!end) return std::nullopt;
   MultiPop pop{call.argv.subspan(keys_at, static_cast<size_t>(keys)), *end};
   if (call.is(at, "COUNT") && at + 1 < call.argv.size()) {
-    if (!call.integer_at_least(at + 1, 1, pop.count, "ERR count should be greater than 0")) return std::nullopt;
+    if (!call.parse_integer_at_least(at + 1, 1, pop.count, "ERR count should be greater than 0")) return std::nullopt;
     at += 2;
   }
   if (at == call.argv.size()) return !blocking || call.check_timeout_argument(1) ? std::optional(pop) : std::nullopt;
-  call.reject(kSyntaxError);
+  call.reject_with_error(kSyntaxError);
   return std::nullopt;
 }
 

@@ -42,12 +42,12 @@ class Call {
   EvalStatus finish();
 
   // Answers an error, and returns false.
-  bool reject(std::string_view error);
+  bool reject_with_error(std::string_view error);
   // Whether there is such an argument, and it is this word in any case.
   bool is(size_t at, std::string_view word) const { return at < argv.size() && equals_ignoring_case(argv[at], word); }
   // The functions that parse an argument answer an error themselves if they return false.
-  bool integer(size_t at, int64_t& value, std::string_view error = kNotAnInteger);
-  bool integer_at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
+  bool parse_integer_argument(size_t at, int64_t& value, std::string_view error = kNotAnInteger);
+  bool parse_integer_at_least(size_t at, int64_t least, int64_t& value, std::string_view error);
   bool parse_negatable_integer(size_t at,
                                int64_t& value);  // Accepts every integer but the lowest, which cannot be negated.
   bool check_timeout_argument(size_t at);  // Checks a timeout in seconds. Only the connection's node needs its value.
@@ -84,7 +84,7 @@ struct Slice {
   uint64_t count = 0;
 };
 // From `start` to `stop`, both included. Negative numbers count from the end.
-Slice slice_of(int64_t start, int64_t stop, uint64_t total);
+Slice normalize_redis_index_range(int64_t start, int64_t stop, uint64_t total);
 
 // The end of a collection at which a walk, a push or a pop begins.
 enum class End : uint8_t { kLow, kHigh };
@@ -95,10 +95,11 @@ struct MultiPop {
   End end = End::kLow;
   int64_t count = 1;
 };
-// If parse_multi_pop() or parse_end() returns nothing, it has answered an error.
+// If parse_multi_pop() or parse_low_or_high_end_keyword() returns nothing, it has answered an error.
 std::optional<MultiPop> parse_multi_pop(Call& call, bool blocking, std::string_view low_word,
                                         std::string_view high_word);
-std::optional<End> parse_end(Call& call, size_t at, std::string_view low_word, std::string_view high_word);
+std::optional<End> parse_low_or_high_end_keyword(Call& call, size_t at, std::string_view low_word,
+                                                 std::string_view high_word);
 
 // Calls `pop(key, collection)` for the first key that has elements, or answers nil.
 template <class Type, class Pop>

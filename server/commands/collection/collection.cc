@@ -32,24 +32,24 @@ Collection::Collection(Call& call, std::string_view key, Encoding encoding)
   key_prefix_bytes_ = access.key_prefix().size();
   row_key_.resize(std::max(prefix_bytes(), row_key_.capacity()), boost::container::default_init);
   write_raw(row_key_.data(), access.key_prefix());
-  set_version(0);
+  set_version_and_row_prefix(0);
   const KeyState state = access.load();
   call.record_read_result(state);
   if (state == KeyState::kFound) meta_ = access.meta();
   existed = exists();
   if (exists() && !wrong_type()) {
     decode();
-  } else if (may_pack()) {
+  } else if (can_use_packed_layout()) {
     layout_ = Layout::kPacked;
   }
 }
 
-bool Collection::may_pack() const {
+bool Collection::can_use_packed_layout() const {
   return (encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet) &&
          call_.ctx.rows.level >= kPackedCollectionsLevel;
 }
 
-PackedItems Collection::unpack() {
+PackedItems Collection::take_items_and_unpack() {
   CAIRN_ASSERT(layout_ == Layout::kPacked);
   layout_ = Layout::kUnpacked;
   count = 0;
@@ -57,7 +57,7 @@ PackedItems Collection::unpack() {
 }
 
 bool Collection::take_pending_pack_check() {
-  const bool is_due = layout_ == Layout::kRows && may_pack();
+  const bool is_due = layout_ == Layout::kRows && can_use_packed_layout();
   if (is_due) layout_ = Layout::kUnpacked;
   return is_due;
 }
@@ -65,7 +65,7 @@ bool Collection::take_pending_pack_check() {
 void Collection::decode() {
   count = meta_->count;
   expire_ms = meta_->expire_ms;
-  set_version(meta_->version);
+  set_version_and_row_prefix(meta_->version);
   Decoder in(meta_->payload.substr(kCollectionNumbersBytes));
   const uint8_t stored_flags = in.u8();
   outgrown = (stored_flags & 1U) != 0;
@@ -73,7 +73,7 @@ void Collection::decode() {
   header_ = in.bytes();
   const bool has_members = encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet;
   if (layout_ > (has_members ? Layout::kUnpacked : Layout::kRows) ||
-      (layout_ == Layout::kPacked && (exploded() || !packed_.open(in.raw(in.remaining()), count))))
+      (layout_ == Layout::kPacked && (exploded() || !packed_.attach_to_stored_bytes(in.raw(in.remaining()), count))))
     in.fail();
   while (in.ok() && !in.at_end()) {
     const std::string_view name = in.bytes();
@@ -82,12 +82,12 @@ void Collection::decode() {
   if (!in.ok()) call_.refuse(kCorruptRow);
 }
 
-void Collection::set_version(uint64_t version) {
+void Collection::set_version_and_row_prefix(uint64_t version) {
   version_ = version;
   write_fixed(write_fixed(&row_key_[key_prefix_bytes_], sharding::RowKind::kCollection), std::byteswap(version));
 }
 
-bool Collection::usable() { return call_.ok() && (!wrong_type() || call_.reject(kWrongType)); }
+bool Collection::usable() { return call_.ok() && (!wrong_type() || call_.reject_with_error(kWrongType)); }
 
 [[gnu::always_inline]] inline std::string_view Collection::row_key(std::string_view name) {
   if (name.data() != row_key_.data() + prefix_bytes()) write_raw(name_room(name.size()), name);
@@ -99,7 +99,7 @@ std::string_view Collection::copy_into_arena(std::string_view bytes) {
   return {copy, bytes.copy(copy, bytes.size())};
 }
 
-std::optional<std::string_view> Collection::get(std::string_view name) {
+std::optional<std::string_view> Collection::get_row(std::string_view name) {
   if (!exploded()) {
     const auto found = inline_rows_.find(name);
     return found == inline_rows_.end() ? std::nullopt : std::optional(found->second);
@@ -110,9 +110,9 @@ std::optional<std::string_view> Collection::get(std::string_view name) {
   return row.state == RowState::kFound ? std::optional(row.value) : std::nullopt;
 }
 
-bool Collection::scan(const Interval& names, const Scan& how, const Visit& visit) {
+bool Collection::scan_rows(const Interval& names, const Scan& how, const Visit& visit) {
   if (names.from >= names.to) return true;
-  if (exploded()) return scan_pages(names, how, visit);
+  if (exploded()) return scan_stored_rows_in_pages(names, how, visit);
   auto low = inline_rows_.lower_bound(names.from), high = inline_rows_.lower_bound(names.to);
   while (low != high) {
     const auto& [name, value] = how.from == End::kLow ? *low++ : *--high;
@@ -122,7 +122,7 @@ bool Collection::scan(const Interval& names, const Scan& how, const Visit& visit
   return true;
 }
 
-bool Collection::scan_pages(const Interval& names, const Scan& how, const Visit& visit) {
+bool Collection::scan_stored_rows_in_pages(const Interval& names, const Scan& how, const Visit& visit) {
   storage::RowPage page;
   page.prefix = row_key({});
   page.reverse = how.from == End::kHigh;
@@ -151,26 +151,26 @@ bool Collection::scan_pages(const Interval& names, const Scan& how, const Visit&
   }
 }
 
-std::vector<std::string> Collection::names(const Interval& names, End from, uint64_t most) {
+std::vector<std::string> Collection::list_row_names(const Interval& names, End from, uint64_t max_count) {
   std::vector<std::string> found;
-  if (most == 0) return found;
-  scan(names, {from, most, false}, [&](std::string_view name, std::string_view) {
+  if (max_count == 0) return found;
+  scan_rows(names, {from, max_count, false}, [&](std::string_view name, std::string_view) {
     found.emplace_back(name);
-    return found.size() < most;
+    return found.size() < max_count;
   });
   return found;
 }
 
-std::optional<std::string> Collection::name_at(const Interval& names, End from, uint64_t skipped) {
+std::optional<std::string> Collection::row_name_at_offset(const Interval& names, End from, uint64_t skipped) {
   std::optional<std::string> found;
-  scan(names, {from, skipped + 1, false}, [&](std::string_view name, std::string_view) {
+  scan_rows(names, {from, skipped + 1, false}, [&](std::string_view name, std::string_view) {
     if (skipped-- == 0) found = name;
     return !found;
   });
   return found;
 }
 
-void Collection::put(std::string_view name, std::string_view value) {
+void Collection::put_row(std::string_view name, std::string_view value) {
   if (!exploded()) {
     if (call_.spend(WorkBudget::kRow / 2)) inline_rows_.insert_or_assign(copy_into_arena(name), copy_into_arena(value));
   } else if (call_.ok()) {
@@ -179,7 +179,7 @@ void Collection::put(std::string_view name, std::string_view value) {
   }
 }
 
-void Collection::remove(std::string_view name) {
+void Collection::remove_row(std::string_view name) {
   if (!exploded()) {
     inline_rows_.erase(name);
   } else if (call_.ok()) {
@@ -188,7 +188,7 @@ void Collection::remove(std::string_view name) {
   }
 }
 
-void Collection::discard(std::string_view prefix) {
+void Collection::discard_rows_with_prefix(std::string_view prefix) {
   if (!exploded()) {
     inline_rows_.erase(inline_rows_.lower_bound(prefix), inline_rows_.lower_bound(interval_with_prefix(prefix).to));
   } else if (call_.ok()) {
@@ -204,11 +204,11 @@ void Collection::discard_rows_between(std::string_view from, std::string_view to
   for (size_t at = same; at < to.size(); ++at) {
     std::string prefix(to.substr(0, at));
     prefix += at == same ? from[at] : upwards ? '\x00' : '\xff';
-    for (; prefix.back() != to[at]; upwards ? ++prefix.back() : --prefix.back()) discard(prefix);
+    for (; prefix.back() != to[at]; upwards ? ++prefix.back() : --prefix.back()) discard_rows_with_prefix(prefix);
   }
 }
 
-void Collection::drop(bool keep_expiry) {
+void Collection::delete_key_and_reset(bool keep_expiry) {
   if (exists() && call_.ok()) {
     KeyAccess access(call_.ctx, key_);
     if (access.load() == KeyState::kNeedsRows) call_.rows_missing();
@@ -217,9 +217,9 @@ void Collection::drop(bool keep_expiry) {
   meta_.reset();
   inline_rows_.clear();
   packed_ = {};
-  layout_ = may_pack() ? Layout::kPacked : Layout::kRows;
+  layout_ = can_use_packed_layout() ? Layout::kPacked : Layout::kRows;
   header_ = {};
-  set_version(0);
+  set_version_and_row_prefix(0);
   count = 0;
   outgrown = false;
   if (!keep_expiry) expire_ms = 0;
@@ -227,7 +227,7 @@ void Collection::drop(bool keep_expiry) {
 
 void Collection::clear_rows_for_rewrite() {
   const bool was_outgrown = outgrown;
-  drop(/*keep_expiry=*/true);
+  delete_key_and_reset(/*keep_expiry=*/true);
   outgrown = was_outgrown;
 }
 
@@ -243,28 +243,28 @@ bool Collection::fits_inline() const {
 }
 
 void Collection::convert_inline_to_rows() {
-  set_version(call_.ctx.rows.next_version(key_prefix()));
+  set_version_and_row_prefix(call_.ctx.rows.next_version(key_prefix()));
   mark_key(call_.ctx, key_prefix());
-  for (const auto& [name, value] : inline_rows_) put(name, value);
+  for (const auto& [name, value] : inline_rows_) put_row(name, value);
   inline_rows_.clear();
 }
 
-void Collection::reserve(uint64_t elements) {
+void Collection::use_row_layout_if_large(uint64_t elements) {
   if (elements <= PackedItems::kItemsMax) return;
-  if (layout_ == Layout::kPacked) (void)unpack();
+  if (layout_ == Layout::kPacked) (void)take_items_and_unpack();
   if (call_.expect(WorkBudget::kRow * elements)) convert_inline_to_rows();
 }
 
-void Collection::save(std::string_view header) {
+void Collection::save_or_delete_if_empty(std::string_view header) {
   if (!call_.ok()) return;
-  if (count == 0 && encoding_ != Encoding::kStream) return drop();
+  if (count == 0 && encoding_ != Encoding::kStream) return delete_key_and_reset();
   if (!fits_inline()) {
     convert_inline_to_rows();
   } else if (BulkWriter* bulk = call_.ctx.rows.bulk;
              bulk != nullptr && exists() && exploded() && bulk->outgrows_entry(row_key({}))) {
     // The changes go to a copy, which nobody sees yet.
     const std::string before(row_key({}));
-    set_version(call_.ctx.rows.next_version(key_prefix()));
+    set_version_and_row_prefix(call_.ctx.rows.next_version(key_prefix()));
     bulk->move_bulk(before, row_key({}));
   }
   if (may_keep_meta_row && exists() && exploded() && meta_->version == version_ && meta_->count == count &&
@@ -280,7 +280,7 @@ void Collection::save(std::string_view header) {
   put_bytes(row, header);
   if (layout_ == Layout::kPacked) {
     CAIRN_ASSERT(packed_.size() == count && inline_rows_.empty() && !exploded());
-    packed_.append_to(row);
+    packed_.append_encoded_to(row);
   }
   for (const auto& [name, value] : inline_rows_) {
     put_bytes(row, name);
@@ -288,11 +288,11 @@ void Collection::save(std::string_view header) {
   }
   write_fixed(&row_key_[key_prefix_bytes_], sharding::RowKind::kMeta);
   call_.ctx.rows.put({row_key_.data(), key_prefix_bytes_ + 1}, row);
-  set_version(version_);
+  set_version_and_row_prefix(version_);
   if (!existed) notify(call_.ctx, kNewKeyEvent, "new", key_);
 }
 
-void Collection::send_events(std::string_view event, bool stored) const {
+void Collection::send_keyspace_notifications(std::string_view event, bool stored) const {
   const EventClass of = encoding_ == Encoding::kList        ? kListEvent
                         : encoding_ == Encoding::kSet       ? kSetEvent
                         : encoding_ == Encoding::kSortedSet ? kSortedSetEvent

@@ -53,10 +53,12 @@ class Collection {
   // Returns null if the collection is a map of rows.
   PackedItems* packed() { return layout_ == Layout::kPacked ? &packed_ : nullptr; }
   // Turns a packed collection into an empty map, and returns its items, which the caller then puts as rows.
-  PackedItems unpack();
+  PackedItems take_items_and_unpack();
   // Returns true once for a set or sorted set that was written before the cluster could pack it.
   bool take_pending_pack_check();
-  std::string_view header() const { return header_; }  // The header that the code of the type has given to save().
+  std::string_view header() const {
+    return header_;
+  }  // The header that the code of the type has given to save_or_delete_if_empty().
   Call& call() const { return call_; }
   // Charges the WorkBudget for opening this key. False: the command has to run again in the background.
   bool pay_for_opening() { return call_.spend(WorkBudget::kSeek + inline_rows_.size() + packed_.size()); }
@@ -69,61 +71,63 @@ class Collection {
     return row_key_.data() + prefix_bytes();
   }
   // The returned view lasts until the row is written.
-  std::optional<std::string_view> get(std::string_view name);
+  std::optional<std::string_view> get_row(std::string_view name);
   // Visits the rows of the interval. Returns false if rows must be fetched first.
-  bool scan(const Interval& names, const Scan& how, const Visit& visit);
-  // names() returns the first `count` names of the interval, and name_at() the name that follows `skipped` others.
-  std::vector<std::string> names(const Interval& names, End from, uint64_t count);
-  std::optional<std::string> name_at(const Interval& names, End from, uint64_t skipped = 0);
+  bool scan_rows(const Interval& names, const Scan& how, const Visit& visit);
+  // list_row_names() returns the first `count` names of the interval, and row_name_at_offset() the name that follows
+  // `skipped` others.
+  std::vector<std::string> list_row_names(const Interval& names, End from, uint64_t count);
+  std::optional<std::string> row_name_at_offset(const Interval& names, End from, uint64_t skipped = 0);
 
-  void put(std::string_view name, std::string_view value);
-  void remove(std::string_view name);
-  // discard() and discard_rows_between() free rows without reading them. The rows stay visible until the commit, so the
-  // caller must not read them again.
-  void discard(std::string_view prefix);
+  void put_row(std::string_view name, std::string_view value);
+  void remove_row(std::string_view name);
+  // discard_rows_with_prefix() and discard_rows_between() free rows without reading them. The rows stay visible until
+  // the commit, so the caller must not read them again.
+  void discard_rows_with_prefix(std::string_view prefix);
   // Frees the rows that a bound of the collection has passed in moving from the prefix `from` to the prefix `to`. Both
   // prefixes have the same length.
   void discard_rows_between(std::string_view from, std::string_view to);
 
   // Deletes the key, of any type. What is put afterwards makes a new collection.
-  void drop(bool keep_expiry = false);
+  void delete_key_and_reset(bool keep_expiry = false);
   // Deletes all rows at once, for a type that then puts back what stays. Expiry and encoding stay too.
   void clear_rows_for_rewrite();
   // Says that a new collection is certain to be saved with this many elements. A large one is then not gathered in
   // memory first.
-  void reserve(uint64_t elements);
+  void use_row_layout_if_large(uint64_t elements);
   // Writes the meta row, or deletes the key if it is empty and no stream. Only announce() and announce_stored() may
   // follow.
-  void save(std::string_view header = {});
+  void save_or_delete_if_empty(std::string_view header = {});
   // Sends the event of a change, in the class of the type, and `del` if the change has left nothing.
   void announce(std::string_view event) const {
-    if (call_.ctx.rows.events != 0) send_events(event, false);
+    if (call_.ctx.rows.events != 0) send_keyspace_notifications(event, false);
   }
   // Announces a collection that has replaced the key's earlier value. An empty result counts only as a deletion.
   void announce_stored(std::string_view event) const {
-    if (call_.ctx.rows.events != 0) send_events(event, true);
+    if (call_.ctx.rows.events != 0) send_keyspace_notifications(event, true);
   }
 
   uint64_t count = 0;     // The number of elements. The code of each type keeps it current.
   bool outgrown = false;  // Redis would have given up its compact encoding for this collection.
-  // With this, save() does not write a meta row that would be as it is. Blocked clients wake only at a write of that
-  // row, so the change must be none that they wait for.
+  // With this, save_or_delete_if_empty() does not write a meta row that would be as it is. Blocked clients wake only at
+  // a write of that row, so the change must be none that they wait for.
   bool may_keep_meta_row = false;
   uint64_t expire_ms = 0;
-  bool existed = false;  // The key existed before the command, with any type. Otherwise save() sends the event `new`.
+  // The key existed before the command, with any type. Otherwise save_or_delete_if_empty() sends the event `new`.
+  bool existed = false;
 
  private:
   // The values are stored in the meta row. kUnpacked is a map of rows that was found too large to be packed.
   enum class Layout : uint8_t { kRows = 0, kPacked = 1, kUnpacked = 2 };
 
-  bool may_pack() const;
+  bool can_use_packed_layout() const;
   uint8_t flags() const { return static_cast<uint8_t>(std::to_underlying(layout_) << 1U | uint8_t{outgrown}); }
   void decode();
-  void send_events(std::string_view event, bool stored) const;
-  bool scan_pages(const Interval& names, const Scan& how, const Visit& visit);
+  void send_keyspace_notifications(std::string_view event, bool stored) const;
+  bool scan_stored_rows_in_pages(const Interval& names, const Scan& how, const Visit& visit);
   bool fits_inline() const;
   void convert_inline_to_rows();
-  void set_version(uint64_t version);
+  void set_version_and_row_prefix(uint64_t version);
   std::string_view row_key(std::string_view name);
   std::string_view key_prefix() const { return {row_key_.data(), key_prefix_bytes_}; }
   size_t prefix_bytes() const { return key_prefix_bytes_ + 1 + sizeof version_; }
@@ -141,7 +145,8 @@ class Collection {
   Layout layout_ = Layout::kRows;
   PackedItems packed_;  // It is empty unless the layout is kPacked, in which case there are no rows.
   std::pmr::monotonic_buffer_resource memory_;
-  // The rows of a small collection, which is stored in its meta row. Its size limit is checked only in save().
+  // The rows of a small collection, which is stored in its meta row. Its size limit is checked only in
+  // save_or_delete_if_empty().
   std::pmr::map<std::string_view, std::string_view> inline_rows_{&memory_};
 };
 

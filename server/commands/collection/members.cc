@@ -24,7 +24,7 @@ std::string first_row_name_for_hash(uint64_t hash) {
   return name;
 }
 
-void append_member_row(std::string& row, std::string_view member) {
+void append_member_row_name(std::string& row, std::string_view member) {
   char* const out = write_raw(extend(row, kMemberAt + member.size()), kMemberPart);
   write_raw(write_fixed(out, std::byteswap(hash32(member))), member);
 }
@@ -37,7 +37,7 @@ size_t packed_value_bytes(const Collection& rows) { return rows.encoding() == En
 
 // Shorter members come first, and those with a minus sign come before all others in reverse order. That is a total
 // order of all strings, and for integers it is their numeric order.
-[[gnu::always_inline]] inline bool is_before_in_set(std::string_view a, std::string_view b) {
+[[gnu::always_inline]] inline bool is_before_in_packed_set_order(std::string_view a, std::string_view b) {
   const bool negative = a.starts_with('-');
   if (negative != b.starts_with('-')) return negative;
   if (negative) std::swap(a, b);
@@ -62,9 +62,9 @@ size_t index_of_member(Collection& rows, const PackedItems& items, std::string_v
 }
 }  // namespace
 
-std::string member_row(std::string_view member) {
+std::string row_name_for_member(std::string_view member) {
   std::string row;
-  append_member_row(row, member);
+  append_member_row_name(row, member);
   return row;
 }
 void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_t version, std::string_view member) {
@@ -72,14 +72,14 @@ void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_
   put_raw(row_key, meta_key);
   row_key.back() = static_cast<char>(sharding::RowKind::kCollection);
   put_big_u64(row_key, version);
-  append_member_row(row_key, member);
+  append_member_row_name(row_key, member);
 }
-std::string_view member_of_row(std::string_view row) { return row.substr(kMemberAt); }
-Interval member_rows() { return interval_with_prefix(kMemberPart); }
+std::string_view member_from_row_name(std::string_view row) { return row.substr(kMemberAt); }
+Interval interval_of_all_member_rows() { return interval_with_prefix(kMemberPart); }
 
 size_t packed_lower_bound(const PackedItems& items, Encoding encoding, std::string_view item) {
   if (encoding == Encoding::kSet)
-    return items.partition_point([&](std::string_view other) { return is_before_in_set(other, item); });
+    return items.partition_point([&](std::string_view other) { return is_before_in_packed_set_order(other, item); });
   return items.partition_point([&](std::string_view other) { return other < item; });
 }
 
@@ -88,7 +88,8 @@ void pack_if_small(Collection& rows) {
   PackedItems items;
   visit_members(rows, [&](std::string_view member, std::string_view value) {
     const std::string item = std::string(value.substr(0, packed_value_bytes(rows))).append(member);
-    return items.insert(packed_lower_bound(items, rows.encoding(), item), item, rows.call().ctx.rows.packed_bytes_max);
+    return items.try_insert(packed_lower_bound(items, rows.encoding(), item), item,
+                            rows.call().ctx.rows.packed_bytes_max);
   });
   if (items.size() != rows.count || !rows.call().ok()) return;
   rows.clear_rows_for_rewrite();
@@ -96,9 +97,9 @@ void pack_if_small(Collection& rows) {
   *rows.packed() = std::move(items);
 }
 
-std::optional<std::string_view> find_member(Collection& rows, std::string_view member) {
+std::optional<std::string_view> find_member_value(Collection& rows, std::string_view member) {
   const PackedItems* items = rows.packed();
-  if (items == nullptr) return rows.get(member_row(member));
+  if (items == nullptr) return rows.get_row(row_name_for_member(member));
   const size_t index = index_of_member(rows, *items, member);
   if (index == items->size()) return std::nullopt;
   return (*items)[index].substr(0, packed_value_bytes(rows));
@@ -115,10 +116,11 @@ void visit_members(Collection& rows, const Collection::Visit& visit, std::string
     return;
   }
   rows.call().expect(rows.count);
-  Interval names = member_rows();
+  Interval names = interval_of_all_member_rows();
   if (!first_row.empty()) names.from = first_row;
-  rows.scan(names, {.expected = rows.count + 1},
-            [&](std::string_view name, std::string_view value) { return visit(member_of_row(name), value); });
+  rows.scan_rows(names, {.expected = rows.count + 1}, [&](std::string_view name, std::string_view value) {
+    return visit(member_from_row_name(name), value);
+  });
 }
 
 std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count) {
@@ -137,7 +139,7 @@ std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count) {
   return places;
 }
 
-void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value)) {
+void run_sscan_or_zscan(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value)) {
   uint64_t cursor = 0;
   if (const auto error = parse_scan_cursor(call.argv[2], cursor); !error.empty()) return call.reply.error(error);
   Collection rows(call, call.argv[1], encoding);
@@ -164,7 +166,7 @@ void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::str
       return false;
     }
     last = hash;
-    return collect(member_of_row(name), value);
+    return collect(member_from_row_name(name), value);
   };
   if (rows.packed() != nullptr) {
     visit_members(rows, collect);
@@ -172,11 +174,12 @@ void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::str
     // Redis still has a compact encoding for this collection, although it has too many bytes to be packed here.
     visit_members(rows, collect);
     std::ranges::sort(found, [encoding](const Member& a, const Member& b) {
-      return encoding == Encoding::kSet ? is_before_in_set(a.name, b.name)
+      return encoding == Encoding::kSet ? is_before_in_packed_set_order(a.name, b.name)
                                         : std::tie(a.value, a.name) < std::tie(b.value, b.name);
     });
   } else {
-    rows.scan({first_row_name_for_hash(cursor), first_row_name_for_hash(kHashEnd)}, {.expected = wanted + 1}, look);
+    rows.scan_rows({first_row_name_for_hash(cursor), first_row_name_for_hash(kHashEnd)}, {.expected = wanted + 1},
+                   look);
   }
   call.reply.array(2);
   call.reply.bulk(std::to_string(next));

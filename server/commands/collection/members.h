@@ -9,11 +9,11 @@
 
 namespace cairn::server {
 
-std::string member_row(std::string_view member);
+std::string row_name_for_member(std::string_view member);
 // Sets `row_key` to the whole key of a member's row in an exploded collection.
 void set_member_row_key(std::string& row_key, std::string_view meta_key, uint64_t version, std::string_view member);
-std::string_view member_of_row(std::string_view row);
-Interval member_rows();
+std::string_view member_from_row_name(std::string_view row);
+Interval interval_of_all_member_rows();
 
 // Returns the index that an item has, or would get, in a packed collection. A sorted set is ordered by score, and a set
 // so that its integers ascend.
@@ -22,7 +22,7 @@ size_t packed_lower_bound(const PackedItems& items, Encoding encoding, std::stri
 void pack_if_small(Collection& rows);
 
 // Returns the value of a member, which in a sorted set is its score. It is valid until the collection changes.
-std::optional<std::string_view> find_member(Collection& rows, std::string_view member);
+std::optional<std::string_view> find_member_value(Collection& rows, std::string_view member);
 // Calls `visit(member, value)`. Only a collection that is not packed can be visited from a `first_row` on.
 void visit_members(Collection& rows, const Collection::Visit& visit, std::string_view first_row = {});
 
@@ -30,6 +30,6 @@ void visit_members(Collection& rows, const Collection::Visit& visit, std::string
 std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count);
 
 // SSCAN and ZSCAN. `text_of` makes the item that follows a member out of its value; a set has none.
-void scan_members(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value) = nullptr);
+void run_sscan_or_zscan(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value) = nullptr);
 
 }  // namespace cairn::server

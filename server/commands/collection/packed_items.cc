@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 
-bool PackedItems::open(std::string_view stored, uint64_t count) {
+bool PackedItems::attach_to_stored_bytes(std::string_view stored, uint64_t count) {
   CAIRN_ASSERT(size_ == 0 && !copy_);
   if (count > kItemsMax || stored.size() > kBytesMax || stored.size() < count * sizeof(Offset)) return false;
   size_ = count;
@@ -15,9 +15,11 @@ bool PackedItems::open(std::string_view stored, uint64_t count) {
   return count > 0 && get_fixed<Offset>(bytes_.data() - sizeof(Offset)) == bytes_.size();
 }
 
-void PackedItems::append_to(std::string& row) const { row.append(ends_, size_ * sizeof(Offset)).append(bytes_); }
+void PackedItems::append_encoded_to(std::string& row) const {
+  row.append(ends_, size_ * sizeof(Offset)).append(bytes_);
+}
 
-bool PackedItems::insert(size_t index, std::string_view item, size_t bytes_max) {
+bool PackedItems::try_insert(size_t index, std::string_view item, size_t bytes_max) {
   const bool fits =
       size_ < kItemsMax && stored_bytes() + sizeof(Offset) + item.size() <= std::min(bytes_max, kBytesMax);
   if (fits) replace(index, index, 1, item);

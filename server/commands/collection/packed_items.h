@@ -22,8 +22,8 @@ class PackedItems {
   static constexpr size_t kBytesMax = 4096;
 
   // Points at `count` items in `stored`, which must outlive this object. Returns false if they are malformed.
-  bool open(std::string_view stored, uint64_t count);
-  void append_to(std::string& row) const;
+  bool attach_to_stored_bytes(std::string_view stored, uint64_t count);
+  void append_encoded_to(std::string& row) const;
 
   size_t size() const { return size_; }
   size_t stored_bytes() const { return size_ * sizeof(Offset) + bytes_.size(); }
@@ -45,7 +45,7 @@ class PackedItems {
 
   // Returns false, and changes nothing, if the item would exceed `bytes_max` or a limit of this class. `item` must not
   // point into this object.
-  [[nodiscard]] bool insert(size_t index, std::string_view item, size_t bytes_max);
+  [[nodiscard]] bool try_insert(size_t index, std::string_view item, size_t bytes_max);
   void erase(size_t index, size_t count = 1);
 
  private:

@@ -13,7 +13,7 @@ constexpr std::string_view kHugeTimeout = "ERR timeout is out of range";
 // Leaves room for the current time, which Redis adds to a timeout.
 constexpr int64_t kTimeoutMaxMs = INT64_MAX - (int64_t{1} << 41);
 
-bool parse_stream_wait(Argv argv, Wait& wait) {
+bool parse_xread_blocking_options(Argv argv, Wait& wait) {
   bool blocks = false;
   for (size_t at = 1; at + 2 * wait.keys.size() + 2 < argv.size(); ++at) {
     if (equals_ignoring_case(argv[at], "GROUP")) {
@@ -60,7 +60,7 @@ std::optional<Wait> parse_blocking_wait(const CommandSpec& spec, Argv argv) {
   if ((spec.categories & kAclSortedSet) != 0) wait.type = ValueType::kSortedSet;
   if ((spec.categories & kAclStream) != 0) wait.type = ValueType::kStream;
   const bool blocks = wait.type == ValueType::kStream
-                          ? parse_stream_wait(argv, wait)
+                          ? parse_xread_blocking_options(argv, wait)
                           : parse_timeout_seconds(movable ? argv[1] : argv.back(), wait.timeout_ms).empty();
   return blocks && !wait.keys.empty() ? std::optional(wait) : std::nullopt;
 }

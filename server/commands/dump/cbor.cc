@@ -31,7 +31,7 @@ constexpr auto kTypedArrays = std::to_array<TypedArray>({{64, CborNumber::kUnsig
                                                          {65536, CborNumber::kBrainFloat, 2}});
 
 // Returns the value of a float of IEEE 754 that has 2, 4 or 8 bytes.
-double float_of(uint64_t bits, size_t width) {
+double ieee754_bits_to_double(uint64_t bits, size_t width) {
   if (width == 8) return std::bit_cast<double>(bits);
   if (width == 4) return std::bit_cast<float>(static_cast<uint32_t>(bits));
   const int exponent = static_cast<int>(bits >> 10 & 31);
@@ -107,17 +107,17 @@ class CborParser {
   bool check_size() { return need(builder_.size() <= json::kDocumentBytesMax, json::kTooLarge); }
 
   void read_items(json::Kind container, uint64_t count) {
-    if (!need(builder_.begin(container), json::kTooDeep)) return;
+    if (!need(builder_.begin_container(container), json::kTooDeep)) return;
     for (; count > 0 && in_.ok(); --count) {
-      if (container == json::Kind::kObject) builder_.name(text_of(read_head()));
+      if (container == json::Kind::kObject) builder_.add_member_name(text_of(read_head()));
       read_value();
     }
-    if (in_.ok()) builder_.end();
+    if (in_.ok()) builder_.end_container();
   }
 
   void add_simple(const Head& head) {
     constexpr uint64_t kFalse = 20, kTrue = 21, kNull = 22;
-    if (head.width >= 2) return add_float(float_of(head.argument, head.width));
+    if (head.width >= 2) return add_float(ieee754_bits_to_double(head.argument, head.width));
     if (!need(head.width == 0 && head.argument >= kFalse && head.argument <= kNull)) return;
     head.argument == kNull ? builder_.null() : builder_.boolean(head.argument == kTrue);
   }
@@ -130,7 +130,7 @@ class CborParser {
     const Head head = read_head();
     const std::string_view bytes = in_.raw(head.argument);
     if (!need(array != kTypedArrays.end() && head.major == Major::kBytes && bytes.size() % array->width == 0) ||
-        !need(builder_.begin(json::Kind::kArray), json::kTooDeep))
+        !need(builder_.begin_container(json::Kind::kArray), json::kTooDeep))
       return;
     for (size_t at = 0; at < bytes.size() && check_size(); at += array->width) {
       uint64_t bits = 0;
@@ -139,11 +139,11 @@ class CborParser {
       switch (array->kind) {
         case CborNumber::kUnsigned: builder_.whole(bits); break;
         case CborNumber::kSigned: builder_.whole(static_cast<int64_t>(bits << unused_bits) >> unused_bits); break;
-        case CborNumber::kFloat: add_float(float_of(bits, array->width)); break;
-        case CborNumber::kBrainFloat: add_float(float_of(bits << 16, sizeof(float))); break;
+        case CborNumber::kFloat: add_float(ieee754_bits_to_double(bits, array->width)); break;
+        case CborNumber::kBrainFloat: add_float(ieee754_bits_to_double(bits << 16, sizeof(float))); break;
       }
     }
-    builder_.end();
+    builder_.end_container();
   }
 
   Decoder in_;

@@ -48,8 +48,8 @@ class StreamNodes {
     put_listpack_item(head, std::exchange(entries_, 0));
     for (int i = 0; i < 3; ++i)
       put_listpack_item(head, int64_t{0});  // deleted entries, shared fields, the end of these
-    put_string(nodes_, id_row({}, base_));
-    put_string(nodes_, listpack(head + std::exchange(items_, {})));
+    put_string(nodes_, row_name_for_stream_id({}, base_));
+    put_string(nodes_, wrap_items_as_listpack(head + std::exchange(items_, {})));
     ++count_;
   }
   const std::string& bytes() const { return nodes_; }  // Returns the completed nodes.
@@ -91,7 +91,7 @@ class Dump {
  private:
   std::string& begin(Type type) {
     if (form_.record) {
-      put_record_head(out_, type, name_, expire_ms_);
+      put_expiry_type_and_key(out_, type, name_, expire_ms_);
     } else {
       put_u8(out_, static_cast<uint8_t>(type));
     }
@@ -129,7 +129,7 @@ class Dump {
   // Each part prints the whole text again. So a part is as large as the largest string, and there are at most six.
   void document() {
     json::Document document(call_, name_);
-    const std::string text = document.status() ? json::text_of(document, document.root()) : "";
+    const std::string text = document.status() ? json::to_json_text(document, document.root()) : "";
     if (!document.status() || place_.number > text.size()) return call_.refuse(kCorruptRow);
     if (!begun()) {
       put_length(begin(Type::kModule), module_id(json::kTypeName, kJsonAsText));
@@ -151,19 +151,20 @@ class Dump {
       put_string(begin(Type::kBloom), filter.shape.encode());
       put_length(out_, filter.rows.count - 1);
     }
-    filter.rows.scan({std::exchange(place_.name, {}), "\xff"}, {}, [&](std::string_view name, std::string_view block) {
-      if (!has_room(name)) return false;
-      put_string(out_, name);
-      put_string(out_, block);
-      return true;
-    });
+    filter.rows.scan_rows({std::exchange(place_.name, {}), "\xff"}, {},
+                          [&](std::string_view name, std::string_view block) {
+                            if (!has_room(name)) return false;
+                            put_string(out_, name);
+                            put_string(out_, block);
+                            return true;
+                          });
   }
 
   void list() {
     List list(call_, name_);
     if (!call_.expect(list.size())) return;
     if (!begun()) put_length(begin(Type::kList), list.size());
-    list.walk_from(std::exchange(place_.name, {}), [&](std::string_view row, std::string_view element) {
+    list.visit_from_row(std::exchange(place_.name, {}), [&](std::string_view row, std::string_view element) {
       if (has_room(row)) put_string(out_, element);
       return !stopped_;
     });
@@ -171,24 +172,24 @@ class Dump {
 
   void members(Encoding encoding, Type type) {
     Collection rows(call_, name_, encoding);
-    const std::string first = begun() ? member_row(place_.name) : "";
+    const std::string first = begun() ? row_name_for_member(place_.name) : "";
     if (!begun()) put_length(begin(type), rows.count);
     const auto add = [&](std::string_view member, std::string_view score) {
       if (!has_room(member)) return false;
       put_string(out_, member);
-      if (encoding == Encoding::kSortedSet) put_u64(out_, std::bit_cast<uint64_t>(score_of(score)));
+      if (encoding == Encoding::kSortedSet) put_u64(out_, std::bit_cast<uint64_t>(decode_score_from_key(score)));
       return true;
     };
     if (rows.packed() == nullptr) return visit_members(rows, add, first);
     // The order is always that of member rows. A restore may pack a collection, and its digest must not change.
     std::vector<std::pair<std::string, std::string>> in_order;
     visit_members(rows, [&](std::string_view member, std::string_view score) {
-      in_order.emplace_back(member_row(member), score);
+      in_order.emplace_back(row_name_for_member(member), score);
       return true;
     });
     std::ranges::sort(in_order);
     for (const auto& [row, score] : in_order) {
-      if (row >= first && !add(member_of_row(row), score)) break;
+      if (row >= first && !add(member_from_row_name(row), score)) break;
     }
   }
 
@@ -201,7 +202,7 @@ class Dump {
 
   // Returns false if all fields have expired, or rows must be fetched first.
   bool begin_hash(KeyAccess& key) {
-    const auto ahead = FieldExpiries(call_.ctx, key).look_ahead();
+    const auto ahead = FieldExpiries(call_.ctx, key).count_expired_and_find_next();
     if (!ahead) call_.rows_missing();
     if (!ahead || ahead->due >= key.meta().count) return false;
     const Expiries form = ahead->next_ms == 0 ? Expiries::kNone : form_.dialect.field_expiries;
@@ -234,7 +235,7 @@ class Dump {
     if (!first && !stopped_ && fields.size() != key.meta().count) call_.refuse(kCorruptRow);
     if (!call_.ok()) return;
     for (Field& field : fields) {  // It asks for all missing rows together.
-      const auto expiry = FieldExpiries(call_.ctx, key).find(field.name);
+      const auto expiry = FieldExpiries(call_.ctx, key).find_expiry_ms(field.name);
       if (!expiry) call_.rows_missing();
       std::string_view text;
       field.value.whole = field.whole;
@@ -267,7 +268,7 @@ class Dump {
   // RDB has the number of nodes before the nodes. So a long stream is encoded twice, first only to count them.
   void add_entries(Stream& stream) {
     StreamNodes nodes(form_.dialect);
-    stream.visit_all(next_id(), [&](StreamId id, Argv fields) {
+    stream.visit_entries_from(next_id(), [&](StreamId id, Argv fields) {
       stopped_ = nodes.bytes().size() >= form_.bytes_max;
       stopped_ ? set_resume_id(id) : nodes.add(id, fields);
       return !stopped_;
@@ -303,7 +304,7 @@ class Dump {
       if (!add_deliveries(group, std::nullopt)) return;
       put_length(out_, group.consumer_count());
     }
-    const std::map<std::string, Consumer> consumers = group.consumers();
+    const std::map<std::string, Consumer> consumers = group.read_all_consumers();
     for (auto at = consumers.lower_bound(place_.name); at != consumers.end() && has_room(at->first); ++at) {
       if (std::exchange(place_.stage, Stage::kHeld) != Stage::kHeld) {
         put_string(out_, place_.name = at->first);
@@ -318,12 +319,13 @@ class Dump {
   // Writes the pending entries of the group, or only the pending ids of one consumer. Returns false if more remain.
   bool add_deliveries(Group& group, std::optional<std::string_view> consumer) {
     const size_t most = form_.bytes_max / sizeof(StreamId) + 1;
-    std::vector<Delivery> deliveries = group.deliveries({.low = next_id(), .limit = most + 1, .consumer = consumer});
+    std::vector<Delivery> deliveries =
+        group.list_pending_entries({.low = next_id(), .limit = most + 1, .consumer = consumer});
     stopped_ = deliveries.size() > most;
     set_resume_id(stopped_ ? deliveries.back().id : kLowestId);
     stopped_ ? deliveries.pop_back() : void(place_.stage = Stage::kConsumer);
     for (const Delivery& delivery : deliveries) {
-      out_ += id_row({}, delivery.id);
+      out_ += row_name_for_stream_id({}, delivery.id);
       if (consumer) continue;
       put_u64(out_, delivery.time_ms);
       put_length(out_, delivery.count);
@@ -342,17 +344,17 @@ class Dump {
 
 }  // namespace
 
-std::string Dialect::head(bool has_field_expiries) const {
+std::string Dialect::rdb_magic_and_version(bool has_field_expiries) const {
   if (!has_field_expiries || field_expiries == Expiries::kNone) return active_times ? "REDIS0011" : "REDIS0010";
   return field_expiries == Expiries::kRedis ? "REDIS0012" : "VALKEY080";
 }
 
-const Dialect* find_dialect(std::string_view name) {
+const Dialect* find_rdb_dialect(std::string_view name) {
   const Dialect* found = std::ranges::find(kDialects, name, &Dialect::name);
   return found != std::end(kDialects) ? found : nullptr;
 }
 
-bool dump_value(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out) {
+bool append_next_dump_part(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out) {
   return Dump(call, key, form, place, out).run();
 }
 
@@ -365,10 +367,11 @@ void run_dump(Call& call) {
     return call.reply.null();
   std::string out;
   rdb::DumpPlace place;
-  if (!rdb::dump_value(call, call.argv[1], {rdb::kDialects[0], kReplyBytesMax}, place, out)) call.refuse(kReplyTooLong);
+  if (!rdb::append_next_dump_part(call, call.argv[1], {rdb::kDialects[0], kReplyBytesMax}, place, out))
+    call.refuse(kReplyTooLong);
   if (!call.ok() || !call.spend(out.size() / 32)) return;
   const auto type = static_cast<rdb::Type>(out[0]);
-  rdb::put_footer(out, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
+  rdb::append_version_and_crc_footer(out, type == rdb::Type::kExpiringHash ? 12 : type == rdb::Type::kStream ? 10 : 9);
   call.reply_bulk(out);
 }
 

@@ -21,10 +21,10 @@ struct Dialect {
   bool documents = false;           // The server has a module for JSON documents.
 
   // Returns the header of a file, with the oldest RDB version that can hold its data.
-  std::string head(bool has_field_expiries) const;
+  std::string rdb_magic_and_version(bool has_field_expiries) const;
 };
 // Null: the name is unknown. The empty name is the dialect of DUMP.
-const Dialect* find_dialect(std::string_view name);
+const Dialect* find_rdb_dialect(std::string_view name);
 
 struct DumpForm {
   const Dialect& dialect;
@@ -44,6 +44,6 @@ struct DumpPlace {
 
 // Appends the next part of the key's value to `out`. True: the value is complete, or the call has failed. It writes no
 // rows, and leaves out what has expired.
-bool dump_value(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out);
+bool append_next_dump_part(Call& call, std::string_view key, const DumpForm& form, DumpPlace& place, std::string& out);
 
 }  // namespace cairn::server::rdb

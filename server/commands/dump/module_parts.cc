@@ -8,7 +8,7 @@
 
 namespace cairn::server::rdb {
 
-std::string unreadable_module_text(uint64_t id) {
+std::string describe_module_if_unsupported(uint64_t id) {
   const std::string name = module_name(id);
   const uint64_t version = id & kModuleVersionMask;
   const bool json = name == to_string(ValueType::kJson), series = name == to_string(ValueType::kSeries);
@@ -19,43 +19,43 @@ std::string unreadable_module_text(uint64_t id) {
 
 void ModuleParts::read_next_opcode() {
   const uint64_t mark = in_.length();
-  mark_ = in_.need(mark <= kModuleText) ? static_cast<ModuleMark>(mark) : kModuleEnd;
+  mark_ = in_.fail_unless(mark <= kModuleText) ? static_cast<ModuleMark>(mark) : kModuleEnd;
 }
 
-uint64_t ModuleParts::number() {
+uint64_t ModuleParts::read_integer() {
   if (!need(mark_ == kModuleSigned || mark_ == kModuleUnsigned)) return 0;
   const uint64_t value = in_.length();
   read_next_opcode();
   return value;
 }
 
-double ModuleParts::real() {
+double ModuleParts::read_double() {
   if (!need(mark_ == kModuleDouble)) return 0;
   const auto value = std::bit_cast<double>(in_.u64());
   read_next_opcode();
   return value;
 }
 
-std::string ModuleParts::text() {
+std::string ModuleParts::read_string() {
   if (!need(mark_ == kModuleText)) return {};
   const uint64_t long_texts = in_.long_texts();
-  std::string value = in_.text(admit_);
+  std::string value = in_.read_string(admit_);
   read_next_opcode();
   need(in_.long_texts() == long_texts);
   return value;
 }
 
-void ModuleParts::skip() {
+void ModuleParts::skip_next_value() {
   if (mark_ == kModuleEnd) return void(need(false));
   if (mark_ == kModuleSigned || mark_ == kModuleUnsigned) in_.length();
   if (mark_ == kModuleFloat || mark_ == kModuleDouble) in_.skip(mark_ == kModuleFloat ? sizeof(float) : sizeof(double));
-  if (mark_ == kModuleText) in_.text(admit_);
+  if (mark_ == kModuleText) in_.read_string(admit_);
   read_next_opcode();
 }
 
-bool ModuleParts::finish() {
+bool ModuleParts::expect_end_and_skip_remainder() {
   need(mark_ == kModuleEnd);
-  while (mark_ != kModuleEnd) skip();
+  while (mark_ != kModuleEnd) skip_next_value();
   return ok();
 }
 

@@ -15,7 +15,7 @@ inline constexpr std::string_view kModuleData = "data of the module type ";
 
 // Returns what a value with this module id is, if Cairn cannot read it. Empty: it is a JSON document or a time series
 // in a known version.
-std::string unreadable_module_text(uint64_t id);
+std::string describe_module_if_unsupported(uint64_t id);
 
 // Reads the parts that follow a module's id. After a part of an unexpected kind, every read gives zero or nothing.
 class ModuleParts {
@@ -26,12 +26,12 @@ class ModuleParts {
   bool need(bool condition) { return (fits_ = fits_ && condition) && in_.ok(); }
   ModuleMark next() const { return ok() ? mark_ : kModuleEnd; }  // The kind of the next part.
 
-  uint64_t number();
-  double real();
-  std::string text();
-  void skip();  // Skips the next part, of any kind.
+  uint64_t read_integer();
+  double read_double();
+  std::string read_string();
+  void skip_next_value();  // Skips the next part, of any kind.
   // Reads up to the end of the module's data. True: every part was as expected, and none was left.
-  bool finish();
+  bool expect_end_and_skip_remainder();
 
  private:
   void read_next_opcode();

@@ -85,7 +85,7 @@ class ModuleSeriesReader {
     read_chunks();
     hand_over();
     parts_.need(samples_ == stated_samples_);
-    if (parts_.finish()) return {};
+    if (parts_.expect_end_and_skip_remainder()) return {};
     return fmt::format("a time series {}", beyond_limit_.empty() ? "in an unknown layout" : beyond_limit_);
   }
 
@@ -95,49 +95,52 @@ class ModuleSeriesReader {
     return parts_.need(holds);
   }
   uint64_t time() {
-    const uint64_t ms = parts_.number();
+    const uint64_t ms = parts_.read_integer();
     return parts_.need(ms <= series::kTimeMax) ? ms : 0;
   }
 
   void read_options(uint64_t version) {
     constexpr uint64_t kUncompressed = 1;
-    parts_.text();  // the name of the key
+    parts_.read_string();  // the name of the key
     options_.retention_ms = time();
-    if (const uint64_t bytes = parts_.number(); series::is_chunk_size(bytes)) settings_.chunk_size = bytes;
-    if ((parts_.number() & kUncompressed) != 0) options_.packing = series::Packing::kUncompressed;
+    if (const uint64_t bytes = parts_.read_integer(); series::is_chunk_size(bytes)) settings_.chunk_size = bytes;
+    if ((parts_.read_integer() & kUncompressed) != 0) options_.packing = series::Packing::kUncompressed;
     const uint64_t newest_ms = time();
     if (options_.retention_ms != 0) visible_from_ms_ = newest_ms - std::min(newest_ms, options_.retention_ms);
-    parts_.real();  // the newest value
-    stated_samples_ = parts_.number();
-    const uint64_t policy = parts_.number();
+    parts_.read_double();  // the newest value
+    stated_samples_ = parts_.read_integer();
+    const uint64_t policy = parts_.read_integer();
     if (parts_.need(policy < kModulePolicies.size())) options_.policy = kModulePolicies.at(policy);
-    if (parts_.number() != 0) settings_.source = parts_.text();
+    if (parts_.read_integer() != 0) settings_.source = parts_.read_string();
     if (version < kVersionWithIgnore) return;
     options_.ignore_ms = time();
-    if (const double difference = parts_.real(); parts_.need(difference >= 0)) options_.ignore_value = difference;
+    if (const double difference = parts_.read_double(); parts_.need(difference >= 0))
+      options_.ignore_value = difference;
   }
 
   void read_labels() {
-    for (uint64_t left = parts_.number(); left > 0 && parts_.ok(); --left) {
-      settings_.labels.push_back({parts_.text(), parts_.text()});
-      limit(series::within_limits(settings_.labels), "with more than 256 labels, or more than 65536 bytes of them");
+    for (uint64_t left = parts_.read_integer(); left > 0 && parts_.ok(); --left) {
+      settings_.labels.push_back({parts_.read_string(), parts_.read_string()});
+      limit(series::are_labels_within_limits(settings_.labels),
+            "with more than 256 labels, or more than 65536 bytes of them");
     }
   }
 
   // Behind each rule stands the state of its open bucket, which has no text. Its length depends on the aggregator and
   // the version. Cairn computes that bucket from the samples.
   void read_rules() {
-    const uint64_t count = parts_.number();
+    const uint64_t count = parts_.read_integer();
     limit(count <= series::kRulesMax, "with more than 64 rules");
     while (settings_.rules.size() < count && parts_.ok()) {
       series::Rule& rule = settings_.rules.emplace_back();
-      rule.destination = parts_.text();
+      rule.destination = parts_.read_string();
       rule.bucket_ms = time();
       rule.align_ms = time();
-      const uint64_t aggregator = parts_.number() - 1;
+      const uint64_t aggregator = parts_.read_integer() - 1;
       if (parts_.need(aggregator < kModuleAggregators.size() && rule.bucket_ms > 0))
         rule.aggregator = kModuleAggregators.at(aggregator);
-      rule.since_ms = parts_.number() > series::kTimeMax ? series::kTimeMax : 0;  // the start of the open bucket, or -1
+      // the start of the open bucket, or -1
+      rule.since_ms = parts_.read_integer() > series::kTimeMax ? series::kTimeMax : 0;
       if (settings_.rules.size() < count) read_last_numbers(0);
     }
   }
@@ -147,8 +150,8 @@ class ModuleSeriesReader {
     std::deque<uint64_t> numbers;
     while (parts_.next() != kModuleText && parts_.next() != kModuleEnd) {
       const bool whole = parts_.next() == kModuleSigned || parts_.next() == kModuleUnsigned;
-      numbers.push_back(whole ? parts_.number() : 0);
-      if (!whole) parts_.skip();
+      numbers.push_back(whole ? parts_.read_integer() : 0);
+      if (!whole) parts_.skip_next_value();
       if (numbers.size() > most) numbers.pop_front();
     }
     return numbers;
@@ -163,7 +166,7 @@ class ModuleSeriesReader {
     if (!parts_.need(head.size() == head_numbers + 1)) return;
     uint64_t left = head.front();
     for (head.pop_front(); left > 0 && parts_.need(head.size() == head_numbers); --left) {
-      const std::string bytes = parts_.text();
+      const std::string bytes = parts_.read_string();
       const uint64_t count = head[1];
       compressed ? add_compressed(bytes, count, {head[4], std::bit_cast<double>(head[3])}) : add_plain(bytes, count);
       head = read_last_numbers(head_numbers + 1);
@@ -210,8 +213,9 @@ class ModuleSeriesReader {
 
 }  // namespace
 
-std::string read_module_series(ModuleParts& parts, uint64_t version, series::Dumped& into, const SampleSink& take) {
-  return ModuleSeriesReader(parts, into, take).read(version);
+std::string read_module_series(ModuleParts& parts, uint64_t version, series::Dumped& into,
+                               const SampleSink& sample_sink) {
+  return ModuleSeriesReader(parts, into, sample_sink).read(version);
 }
 
 }  // namespace cairn::server::rdb

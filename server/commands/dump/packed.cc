@@ -42,7 +42,7 @@ bool read_ziplist_item(Decoder& in, const ItemSink& add) {
   return first > 0xf0 && first < 0xfe && add(std::to_string(first - 0xf1));
 }
 
-size_t short_or_long_length(Decoder& in) {
+size_t read_one_or_five_byte_length(Decoder& in) {
   const uint8_t first = in.u8();
   return first == kLongLength ? in.u32() : first;
 }
@@ -77,7 +77,7 @@ bool read_ziplist(std::string_view bytes, const ItemSink& add) {
   Decoder in(bytes);
   const size_t size = in.u32(), last_item = in.u32();
   return size == bytes.size() && last_item < size && read_items_and_check_count(in, [&] {
-           short_or_long_length(in);  // Skips the length of the previous item.
+           read_one_or_five_byte_length(in);  // Skips the length of the previous item.
            return read_ziplist_item(in, add);
          });
 }
@@ -86,8 +86,8 @@ bool read_zipmap(std::string_view bytes, const ItemSink& add) {
   Decoder in(bytes);
   in.u8();  // the number of pairs, if it is small
   while (in.ok() && in.rest() != kEndMark) {
-    if (!add(in.raw(short_or_long_length(in)))) return false;
-    const size_t length = short_or_long_length(in), unused = in.u8();
+    if (!add(in.raw(read_one_or_five_byte_length(in)))) return false;
+    const size_t length = read_one_or_five_byte_length(in), unused = in.u8();
     if (!add(in.raw(length + unused).substr(0, length))) return false;
   }
   return in.ok();

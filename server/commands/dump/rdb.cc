@@ -30,7 +30,7 @@ void append_listpack_back_length(std::string& items, size_t start, bool shortest
 }
 }  // namespace
 
-uint64_t checksum(std::string_view bytes, uint64_t crc) {
+uint64_t compute_crc64(std::string_view bytes, uint64_t crc) {
   static_assert(std::endian::native == std::endian::little);
   for (; bytes.size() >= kCrcStepBytes; bytes.remove_prefix(kCrcStepBytes)) {
     uint64_t low = 0, high = 0;
@@ -45,16 +45,16 @@ uint64_t checksum(std::string_view bytes, uint64_t crc) {
   return crc;
 }
 
-void put_footer(std::string& payload, uint16_t version) {
+void append_version_and_crc_footer(std::string& payload, uint16_t version) {
   put_u16(payload, version);
-  put_u64(payload, checksum(payload));
+  put_u64(payload, compute_crc64(payload));
 }
 
-std::optional<Payload> check_footer(std::string_view payload) {
+std::optional<Payload> verify_and_strip_dump_footer(std::string_view payload) {
   const size_t size = payload.size() - std::min(payload.size(), kFooterBytes);
   Decoder footer(payload.substr(size));
   const uint16_t version = footer.u16();
-  if (footer.u64() != checksum(payload.substr(0, size + sizeof version)) || !footer.ok()) return std::nullopt;
+  if (footer.u64() != compute_crc64(payload.substr(0, size + sizeof version)) || !footer.ok()) return std::nullopt;
   return Payload{payload.substr(0, size), version};
 }
 
@@ -71,7 +71,7 @@ void put_string(std::string& out, std::string_view bytes) {
   out += bytes;
 }
 
-void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms) {
+void put_expiry_type_and_key(std::string& out, Type type, std::string_view key, uint64_t expire_ms) {
   if (expire_ms != 0) put_u64(out += static_cast<char>(kExpiryRecord), expire_ms);
   put_string(out += static_cast<char>(type), key);
 }
@@ -119,7 +119,7 @@ void put_listpack_item(std::string& items, int64_t number) {
   append_listpack_back_length(items, start);
 }
 
-std::string listpack(std::string_view items) {
+std::string wrap_items_as_listpack(std::string_view items) {
   std::string out;
   put_u32(out, static_cast<uint32_t>(sizeof(uint32_t) + sizeof(uint16_t) + items.size() + 1));
   put_u16(out, UINT16_MAX);  // the reader counts the items

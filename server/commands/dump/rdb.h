@@ -42,8 +42,8 @@ enum class Type : uint8_t {
   kSeries = 200,  // Only Cairn has this type and the next.
   kBloom = 202,
 };
-// Only Cairn has these first bytes of a payload. See stream_end_payloads(), payload_for_appending_blocks() and
-// document_end_payload().
+// Only Cairn has these first bytes of a payload. See stream_metadata_restore_payloads(), payload_for_appending_blocks()
+// and payload_for_joining_json_parts().
 inline constexpr uint8_t kStreamEnd = 201, kAddition = 203, kDocumentEnd = 204;
 inline constexpr size_t kFooterBytes = 10;
 inline constexpr uint16_t kValkeyVersions = 80;  // RDB versions from this one on are Valkey's.
@@ -52,18 +52,18 @@ inline constexpr uint8_t kLibrary = 245;         // This byte stands in front of
 inline constexpr uint8_t kNoteRecord = 250, kExpiryRecord = 252, kDatabaseRecord = 254, kEndRecord = 255;
 inline constexpr int64_t kEntryDeleted = 1, kEntryHasNodeFields = 2;  // These are flags of a stream's entry.
 
-uint64_t checksum(std::string_view bytes, uint64_t crc = 0);  // Computes the CRC-64, going on from `crc`.
-void put_footer(std::string& payload, uint16_t version);
+uint64_t compute_crc64(std::string_view bytes, uint64_t crc = 0);  // Computes the CRC-64, going on from `crc`.
+void append_version_and_crc_footer(std::string& payload, uint16_t version);
 struct Payload {
   std::string_view body;
   uint16_t version = 0;
 };
-std::optional<Payload> check_footer(std::string_view payload);  // None: the checksum is wrong.
+std::optional<Payload> verify_and_strip_dump_footer(std::string_view payload);  // None: the checksum is wrong.
 
 void put_length(std::string& out, uint64_t length);
 void put_string(std::string& out, std::string_view bytes);
 // Writes the start of a key's record. The value has to follow.
-void put_record_head(std::string& out, Type type, std::string_view key, uint64_t expire_ms);
+void put_expiry_type_and_key(std::string& out, Type type, std::string_view key, uint64_t expire_ms);
 
 std::string module_name(uint64_t id);  // A module's id holds nine letters of six bits each, and a version.
 uint64_t module_id(std::string_view name, uint64_t version);
@@ -73,10 +73,10 @@ enum ModuleMark : uint8_t { kModuleEnd, kModuleSigned, kModuleUnsigned, kModuleF
 // In these versions of its module, a document is one string of JSON text, or of CBOR.
 inline constexpr uint64_t kJsonAsText = 3, kJsonAsCbor = 4;
 
-// put_listpack_item() appends one item of a listpack, and listpack() wraps the items.
+// put_listpack_item() appends one item of a listpack, and wrap_items_as_listpack() wraps the items.
 void put_listpack_item(std::string& items, std::string_view bytes, bool shortest = false);
 void put_listpack_item(std::string& items, int64_t number);
-std::string listpack(std::string_view items);
+std::string wrap_items_as_listpack(std::string_view items);
 // Each item ends with its own length, in this many bytes. For 16,383 and 2,097,151 Redis 8.8 and Valkey 9.1 need the
 // `shortest` form, and older servers one byte more.
 size_t back_length_bytes(size_t length, bool shortest = false);

@@ -13,7 +13,7 @@ namespace {
 constexpr unsigned kIntegerText = 0xc0, kCompressedText = 0xc3;
 }  // namespace
 
-bool Input::need(bool condition, std::string_view fault) {
+bool Input::fail_unless(bool condition, std::string_view fault) {
   if (condition || !ok_) return ok_;
   fault_ = fault.empty() ? fmt::format("the value is malformed in front of byte {}", offset()) : fault;
   received_ = offset();
@@ -24,7 +24,7 @@ bool Input::need(bool condition, std::string_view fault) {
 void Input::checksum_consumed_bytes() {
   const std::string_view read = unsettled_.substr(0, unsettled_.size() - rest_.size());
   unsettled_ = rest_;
-  checksum_ = rdb::checksum(read, checksum_);
+  checksum_ = rdb::compute_crc64(read, checksum_);
   if (kept_max_ == 0) return;
   if (kept_.size() + read.size() <= kept_max_) return void(kept_ += read);
   kept_.clear();
@@ -39,34 +39,34 @@ bool Input::refill() {
   return !rest_.empty();
 }
 
-std::string_view Input::raw(size_t bytes) {
+std::string_view Input::read_bytes(size_t bytes) {
   if (bytes <= rest_.size()) return std::exchange(rest_, rest_.substr(bytes)).substr(0, bytes);
   joined_.clear();
-  while (joined_.size() < bytes && !at_end()) joined_ += raw(std::min(bytes - joined_.size(), rest_.size()));
+  while (joined_.size() < bytes && !at_end()) joined_ += read_bytes(std::min(bytes - joined_.size(), rest_.size()));
   ok_ = joined_.size() == bytes;
   return ok_ ? joined_ : std::string_view();
 }
 
 void Input::skip(uint64_t bytes) {
-  while (bytes > 0 && !at_end()) bytes -= raw(std::min<uint64_t>(bytes, rest_.size())).size();
+  while (bytes > 0 && !at_end()) bytes -= read_bytes(std::min<uint64_t>(bytes, rest_.size())).size();
   ok_ = ok_ && bytes == 0;
 }
 
 uint64_t Input::read_length_after_first_byte(uint64_t first) {
   if (first < 0x40) return first;
   if (first < 0x80) return first % 64 << 8 | u8();
-  need(first <= 0x81);
+  fail_unless(first <= 0x81);
   return first == 0x80 ? std::byteswap(u32()) : std::byteswap(u64());
 }
 
-std::optional<uint64_t> Input::plain_text_length() {
+std::optional<uint64_t> Input::read_length_if_plain_string() {
   return static_cast<uint8_t>(peek()) < kIntegerText ? std::optional(length()) : std::nullopt;
 }
 
-std::string Input::text(const Admit& admit) {
+std::string Input::read_string(const Admit& can_allocate) {
   const unsigned first = u8();
   if (first >= kIntegerText && first < kCompressedText)
-    return signed_integer_as_text(raw(1u << (first - kIntegerText)));
+    return signed_integer_as_text(read_bytes(1u << (first - kIntegerText)));
   const uint64_t stored = first == kCompressedText ? length() : read_length_after_first_byte(first);
   const uint64_t size = first == kCompressedText ? length() : stored;
   std::string out;
@@ -74,14 +74,15 @@ std::string Input::text(const Admit& admit) {
     ++long_texts_;
     skip(stored);
   } else if (first == kCompressedText) {
-    need(stored <= 2 * size && (!admit || admit(size)) && expand_lzf(raw(stored), size, out));
+    fail_unless(stored <= 2 * size && (!can_allocate || can_allocate(size)) &&
+                expand_lzf(read_bytes(stored), size, out));
   } else {
-    out = raw(size);
+    out = read_bytes(size);
   }
   return out;
 }
 
-uint64_t Input::checksum() {
+uint64_t Input::checksum_of_bytes_read() {
   checksum_consumed_bytes();
   return checksum_;
 }

@@ -24,26 +24,26 @@ class Input {
   bool ok() const { return ok_; }
   // Why the reading has failed. Empty: the bytes have ended too early.
   const std::string& fault() const { return fault_; }
-  bool need(bool condition, std::string_view fault = {});
+  bool fail_unless(bool condition, std::string_view fault = {});
   uint64_t offset() const { return received_ - rest_.size(); }
   bool at_end() { return rest_.empty() && !refill(); }
 
   char peek() { return at_end() ? '\0' : rest_[0]; }
-  std::string_view raw(size_t bytes);  // The result is valid until the next read.
+  std::string_view read_bytes(size_t bytes);  // The result is valid until the next read.
   void skip(uint64_t bytes);
   uint8_t u8() { return fixed<uint8_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
   uint64_t length() { return read_length_after_first_byte(u8()); }
-  // Reads a string. One longer than `text_bytes_max` is skipped, counted in long_texts(), and returned empty. `admit`
-  // is asked before a compressed one is expanded.
-  std::string text(const Admit& admit = {});
+  // Reads a string. One longer than `text_bytes_max` is skipped, counted in long_texts(), and returned empty.
+  // `can_allocate` is asked before a compressed one is expanded.
+  std::string read_string(const Admit& can_allocate = {});
   // Reads the length of the next string, if that is stored as it is. Its bytes follow. Otherwise it reads nothing.
-  std::optional<uint64_t> plain_text_length();
+  std::optional<uint64_t> read_length_if_plain_string();
   uint64_t long_texts() const { return long_texts_; }
   size_t text_bytes_max = kStringBytesMax;
 
-  uint64_t checksum();  // Returns the checksum of all bytes that have been read.
+  uint64_t checksum_of_bytes_read();  // Returns the checksum of all bytes that have been read.
   // Starts recording the bytes that are read, after the byte `first`. finish_capture() ends the recording and returns
   // it, or nothing if it has exceeded `bytes_max`.
   void start_capture(char first, size_t bytes_max);
@@ -53,7 +53,7 @@ class Input {
   template <class T>
   T fixed() {
     T value = 0;
-    raw(sizeof value).copy(reinterpret_cast<char*>(&value), sizeof value);
+    read_bytes(sizeof value).copy(reinterpret_cast<char*>(&value), sizeof value);
     return value;
   }
   uint64_t read_length_after_first_byte(uint64_t first);

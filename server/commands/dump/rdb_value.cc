@@ -39,9 +39,9 @@ class ValueReader {
  private:
   using Container = bool (*)(std::string_view, const ItemSink&);
 
-  bool need(bool condition, std::string_view fault = {}) { return in_.need(condition, fault); }
+  bool need(bool condition, std::string_view fault = {}) { return in_.fail_unless(condition, fault); }
   uint64_t length() { return in_.length(); }
-  std::string text() { return in_.text(admit_); }
+  std::string text() { return in_.read_string(admit_); }
   bool lacks_text() const { return in_.long_texts() != long_texts_; }
 
   void check_piece() {
@@ -119,13 +119,13 @@ class ValueReader {
 
   void read_string() {
     const bool takes_bitmaps = cutting_.take && in_.text_bytes_max >= kBitmapBytesMax;
-    const std::optional<uint64_t> size = takes_bitmaps ? in_.plain_text_length() : std::nullopt;
+    const std::optional<uint64_t> size = takes_bitmaps ? in_.read_length_if_plain_string() : std::nullopt;
     if (!size) return void(add(text()));
-    if (*size <= kStringBytesMax) return void(add(in_.raw(*size)));
+    if (*size <= kStringBytesMax) return void(add(in_.read_bytes(*size)));
     constexpr uint64_t kBlockBytes = 16U << 10U;
     value_.bitmap_bytes = *size;
     for (uint64_t offset = 0; offset < *size && in_.ok(); offset += kBlockBytes) {
-      const std::string_view block = without_trailing_zeros(in_.raw(std::min(kBlockBytes, *size - offset)));
+      const std::string_view block = without_trailing_zeros(in_.read_bytes(std::min(kBlockBytes, *size - offset)));
       if (block.empty() && offset != 0) continue;  // Even a bitmap of zeros has an item.
       value_.offsets.push_back(offset);
       if (add(block)) end_element(1);
@@ -178,8 +178,8 @@ class ValueReader {
   void read_module() {
     const uint64_t id = length(), version = id & kModuleVersionMask;
     ModuleParts parts(in_, admit_);
-    value_.unsupported = unreadable_module_text(id);
-    if (!value_.unsupported.empty()) return void(parts.finish());
+    value_.unsupported = describe_module_if_unsupported(id);
+    if (!value_.unsupported.empty()) return void(parts.expect_end_and_skip_remainder());
     if (module_name(id) == to_string(ValueType::kJson)) return as(ValueType::kJson).read_document(parts, version);
     as(ValueType::kSeries);
     value_.unsupported =
@@ -189,14 +189,14 @@ class ValueReader {
   // The text of a document may be six times as long as its stored form.
   void read_document(ModuleParts& parts, uint64_t version) {
     const size_t text_bytes_max = std::exchange(in_.text_bytes_max, std::max(in_.text_bytes_max, kReplyBytesMax));
-    std::string bytes = parts.text();
+    std::string bytes = parts.read_string();
     in_.text_bytes_max = text_bytes_max;
-    if (!parts.finish()) {
+    if (!parts.expect_end_and_skip_remainder()) {
       value_.unsupported =
           lacks_text() ? "a JSON document of more than 256 MiB" : "a JSON document in an unknown layout";
       return;
     }
-    Result<json::Parsed> parsed = version == kJsonAsText ? json::parse_text(bytes) : parse_cbor(bytes);
+    Result<json::Parsed> parsed = version == kJsonAsText ? json::parse_json_text(bytes) : parse_cbor(bytes);
     if (parsed && parsed->bytes.size() > json::kDocumentBytesMax)
       parsed = Error{.message = std::string(json::kTooLarge)};
     if (!parsed) {
@@ -213,7 +213,7 @@ class ValueReader {
     WorkBudget unlimited;
     json::Source source(unlimited);
     source.raise_step_limit_for(document.bytes.size());
-    return json::text_of(source, document.value());
+    return json::to_json_text(source, document.value());
   }
 
   void cut_text(std::string_view text) {
@@ -232,7 +232,7 @@ class ValueReader {
       piece_bytes_ = 0;
     }
     std::string block;
-    series::append_block(block, samples, series::Codec::kDecimal);
+    series::append_encoded_sample_block(block, samples, series::Codec::kDecimal);
     put_bytes(value_.series.blocks, block);
     piece_bytes_ += samples.size_bytes();
     return need(piece_bytes_ / sizeof(series::Sample) <= series::kDumpedSamplesMax,
@@ -267,7 +267,7 @@ class ValueReader {
       score = std::bit_cast<double>(in_.u64());
     } else {
       const uint8_t size = in_.u8();
-      need(parse_score(size == kInfinity ? "inf" : size == kMinusInfinity ? "-inf" : in_.raw(size), score));
+      need(parse_score(size == kInfinity ? "inf" : size == kMinusInfinity ? "-inf" : in_.read_bytes(size), score));
     }
     end_element(1);
   }
@@ -427,22 +427,23 @@ class ValueReader {
 };
 }  // namespace
 
-std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version, const Admit& admit) {
+std::expected<Value, std::string> parse_dump_payload_value(std::string_view bytes, uint16_t version,
+                                                           const Admit& can_allocate) {
   Input in(bytes);
   const auto type = static_cast<Type>(in.u8());
-  Value value = ValueReader(in, version, admit, {}).read(type);
-  in.need(value.unsupported.empty(), value.unsupported.empty() ? "" : "Cairn cannot take " + value.unsupported);
-  in.need(in.long_texts() == 0, "a string has more than 33554432 bytes");
-  in.need(in.at_end(), "more bytes follow the value");
-  in.need(!value.is_empty(), "the collection is empty");
-  in.need(!value.miscounted, "the length of the stream does not fit its entries");
+  Value value = ValueReader(in, version, can_allocate, {}).read(type);
+  in.fail_unless(value.unsupported.empty(), value.unsupported.empty() ? "" : "Cairn cannot take " + value.unsupported);
+  in.fail_unless(in.long_texts() == 0, "a string has more than 33554432 bytes");
+  in.fail_unless(in.at_end(), "more bytes follow the value");
+  in.fail_unless(!value.is_empty(), "the collection is empty");
+  in.fail_unless(!value.miscounted, "the length of the stream does not fit its entries");
   if (in.ok()) return value;
   return std::unexpected(in.fault().empty() ? "the payload ends inside the value" : in.fault());
 }
 
-Value read_pieces(Input& in, Type type, uint16_t version, const PieceOptions& cutting) {
+Value read_rdb_value_in_pieces(Input& in, Type type, uint16_t version, const PieceOptions& piece_options) {
   return ValueReader(
-             in, version, [](size_t) { return true; }, cutting)
+             in, version, [](size_t) { return true; }, piece_options)
       .read(type);
 }
 
@@ -464,7 +465,7 @@ static std::string finish_stream_metadata_payload(std::string out, const Value& 
     put_length(out, group.deliveries.size());
     std::map<std::string_view, std::string> held;  // ids by consumer
     for (const Delivery& delivery : group.deliveries) {
-      const std::string id = id_row({}, delivery.id);
+      const std::string id = row_name_for_stream_id({}, delivery.id);
       held[delivery.consumer] += id;
       put_u64(out += id, delivery.time_ms);
       put_length(out, delivery.count);
@@ -478,15 +479,15 @@ static std::string finish_stream_metadata_payload(std::string out, const Value& 
       out += held[consumer];
     }
   }
-  put_footer(out, 11);
+  append_version_and_crc_footer(out, 11);
   return out;
 }
 
-std::string groups_payload(const std::map<std::string, StreamGroup>& groups) {
+std::string empty_stream_with_groups_payload(const std::map<std::string, StreamGroup>& groups) {
   return finish_stream_metadata_payload({}, {}, groups);
 }
 
-std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max) {
+std::vector<std::string> stream_metadata_restore_payloads(const Value& stream, size_t bytes_max) {
   constexpr size_t kItemBytes = 64;  // The estimated size of a group, consumer or pending entry, without names.
   std::vector<std::string> payloads;
   std::map<std::string, StreamGroup> part;
@@ -519,39 +520,39 @@ std::string payload_for_appending_blocks(const Value& piece) {
   std::string out(1, static_cast<char>(kAddition));
   if (piece.type == ValueType::kSeries) {
     put_u8(out, static_cast<uint8_t>(Type::kSeries));
-    series::put_dumped(piece.series, out);
+    series::encode_dumped_series(piece.series, out);
   } else {
     put_u8(out, static_cast<uint8_t>(Type::kBloom));
     put_string(out, piece.shape);
     put_length(out, piece.items.size() / 2);
     for (const std::string& item : piece.items) put_string(out, item);
   }
-  put_footer(out, 9);
+  append_version_and_crc_footer(out, 9);
   return out;
 }
 
-std::string document_end_payload(uint64_t parts) {
+std::string payload_for_joining_json_parts(uint64_t parts) {
   std::string out(1, static_cast<char>(kDocumentEnd));
   put_length(out, parts);
-  put_footer(out, 9);
+  append_version_and_crc_footer(out, 9);
   return out;
 }
 
 std::string read_pre_ga_function_library(Input& in) {
-  const std::string name = in.text(), engine = in.text();
-  if (in.length() != 0) in.text();  // a description
-  return "#!" + engine + " name=" + name + "\n" + in.text();
+  const std::string name = in.read_string(), engine = in.read_string();
+  if (in.length() != 0) in.read_string();  // a description
+  return "#!" + engine + " name=" + name + "\n" + in.read_string();
 }
 
-std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max) {
+std::optional<std::vector<std::string>> parse_function_dump_libraries(std::string_view bytes, size_t bytes_max) {
   Input in(bytes);
   std::vector<std::string> texts;
   for (size_t taken = 0; !in.at_end();) {
     const uint8_t kind = in.u8();
-    in.need(kind == kLibrary || kind == kEarlyLibrary);
+    in.fail_unless(kind == kLibrary || kind == kEarlyLibrary);
     const auto admit = [&](size_t more) { return taken + more <= bytes_max; };
-    taken += texts.emplace_back(kind == kLibrary ? in.text(admit) : read_pre_ga_function_library(in)).size();
-    in.need(taken <= bytes_max && in.long_texts() == 0);
+    taken += texts.emplace_back(kind == kLibrary ? in.read_string(admit) : read_pre_ga_function_library(in)).size();
+    in.fail_unless(taken <= bytes_max && in.long_texts() == 0);
   }
   return in.ok() ? std::optional(std::move(texts)) : std::nullopt;
 }

@@ -41,7 +41,7 @@ struct Value {
 
   series::Dumped series;  // Each piece of a time series has all its options and settings, and some of its blocks.
   std::string shape;      // Each piece of a Bloom filter has its encoded bloom::Shape.
-  json::Parsed document;  // read_value() gives a JSON document in this form, and not as text.
+  json::Parsed document;  // parse_dump_payload_value() gives a JSON document in this form, and not as text.
 
   // What the value is, if it is well-formed RDB that Cairn cannot hold. Only the last piece tells that.
   std::string unsupported;
@@ -58,8 +58,9 @@ struct Value {
 };
 
 // `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.8. The error tells users what is wrong with them,
-// unless `admit` has said no.
-std::expected<Value, std::string> read_value(std::string_view bytes, uint16_t version, const Admit& admit);
+// unless `can_allocate` has said no.
+std::expected<Value, std::string> parse_dump_payload_value(std::string_view bytes, uint16_t version,
+                                                           const Admit& can_allocate);
 
 // How a large value is split into pieces while it is read. A piece has whole elements, fields or entries: as many as
 // fit, and at least one.
@@ -70,26 +71,26 @@ struct PieceOptions {
 };
 // Returns the last piece, which also has the ids and groups of a stream. `in` tells of faults and of long texts.
 // A member that occurs twice is noticed only within a piece.
-Value read_pieces(Input& in, Type type, uint16_t version, const PieceOptions& cutting);
+Value read_rdb_value_in_pieces(Input& in, Type type, uint16_t version, const PieceOptions& piece_options);
 
 // The payload of a stream with these groups, and without entries. XADD can then fill it from the lowest id on.
-std::string groups_payload(const std::map<std::string, StreamGroup>& groups);
+std::string empty_stream_with_groups_payload(const std::map<std::string, StreamGroup>& groups);
 
 // The ids, counters and groups of a stream as payloads of about `bytes_max` each; at least one. RESTORE adds each of
 // them to the stream that has the entries, or makes an empty one. They may come in any order, and more than once.
-std::vector<std::string> stream_end_payloads(const Value& stream, size_t bytes_max);
+std::vector<std::string> stream_metadata_restore_payloads(const Value& stream, size_t bytes_max);
 
 // Returns a piece of a time series or a Bloom filter as a payload. RESTORE adds its blocks to the key, or makes the
 // key. Such payloads may come more than once. Those of a series come in the order of time.
 std::string payload_for_appending_blocks(const Value& piece);
 // Returns the payload that makes a JSON document of a list whose elements are this many parts of its text.
-std::string document_end_payload(uint64_t parts);
+std::string payload_for_joining_json_parts(uint64_t parts);
 
 // The record type under which Redis 7.0 wrote libraries before its release. read_pre_ga_function_library() returns the
 // text in today's form.
 inline constexpr uint8_t kEarlyLibrary = 246;
 std::string read_pre_ga_function_library(Input& in);
 // The texts of the libraries in a payload of FUNCTION DUMP, without its footer. Without a value it is malformed.
-std::optional<std::vector<std::string>> read_libraries(std::string_view bytes, size_t bytes_max);
+std::optional<std::vector<std::string>> parse_function_dump_libraries(std::string_view bytes, size_t bytes_max);
 
 }  // namespace cairn::server::rdb

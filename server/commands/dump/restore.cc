@@ -25,25 +25,26 @@ bool parse_restore_options(Call& call, RestoreOptions& options) {
     } else if (call.is(at, "ABSTTL")) {
       options.absolute = true;
     } else if (has_value && frequency < 0 && call.is(at, "IDLETIME")) {
-      if (!call.integer(++at, idle)) return false;
-      if (idle < 0) return call.reject("ERR Invalid IDLETIME value, must be >= 0");
+      if (!call.parse_integer_argument(++at, idle)) return false;
+      if (idle < 0) return call.reject_with_error("ERR Invalid IDLETIME value, must be >= 0");
     } else if (has_value && idle < 0 && call.is(at, "FREQ")) {
-      if (!call.integer(++at, frequency)) return false;
-      if (frequency < 0 || frequency > 255) return call.reject("ERR Invalid FREQ value, must be >= 0 and <= 255");
+      if (!call.parse_integer_argument(++at, frequency)) return false;
+      if (frequency < 0 || frequency > 255)
+        return call.reject_with_error("ERR Invalid FREQ value, must be >= 0 and <= 255");
     } else {
-      return call.reject(kSyntaxError);
+      return call.reject_with_error(kSyntaxError);
     }
   }
   return true;
 }
 
-bool is_of_redis_time_series(std::string_view body) {
+bool is_redis_timeseries_payload(std::string_view body) {
   rdb::Input in(body);
   return static_cast<rdb::Type>(in.u8()) == rdb::Type::kModule &&
          rdb::module_name(in.length()) == to_string(ValueType::kSeries);
 }
 
-std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
+std::optional<rdb::Value> parse_series_as_rdb_value(Call& call, std::string_view bytes) {
   auto dumped = series::parse_dumped_series(call, bytes);
   if (!dumped) return std::nullopt;
   rdb::Value value;
@@ -52,7 +53,9 @@ std::optional<rdb::Value> read_series(Call& call, std::string_view bytes) {
   return value;
 }
 
-bool begins_with(std::string_view payload, uint8_t first) { return payload.starts_with(static_cast<char>(first)); }
+bool payload_starts_with_byte(std::string_view payload, uint8_t first) {
+  return payload.starts_with(static_cast<char>(first));
+}
 
 // Reads the list whose elements are the parts of a document's text.
 std::optional<rdb::Value> parse_document_from_list_parts(Call& call, std::string_view end) {
@@ -61,17 +64,17 @@ std::optional<rdb::Value> parse_document_from_list_parts(Call& call, std::string
   List list(call, call.argv[1]);
   if (!list.usable()) return std::nullopt;
   if (!in.ok() || !in.at_end() || parts == 0 || parts != list.size()) {
-    call.reject("ERR Bad data format: the key is no list with the parts of this document");
+    call.reject_with_error("ERR Bad data format: the key is no list with the parts of this document");
     return std::nullopt;
   }
   std::string text;
-  list.walk_from({}, [&](std::string_view /*row*/, std::string_view part) {
+  list.visit_from_row({}, [&](std::string_view /*row*/, std::string_view part) {
     if (text.size() + part.size() > kReplyBytesMax) call.refuse(json::kTooLarge);
     if (call.ok()) text += part;
     return call.reserve_memory(part.size());
   });
-  Result<json::Parsed> parsed = call.ok() ? json::value_argument(call, text) : Error{};
-  if (!parsed && call.ok()) call.reject(parsed.error().message);
+  Result<json::Parsed> parsed = call.ok() ? json::parse_json_value_argument(call, text) : Error{};
+  if (!parsed && call.ok()) call.reject_with_error(parsed.error().message);
   if (!parsed) return std::nullopt;
   rdb::Value value;
   value.type = ValueType::kJson;
@@ -80,32 +83,33 @@ std::optional<rdb::Value> parse_document_from_list_parts(Call& call, std::string
 }
 
 // Returns nothing if the command must stop.
-std::optional<rdb::Value> read_payload(Call& call, std::string_view payload) {
+std::optional<rdb::Value> verify_and_parse_restore_payload(Call& call, std::string_view payload) {
   const bool string = payload.starts_with('\0');  // Long strings can be written only on the event loop.
   if (!string && !call.spend(payload.size() / 32)) return std::nullopt;
-  const auto checked = rdb::check_footer(payload);
+  const auto checked = rdb::verify_and_strip_dump_footer(payload);
   if (!checked) {
-    call.reject("ERR DUMP payload version or checksum are wrong");
+    call.reject_with_error("ERR DUMP payload version or checksum are wrong");
     return std::nullopt;
   }
-  if (begins_with(checked->body, rdb::kDocumentEnd))
+  if (payload_starts_with_byte(checked->body, rdb::kDocumentEnd))
     return parse_document_from_list_parts(call, checked->body.substr(1));
-  const bool marked = begins_with(checked->body, rdb::kStreamEnd) || begins_with(checked->body, rdb::kAddition);
+  const bool marked = payload_starts_with_byte(checked->body, rdb::kStreamEnd) ||
+                      payload_starts_with_byte(checked->body, rdb::kAddition);
   const std::string_view body = checked->body.substr(marked ? 1 : 0);
-  if (body.starts_with(static_cast<char>(rdb::Type::kSeries))) return read_series(call, body.substr(1));
+  if (body.starts_with(static_cast<char>(rdb::Type::kSeries))) return parse_series_as_rdb_value(call, body.substr(1));
   // The size of such a payload does not tell how many samples it has.
-  if (is_of_redis_time_series(body) && !call.expect(WorkBudget::kBackground)) return std::nullopt;
-  auto value = rdb::read_value(body, checked->version, [&](size_t bytes) {
+  if (is_redis_timeseries_payload(body) && !call.expect(WorkBudget::kBackground)) return std::nullopt;
+  auto value = rdb::parse_dump_payload_value(body, checked->version, [&](size_t bytes) {
     return string || (call.spend(WorkBudget::kRow + WorkBudget::of_scanned(bytes)) && call.reserve_memory(bytes));
   });
   if (!value) {
-    call.reject("ERR Bad data format: " + value.error());
+    call.reject_with_error("ERR Bad data format: " + value.error());
     return std::nullopt;
   }
   if (value->type != ValueType::kSeries) return std::move(*value);
   std::string own_form;
-  series::put_dumped(value->series, own_form);
-  return read_series(call, own_form);
+  series::encode_dumped_series(value->series, own_form);
+  return parse_series_as_rdb_value(call, own_form);
 }
 
 void restore_hash(Call& call, const rdb::Value& value, uint64_t expire_ms) {
@@ -134,7 +138,7 @@ void restore_stream_ids_and_groups(Stream& stream, const rdb::Value& value) {
       if (is_new || group.consumer(consumer) == nullptr) group.restore_consumer(consumer, times);
     }
     for (const Delivery& delivery : dumped.deliveries) {
-      if (is_new || !group.delivery(delivery.id)) group.add_delivery(delivery);
+      if (is_new || !group.find_pending_entry(delivery.id)) group.add_pending_entry(delivery);
     }
     group.save();
   }
@@ -157,7 +161,7 @@ void restore_metadata_into_existing_stream(Call& call, const rdb::Value& value) 
     return call.reply.error("ERR Bad data format: the end of a stream has only ids and groups");
   Stream stream(call, call.argv[1]);
   if (!stream.usable()) return;
-  if (stream.newest_entry() > value.last_id)
+  if (stream.newest_entry_id() > value.last_id)
     return call.reply.error("ERR Bad data format: the last id of the stream does not fit its entries");
   restore_stream_ids_and_groups(stream, value);
   stream.save();
@@ -167,10 +171,10 @@ void restore_metadata_into_existing_stream(Call& call, const rdb::Value& value) 
 
 // The old value is deleted already. If the document turns out too large, the command is refused, which rolls that
 // deletion back.
-void restore_document(Call& call, const rdb::Value& value, uint64_t expire_ms) {
+void restore_json_document(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   json::Document document(call, call.argv[1]);
   document.set_expiry(expire_ms);
-  const Result<void> stored = document.replace(value.document, {});
+  const Result<void> stored = document.replace_root(value.document, {});
   if (!stored) call.refuse(call.ctx.rows.keep(stored.error().message));
 }
 
@@ -178,25 +182,26 @@ void restore_bloom_filter(Call& call, const rdb::Value& value, uint64_t expire_m
   Collection rows(call, call.argv[1], Encoding::kBloom);
   rows.count = 1 + value.items.size() / 2;
   rows.expire_ms = expire_ms;
-  rows.reserve(rows.count);
-  for (size_t i = 0; i < value.items.size(); i += 2) rows.put(value.items[i], value.items[i + 1]);
-  rows.save(value.shape);
+  rows.use_row_layout_if_large(rows.count);
+  for (size_t i = 0; i < value.items.size(); i += 2) rows.put_row(value.items[i], value.items[i + 1]);
+  rows.save_or_delete_if_empty(value.shape);
 }
 
 // Returns false if the command must stop.
 bool extend_bloom_filter(Call& call, const rdb::Value& value) {
   Collection rows(call, call.argv[1], Encoding::kBloom);
   if (!rows.usable()) return false;
-  if (rows.header() != value.shape) return call.reject("ERR Bad data format: the blocks are of another Bloom filter");
-  for (size_t i = 0; i < value.items.size(); i += 2) rows.count += rows.get(value.items[i]) ? 0 : 1;
-  for (size_t i = 0; i < value.items.size(); i += 2) rows.put(value.items[i], value.items[i + 1]);
-  rows.save(value.shape);
+  if (rows.header() != value.shape)
+    return call.reject_with_error("ERR Bad data format: the blocks are of another Bloom filter");
+  for (size_t i = 0; i < value.items.size(); i += 2) rows.count += rows.get_row(value.items[i]) ? 0 : 1;
+  for (size_t i = 0; i < value.items.size(); i += 2) rows.put_row(value.items[i], value.items[i + 1]);
+  rows.save_or_delete_if_empty(value.shape);
   return call.ok();
 }
 
 // Adds the blocks of a time series or Bloom filter to an existing key, which keeps its expiry.
-void add_blocks(Call& call, const rdb::Value& value) {
-  const bool added = value.type == ValueType::kSeries ? series::extend_series(call, call.argv[1], value.series)
+void extend_series_or_bloom_and_reply(Call& call, const rdb::Value& value) {
+  const bool added = value.type == ValueType::kSeries ? series::merge_dump_into_series(call, call.argv[1], value.series)
                                                       : extend_bloom_filter(call, value);
   if (!added) return;
   notify(call.ctx, kGenericEvent, "restore", call.argv[1]);
@@ -213,11 +218,11 @@ void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
     case ValueType::kHash: return restore_hash(call, value, expire_ms);
     case ValueType::kStream: return restore_stream(call, value, expire_ms);
     case ValueType::kSeries: return series::restore_series(call, key, value.series, expire_ms);
-    case ValueType::kJson: return restore_document(call, value, expire_ms);
+    case ValueType::kJson: return restore_json_document(call, value, expire_ms);
     case ValueType::kBloom: return restore_bloom_filter(call, value, expire_ms);
     case ValueType::kList: {
       List list(call, key);
-      list.rows().reserve(value.items.size());
+      list.rows().use_row_layout_if_large(value.items.size());
       for (const std::string& element : value.items) list.push(End::kHigh, element);
       list.rows().expire_ms = expire_ms;
       return list.save();
@@ -226,12 +231,13 @@ void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
       Collection set(call, key, Encoding::kSet);
       fill_set(set, value.items);
       set.expire_ms = expire_ms;
-      return set.save();
+      return set.save_or_delete_if_empty();
     }
     case ValueType::kSortedSet: {
       SortedSet set(call, key);
-      set.rows.reserve(value.items.size());
-      for (size_t i = 0; i < value.items.size(); ++i) set.set(value.items[i], std::nullopt, value.scores[i]);
+      set.rows.use_row_layout_if_large(value.items.size());
+      for (size_t i = 0; i < value.items.size(); ++i)
+        set.set_member_score(value.items[i], std::nullopt, value.scores[i]);
       set.rows.expire_ms = expire_ms;
       return set.save();
     }
@@ -246,17 +252,18 @@ void run_restore(Call& call) {
   if (!parse_restore_options(call, options) || !call.record_read_result(key.load())) return;
   if (key.found() && !options.replace) return call.reply.error("BUSYKEY Target key name already exists.");
   int64_t ttl = 0;
-  if (!call.integer(2, ttl)) return;
+  if (!call.parse_integer_argument(2, ttl)) return;
   if (ttl < 0) return call.reply.error("ERR Invalid TTL value, must be >= 0");
-  const auto value = read_payload(call, call.argv[3]);
+  const auto value = verify_and_parse_restore_payload(call, call.argv[3]);
   if (!value) return;
-  const bool adds = begins_with(call.argv[3], rdb::kAddition);
+  const bool adds = payload_starts_with_byte(call.argv[3], rdb::kAddition);
   const bool of_documents_level = adds || value->type == ValueType::kJson || value->type == ValueType::kBloom;
   if (of_documents_level && !allows_option(call.ctx, kRestoreInPartsLevel, "the type of this payload")) return;
-  if (begins_with(call.argv[3], rdb::kStreamEnd)) return restore_metadata_into_existing_stream(call, *value);
+  if (payload_starts_with_byte(call.argv[3], rdb::kStreamEnd))
+    return restore_metadata_into_existing_stream(call, *value);
   if (adds && value->type != ValueType::kSeries && value->type != ValueType::kBloom)
     return call.reply.error("ERR Bad data format: only a time series and a Bloom filter take more blocks");
-  if (adds && key.found()) return add_blocks(call, *value);
+  if (adds && key.found()) return extend_series_or_bloom_and_reply(call, *value);
   const uint64_t now = call.ctx.rows.now_ms();
   const uint64_t expire_ms =
       std::min<uint64_t>(static_cast<uint64_t>(ttl) + (ttl == 0 || options.absolute ? 0 : now), kIntegerMax);

@@ -29,12 +29,12 @@ std::string feed_row_prefix(KeyspaceId keyspace, std::string_view key, FeedRow k
   return row_key;
 }
 
-std::string numbered_row(std::string prefix, uint64_t number) {
+std::string with_big_endian_suffix(std::string prefix, uint64_t number) {
   put_big_u64(prefix, number);
   return prefix;
 }
 
-EvalStatus evaluate_take_queue_page(EvalContext& ctx, Argv argv) {
+EvalStatus evaluate_queue_read_and_delete(EvalContext& ctx, Argv argv) {
   Decoder in(argv[2]);
   const uint64_t feed = in.varint(), generation = in.varint(), after = in.varint();
   if (!in.ok() || ctx.rows.leader == nullptr) return fail(ctx, kMalformedBatch);
@@ -46,13 +46,13 @@ EvalStatus evaluate_take_queue_page(EvalContext& ctx, Argv argv) {
     return true;
   };
   const storage::RowPage page{.prefix = prefix,
-                              .start_after = numbered_row(prefix, after),
+                              .start_after = with_big_endian_suffix(prefix, after),
                               .rows_max = kPageRowsMax,
                               .bytes_max = ctx.rows.feed_page_bytes};
   RowView::PageEnd end;
   if (ctx.rows.leader->applied_page(page, take, end) == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
   rows.front() = end.complete ? 1 : 0;
-  while (in.ok() && !in.at_end()) ctx.rows.remove(numbered_row(prefix, in.varint()));
+  while (in.ok() && !in.at_end()) ctx.rows.remove(with_big_endian_suffix(prefix, in.varint()));
   return answer(ctx, std::optional<std::string_view>(rows));
 }
 
@@ -71,8 +71,8 @@ class StreamKeeper {
     if (!page || page->rows.empty()) return call_.refuse(kMalformedBatch);
     if (rows_.cache.full) return call_.refuse(kOutOfMemory);
     const std::string marks = feed_row_prefix(call_.ctx.keyspace, call_.argv[1], FeedRow::kQueueMark);
-    const std::string mark_key = numbered_row(numbered_row(marks, delivery_.feed), delivery_.queue.generation) +=
-        delivery_.queue.anchor;
+    const std::string mark_key = with_big_endian_suffix(with_big_endian_suffix(marks, delivery_.feed),
+                                                        delivery_.queue.generation) += delivery_.queue.anchor;
     const uint64_t reached = TokenRow::decode(read(mark_key)).value_or(TokenRow()).fingerprint;
     if (!open()) return;
     for (const Page::Row& row : page->rows) {
@@ -95,10 +95,11 @@ class StreamKeeper {
     const uint64_t now_ms = rows_.now_ms() / 1000 * 1000, most = std::min(kTrimmedAtOnce + 1, stream_.size());
     const StreamId oldest_kept{now_ms - std::min(now_ms, delivery_.keep_ms), 0};
     const uint64_t old = most > 1 ? stream_.count_below(oldest_kept, most - 1) : 0;
-    if (old > 1 && call_.ok()) stream_.trim(old - 1);
+    if (old > 1 && call_.ok()) stream_.trim_oldest(old - 1);
     const bool rewrites = old > 0 && call_.ok() && !is_gap(stream_.first_id());
     if (rewrites)
-      stream_.rewrite(stream_.first_id(), std::to_array<std::string_view>({"event", kGapEvent, "reason", "trimmed"}));
+      stream_.store_entry_fields(stream_.first_id(),
+                                 std::to_array<std::string_view>({"event", kGapEvent, "reason", "trimmed"}));
     close(old > 1 || rewrites);
     call_.count(old == kTrimmedAtOnce ? 1 : 0);
   }
@@ -155,7 +156,7 @@ class StreamKeeper {
   bool has_ids_left() const { return stream_.last_id().ms != kHighestId.ms; }
 
   bool is_gap(StreamId id) {
-    Decoder in(stream_.fields(id).value_or(""));
+    Decoder in(stream_.read_entry_fields(id).value_or(""));
     (void)in.varint();
     return in.bytes() == "event" && in.bytes() == kGapEvent;
   }
@@ -164,8 +165,9 @@ class StreamKeeper {
   bool open() {
     const StreamMark mark = read_mark();
     if (!stream_.usable() || !call_.ok()) return false;
-    if (mark.feed > delivery_.feed) return call_.reject("ERR the feed has ended, or the stream belongs to a newer one");
-    if (!has_ids_left()) return call_.reject("ERR the stream has no ids left");
+    if (mark.feed > delivery_.feed)
+      return call_.reject_with_error("ERR the feed has ended, or the stream belongs to a newer one");
+    if (!has_ids_left()) return call_.reject_with_error("ERR the stream has no ids left");
     added_before_ = stream_.added;
     const bool is_own = mark.feed == delivery_.feed;
     // A reader rescans the keyspace at the first `gap` event. So that event waits until all ranges capture their
@@ -201,9 +203,9 @@ class StreamKeeper {
   bool has_begun_ = false;
 };
 
-void append_page(Call& call) { StreamKeeper(call).append(); }
-void trim_feed_stream(Call& call) { StreamKeeper(call).trim_by_age(); }
-void end_stream(Call& call) { StreamKeeper(call).end(); }
+void append_page_to_feed_stream(Call& call) { StreamKeeper(call).append(); }
+void trim_feed_stream_by_age(Call& call) { StreamKeeper(call).trim_by_age(); }
+void mark_feed_stream_ended(Call& call) { StreamKeeper(call).end(); }
 
 constexpr CommandSpec stream_command(std::string_view name, uint64_t flags, EvaluateFn evaluate) {
   CommandSpec spec = internal_command(name, 4, flags | kUpkeep, evaluate, true);
@@ -212,13 +214,14 @@ constexpr CommandSpec stream_command(std::string_view name, uint64_t flags, Eval
 }
 }  // namespace
 
-QueueName queue_of(const sharding::RangeDescriptor& range) {
+QueueName feed_queue_name_for_range(const sharding::RangeDescriptor& range) {
   if (is_ordered(range.keyspace_id)) return {range.generation, sharding::key_of_bound(range.start_key).value_or("")};
   return {range.generation, std::string(ImportStep::key_of_slot(static_cast<uint16_t>(range.first_slot)))};
 }
 
 std::string queue_row_prefix(KeyspaceId keyspace, uint64_t feed, const QueueName& queue) {
-  return numbered_row(numbered_row(feed_row_prefix(keyspace, queue.anchor, FeedRow::kQueue), feed), queue.generation);
+  return with_big_endian_suffix(with_big_endian_suffix(feed_row_prefix(keyspace, queue.anchor, FeedRow::kQueue), feed),
+                                queue.generation);
 }
 
 std::string feed_state_row_key(KeyspaceId keyspace, std::string_view anchor) {
@@ -231,13 +234,13 @@ std::string feed_row_header(uint64_t time_ms) {
   return row;
 }
 
-void append_event(std::string& row, std::string_view event, std::string_view key, uint8_t database) {
+void encode_feed_event(std::string& row, std::string_view event, std::string_view key, uint8_t database) {
   put_bytes(row, event);
   put_bytes(row, key);
   put_u8(row, database);
 }
 
-void append_gap(std::string& row, std::string_view reason) { append_event(row, kGapEvent, reason, 0); }
+void encode_feed_gap_event(std::string& row, std::string_view reason) { encode_feed_event(row, kGapEvent, reason, 0); }
 
 size_t Page::event_bytes() const {
   size_t bytes = 0;
@@ -257,8 +260,8 @@ std::optional<Page> Page::decode(std::string_view bytes) {
   return in.ok() ? std::optional(std::move(page)) : std::nullopt;
 }
 
-std::vector<std::string> take_page_command_words(uint64_t feed, const QueueName& queue, uint64_t after,
-                                                 const std::vector<uint64_t>& published) {
+std::vector<std::string> make_take_queue_page_command(uint64_t feed, const QueueName& queue, uint64_t after,
+                                                      const std::vector<uint64_t>& published) {
   std::string body;
   for (const uint64_t number : {feed, queue.generation, after}) put_varint(body, number);
   for (const uint64_t number : published) put_varint(body, number);
@@ -275,9 +278,10 @@ std::string Delivery::encode() const {
 }
 
 const CommandSpec kTakeCommand =
-    internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument | kUpkeep, &evaluate_take_queue_page);
-const CommandSpec kAppendCommand = stream_command("\001FEEDADD", kWrite | kDenyOom, &with_call<&append_page>);
-const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&trim_feed_stream>);
-const CommandSpec kEndCommand = stream_command("\001FEEDEND", kWrite, &with_call<&end_stream>);
+    internal_command("\001FEEDTAKE", 3, kWrite | kPlacedByArgument | kUpkeep, &evaluate_queue_read_and_delete);
+const CommandSpec kAppendCommand =
+    stream_command("\001FEEDADD", kWrite | kDenyOom, &with_call<&append_page_to_feed_stream>);
+const CommandSpec kTendCommand = stream_command("\001FEEDTEND", kWrite, &with_call<&trim_feed_stream_by_age>);
+const CommandSpec kEndCommand = stream_command("\001FEEDEND", kWrite, &with_call<&mark_feed_stream_ended>);
 
 }  // namespace cairn::server::feeds

@@ -17,7 +17,7 @@ struct QueueName {
   std::string anchor = {};
   friend auto operator<=>(const QueueName&, const QueueName&) = default;
 };
-QueueName queue_of(const sharding::RangeDescriptor& range);
+QueueName feed_queue_name_for_range(const sharding::RangeDescriptor& range);
 
 // What the rows of a queue begin with. A number of 8 bytes follows, which rises in the order of the log.
 std::string queue_row_prefix(KeyspaceId keyspace, uint64_t feed, const QueueName& queue);
@@ -25,8 +25,8 @@ std::string feed_state_row_key(KeyspaceId keyspace, std::string_view anchor);  /
 
 // The value of a queue's row is this head, and then events.
 std::string feed_row_header(uint64_t time_ms);
-void append_event(std::string& row, std::string_view event, std::string_view key, uint8_t database);
-void append_gap(std::string& row, std::string_view reason);
+void encode_feed_event(std::string& row, std::string_view event, std::string_view key, uint8_t database);
+void encode_feed_gap_event(std::string& row, std::string_view reason);
 
 // The oldest rows of a queue. The views point into the reply of kTakeCommand.
 struct Page {
@@ -43,8 +43,8 @@ struct Page {
 
 // Deletes the rows of a queue that are published, and replies with the Page behind the number `after`.
 extern const CommandSpec kTakeCommand;
-std::vector<std::string> take_page_command_words(uint64_t feed, const QueueName& queue, uint64_t after,
-                                                 const std::vector<uint64_t>& published);
+std::vector<std::string> make_take_queue_page_command(uint64_t feed, const QueueName& queue, uint64_t after,
+                                                      const std::vector<uint64_t>& published);
 
 struct Delivery {
   uint64_t feed = 0, keep_ms = 0;

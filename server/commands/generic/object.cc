@@ -10,14 +10,14 @@ namespace {
 constexpr size_t kEmbeddedStringMax = 44;
 constexpr uint64_t kPackedFieldsMax = 512;
 
-std::string_view string_encoding(Call& call, KeyAccess& key) {
+std::string_view redis_string_encoding_name(Call& call, KeyAccess& key) {
   int64_t number = 0;
   if (key.text_size() > kEmbeddedStringMax) return "raw";
   std::string_view text;
   return call.record_read_result(key.read_text(text)) && parse_integer(text, number) ? "int" : "embstr";
 }
 
-bool is_packed_hash(Call& call, KeyAccess& key) {
+bool should_report_hash_as_listpack(Call& call, KeyAccess& key) {
   if (key.meta().count > kPackedFieldsMax || key.meta().long_values) return false;
   size_t longest = 0;
   call.record_read_result(visit_fields(
@@ -28,11 +28,11 @@ bool is_packed_hash(Call& call, KeyAccess& key) {
   return longest <= kInlineItemBytesMax;
 }
 
-std::string_view redis_encoding(Call& call, KeyAccess& key) {
+std::string_view redis_object_encoding_name(Call& call, KeyAccess& key) {
   const auto outgrown = [&] { return Collection(call, key.user_key(), key.meta().encoding).outgrown; };
   switch (key.meta().type()) {
-    case ValueType::kString: return string_encoding(call, key);
-    case ValueType::kHash: return is_packed_hash(call, key) ? "listpack" : "hashtable";
+    case ValueType::kString: return redis_string_encoding_name(call, key);
+    case ValueType::kHash: return should_report_hash_as_listpack(call, key) ? "listpack" : "hashtable";
     case ValueType::kList: return "quicklist";
     case ValueType::kSet: return outgrown() ? "hashtable" : "intset";
     case ValueType::kSortedSet: return outgrown() ? "skiplist" : "listpack";
@@ -67,7 +67,7 @@ void run_object(Call& call) {
   const Asking asking(call.ctx, false);  // Redis sends no `keymiss` for it
   KeyAccess key(call.ctx, call.argv[2]);
   if (!call.record_read_result(key.load()) || !key.found()) return call.reply.null();
-  if (call.is(1, "ENCODING")) return call.reply.bulk(redis_encoding(call, key));
+  if (call.is(1, "ENCODING")) return call.reply.bulk(redis_object_encoding_name(call, key));
   if (call.is(1, "REFCOUNT")) return call.count(1);
   answer_idletime_or_freq(call, call.is(1, "FREQ"));
 }

@@ -129,24 +129,24 @@ std::string_view parse_key_interval(Argv argv, KeyInterval& interval) {
   return {};
 }
 
-std::string_view tag_of_bounds(std::string_view start, std::string_view end) {
+std::string_view common_hash_tag_of_bounds(std::string_view start, std::string_view end) {
   const std::string_view of_start = sharding::hash_tag(start), of_end = sharding::hash_tag(end);
   if (is_open_start(start)) return of_end;
   return is_open_end(end) || of_start == of_end ? of_start : std::string_view();
 }
 
-std::string_view bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end) {
+std::string_view key_range_bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end) {
   if (is_ordered(keyspace)) return {};
   if (!is_compound(keyspace)) return "ERR CAIRN.RANGE needs a keyspace with the sharding range or compound: SELECT one";
-  if (!tag_of_bounds(start, end).empty()) return {};
+  if (!common_hash_tag_of_bounds(start, end).empty()) return {};
   return "ERR in a compound keyspace both bounds need the same {tag}, or one has a tag and the other is open: "
          "CAIRN.RANGE user:{7}:a user:{7}:m, or CAIRN.RANGE user:{7}:a +";
 }
 
-std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
-                                            std::string_view pattern, std::string_view type) {
+std::vector<std::string> make_ordered_page_command(std::string_view routing_key, const KeyInterval& interval,
+                                                   std::string_view pattern, std::string_view type) {
   return {std::string(kOrderedPageCommand.name),
-          std::string(place),
+          std::string(routing_key),
           interval.start,
           interval.end.value_or(""),
           std::string(interval.end ? "e" : "") + (interval.reverse ? "r" : "") + (interval.values ? "v" : ""),

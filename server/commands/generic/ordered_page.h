@@ -28,14 +28,14 @@ std::string_view parse_key_interval(Argv argv, KeyInterval& interval);
 inline bool is_open_start(std::string_view start) { return start.empty() || start == "-"; }
 inline bool is_open_end(std::string_view end) { return end.empty() || end == "+"; }
 // The tag of both bounds, or of the one that is not open. Empty: there is no such tag.
-std::string_view tag_of_bounds(std::string_view start, std::string_view end);
+std::string_view common_hash_tag_of_bounds(std::string_view start, std::string_view end);
 // Why the keyspace has no order between these two bounds, or empty if it has.
-std::string_view bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end);
+std::string_view key_range_bounds_error(KeyspaceId keyspace, std::string_view start, std::string_view end);
 
-// The words of a kOrderedPageCommand for the range that holds `place`, which in a compound keyspace is the tag.
+// The words of a kOrderedPageCommand for the range that holds `routing_key`, which in a compound keyspace is the tag.
 // `interval.limit` bounds the keys that the range looks at.
-std::vector<std::string> ordered_page_words(std::string_view place, const KeyInterval& interval,
-                                            std::string_view pattern, std::string_view type);
+std::vector<std::string> make_ordered_page_command(std::string_view routing_key, const KeyInterval& interval,
+                                                   std::string_view pattern, std::string_view type);
 
 // Reply, in RESP2: array of the number of keys that were looked at, where to continue, and the keys. The next page has
 // the second as its start, or in reverse as its end; null: there is none. A value follows its key: null for another

@@ -55,7 +55,8 @@ class Sort {
       } else if (call_.is(at, "ALPHA")) {
         alpha_ = true;
       } else if (left > 1 && call_.is(at, "LIMIT")) {
-        if (!call_.integer(at + 1, offset_) || !call_.integer(at + 2, limit_)) return false;
+        if (!call_.parse_integer_argument(at + 1, offset_) || !call_.parse_integer_argument(at + 2, limit_))
+          return false;
         at += 2;
       } else if (left > 0 && may_store_ && call_.is(at, "STORE")) {
         target_ = call_.argv[++at];
@@ -65,7 +66,7 @@ class Sort {
       } else if (left > 0 && call_.is(at, "GET")) {
         gets_.push_back(call_.argv[++at]);
       } else {
-        return call_.reject(kSyntaxError);
+        return call_.reject_with_error(kSyntaxError);
       }
     }
     return true;
@@ -80,9 +81,10 @@ class Sort {
     const End from = descending_ && !sorted_ ? End::kHigh : End::kLow;
     if (List list(call_, call_.argv[1]); !list.rows().wrong_type()) {
       if (!call_.expect(WorkBudget::kRow * list.size())) return false;
-      list.walk(from, list.size(), [&](std::string_view, std::string_view element) { return add(element); });
+      list.visit_from_end(from, list.size(), [&](std::string_view, std::string_view element) { return add(element); });
     } else if (SortedSet scored(call_, call_.argv[1]); !scored.rows.wrong_type()) {
-      scored.walk({.from = from, .expected = scored.size()}, [&](std::string_view key) { return add(member_of(key)); });
+      scored.visit_order_keys({.from = from, .expected = scored.size()},
+                              [&](std::string_view key) { return add(member_of(key)); });
     } else {
       Collection set(call_, call_.argv[1], Encoding::kSet);
       if (!set.usable()) return false;
@@ -105,7 +107,7 @@ class Sort {
       errno = 0;
       element.number = std::strtod(element.text->c_str(), &rest);
       if (*rest != '\0' || errno == ERANGE || std::isnan(element.number))
-        return call_.reject("ERR One or more scores can't be converted into double");
+        return call_.reject_with_error("ERR One or more scores can't be converted into double");
     }
     if (!call_.ok()) return false;
     const auto less = [&](const Element& a, const Element& b) {
@@ -131,7 +133,7 @@ class Sort {
       tail = tail.substr(0, arrow);
     }
     const std::string name = std::string(pattern.substr(0, star)).append(element).append(tail);
-    if (is_fenced(call_.ctx, name)) {
+    if (is_key_routed_to_other_keyspace(call_.ctx, name)) {
       call_.refuse("ERR a pattern of SORT names a key of another keyspace; nothing was changed");
       return std::nullopt;
     }
@@ -161,7 +163,7 @@ class Sort {
     if (field.empty() && key.meta().type() == ValueType::kString)
       call_.record_read_result(key.read_part(0, key.text_size(), text.emplace()));
     if (field.empty() || key.meta().type() != ValueType::kHash) return text;
-    const auto expiry = FieldExpiries(call_.ctx, key).find(field);
+    const auto expiry = FieldExpiries(call_.ctx, key).find_expiry_ms(field);
     if (!expiry) call_.rows_missing();
     if (expiry == 0u || expiry > call_.ctx.rows.expired_by_ms())
       call_.record_read_result(find_text(call_.ctx, key, field, text));
@@ -170,11 +172,11 @@ class Sort {
 
   void store(std::string_view key, const std::vector<std::optional<std::string>>& results) {
     Collection before(call_, key, Encoding::kList);
-    before.drop();
+    before.delete_key_and_reset();
     List list(call_, key);
     list.rows().existed = before.existed;
     if (!call_.ok()) return;
-    list.rows().reserve(results.size());
+    list.rows().use_row_layout_if_large(results.size());
     for (const auto& result : results) list.push(End::kHigh, result.value_or(""));
     list.save();
     list.rows().announce_stored("sortstore");

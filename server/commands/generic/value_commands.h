@@ -1,4 +1,4 @@
-// The table of the commands about whole values of several types.
+// The table of the commands that take a value of several types, such as DUMP, MOVE, OBJECT and SORT.
 #pragma once
 
 #include <array>

@@ -12,9 +12,9 @@ namespace {
 
 bool parse_point(Call& call, size_t at, GeoPoint& point) {
   if (!parse_score(call.argv[at], point.longitude) || !parse_score(call.argv[at + 1], point.latitude))
-    return call.reject(kNotAFloat);
-  return point.valid() ||
-         call.reject(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}", point.longitude, point.latitude));
+    return call.reject_with_error(kNotAFloat);
+  return point.is_valid() || call.reject_with_error(fmt::format("ERR invalid longitude,latitude pair {:f},{:f}",
+                                                                point.longitude, point.latitude));
 }
 
 bool parse_unit(Call& call, size_t at, double& meters) {
@@ -23,7 +23,7 @@ bool parse_unit(Call& call, size_t at, double& meters) {
     meters = length;
     if (call.is(at, word)) return true;
   }
-  return call.reject("ERR unsupported unit provided. please use M, KM, FT, MI");
+  return call.reject_with_error("ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
 void write_point(RespWriter& reply, GeoPoint point) {
@@ -35,11 +35,12 @@ void write_point(RespWriter& reply, GeoPoint point) {
 void write_distance(RespWriter& reply, double distance) { reply.bulk(fmt::format("{:.4f}", distance)); }
 
 template <class Write>
-void answer_points(Call& call, Write write) {
+void reply_for_each_member_position(Call& call, Write write) {
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   call.reply.array(call.argv.size() - 2);
-  for (const std::string_view member : call.argv.subspan(2)) write(set.score(member).transform(GeoPoint::of_score));
+  for (const std::string_view member : call.argv.subspan(2))
+    write(set.score(member).transform(GeoPoint::from_zset_score));
 }
 
 enum class GeoForm : uint8_t { kRadius, kRadiusByMember, kSearch };
@@ -88,18 +89,18 @@ class GeoSearch {
     by_member_ = by_member;
     if (!by_member) return parse_point(call_, std::exchange(at_, at_ + 2), area_.center);
     const auto score = set_.score(call_.argv[at_++]);
-    area_.center = GeoPoint::of_score(score.value_or(0));
-    return score || set_.size() == 0 || call_.reject("ERR could not decode requested zset member");
+    area_.center = GeoPoint::from_zset_score(score.value_or(0));
+    return score || set_.size() == 0 || call_.reject_with_error("ERR could not decode requested zset member");
   }
 
   bool parse_shape(bool box) {
     box_ = area_.box = box;
     double width = 0, height = 0;
     if (!parse_score(call_.argv[at_++], width))
-      return call_.reject(box ? "ERR need numeric width" : "ERR need numeric radius");
-    if (box && !parse_score(call_.argv[at_++], height)) return call_.reject("ERR need numeric height");
+      return call_.reject_with_error(box ? "ERR need numeric width" : "ERR need numeric radius");
+    if (box && !parse_score(call_.argv[at_++], height)) return call_.reject_with_error("ERR need numeric height");
     if (width < 0 || height < 0)
-      return call_.reject(box ? "ERR height or width cannot be negative" : "ERR radius cannot be negative");
+      return call_.reject_with_error(box ? "ERR height or width cannot be negative" : "ERR radius cannot be negative");
     if (!parse_unit(call_, at_++, unit_)) return false;
     area_.half_width = unit_ * (box ? width / 2 : width);
     area_.half_height = unit_ * (box ? height / 2 : width);
@@ -110,15 +111,16 @@ class GeoSearch {
     constexpr int64_t kVerticesMax = 10'000;
     int64_t count = 0;
     if (!allows_option(call_.ctx, kPolygonSearchLevel, "BYPOLYGON")) return false;
-    if (!call_.integer(at_++, count, "ERR invalid number of vertices")) return false;
+    if (!call_.parse_integer_argument(at_++, count, "ERR invalid number of vertices")) return false;
     if (count < 3 || count > std::ssize(call_.argv.subspan(at_)) / 2)
-      return call_.reject("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
-    if (count > kVerticesMax) return call_.reject(fmt::format("ERR a polygon has {} vertices at most", kVerticesMax));
+      return call_.reject_with_error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    if (count > kVerticesMax)
+      return call_.reject_with_error(fmt::format("ERR a polygon has {} vertices at most", kVerticesMax));
     std::vector<GeoPoint> vertices;
     for (; count > 0; --count, at_ += 2) {
       if (!parse_point(call_, at_, vertices.emplace_back())) return false;
     }
-    area_ = GeoArea::polygon(std::move(vertices));
+    area_ = GeoArea::from_polygon(std::move(vertices));
     return true;
   }
 
@@ -140,9 +142,11 @@ class GeoSearch {
       order_ = call_.is(at_ - 1, "ASC") ? End::kLow : End::kHigh;
       return true;
     }
-    if (take("COUNT", 1)) return call_.integer(at_++, limit_) && (limit_ > 0 || call_.reject("ERR COUNT must be > 0"));
+    if (take("COUNT", 1))
+      return call_.parse_integer_argument(at_++, limit_) &&
+             (limit_ > 0 || call_.reject_with_error("ERR COUNT must be > 0"));
     if (form_ == GeoForm::kSearch) return parse_search_option();
-    if (!may_store_ || !(take("STORE", 1) || take("STOREDIST", 1))) return call_.reject(kSyntaxError);
+    if (!may_store_ || !(take("STORE", 1) || take("STOREDIST", 1))) return call_.reject_with_error(kSyntaxError);
     store_distance_ = call_.is(at_ - 1, "STOREDIST");
     target_ = call_.argv[at_++];
     return true;
@@ -151,25 +155,27 @@ class GeoSearch {
   bool parse_search_option() {
     if (may_store_ && take("STOREDIST")) return store_distance_ = true;
     if (!by_member_ && !box_ && take("BYPOLYGON", 2)) return parse_polygon();
-    if (!area_.vertices.empty()) return call_.reject(kSyntaxError);
+    if (!area_.vertices.empty()) return call_.reject_with_error(kSyntaxError);
     if (by_member_ != false && take("FROMMEMBER", 1)) return parse_center(true);
     if (by_member_ != true && take("FROMLONLAT", 2)) return parse_center(false);
     if (box_ != true && take("BYRADIUS", 2)) return parse_shape(false);
     if (box_ != false && take("BYBOX", 3)) return parse_shape(true);
-    return call_.reject(kSyntaxError);
+    return call_.reject_with_error(kSyntaxError);
   }
 
   bool check_options() {
     const bool search = form_ == GeoForm::kSearch;
     if (target_ && extras() > 0) {
-      return call_.reject(fmt::format("ERR {} is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
-                                      search ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"));
+      return call_.reject_with_error(
+          fmt::format("ERR {} is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
+                      search ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"));
     }
     if (search && area_.vertices.empty() && (!by_member_ || !box_)) {
-      return call_.reject(fmt::format("ERR exactly one of {} can be specified for {}",
-                                      by_member_ ? "BYRADIUS and BYBOX" : "FROMMEMBER or FROMLONLAT", call_.argv[0]));
+      return call_.reject_with_error(fmt::format("ERR exactly one of {} can be specified for {}",
+                                                 by_member_ ? "BYRADIUS and BYBOX" : "FROMMEMBER or FROMLONLAT",
+                                                 call_.argv[0]));
     }
-    return !any_ || limit_ != 0 || call_.reject("ERR the ANY argument requires COUNT argument");
+    return !any_ || limit_ != 0 || call_.reject_with_error("ERR the ANY argument requires COUNT argument");
   }
 
   size_t extras() const { return size_t{with_distance_} + with_score_ + with_point_; }
@@ -178,16 +184,19 @@ class GeoSearch {
     constexpr uint64_t kPlacesAtFirst = 256;
     constexpr size_t kEdgesPerRow = 64;  // Testing this many edges of a polygon costs about as much as reading a row.
     const auto wants_more = [&] { return !any_ || std::ssize(found_) < limit_; };
-    for (const auto& [first, end] : area_.score_ranges()) {
+    for (const auto& [first, end] : area_.covering_score_ranges()) {
       if (!wants_more()) return;
-      set_.walk({order_key(first), order_key(end), End::kLow, 0, kPlacesAtFirst}, [&](std::string_view key) {
-        const auto meters = area_.meters_to(GeoPoint::of_score(score_of(key)));
-        if (!area_.vertices.empty() && !call_.spend(WorkBudget::kRow * (area_.vertices.size() / kEdgesPerRow)))
-          return false;
-        if (!meters) return true;
-        found_.push_back({std::string(key), *meters / unit_});
-        return call_.spend(WorkBudget::kRow) && call_.reserve_memory(key.size()) && wants_more();
-      });
+      set_.visit_order_keys(
+          {encode_score_member_key(first), encode_score_member_key(end), End::kLow, 0, kPlacesAtFirst},
+          [&](std::string_view key) {
+            const auto meters =
+                area_.meters_from_center_if_inside(GeoPoint::from_zset_score(decode_score_from_key(key)));
+            if (!area_.vertices.empty() && !call_.spend(WorkBudget::kRow * (area_.vertices.size() / kEdgesPerRow)))
+              return false;
+            if (!meters) return true;
+            found_.push_back({std::string(key), *meters / unit_});
+            return call_.spend(WorkBudget::kRow) && call_.reserve_memory(key.size()) && wants_more();
+          });
     }
   }
 
@@ -197,8 +206,8 @@ class GeoSearch {
       if (extras() > 0) call_.reply.array(1 + extras());
       if (!call_.reply_bulk(member_of(place.key))) return;
       if (with_distance_) write_distance(call_.reply, place.distance);
-      if (with_score_) call_.reply.integer(static_cast<int64_t>(score_of(place.key)));
-      if (with_point_) write_point(call_.reply, GeoPoint::of_score(score_of(place.key)));
+      if (with_score_) call_.reply.integer(static_cast<int64_t>(decode_score_from_key(place.key)));
+      if (with_point_) write_point(call_.reply, GeoPoint::from_zset_score(decode_score_from_key(place.key)));
     }
   }
 
@@ -206,8 +215,9 @@ class GeoSearch {
     std::vector<std::string> keys;
     keys.reserve(found_.size());
     for (Place& place : found_)
-      keys.push_back(store_distance_ ? order_key(place.distance, member_of(place.key)) : std::move(place.key));
-    store_scored(call_, target, keys, form_ == GeoForm::kSearch ? "geosearchstore" : "georadiusstore");
+      keys.push_back(store_distance_ ? encode_score_member_key(place.distance, member_of(place.key))
+                                     : std::move(place.key));
+    store_sorted_set_and_reply(call_, target, keys, form_ == GeoForm::kSearch ? "geosearchstore" : "georadiusstore");
   }
 
   Call& call_;
@@ -241,19 +251,19 @@ void run_geoadd(Call& call) {
   std::vector<std::pair<double, std::string_view>> members;
   for (GeoPoint point; at < call.argv.size(); at += 3) {
     if (!parse_point(call, at, point)) return;
-    members.emplace_back(point.score(), call.argv[at + 2]);
+    members.emplace_back(point.to_zset_score(), call.argv[at + 2]);
   }
-  add_scored(call, options, members);
+  add_scored_members_and_reply(call, options, members);
 }
 
 void run_geopos(Call& call) {
-  answer_points(
+  reply_for_each_member_position(
       call, [&](std::optional<GeoPoint> point) { point ? write_point(call.reply, *point) : call.reply.null_array(); });
 }
 
 void run_geohash(Call& call) {
-  answer_points(call,
-                [&](std::optional<GeoPoint> point) { point ? call.reply.bulk(point->geohash()) : call.reply.null(); });
+  reply_for_each_member_position(
+      call, [&](std::optional<GeoPoint> point) { point ? call.reply.bulk(point->geohash()) : call.reply.null(); });
 }
 
 void run_geodist(Call& call) {
@@ -264,7 +274,7 @@ void run_geodist(Call& call) {
   if (!set.usable()) return;
   const auto from = set.score(call.argv[2]), to = set.score(call.argv[3]);
   if (!from || !to) return call.reply.null();
-  write_distance(call.reply, GeoPoint::of_score(*from).meters_to(GeoPoint::of_score(*to)) / unit);
+  write_distance(call.reply, GeoPoint::from_zset_score(*from).meters_to(GeoPoint::from_zset_score(*to)) / unit);
 }
 
 void run_georadius(Call& call) { GeoSearch(call, GeoForm::kRadius, true).run(); }

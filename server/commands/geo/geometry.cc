@@ -26,12 +26,12 @@ constexpr Axis kLongitude{180}, kLatitude{85.05112878};  // as far as the Web Me
 // Runs of 1, 2, 4, 8, 16 and 32 set bits.
 constexpr uint64_t alternating(int run) { return ~uint64_t{0} / ((uint64_t{1} << run) + 1); }
 
-uint64_t to_even_bits(uint64_t bits) {
+uint64_t spread_to_even_bits(uint64_t bits) {
   for (int run = 16; run > 0; run /= 2) bits = (bits | bits << run) & alternating(run);
   return bits;
 }
 
-uint32_t from_even_bits(uint64_t bits) {
+uint32_t gather_even_bits(uint64_t bits) {
 #pragma GCC unroll 5
   for (int step = 0; step < 5; ++step) {
     bits &= alternating(1 << step);
@@ -40,7 +40,9 @@ uint32_t from_even_bits(uint64_t bits) {
   return static_cast<uint32_t>(bits);
 }
 
-uint64_t interleave(uint32_t column, uint32_t row) { return to_even_bits(column) << 1 | to_even_bits(row); }
+uint64_t interleave_geohash_bits(uint32_t column, uint32_t row) {
+  return spread_to_even_bits(column) << 1 | spread_to_even_bits(row);
+}
 
 double latitude_distance_meters(GeoPoint a, GeoPoint b) {
   return kEarthRadius * std::fabs(b.latitude * kRadiansPerDegree - a.latitude * kRadiansPerDegree);
@@ -99,7 +101,7 @@ std::vector<std::pair<double, double>> polygon_score_ranges(const std::vector<Ge
   std::vector<std::pair<double, double>> ranges;
   for (uint32_t x = column(west); x <= column(east); ++x) {
     for (uint32_t y = row(south); y <= row(north); ++y) {
-      const double first = width * static_cast<double>(interleave(x, y));
+      const double first = width * static_cast<double>(interleave_geohash_bits(x, y));
       ranges.emplace_back(first, first + width);
     }
   }
@@ -107,23 +109,24 @@ std::vector<std::pair<double, double>> polygon_score_ranges(const std::vector<Ge
 }
 }  // namespace
 
-bool GeoPoint::valid() const {
+bool GeoPoint::is_valid() const {
   return std::fabs(longitude) <= kLongitude.limit && std::fabs(latitude) <= kLatitude.limit;
 }
 
-double GeoPoint::score() const {
-  return static_cast<double>(interleave(kLongitude.cell(longitude, kBits), kLatitude.cell(latitude, kBits)));
+double GeoPoint::to_zset_score() const {
+  return static_cast<double>(
+      interleave_geohash_bits(kLongitude.cell(longitude, kBits), kLatitude.cell(latitude, kBits)));
 }
 
-GeoPoint GeoPoint::of_score(double score) {
+GeoPoint GeoPoint::from_zset_score(double score) {
   const auto bits = static_cast<uint64_t>(std::clamp(score, 0.0, 0x1p63));
-  return {kLongitude.middle(from_even_bits(bits >> 1)), kLatitude.middle(from_even_bits(bits))};
+  return {kLongitude.middle(gather_even_bits(bits >> 1)), kLatitude.middle(gather_even_bits(bits))};
 }
 
 // A standard geohash covers latitudes up to the poles, unlike a score. A score has bits for ten of its eleven letters.
 std::string GeoPoint::geohash() const {
   constexpr std::string_view kLetters = "0123456789bcdefghjkmnpqrstuvwxyz";
-  const uint64_t bits = interleave(kLongitude.cell(longitude, kBits), Axis{90}.cell(latitude, kBits));
+  const uint64_t bits = interleave_geohash_bits(kLongitude.cell(longitude, kBits), Axis{90}.cell(latitude, kBits));
   std::string text;
   for (int shift = 2 * kBits - 5; shift >= 0; shift -= 5) text += kLetters[(bits >> shift) % kLetters.size()];
   return text + '0';
@@ -139,7 +142,7 @@ double GeoPoint::meters_to(GeoPoint other) const {
          std::asin(std::sqrt(std::min(1.0, north * north + std::cos(from) * std::cos(to) * east * east)));
 }
 
-GeoArea GeoArea::polygon(std::vector<GeoPoint> vertices) {
+GeoArea GeoArea::from_polygon(std::vector<GeoPoint> vertices) {
   double x = 0, y = 0, z = 0;
   for (const GeoPoint vertex : vertices) {
     const double east = vertex.longitude * kRadiansPerDegree, north = vertex.latitude * kRadiansPerDegree;
@@ -152,7 +155,7 @@ GeoArea GeoArea::polygon(std::vector<GeoPoint> vertices) {
   return {.center = center, .vertices = std::move(vertices)};
 }
 
-std::optional<double> GeoArea::meters_to(GeoPoint point) const {
+std::optional<double> GeoArea::meters_from_center_if_inside(GeoPoint point) const {
   if (!vertices.empty())
     return polygon_contains(vertices, point) ? std::optional(center.meters_to(point)) : std::nullopt;
   if (latitude_distance_meters(center, point) > half_height) return std::nullopt;
@@ -161,7 +164,7 @@ std::optional<double> GeoArea::meters_to(GeoPoint point) const {
   return box || meters <= half_width ? std::optional(meters) : std::nullopt;
 }
 
-std::vector<std::pair<double, double>> GeoArea::score_ranges() const {
+std::vector<std::pair<double, double>> GeoArea::covering_score_ranges() const {
   if (!vertices.empty()) return polygon_score_ranges(vertices);
   const Extent rows{kLatitude, center.latitude, half_height / kEarthRadius / kRadiansPerDegree};
   const double narrowest = std::cos((std::fabs(center.latitude) + rows.reach) * kRadiansPerDegree);
@@ -177,8 +180,8 @@ std::vector<std::pair<double, double>> GeoArea::score_ranges() const {
   std::vector<std::pair<double, double>> ranges;
   for (const auto& [east, north] : kSteps) {
     if (!columns.needs(east, bits) || !rows.needs(north, bits)) continue;
-    const double first =
-        width * static_cast<double>(interleave(columns.neighbour(east, bits), rows.neighbour(north, bits)));
+    const double first = width * static_cast<double>(interleave_geohash_bits(columns.neighbour(east, bits),
+                                                                             rows.neighbour(north, bits)));
     if (const std::pair range(first, first + width); std::ranges::find(ranges, range) == ranges.end())
       ranges.push_back(range);
   }

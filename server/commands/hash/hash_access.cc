@@ -51,7 +51,7 @@ bool replace_inline_value(const RowView& rows, KeyAccess& key, std::string_view 
   return false;
 }
 
-void put_inline(KeyAccess& key, const Fields& fields, uint64_t expire_ms) {
+void write_inline_hash(KeyAccess& key, const Fields& fields, uint64_t expire_ms) {
   std::string& value = value_scratch();
   append_meta_header(value, Encoding::kInlineHash, expire_ms);
   for (const Field& field : fields) {
@@ -61,7 +61,7 @@ void put_inline(KeyAccess& key, const Fields& fields, uint64_t expire_ms) {
   key.put_meta(value);
 }
 
-void put_exploded_meta(KeyAccess& key, const MetaRow& hash) {
+void write_multi_row_hash_metadata(KeyAccess& key, const MetaRow& hash) {
   std::string& value = value_scratch();
   append_exploded_meta(value, hash);
   key.put_meta(value);
@@ -89,13 +89,13 @@ Answered set_fields_stored_as_rows(EvalContext& ctx, KeyAccess& key, Argv pairs,
       continue;
     }
     if (!before) ++added;
-    if (before && !how.keep_expiries && !FieldExpiries(ctx, key).set(pairs[i], 0)) needs_rows = true;
-    if (before) drop_chunks(ctx, key, hash, *before);
+    if (before && !how.keep_expiries && !FieldExpiries(ctx, key).set_or_clear_expiry(pairs[i], 0)) needs_rows = true;
+    if (before) delete_field_value_chunks(ctx, key, hash, *before);
     put_element(ctx, key, hash, pairs[i], pairs[i + 1]);
   }
   if (needs_rows) return EvalStatus::kNeedsRows;
   hash.count += static_cast<uint64_t>(added);
-  if (added > 0 || hash.long_values != key.meta().long_values) put_exploded_meta(key, hash);
+  if (added > 0 || hash.long_values != key.meta().long_values) write_multi_row_hash_metadata(key, hash);
   return std::nullopt;
 }
 
@@ -143,8 +143,8 @@ Answered delete_fields_stored_as_rows(EvalContext& ctx, KeyAccess& key, Argv nam
     }
     if (!value) continue;
     ++removed;
-    needs_rows = !FieldExpiries(ctx, key).set(name, 0) || needs_rows;
-    drop_chunks(ctx, key, hash, *value);
+    needs_rows = !FieldExpiries(ctx, key).set_or_clear_expiry(name, 0) || needs_rows;
+    delete_field_value_chunks(ctx, key, hash, *value);
     ctx.rows.remove(key.element_key(hash.version, name));
   }
   if (needs_rows) return EvalStatus::kNeedsRows;
@@ -152,7 +152,7 @@ Answered delete_fields_stored_as_rows(EvalContext& ctx, KeyAccess& key, Argv nam
     key.drop();
   } else if (removed > 0) {
     hash.count -= static_cast<uint64_t>(removed);
-    put_exploded_meta(key, hash);
+    write_multi_row_hash_metadata(key, hash);
   }
   return std::nullopt;
 }
@@ -210,13 +210,13 @@ Answered set_fields(EvalContext& ctx, KeyAccess& key, Argv pairs, int64_t& added
   added = static_cast<int64_t>(fields.size() - before);
   const uint64_t expire_ms = key.meta().expire_ms;
   if (!how.explode && fits_inline(ctx.rows, fields)) {
-    put_inline(key, fields, expire_ms);
+    write_inline_hash(key, fields, expire_ms);
     return std::nullopt;
   }
   MetaRow hash = new_exploded_hash(ctx, key, expire_ms);
   for (const Field& field : fields) put_element(ctx, key, hash, field.name, field.value);
   hash.count = fields.size();
-  put_exploded_meta(key, hash);
+  write_multi_row_hash_metadata(key, hash);
   return std::nullopt;
 }
 
@@ -234,7 +234,7 @@ Answered delete_fields(EvalContext& ctx, KeyAccess& key, Argv names, int64_t& re
   if (fields.empty()) {
     key.drop();
   } else if (removed > 0) {
-    put_inline(key, fields, key.meta().expire_ms);
+    write_inline_hash(key, fields, key.meta().expire_ms);
   }
   return std::nullopt;
 }

@@ -137,13 +137,13 @@ std::vector<uint64_t> pick_random_field_indexes(RowView& rows, uint64_t fields, 
   return places;
 }
 
-// Fills `names` with the names of the fields at the indexes `places`.
-Answered read_field_names_at_indexes(EvalContext& ctx, KeyAccess& key, const std::vector<uint64_t>& places,
+// Fills `names` with the names of the fields at the indexes `indexes`.
+Answered read_field_names_at_indexes(EvalContext& ctx, KeyAccess& key, const std::vector<uint64_t>& indexes,
                                      Names& names) {
   std::vector<std::pair<uint64_t, uint64_t>> order;  // place, position in the reply
-  for (uint64_t i = 0; i < places.size(); ++i) order.emplace_back(places[i], i);
+  for (uint64_t i = 0; i < indexes.size(); ++i) order.emplace_back(indexes[i], i);
   std::sort(order.begin(), order.end());
-  names.resize(places.size());
+  names.resize(indexes.size());
   uint64_t place = 0;
   auto next = order.begin();
   HashRows hash(key);
@@ -165,7 +165,8 @@ struct Picked {
 };
 
 // RESP3 pairs name and value in arrays of their own; RESP2 has one flat array.
-EvalStatus write_fields(EvalContext& ctx, const KeyAccess& key, const std::vector<Picked>& picked, bool values) {
+EvalStatus reply_with_picked_fields(EvalContext& ctx, const KeyAccess& key, const std::vector<Picked>& picked,
+                                    bool values) {
   RespWriter& reply = ctx.reply;
   const bool nested = values && reply.proto() == 3;
   uint64_t bytes = 0;
@@ -204,7 +205,7 @@ EvalStatus answer_fields_by_name(EvalContext& ctx, KeyAccess& key, const Names& 
     if (!answered && !picked.back().value) return fail(ctx, kCorruptRow);
   }
   if (needs_rows) return EvalStatus::kNeedsRows;
-  return write_fields(ctx, key, picked, values);
+  return reply_with_picked_fields(ctx, key, picked, values);
 }
 
 EvalStatus answer_random_fields_from_rows(EvalContext& ctx, KeyAccess& key, uint64_t wanted, bool repeats,
@@ -225,7 +226,7 @@ EvalStatus answer_random_inline_fields(EvalContext& ctx, const KeyAccess& key, c
     picked.push_back({fields[place].name, std::nullopt});
     picked.back().value.emplace().whole = fields[place].value;
   }
-  return write_fields(ctx, key, picked, values);
+  return reply_with_picked_fields(ctx, key, picked, values);
 }
 
 // Returns false after answering an error.

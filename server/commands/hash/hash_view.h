@@ -14,7 +14,8 @@ class HashView {
   HashView(Call& call, std::string_view key) : call_(call), key_(call.ctx, key) { reload(); }
 
   bool usable() {
-    return call_.ok() && (!key_.found() || key_.meta().type() == ValueType::kHash || call_.reject(kWrongType));
+    return call_.ok() &&
+           (!key_.found() || key_.meta().type() == ValueType::kHash || call_.reject_with_error(kWrongType));
   }
 
   bool exists() const { return key_.found(); }
@@ -31,7 +32,7 @@ class HashView {
     return text.has_value();
   }
   uint64_t expiry(std::string_view name) {
-    const auto ms = FieldExpiries(call_.ctx, key_).find(name);
+    const auto ms = FieldExpiries(call_.ctx, key_).find_expiry_ms(name);
     if (!ms) call_.rows_missing();
     return ms.value_or(0);
   }
@@ -70,7 +71,7 @@ class HashView {
  private:
   void reload() { call_.record_read_result(key_.load()); }
   void set_expiry(std::string_view name, uint64_t ms) {
-    if (!FieldExpiries(call_.ctx, key_).set(name, ms)) call_.rows_missing();
+    if (!FieldExpiries(call_.ctx, key_).set_or_clear_expiry(name, ms)) call_.rows_missing();
     reload();
   }
 

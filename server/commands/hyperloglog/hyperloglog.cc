@@ -47,17 +47,17 @@ class StoredSketch {
     const std::string_view first = chunk_at(0);
     if (first.size() != kSketchChunkBytes || !first.starts_with("HYLL") || !hll::is_dense(first)) return false;
     return std::ranges::all_of(elements, [&](std::string_view element) {
-      const auto seen = hll::Observation::of(element);
+      const auto seen = hll::Observation::from_element_hash(element);
       const size_t at = seen.dense_byte() % kSketchChunkBytes;
       const std::string_view chunk = chunk_at(seen.dense_byte());
-      return at + 2 <= chunk.size() && hll::dense_register(chunk.substr(at), seen.index) >= seen.value;
+      return at + 2 <= chunk.size() && hll::read_dense_register(chunk.substr(at), seen.index) >= seen.value;
     });
   }
 
   // These two return false if the command ends.
   bool open() {
     if (!call_.ok()) return false;
-    if (key_.meta().type() != ValueType::kString) return call_.reject(kWrongType);
+    if (key_.meta().type() != ValueType::kString) return call_.reject_with_error(kWrongType);
     if (!exists()) {
       bytes = hll::empty_sketch();
     } else if (in_chunks()) {
@@ -72,8 +72,8 @@ class StoredSketch {
       if (std::string_view text; key_.text_size() <= kStringBytesMax && call_.record_read_result(key_.read_text(text)))
         bytes = text;
     }
-    return call_.ok() &&
-           (hll::is_sketch(bytes) || call_.reject("WRONGTYPE Key is not a valid HyperLogLog string value."));
+    return call_.ok() && (hll::has_valid_hll_header_and_size(bytes) ||
+                          call_.reject_with_error("WRONGTYPE Key is not a valid HyperLogLog string value."));
   }
   bool read(size_t from, size_t to) {
     for (size_t number = from / kSketchChunkBytes; number < chunks_.size() && number * kSketchChunkBytes < to;
@@ -87,14 +87,14 @@ class StoredSketch {
     return call_.ok();
   }
 
-  // As hll::observe(). Requires: the register has been read.
+  // As hll::raise_register_if_lower(). Requires: the register has been read.
   std::optional<bool> observe(hll::Observation seen) {
-    if (!histogram_) return hll::observe(bytes, seen);
-    const uint8_t before = hll::dense_register(std::string_view(bytes).substr(seen.dense_byte()), seen.index);
+    if (!histogram_) return hll::raise_register_if_lower(bytes, seen);
+    const uint8_t before = hll::read_dense_register(std::string_view(bytes).substr(seen.dense_byte()), seen.index);
     if (before >= seen.value) return false;
     --histogram_->with_value[before];
     ++histogram_->with_value[seen.value];
-    return hll::observe(bytes, seen);
+    return hll::raise_register_if_lower(bytes, seen);
   }
 
   void save() {
@@ -120,7 +120,7 @@ class StoredSketch {
         call_.ctx.rows.put(chunk_row(version, number), chunk(number));
     }
     std::string& row = value_scratch();
-    if (keeps_histogram() && !histogram_) histogram_ = hll::Histogram::of_sketch(bytes);
+    if (keeps_histogram() && !histogram_) histogram_ = hll::Histogram::from_sketch(bytes);
     const std::string_view histogram = histogram_ ? histogram_->encoded() : "";
     const StringLayout layout{
         .version = version, .length = bytes.size(), .chunk_bytes = kSketchChunkBytes, .histogram = histogram};
@@ -159,7 +159,7 @@ struct SketchUnion {
 };
 
 // Merges the sketches of all keys of the command. Returns false if the command must stop.
-bool unite_sketches(Call& call, SketchUnion& united) {
+bool merge_sketches_of_all_keys(Call& call, SketchUnion& united) {
   const Asking asking(call.ctx);
   for (const std::string_view key : call.argv.subspan(1)) {
     StoredSketch sketch(call, key);
@@ -168,7 +168,8 @@ bool unite_sketches(Call& call, SketchUnion& united) {
       continue;  // Continue, so that the rows of the other keys are fetched too.
     }
     united.any_dense |= hll::is_dense(sketch.bytes);
-    if (!hll::merge_into(united.registers, sketch.bytes)) return call.reject(kCorruptSketch);
+    if (!hll::merge_sketch_into_registers(united.registers, sketch.bytes))
+      return call.reject_with_error(kCorruptSketch);
   }
   return call.ok();
 }
@@ -180,7 +181,7 @@ void run_pfadd(Call& call) {
   if (!sketch.open()) return;
   bool changed = !sketch.exists();
   for (const std::string_view element : call.argv.subspan(2)) {
-    const auto seen = hll::Observation::of(element);
+    const auto seen = hll::Observation::from_element_hash(element);
     if (!sketch.read(seen.dense_byte(), seen.dense_byte() + 2)) return void(sketch.read(0, hll::kDenseBytes));
     const auto risen = sketch.observe(seen);
     if (!risen) return call.reply.error(kCorruptSketch);
@@ -193,19 +194,20 @@ void run_pfadd(Call& call) {
 void run_pfcount(Call& call) {
   if (call.argv.size() == 2) {
     StoredSketch sketch(call, call.argv[1]);
-    if (const auto histogram = sketch.stored_histogram()) return call.count(hll::estimate(*histogram));
+    if (const auto histogram = sketch.stored_histogram()) return call.count(hll::estimate_hll_cardinality(*histogram));
     if (!sketch.open()) return;
     if (const auto count = hll::cached_count(sketch.bytes)) return call.count(*count);
     if (!call.spend(hll::kRegisters / 64) || !sketch.read(0, hll::kDenseBytes)) return;
-    const auto histogram = hll::Histogram::of_sketch(sketch.bytes);
-    return histogram ? call.count(hll::estimate(*histogram)) : call.reply.error(kCorruptSketch);
+    const auto histogram = hll::Histogram::from_sketch(sketch.bytes);
+    return histogram ? call.count(hll::estimate_hll_cardinality(*histogram)) : call.reply.error(kCorruptSketch);
   }
-  if (SketchUnion united; unite_sketches(call, united)) call.count(hll::estimate(hll::Histogram::of(united.registers)));
+  if (SketchUnion united; merge_sketches_of_all_keys(call, united))
+    call.count(hll::estimate_hll_cardinality(hll::Histogram::from_registers(united.registers)));
 }
 
 void run_pfmerge(Call& call) {
   SketchUnion united;
-  if (!unite_sketches(call, united)) return;
+  if (!merge_sketches_of_all_keys(call, united)) return;
   StoredSketch target(call, call.argv[1]);
   if (!target.open() || !target.read(0, hll::kDenseBytes)) return;
   if (united.any_dense) hll::make_dense(target.bytes);

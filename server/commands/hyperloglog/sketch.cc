@@ -20,7 +20,7 @@ constexpr uint8_t kSparseValueMax = 32;
 constexpr size_t kValueRunMax = 4, kShortZeroRunMax = 64;
 
 // MurmurHash64A by Austin Appleby, with the seed that Redis uses.
-uint64_t murmur(std::string_view bytes) {
+uint64_t murmur_hash64a(std::string_view bytes) {
   constexpr uint64_t kFactor = 0xc6a4a7935bd1e995;
   const auto fold = [](uint64_t word) { return word ^ word >> 47; };
   uint64_t hash = 0xadc83b19 ^ bytes.size() * kFactor;
@@ -53,7 +53,7 @@ struct Run {
 };
 
 // Merges adjacent runs of equal value after an update, which may have split one run into three.
-void join_runs(std::string& sketch, size_t offset) {
+void merge_adjacent_sparse_runs(std::string& sketch, size_t offset) {
   for (int looks = 0; looks < 5 && offset + 1 < sketch.size(); ++looks) {
     const Run run = Run::at(sketch, offset), next = Run::at(sketch, offset + 1);
     if (run.value != 0 && run.value == next.value && run.length + next.length <= kValueRunMax) {
@@ -66,7 +66,7 @@ void join_runs(std::string& sketch, size_t offset) {
 
 bool raise_dense_register(std::string& sketch, Observation seen) {
   const size_t at = seen.dense_byte();
-  const uint8_t before = dense_register(std::string_view(sketch).substr(at), seen.index);
+  const uint8_t before = read_dense_register(std::string_view(sketch).substr(at), seen.index);
   if (before >= seen.value) return false;
   const int flipped = (before ^ seen.value) << (seen.index * 6 % 8);
   sketch[at] = static_cast<char>(sketch[at] ^ flipped);
@@ -75,10 +75,10 @@ bool raise_dense_register(std::string& sketch, Observation seen) {
 }
 
 // Spreads the eight registers in the low 48 bits over the bytes of a word.
-uint64_t unpack_registers_to_bytes(uint64_t word) {
-  word = (word & 0xffffff) | (word << 8 & 0xffffff00000000);
-  word = (word & 0xfff00000fff) | (word << 4 & 0xfff00000fff0000);
-  return (word & 0x3f003f003f003f) | (word << 2 & 0x3f003f003f003f00);
+uint64_t unpack_registers_to_bytes(uint64_t packed_registers) {
+  packed_registers = (packed_registers & 0xffffff) | (packed_registers << 8 & 0xffffff00000000);
+  packed_registers = (packed_registers & 0xfff00000fff) | (packed_registers << 4 & 0xfff00000fff0000);
+  return (packed_registers & 0x3f003f003f003f) | (packed_registers << 2 & 0x3f003f003f003f00);
 }
 
 // The compiler turns the inner loops into vector instructions.
@@ -97,7 +97,7 @@ void merge_dense(Registers& highest, std::string_view sketch) {
 
 // The corrections for empty and for full registers in Otmar Ertl, "New cardinality estimation algorithms for
 // HyperLogLog sketches" (2017). Both series run until the sum stands still.
-double sigma(double share) {
+double empty_register_correction(double share) {
   double sum = share, weight = 1, before = -1;
   while (std::exchange(before, sum) != sum) {
     share *= share;
@@ -107,7 +107,7 @@ double sigma(double share) {
   return sum;
 }
 
-double tau(double share) {
+double full_register_correction(double share) {
   double sum = 1 - share, weight = 1, before = -1;
   while (std::exchange(before, sum) != sum) {
     share = std::sqrt(share);
@@ -118,13 +118,13 @@ double tau(double share) {
 }
 }  // namespace
 
-uint8_t dense_register(std::string_view bytes, size_t index) {
+uint8_t read_dense_register(std::string_view bytes, size_t index) {
   const unsigned both = bytes.size() > 1 ? get_fixed<uint16_t>(bytes.data()) : static_cast<uint8_t>(bytes[0]);
   return (both >> (index * 6 % 8)) % 64;
 }
 
-Observation Observation::of(std::string_view element) {
-  const uint64_t hash = murmur(element);
+Observation Observation::from_element_hash(std::string_view element) {
+  const uint64_t hash = murmur_hash64a(element);
   return {hash % kRegisters,
           static_cast<uint8_t>(1 + std::countr_zero(hash >> kIndexBits | uint64_t{1} << kValueBits))};
 }
@@ -135,7 +135,7 @@ std::string empty_sketch() {
   return header + Run{0, kRegisters}.encoded();
 }
 
-bool is_sketch(std::string_view bytes) {
+bool has_valid_hll_header_and_size(std::string_view bytes) {
   return bytes.size() >= kHeaderBytes && bytes.starts_with("HYLL") &&
          (is_dense(bytes) ? bytes.size() == kDenseBytes : bytes[4] == 1);
 }
@@ -145,7 +145,7 @@ std::optional<uint64_t> cached_count(std::string_view head) {
   return count < 0 ? std::nullopt : std::optional<uint64_t>(count);
 }
 
-bool merge_into(Registers& highest, std::string_view sketch) {
+bool merge_sketch_into_registers(Registers& highest, std::string_view sketch) {
   size_t index = 0;
   if (is_dense(sketch)) {
     merge_dense(highest, sketch);
@@ -164,14 +164,14 @@ bool merge_into(Registers& highest, std::string_view sketch) {
 bool make_dense(std::string& sketch) {
   if (is_dense(sketch)) return true;
   Registers registers{};
-  if (!merge_into(registers, sketch)) return false;
+  if (!merge_sketch_into_registers(registers, sketch)) return false;
   sketch.replace(kHeaderBytes, std::string::npos, kDenseBytes - kHeaderBytes, '\0');
   sketch[4] = 0;
   for (size_t index = 0; index < kRegisters; ++index) raise_dense_register(sketch, {index, registers[index]});
   return true;
 }
 
-std::optional<bool> observe(std::string& sketch, Observation seen) {
+std::optional<bool> raise_register_if_lower(std::string& sketch, Observation seen) {
   if (is_dense(sketch)) return raise_dense_register(sketch, seen);
   size_t previous = kHeaderBytes, offset = kHeaderBytes, ahead = seen.index;
   Run run;
@@ -186,13 +186,13 @@ std::optional<bool> observe(std::string& sketch, Observation seen) {
   const bool outgrown = runs.size() > run.bytes && sketch.size() + runs.size() - run.bytes > kSparseBytesMax;
   if (outgrown || seen.value > kSparseValueMax)
     return make_dense(sketch) ? std::optional(raise_dense_register(sketch, seen)) : std::nullopt;
-  join_runs(sketch.replace(offset, run.bytes, runs), previous);
+  merge_adjacent_sparse_runs(sketch.replace(offset, run.bytes, runs), previous);
   return true;
 }
 
 // Counts into several tables. Adjacent registers are often equal, so with one table each increment would stall on the
 // previous one.
-Histogram Histogram::of(const Registers& registers) {
+Histogram Histogram::from_registers(const Registers& registers) {
   constexpr size_t kTables = 4;
   std::array<Histogram, kTables> tables;
   for (size_t index = 0; index < kRegisters; index += kTables) {
@@ -205,11 +205,11 @@ Histogram Histogram::of(const Registers& registers) {
   return sum;
 }
 
-std::optional<Histogram> Histogram::of_sketch(std::string_view sketch) {
+std::optional<Histogram> Histogram::from_sketch(std::string_view sketch) {
   if (is_dense(sketch)) {
     Registers registers{};
     merge_dense(registers, sketch);
-    return of(registers);
+    return from_registers(registers);
   }
   Histogram histogram;
   size_t total = 0;
@@ -236,13 +236,13 @@ std::string_view Histogram::encoded() const {
   return without_trailing_zeros({reinterpret_cast<const char*>(with_value.data()), sizeof with_value});
 }
 
-uint64_t estimate(const Histogram& histogram) {
+uint64_t estimate_hll_cardinality(const Histogram& histogram) {
   constexpr double kAll = kRegisters;
   const auto& with_value = histogram.with_value;
   if (with_value[0] == kRegisters) return 0;
-  double sum = kAll * tau(1 - with_value[kValueBits + 1] / kAll);
+  double sum = kAll * full_register_correction(1 - with_value[kValueBits + 1] / kAll);
   for (size_t value = kValueBits; value > 0; --value) sum = (sum + with_value[value]) / 2;
-  sum += kAll * sigma(with_value[0] / kAll);
+  sum += kAll * empty_register_correction(with_value[0] / kAll);
   return static_cast<uint64_t>(std::llround(std::numbers::log2e / 2 * kAll * kAll / sum));
 }
 

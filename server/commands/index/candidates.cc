@@ -53,9 +53,9 @@ class PostingSearch {
   }
 
   void ask_for(const Lookup& lookup) {
-    if (lookup.kind == Lookup::Kind::kTerm) ask_for_list(segment_.postings(index_, lookup.from));
+    if (lookup.kind == Lookup::Kind::kTerm) ask_for_list(segment_.postings_prefix(index_, lookup.from));
     if (lookup.kind == Lookup::Kind::kInterval) {
-      pages_.push_back({.prefix = segment_.postings(index_),
+      pages_.push_back({.prefix = segment_.postings_prefix(index_),
                         .start_after = segment_.postings_lower_bound_key(index_, lookup.from),
                         .start_included = true,
                         .rows_max = rows_max_,
@@ -83,7 +83,7 @@ class PostingSearch {
     if (!end.complete) return std::nullopt;
     Candidates all{{}, std::string(to_)};
     for (const std::string_view row_key : rows) {
-      const std::string_view position = position_in_posting(row_key.substr(page.prefix.size()));
+      const std::string_view position = key_position_from_posting(row_key.substr(page.prefix.size()));
       if (position >= from_) all.positions.emplace_back(position);
     }
     std::ranges::sort(all.positions);
@@ -141,34 +141,35 @@ class PostingSearch {
   uint64_t work_ = 0;
 };
 
-std::optional<Candidates> scan_keys(EvalContext& ctx, ValueType type, std::string_view from, std::string_view to) {
-  const storage::RowPage page{.prefix = row_at(ctx.keyspace, ""),
-                              .start_after = row_at(ctx.keyspace, from),
+std::optional<Candidates> scan_candidates_without_index(EvalContext& ctx, ValueType type, std::string_view from,
+                                                        std::string_view to) {
+  const storage::RowPage page{.prefix = row_key_at_position(ctx.keyspace, ""),
+                              .start_after = row_key_at_position(ctx.keyspace, from),
                               .start_included = true,
                               .rows_max = std::min(kKeysOfStep, ctx.rows.first_page_rows),
                               .bytes_max = kBytesOfScanStep,
                               .value_bytes_max = kMetaBytesOfScan,
                               .skip = &sharding::meta_row_behind,
-                              .bound = to.empty() ? "" : row_at(ctx.keyspace, to),
+                              .bound = to.empty() ? "" : row_key_at_position(ctx.keyspace, to),
                               .written_from_ms = storage::kNoBlocks};
   Candidates found{{}, std::string(to), WorkBudget::kSeek, true};
   const auto take = [&](std::string_view row_key, std::string_view value) {
     found.work += 2 * WorkBudget::of_scanned(row_key.size());
     if (MetaRow meta; decode_meta_row(value, meta) && meta.type() == type && sharding::is_meta_row(row_key))
-      found.positions.emplace_back(position_of(sharding::key_prefix_of(row_key)));
+      found.positions.emplace_back(strip_keyspace_prefix(sharding::key_prefix_of(row_key)));
     return true;
   };
   RowView::PageEnd end;
   if (ctx.rows.page(page, take, end) != RowState::kFound) return std::nullopt;
-  const std::string reached = behind(position_of(sharding::key_prefix_of(end.reached)));
+  const std::string reached = behind(strip_keyspace_prefix(sharding::key_prefix_of(end.reached)));
   if (!end.complete && (to.empty() || reached < to)) found.next = reached;
   return found;
 }
 
 // Returns false if rows must be fetched first. It starts with a few postings of each term, because one selective term
 // makes reading the others unnecessary.
-bool search_postings(RowView& rows, const Segment& segment, const Wanted& wanted, std::string_view from,
-                     std::string_view to, std::optional<Candidates>& found) {
+bool find_candidates_in_postings(RowView& rows, const Segment& segment, const Wanted& wanted, std::string_view from,
+                                 std::string_view to, std::optional<Candidates>& found) {
   const size_t leaves = count_leaves(*wanted.lookup);
   const uint64_t most = std::clamp<uint64_t>(kPostingsOfStep / leaves, 2, std::max<uint64_t>(rows.first_page_rows, 2));
   uint64_t work = 0;
@@ -193,15 +194,15 @@ std::optional<Candidates> find_candidates(EvalContext& ctx, const Wanted& wanted
                                           std::string_view to) {
   const Catalog* catalog = ctx.rows.catalog;
   if (wanted.index == nullptr || catalog == nullptr || catalog->find(wanted.index->id) == nullptr)
-    return scan_keys(ctx, wanted.type, from, to);
-  const Segment segment(ctx.keyspace, *ctx.rows.range, slot_at(from));
-  const std::string end = std::min(std::string(to), position_of_slot(segment.end_slot()));
+    return scan_candidates_without_index(ctx, wanted.type, from, to);
+  const Segment segment(ctx.keyspace, *ctx.rows.range, slot_of_key_position(from));
+  const std::string end = std::min(std::string(to), first_key_position_in_slot(segment.end_slot()));
   const RowResult head = ctx.rows.get(segment.rows(Part::kHead));
   if (head.state == RowState::kNeedsRows) return std::nullopt;
   std::optional<Candidates> found;
   const bool built = Head::decode(head.value).built >= wanted.index->id || CAIRN_PLANTED("query-trusts-unbuilt");
-  if (built && !search_postings(ctx.rows, segment, wanted, from, end, found)) return std::nullopt;
-  return found ? std::move(found) : scan_keys(ctx, wanted.type, from, end);
+  if (built && !find_candidates_in_postings(ctx.rows, segment, wanted, from, end, found)) return std::nullopt;
+  return found ? std::move(found) : scan_candidates_without_index(ctx, wanted.type, from, end);
 }
 
 }  // namespace cairn::server::indexing

@@ -11,12 +11,12 @@ const search::Definition* Catalog::find(uint32_t id) const {
   return found == indexes.end() ? nullptr : &*found;
 }
 
-const search::Definition* Catalog::of_labels() const {
+const search::Definition* Catalog::find_series_label_index() const {
   const auto found = std::ranges::find_if(indexes, &search::Definition::of_labels);
   return found == indexes.end() ? nullptr : &*found;
 }
 
-bool Catalog::has(search::Scope scope) const {
+bool Catalog::has_index_with_scope(search::Scope scope) const {
   return std::ranges::find(indexes, scope, &search::Definition::scope) != indexes.end();
 }
 

@@ -13,10 +13,11 @@ struct Catalog {
   std::vector<search::Definition> indexes = {};  // The indexes are sorted by id.
 
   const search::Definition* find(uint32_t id) const;  // Null: there is no such index.
-  const search::Definition* of_labels() const;        // Returns the index of the labels of time series, or null.
+  // Returns the index of the labels of time series, or null.
+  const search::Definition* find_series_label_index() const;
   // Whether the index was dropped. An id above `last_id` belongs to an index that this catalog does not know yet.
   bool has_dropped(uint32_t id) const { return id <= last_id && find(id) == nullptr; }
-  bool has(search::Scope scope) const;
+  bool has_index_with_scope(search::Scope scope) const;
 
   std::string encode() const;  // The encoding leaves out the version.
   // Null: the version is 0. Definitions that cannot be read are left out.

@@ -13,10 +13,11 @@ constexpr size_t kTermsOfPublication = 4096;  // After writing this many terms, 
 constexpr uint64_t kOwnersAtOnce = 16;
 constexpr char kOutboxFormat = 'I';
 
-EvalStatus publish_terms(EvalContext& ctx, Argv argv) {
+EvalStatus update_global_indexes_for_keys(EvalContext& ctx, Argv argv) {
   if (ctx.rows.catalog == nullptr || !ctx.rows.across_ranges) return answer_ok(ctx);
   GlobalIndexWriter publication(ctx.rows);
-  for (const std::string_view key : argv.subspan(1)) publication.publish(prefix_of_key(ctx.keyspace, key));
+  for (const std::string_view key : argv.subspan(1))
+    publication.update_global_indexes_for_key(prefix_of_key(ctx.keyspace, key));
   if (!publication.complete()) return EvalStatus::kNeedsRows;
   const auto& duplicate = publication.duplicate();
   if (!duplicate) return answer_ok(ctx);
@@ -28,7 +29,7 @@ EvalStatus publish_terms(EvalContext& ctx, Argv argv) {
 }
 }  // namespace
 
-void put_in_outbox(RowView& rows, const Segment& segment, std::string_view position) {
+void queue_key_for_global_indexing(RowView& rows, const Segment& segment, std::string_view position) {
   std::string row(1, kOutboxFormat);
   put_varint(row, rows.now_ms());
   rows.put(segment.rows(Part::kOutbox).append(position), row);
@@ -37,10 +38,11 @@ void put_in_outbox(RowView& rows, const Segment& segment, std::string_view posit
 uint64_t outbox_row_time_ms(std::string_view outbox_row) { return Decoder(outbox_row.substr(1)).varint(); }
 
 std::string GlobalIndexWriter::term_owners_row_prefix(const search::Definition& index, std::string_view term) const {
-  return part_of(prefix_of_key(rows_.range->keyspace_id, term_key(index.id, term)), Part::kOwner);
+  return make_index_row_prefix(prefix_of_key(rows_.range->keyspace_id, key_for_global_index_term(index.id, term)),
+                               Part::kOwner);
 }
 
-void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
+void GlobalIndexWriter::publish_terms_if_any_added(const std::string& key_prefix) {
   StoredDocument document(rows_, key_prefix);
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobalAtOnce);
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
@@ -50,7 +52,7 @@ void GlobalIndexWriter::add_new_terms(const std::string& key_prefix) {
   complete_ = complete_ && entries.complete();
 }
 
-void GlobalIndexWriter::publish(const std::string& key_prefix) {
+void GlobalIndexWriter::update_global_indexes_for_key(const std::string& key_prefix) {
   StoredDocument document(rows_, key_prefix);
   document.delete_expired_key_or_fields();
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
@@ -70,13 +72,14 @@ void GlobalIndexWriter::write_term_changes(StoredDocument& document, const searc
   for (const std::string& term : change.removed)
     rows_.remove(term_owners_row_prefix(index, term).append(document.key()));
   for (const std::string& term : change.added) {
-    if (search::is_unique(index, term) && !CAIRN_PLANTED("unique-unchecked")) claim_unique_term(document, index, term);
+    if (search::is_term_of_unique_field(index, term) && !CAIRN_PLANTED("unique-unchecked"))
+      claim_unique_term(document, index, term);
     rows_.put(term_owners_row_prefix(index, term).append(document.key()), {});
   }
   Terms kept, published;
   std::ranges::set_difference(change.before, change.removed, std::back_inserter(kept));
   std::ranges::merge(kept, change.added, std::back_inserter(published));
-  write_record(rows_, record_key(document.key_prefix(), Part::kPublished, index.id), published);
+  write_or_delete_term_record(rows_, term_record_row_key(document.key_prefix(), Part::kPublished, index.id), published);
 }
 
 // The posting of another key proves nothing: that key may have expired, or have another value by now.
@@ -107,11 +110,12 @@ void GlobalIndexWriter::claim_unique_term(StoredDocument& document, const search
     }
     rows_.remove(prefix + name);
     std::erase(change.before, term);
-    write_record(rows_, record_key(owner.key_prefix(), Part::kPublished, index.id), change.before);
+    write_or_delete_term_record(rows_, term_record_row_key(owner.key_prefix(), Part::kPublished, index.id),
+                                change.before);
   }
 }
 
 const CommandSpec kPublishTermsCommand =
-    internal_command("\x01TERMS", -2, kWrite | kDenyOom | kUpkeep, &publish_terms, true);
+    internal_command("\x01TERMS", -2, kWrite | kDenyOom | kUpkeep, &update_global_indexes_for_keys, true);
 
 }  // namespace cairn::server::indexing

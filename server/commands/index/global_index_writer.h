@@ -16,8 +16,9 @@ class GlobalIndexWriter {
   explicit GlobalIndexWriter(RowView& rows) : rows_(rows) {}
 
   // Adds the key's new terms to the global indexes that are not ASYNC.
-  void add_new_terms(const std::string& key_prefix);
-  void publish(const std::string& key_prefix);  // Publishes the key's terms in all global indexes.
+  void publish_terms_if_any_added(const std::string& key_prefix);
+  // Publishes the key's terms in all global indexes.
+  void update_global_indexes_for_key(const std::string& key_prefix);
 
   bool complete() const { return complete_; }  // Returns false if rows must be fetched first.
   const std::optional<Duplicate>& duplicate() const { return duplicate_; }
@@ -33,7 +34,7 @@ class GlobalIndexWriter {
   std::optional<Duplicate> duplicate_;
 };
 
-void put_in_outbox(RowView& rows, const Segment& segment, std::string_view position);
+void queue_key_for_global_indexing(RowView& rows, const Segment& segment, std::string_view position);
 uint64_t outbox_row_time_ms(std::string_view outbox_row);
 
 // Its arguments are keys. Its reply is OK, or an array of an index's id and of why that index fails.

@@ -17,7 +17,7 @@ constexpr std::string_view kEndOfTerm("\0\1", 2);
 constexpr char kIndexKind = static_cast<char>(sharding::RowKind::kIndex);
 }  // namespace
 
-std::string part_of(std::string_view key_prefix, Part part) {
+std::string make_index_row_prefix(std::string_view key_prefix, Part part) {
   constexpr size_t kUsualRest = 64;
   std::string row_key;
   row_key.reserve(key_prefix.size() + kUsualRest);
@@ -26,49 +26,51 @@ std::string part_of(std::string_view key_prefix, Part part) {
   return row_key;
 }
 
-std::string record_key(std::string_view key_prefix, Part part, uint32_t index) {
-  std::string row_key = part_of(key_prefix, part);
+std::string term_record_row_key(std::string_view key_prefix, Part part, uint32_t index) {
+  std::string row_key = make_index_row_prefix(key_prefix, part);
   put_big_u32(row_key, index);
   return row_key;
 }
 
-std::string term_key(uint32_t index, std::string_view term) {
+std::string key_for_global_index_term(uint32_t index, std::string_view term) {
   return fmt::format("{}{}:{:016x}", kTermKey, index, hash64(term));
 }
 
-std::optional<uint32_t> index_of_row(std::string_view row_key) {
+std::optional<uint32_t> index_id_of_row(std::string_view row_key) {
   const std::string_view key_prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(key_prefix.size());
   if (key_prefix.empty() || rest.size() < 2 || rest[0] != kIndexKind) return std::nullopt;
   const auto part = static_cast<Part>(rest[1]);
   if (part == Part::kRecord || part == Part::kPublished)
     return rest.size() == 2 + sizeof(uint32_t) ? std::optional(get_big_u32(&rest[2])) : std::nullopt;
-  const std::string name = part == Part::kOwner ? name_of_key(key_prefix) : "";
+  const std::string name = part == Part::kOwner ? user_key_from_row_prefix(key_prefix) : "";
   if (!name.starts_with(kTermKey)) return std::nullopt;
   uint32_t index = 0;
   std::from_chars(&name[kTermKey.size()], &name[name.size()], index);
   return index;
 }
 
-std::string name_of_key(std::string_view key_prefix) {
+std::string user_key_from_row_prefix(std::string_view key_prefix) {
   std::string name;
   // The call fails because the prefix has no row kind, but it has set `name` by then.
   (void)sharding::user_key_of_meta_row(key_prefix, name);
   return name;
 }
 
-std::string_view position_of(std::string_view key_prefix) {
+std::string_view strip_keyspace_prefix(std::string_view key_prefix) {
   return key_prefix.substr(std::min(kKeyspaceBytes, key_prefix.size()));
 }
 
-std::string position_of_slot(uint32_t slot) {
+std::string first_key_position_in_slot(uint32_t slot) {
   std::string position;
   put_big_u16(position, static_cast<uint16_t>(slot));
   return position;
 }
 
-uint32_t slot_at(std::string_view position) { return position.size() < 2 ? 0 : get_big_u16(position.data()); }
+uint32_t slot_of_key_position(std::string_view position) {
+  return position.size() < 2 ? 0 : get_big_u16(position.data());
+}
 
-std::string row_at(KeyspaceId keyspace, std::string_view position) {
+std::string row_key_at_position(KeyspaceId keyspace, std::string_view position) {
   std::string row_key;
   sharding::append_keyspace_prefix(row_key, keyspace);
   return row_key += position;
@@ -82,10 +84,10 @@ Segment::Segment(KeyspaceId keyspace, const sharding::RangeDescriptor& range, ui
   key_prefix_ += kEndOfTerm;
 }
 
-std::string Segment::all_rows() const { return key_prefix_ + kIndexKind; }
+std::string Segment::prefix_of_all_rows() const { return key_prefix_ + kIndexKind; }
 
 std::string Segment::postings_lower_bound_key(uint32_t index, std::string_view term) const {
-  std::string row_key = postings(index);
+  std::string row_key = postings_prefix(index);
   for (const char byte : term) {
     row_key.push_back(byte);
     if (byte == '\0') row_key.push_back('\xFF');
@@ -93,15 +95,15 @@ std::string Segment::postings_lower_bound_key(uint32_t index, std::string_view t
   return row_key;
 }
 
-std::string Segment::postings(uint32_t index, std::string_view term) const {
+std::string Segment::postings_prefix(uint32_t index, std::string_view term) const {
   std::string row_key = postings_lower_bound_key(index, term);
   row_key += kEndOfTerm;
   return row_key;
 }
 
-std::string_view position_in_posting(std::string_view rest) {
-  const size_t end = rest.find(kEndOfTerm);
-  return end == std::string_view::npos ? "" : rest.substr(end + kEndOfTerm.size());
+std::string_view key_position_from_posting(std::string_view posting_suffix) {
+  const size_t end = posting_suffix.find(kEndOfTerm);
+  return end == std::string_view::npos ? "" : posting_suffix.substr(end + kEndOfTerm.size());
 }
 
 std::string Head::encode() const {

@@ -27,7 +27,7 @@ enum class Part : char {
   // kRecord and kPublished lie among the rows of a document. They list the terms that it has postings for.
   kRecord = 'r',
   kPublished = 'g',
-  // kOwner rows are the postings of a global index. They are stored under the term's key (term_key()).
+  // kOwner rows are the postings of a global index. They are stored under the term's key (key_for_global_index_term()).
   kOwner = 't',
   // The remaining rows are stored per Segment, a block of slots that share their postings.
   kHead = 'h',
@@ -35,20 +35,21 @@ enum class Part : char {
   kStale = 's',   // These rows name keys whose postings are out of date.
   kOutbox = 'o',  // These rows name keys whose terms are not published yet.
 };
-std::string part_of(std::string_view key_prefix, Part part);
-std::string record_key(std::string_view key_prefix, Part part, uint32_t index);
+std::string make_index_row_prefix(std::string_view key_prefix, Part part);
+std::string term_record_row_key(std::string_view key_prefix, Part part, uint32_t index);
 
 // The global postings of a term lie under a key that has no value, so they follow its slot and take its locks.
-std::string term_key(uint32_t index, std::string_view term);
-inline constexpr std::string_view kTermKey = "\x01term:";  // Every result of term_key() has this prefix.
+std::string key_for_global_index_term(uint32_t index, std::string_view term);
+// Every result of key_for_global_index_term() has this prefix.
+inline constexpr std::string_view kTermKey = "\x01term:";
 // Returns the index to which a record or a global posting belongs, or nothing for any other row.
-std::optional<uint32_t> index_of_row(std::string_view row_key);
+std::optional<uint32_t> index_id_of_row(std::string_view row_key);
 
-std::string name_of_key(std::string_view key_prefix);
-std::string_view position_of(std::string_view key_prefix);
-std::string position_of_slot(uint32_t slot);
-uint32_t slot_at(std::string_view position);
-std::string row_at(KeyspaceId keyspace, std::string_view position);
+std::string user_key_from_row_prefix(std::string_view key_prefix);
+std::string_view strip_keyspace_prefix(std::string_view key_prefix);
+std::string first_key_position_in_slot(uint32_t slot);
+uint32_t slot_of_key_position(std::string_view position);
+std::string row_key_at_position(KeyspaceId keyspace, std::string_view position);
 // Returns a position that sorts after all rows of the key, and before the next key.
 inline std::string behind(std::string_view position) { return std::string(position) + '\xFF'; }
 
@@ -61,11 +62,11 @@ class Segment {
   uint32_t first_slot() const { return first_slot_; }
   uint32_t end_slot() const { return end_slot_; }
 
-  std::string all_rows() const;
-  std::string rows(Part part) const { return part_of(key_prefix_, part); }
-  std::string postings(uint32_t index) const { return record_key(key_prefix_, Part::kPosting, index); }
+  std::string prefix_of_all_rows() const;
+  std::string rows(Part part) const { return make_index_row_prefix(key_prefix_, part); }
+  std::string postings_prefix(uint32_t index) const { return term_record_row_key(key_prefix_, Part::kPosting, index); }
   // The prefix of the term's postings, which a position follows.
-  std::string postings(uint32_t index, std::string_view term) const;
+  std::string postings_prefix(uint32_t index, std::string_view term) const;
   // A row key before the postings of this term and of all greater ones.
   std::string postings_lower_bound_key(uint32_t index, std::string_view term) const;
 
@@ -73,8 +74,8 @@ class Segment {
   uint32_t first_slot_, end_slot_;
   std::string key_prefix_;
 };
-// `rest` is what follows Segment::postings(index) in the key of a posting.
-std::string_view position_in_posting(std::string_view rest);
+// `posting_suffix` is what follows Segment::postings_prefix(index) in the key of a posting.
+std::string_view key_position_from_posting(std::string_view posting_suffix);
 
 // The build state of the indexes in one segment (a block of slots). After the index definitions have changed, a *pass*
 // goes through the segment's keys once.

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kKeysOfShareAtOnce = 1024;
 }  // namespace
 
-void IndexUpdater::note_written_row(std::string_view row_key, bool is_prefix) {
+void IndexUpdater::track_key_of_written_row(std::string_view row_key, bool is_prefix) {
   const std::string_view prefix = sharding::key_prefix_of(row_key), rest = row_key.substr(prefix.size());
   if (prefix.empty() || rest.empty()) return;
   const auto kind = static_cast<sharding::RowKind>(rest.front());
@@ -25,11 +25,13 @@ void IndexUpdater::note_written_row(std::string_view row_key, bool is_prefix) {
   // Adding a sample changes no label. Rows that are copied in bulk are not reported individually.
   constexpr size_t kSettingsRest = 1 + sizeof(uint64_t) + 1;
   const bool settings = kind == sharding::RowKind::kCollection && rest.size() == kSettingsRest && rest.back() == 'l';
-  const bool labels = (is_prefix || settings || rows_.bulk != nullptr) && rows_.catalog->of_labels() != nullptr;
+  const bool labels =
+      (is_prefix || settings || rows_.bulk != nullptr) && rows_.catalog->find_series_label_index() != nullptr;
   if (keys_.empty() || keys_.back().prefix != prefix) {
     std::optional<std::string> name;
     const auto covers = [&](const search::Definition& index) {
-      return !index.of_labels() && index.covers(name ? *name : name.emplace(name_of_key(prefix)));
+      return !index.of_labels() &&
+             index.has_prefix_matching(name ? *name : name.emplace(user_key_from_row_prefix(prefix)));
     };
     if (!labels && std::ranges::none_of(rows_.catalog->indexes, covers)) return;
     keys_.push_back({std::string(prefix)});
@@ -39,7 +41,7 @@ void IndexUpdater::note_written_row(std::string_view row_key, bool is_prefix) {
   keys_.back().published |= published;
 }
 
-std::vector<IndexUpdater::Key> IndexUpdater::take_keys() {
+std::vector<IndexUpdater::Key> IndexUpdater::take_deduplicated_changed_keys() {
   std::vector<Key> noted = std::exchange(keys_, {}), keys;
   if (noted.size() == 1) return noted;
   std::ranges::sort(noted, {}, &Key::prefix);
@@ -52,9 +54,9 @@ std::vector<IndexUpdater::Key> IndexUpdater::take_keys() {
   return keys;
 }
 
-EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start) {
+EvalStatus IndexUpdater::update_indexes_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start) {
   if (keys_.empty()) return EvalStatus::kDone;
-  const std::vector<Key> keys = take_keys();
+  const std::vector<Key> keys = take_deduplicated_changed_keys();
   EvalContext ctx{rows_, reply, {get_big_u32(keys.front().prefix.data())}};
   if (const Answered answered = has_databases(ctx) ? enter_database(ctx, 0) : std::nullopt) return *answered;
   const bool is_share = spec.step_kind != StepKind::kNone;
@@ -67,7 +69,7 @@ EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& re
       mark_postings_stale(keys[i].prefix);
       continue;
     }
-    const Step step = update_key(keys[i], writes_for_client(spec), start);
+    const Step step = reindex_key(keys[i], writes_for_client(spec), start);
     rows_.end_command();
     complete = complete && step == Step::kDone;
     if (step != Step::kLeaves) continue;
@@ -81,7 +83,7 @@ EvalStatus IndexUpdater::finish_in_range(const CommandSpec& spec, RespWriter& re
 }
 
 // A global posting that is left over does no harm, so only a new term needs a transaction at once.
-IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowView::Effects start) {
+IndexUpdater::Step IndexUpdater::reindex_key(const Key& key, bool may_leave, RowView::Effects start) {
   (void)rows_.work.spend(2 * WorkBudget::kRow);
   StoredDocument document(rows_, key.prefix);
   document.refuse_long_values();
@@ -97,13 +99,13 @@ IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowV
     mark_postings_stale(key.prefix);
     return Step::kDone;
   }
-  const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
+  const KeyIndexEntries::Unpublished unpublished = entries.summarize_pending_global_terms();
   if (may_leave && unpublished.at_once && !CAIRN_PLANTED("global-term-waits")) return Step::kLeaves;
-  const std::string_view position = position_of(key.prefix);
-  const Segment segment({get_big_u32(key.prefix.data())}, *rows_.range, slot_at(position));
-  if (!entries.refresh(segment, start)) mark_postings_stale(key.prefix);
+  const std::string_view position = strip_keyspace_prefix(key.prefix);
+  const Segment segment({get_big_u32(key.prefix.data())}, *rows_.range, slot_of_key_position(position));
+  if (!entries.update_local_postings(segment, start)) mark_postings_stale(key.prefix);
   if (unpublished.terms > 0) {
-    put_in_outbox(rows_, segment, position);
+    queue_key_for_global_indexing(rows_, segment, position);
     left_work_ = true;
   } else if (key.published) {
     rows_.remove(segment.rows(Part::kOutbox).append(position));
@@ -113,17 +115,17 @@ IndexUpdater::Step IndexUpdater::update_key(const Key& key, bool may_leave, RowV
 
 // Marks the key's postings as stale. Until they are refreshed, every query of its segment reads the key.
 void IndexUpdater::mark_postings_stale(std::string_view key_prefix) {
-  const std::string_view position = position_of(key_prefix);
-  const Segment segment({get_big_u32(key_prefix.data())}, *rows_.range, slot_at(position));
+  const std::string_view position = strip_keyspace_prefix(key_prefix);
+  const Segment segment({get_big_u32(key_prefix.data())}, *rows_.range, slot_of_key_position(position));
   rows_.put(segment.rows(Part::kStale).append(position), {});
   left_work_ = true;
 }
 
-EvalStatus IndexUpdater::finish_across_ranges(RespWriter& reply, size_t reply_start) {
+EvalStatus IndexUpdater::add_terms_to_global_indexes(RespWriter& reply, size_t reply_start) {
   GlobalIndexWriter publication(rows_);
-  for (const Key& key : take_keys()) {
+  for (const Key& key : take_deduplicated_changed_keys()) {
     if (!rows_.work.spend(2 * WorkBudget::kRow)) break;
-    if (key.written) publication.add_new_terms(key.prefix);
+    if (key.written) publication.publish_terms_if_any_added(key.prefix);
   }
   forget();
   if (!publication.complete() || rows_.work.exceeded()) return EvalStatus::kNeedsRows;

@@ -14,12 +14,12 @@ class IndexUpdater {
  public:
   explicit IndexUpdater(RowView& rows) : rows_(rows) {}
 
-  void note_written_row(std::string_view row_key, bool is_prefix);
+  void track_key_of_written_row(std::string_view row_key, bool is_prefix);
 
   // One of the two finish functions follows each completed evaluation, and forgets what was noted. It may cut the reply
   // back to `reply_start`, and refuse the command.
-  EvalStatus finish_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start);
-  EvalStatus finish_across_ranges(RespWriter& reply, size_t reply_start);
+  EvalStatus update_indexes_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start);
+  EvalStatus add_terms_to_global_indexes(RespWriter& reply, size_t reply_start);
   void forget() { keys_.clear(); }
 
   // Whether index work was left for the range's background IndexMaintenance. The call resets that flag.
@@ -34,8 +34,8 @@ class IndexUpdater {
   };
   enum class Step : uint8_t { kDone, kNeedsRows, kLeaves };
 
-  std::vector<Key> take_keys();
-  Step update_key(const Key& key, bool may_leave, RowView::Effects start);
+  std::vector<Key> take_deduplicated_changed_keys();
+  Step reindex_key(const Key& key, bool may_leave, RowView::Effects start);
   void mark_postings_stale(std::string_view key_prefix);
 
   RowView& rows_;

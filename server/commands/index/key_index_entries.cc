@@ -8,7 +8,7 @@ constexpr char kRecordFormat = 'I', kDigestRecordFormat = 'J';  // Neither is th
 constexpr size_t kSplitBytesForDigest = 1024;                   // Less text is split about as fast as it is hashed.
 
 // Reads what a record has before its terms.
-std::optional<uint64_t> take_digest(Decoder& record) {
+std::optional<uint64_t> decode_term_record_digest(Decoder& record) {
   return !record.at_end() && record.u8() == kDigestRecordFormat ? std::optional(record.u64()) : std::nullopt;
 }
 
@@ -34,7 +34,8 @@ bool is_global_index_term(const search::Definition& index, std::string_view term
 bool may_lack_postings(const Terms& record) { return !record.empty() && record.front().empty(); }
 }  // namespace
 
-void write_record(RowView& rows, std::string_view row_key, const Terms& terms, std::optional<uint64_t> digest) {
+void write_or_delete_term_record(RowView& rows, std::string_view row_key, const Terms& terms,
+                                 std::optional<uint64_t> digest) {
   if (terms.empty()) return rows.remove(row_key);
   std::string row(1, digest ? kDigestRecordFormat : kRecordFormat);
   if (digest) put_u64(row, *digest);
@@ -45,60 +46,62 @@ void write_record(RowView& rows, std::string_view row_key, const Terms& terms, s
 KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexes which, Unchanged unchanged)
     : rows_(rows), document_(document) {
   for (const search::Definition& index : rows.catalog->indexes) {
-    if (!is_index_selected(index, which) || !index.covers(document.key())) continue;
+    if (!is_index_selected(index, which) || !index.has_prefix_matching(document.key())) continue;
     const bool digests = rows.level >= kDocumentIndexesLevel && may_have_digest(index, document);
     if (digests && unchanged == Unchanged::kSkip && !may_have_changed(index)) continue;
-    search::DocumentTerms found = document.terms(index);
+    search::DocumentTerms found = document.compute_index_terms(index);
     entries_.push_back({&index, std::move(found.terms), digests && found.split_bytes >= kSplitBytesForDigest});
   }
 }
 
 // While the record is on disk, digest() asks for the rows of the values, so that one fetch brings both.
 bool KeyIndexEntries::may_have_changed(const search::Definition& index) {
-  const RowResult row = rows_.get(record_key(document_.key_prefix(), Part::kRecord, index.id));
+  const RowResult row = rows_.get(term_record_row_key(document_.key_prefix(), Part::kRecord, index.id));
   missing_ = missing_ || row.state == RowState::kNeedsRows;
   Decoder record(row.value);
-  const std::optional<uint64_t> before = take_digest(record);
+  const std::optional<uint64_t> before = decode_term_record_digest(record);
   if (!before && !missing_) return true;
-  return document_.digest(index) != before && complete();
+  return document_.hash_indexed_content(index) != before && complete();
 }
 
 TermChange KeyIndexEntries::diff_stored_terms(Part record, uint32_t index, const Terms& wanted) {
-  const RowResult row = rows_.get(record_key(document_.key_prefix(), record, index));
+  const RowResult row = rows_.get(term_record_row_key(document_.key_prefix(), record, index));
   missing_ = missing_ || row.state == RowState::kNeedsRows;
   TermChange change;
   if (!complete()) return change;
   Decoder in(row.value);
-  change.digest_before = take_digest(in);
+  change.digest_before = decode_term_record_digest(in);
   while (!in.at_end()) change.before.emplace_back(in.bytes());
   std::ranges::set_difference(wanted, change.before, std::back_inserter(change.added));
   std::ranges::set_difference(change.before, wanted, std::back_inserter(change.removed));
   return change;
 }
 
-bool KeyIndexEntries::refresh(const Segment& segment, RowView::Effects start, uint32_t built) {
-  const std::string_view position = position_of(document_.key_prefix());
+bool KeyIndexEntries::update_local_postings(const Segment& segment, RowView::Effects start,
+                                            uint32_t last_built_index_id) {
+  const std::string_view position = strip_keyspace_prefix(document_.key_prefix());
   bool all = true;
   for (const auto& [index, terms, wants_digest] : entries_) {
-    const std::optional<uint64_t> digest = wants_digest ? document_.digest(*index) : std::nullopt;
+    const std::optional<uint64_t> digest = wants_digest ? document_.hash_indexed_content(*index) : std::nullopt;
     TermChange next = diff_stored_terms(Part::kRecord, index->id, terms);
-    const bool anew = index->id > built && !terms.empty();
+    const bool anew = index->id > last_built_index_id && !terms.empty();
     const bool record_changes = !next.empty() || digest != next.digest_before;
     if (!complete() || (!record_changes && !anew)) continue;
-    const std::string record = record_key(document_.key_prefix(), Part::kRecord, index->id);
+    const std::string record = term_record_row_key(document_.key_prefix(), Part::kRecord, index->id);
     if (!rows_.written().since(start).within(kPostingsAtOnce)) {
       all = false;
       if (!anew || may_lack_postings(next.before)) continue;
       next.before.emplace(next.before.begin());
-      write_record(rows_, record, next.before);
+      write_or_delete_term_record(rows_, record, next.before);
       continue;
     }
     const Terms& added = anew || may_lack_postings(next.before) ? terms : next.added;
     missing_ = !rows_.work.spend(WorkBudget::kRow * (added.size() + next.removed.size()));
     if (missing_) break;
-    for (const std::string& term : next.removed) rows_.remove(segment.postings(index->id, term).append(position));
-    for (const std::string& term : added) rows_.put(segment.postings(index->id, term).append(position), {});
-    if (record_changes) write_record(rows_, record, terms, digest);
+    for (const std::string& term : next.removed)
+      rows_.remove(segment.postings_prefix(index->id, term).append(position));
+    for (const std::string& term : added) rows_.put(segment.postings_prefix(index->id, term).append(position), {});
+    if (record_changes) write_or_delete_term_record(rows_, record, terms, digest);
   }
   return all;
 }
@@ -111,7 +114,7 @@ TermChange KeyIndexEntries::diff_global_terms(const Entry& entry) {
   return diff_stored_terms(Part::kPublished, entry.index->id, wanted);
 }
 
-KeyIndexEntries::Unpublished KeyIndexEntries::unpublished() {
+KeyIndexEntries::Unpublished KeyIndexEntries::summarize_pending_global_terms() {
   Unpublished left;
   for (const Entry& entry : entries_) {
     const TermChange next = diff_global_terms(entry);

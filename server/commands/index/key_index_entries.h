@@ -15,8 +15,9 @@ struct TermChange {
   std::optional<uint64_t> digest_before = {};
   bool empty() const { return added.empty() && removed.empty(); }
 };
-// `digest` is the StoredDocument::digest() of the values from which the terms were made.
-void write_record(RowView& rows, std::string_view row_key, const Terms& terms, std::optional<uint64_t> digest = {});
+// `digest` is the StoredDocument::hash_indexed_content() of the values from which the terms were made.
+void write_or_delete_term_record(RowView& rows, std::string_view row_key, const Terms& terms,
+                                 std::optional<uint64_t> digest = {});
 
 // After any call, complete() tells whether the result is valid or rows were missing.
 class KeyIndexEntries {
@@ -41,12 +42,12 @@ class KeyIndexEntries {
   bool complete() const { return !missing_ && document_.state() != StoredDocument::State::kNeedsRows; }
   const std::vector<Entry>& entries() const { return entries_; }
 
-  // Updates the document's postings in the segment to match its content. Postings of indexes with an id above `built`
-  // are written even if the document's list of terms has them already. Returns false if it has stopped at the
-  // evaluation's write limit, with some left.
-  bool refresh(const Segment& segment, RowView::Effects start, uint32_t built = UINT32_MAX);
+  // Updates the document's postings in the segment to match its content. Postings of indexes with an id above
+  // `last_built_index_id` are written even if the document's list of terms has them already. Returns false if it has
+  // stopped at the evaluation's write limit, with some left.
+  bool update_local_postings(const Segment& segment, RowView::Effects start, uint32_t last_built_index_id = UINT32_MAX);
   TermChange diff_global_terms(const Entry& entry);
-  Unpublished unpublished();
+  Unpublished summarize_pending_global_terms();
 
  private:
   bool may_have_changed(const search::Definition& index);

@@ -19,7 +19,7 @@ std::string next_row_for_index_build(std::string_view row_key) {
   constexpr char kIndex = static_cast<char>(sharding::RowKind::kIndex);
   if (prefix.empty() || rest.empty() || rest.front() > kIndex) return {};
   if (rest.front() < kIndex) return std::string(prefix) + kIndex;
-  return index_of_row(row_key) ? "" : sharding::meta_row_behind(row_key);
+  return index_id_of_row(row_key) ? "" : sharding::meta_row_behind(row_key);
 }
 
 class IndexMaintainer {
@@ -32,12 +32,12 @@ class IndexMaintainer {
     if (argv.size() > 2 && argv[1] == kShortStep) maintainer.keys_left_ = kKeysOfShortStep;
     const sharding::RangeDescriptor& range = *ctx.rows.range;
     std::string& next = maintainer.step_.next;
-    next = std::max(std::string(argv.back()), position_of_slot(range.first_slot));
+    next = std::max(std::string(argv.back()), first_key_position_in_slot(range.first_slot));
     bool through = true;
-    while (through && ctx.rows.catalog != nullptr && slot_at(next) <= range.last_slot) {
-      const Segment segment(ctx.keyspace, range, slot_at(next));
+    while (through && ctx.rows.catalog != nullptr && slot_of_key_position(next) <= range.last_slot) {
+      const Segment segment(ctx.keyspace, range, slot_of_key_position(next));
       through = (maintainer.*kInSegment)(segment);
-      if (through) next = position_of_slot(segment.end_slot());
+      if (through) next = first_key_position_in_slot(segment.end_slot());
     }
     if (through) next.clear();
     return maintainer.complete_ ? answer(ctx, maintainer.step_.encode()) : EvalStatus::kNeedsRows;
@@ -49,16 +49,17 @@ class IndexMaintainer {
     if (row.state == RowState::kNeedsRows) return complete_ = false;
     Head head = Head::decode(row.value);
     if (head.version != rows_.catalog->version)
-      head = {head.built, rows_.catalog->version, position_of_slot(segment.first_slot())};
+      head = {head.built, rows_.catalog->version, first_key_position_in_slot(segment.first_slot())};
     if (head.cursor.empty()) return true;
     if (rows_seen_ >= kRowsOfPassStep || keys_left_ == 0) return false;
     std::vector<std::string> keys;
     std::string next = list_for_pass(segment, head, keys);
     for (const std::string& key : keys) {
       const bool published = refresh(key, segment, head.built);
-      if (!published && step_.keys.size() == 1) next = position_of(key);  // The next step visits this key again.
+      // The next step visits this key again.
+      if (!published && step_.keys.size() == 1) next = strip_keyspace_prefix(key);
       if (!has_written_enough() || &key == &keys.back()) continue;
-      if (step_.keys.empty()) next = behind(position_of(key));
+      if (step_.keys.empty()) next = behind(strip_keyspace_prefix(key));
       break;
     }
     head.cursor = std::move(next);
@@ -73,7 +74,7 @@ class IndexMaintainer {
     for (const std::string& position : stale) {
       if (has_written_enough()) return false;
       rows_.remove(segment.rows(Part::kStale) + position);
-      refresh(row_at(ctx_.keyspace, position), segment);
+      refresh(row_key_at_position(ctx_.keyspace, position), segment);
     }
     if (!all_stale || !complete_) return false;
     const bool all = list(segment.rows(Part::kOutbox), step_.next, outbox);
@@ -92,24 +93,25 @@ class IndexMaintainer {
 
   // Lists the next keys to index, and removes the rows of dropped indexes. Returns the cursor after those keys.
   std::string list_for_pass(const Segment& segment, const Head& head, std::vector<std::string>& keys) {
-    const storage::RowPage page{.prefix = row_at(ctx_.keyspace, ""),
-                                .start_after = row_at(ctx_.keyspace, head.cursor),
-                                .start_included = true,
-                                .rows_max = std::clamp<uint64_t>(rows_.first_page_rows, 2, kRowsOfPassStep),
-                                .value_bytes_max = kMetaBytesOfPass,
-                                .skip = &next_row_for_index_build,
-                                .bound = row_at(ctx_.keyspace, position_of_slot(segment.end_slot())),
-                                .written_from_ms = storage::kNoBlocks};
+    const storage::RowPage page{
+        .prefix = row_key_at_position(ctx_.keyspace, ""),
+        .start_after = row_key_at_position(ctx_.keyspace, head.cursor),
+        .start_included = true,
+        .rows_max = std::clamp<uint64_t>(rows_.first_page_rows, 2, kRowsOfPassStep),
+        .value_bytes_max = kMetaBytesOfPass,
+        .skip = &next_row_for_index_build,
+        .bound = row_key_at_position(ctx_.keyspace, first_key_position_in_slot(segment.end_slot())),
+        .written_from_ms = storage::kNoBlocks};
     std::vector<std::string> dropped;
     std::string first_left;  // The position of the first row that a short step leaves to the next one.
     const auto take = [&](std::string_view row_key, std::string_view value) {
       ++rows_seen_;
       const std::string_view key = sharding::key_prefix_of(row_key);
       if (keys_left_ == 0 && keys.back() != key) {
-        first_left = position_of(row_key);
+        first_left = strip_keyspace_prefix(row_key);
         return false;
       }
-      const std::optional<uint32_t> index = index_of_row(row_key);
+      const std::optional<uint32_t> index = index_id_of_row(row_key);
       if (index && rows_.catalog->has_dropped(*index)) dropped.emplace_back(row_key);
       const bool is_record = index && row_key[key.size() + 1] != static_cast<char>(Part::kOwner);
       const bool wanted = is_record ? *index > head.built && rows_.catalog->find(*index) != nullptr
@@ -124,16 +126,17 @@ class IndexMaintainer {
     complete_ = rows_.page(page, take, end) == RowState::kFound && complete_;
     if (!complete_) keys.clear();
     for (const std::string& row_key : dropped) rows_.remove(row_key);
-    if (head.cursor == position_of_slot(segment.first_slot())) drop_postings(segment);
+    if (head.cursor == first_key_position_in_slot(segment.first_slot())) drop_postings(segment);
     if (!first_left.empty()) return first_left;
-    return end.complete ? "" : std::string(position_of(end.reached)) + '\0';
+    return end.complete ? "" : std::string(strip_keyspace_prefix(end.reached)) + '\0';
   }
 
   bool is_unbuilt(std::string_view key_prefix, std::string_view meta_row, uint32_t built) const {
     MetaRow meta;
     if (!decode_meta_row(meta_row, meta)) return false;
     return std::ranges::any_of(rows_.catalog->indexes, [&](const search::Definition& index) {
-      return index.id > built && meta.type() == key_type_of(index) && index.covers(name_of_key(key_prefix));
+      return index.id > built && meta.type() == indexed_key_type(index) &&
+             index.has_prefix_matching(user_key_from_row_prefix(key_prefix));
     });
   }
 
@@ -141,7 +144,7 @@ class IndexMaintainer {
   void drop_postings(const Segment& segment) {
     storage::RowPage page{.prefix = segment.rows(Part::kPosting), .start_after = {}, .rows_max = 1};
     for (std::optional<uint32_t> index = 0; index && complete_;) {
-      page.start_after = segment.postings(*std::exchange(index, std::nullopt) + 1);
+      page.start_after = segment.postings_prefix(*std::exchange(index, std::nullopt) + 1);
       const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
         index = get_big_u32(&row_key[page.prefix.size()]);
         return false;
@@ -149,7 +152,7 @@ class IndexMaintainer {
       RowView::PageEnd end;
       complete_ = rows_.page(page, take, end) == RowState::kFound;
       if (!index && !end.reached.empty()) take(end.reached, {});  // a row that is being deleted
-      if (index && rows_.catalog->has_dropped(*index)) rows_.remove_prefix(segment.postings(*index));
+      if (index && rows_.catalog->has_dropped(*index)) rows_.remove_prefix(segment.postings_prefix(*index));
     }
   }
 
@@ -172,7 +175,7 @@ class IndexMaintainer {
   }
 
   bool hold(const std::string& key_prefix) {
-    const bool free = rows_.use_key(name_of_key(key_prefix));
+    const bool free = rows_.use_key(user_key_from_row_prefix(key_prefix));
     complete_ = complete_ && free;
     return free;
   }
@@ -183,25 +186,25 @@ class IndexMaintainer {
     if (!hold(key_prefix)) return true;
     StoredDocument document(rows_, key_prefix);
     KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kAll);
-    const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
+    const KeyIndexEntries::Unpublished unpublished = entries.summarize_pending_global_terms();
     const bool waits = unpublished.newest > built && !CAIRN_PLANTED("built-before-published");
     if (waits) ask_to_publish(document, unpublished);
     // If a key must wait, the next step also revisits all keys after it.
     if (built == UINT32_MAX || step_.keys.empty()) {
-      if (!entries.refresh(segment, start_, built))
-        rows_.put(segment.rows(Part::kStale).append(position_of(key_prefix)), {});
-      if (unpublished.terms > 0) put_in_outbox(rows_, segment, position_of(key_prefix));
+      if (!entries.update_local_postings(segment, start_, built))
+        rows_.put(segment.rows(Part::kStale).append(strip_keyspace_prefix(key_prefix)), {});
+      if (unpublished.terms > 0) queue_key_for_global_indexing(rows_, segment, strip_keyspace_prefix(key_prefix));
     }
     complete_ = complete_ && entries.complete();
     return !waits;
   }
 
   void look_at_outbox(const Segment& segment, const std::string& position) {
-    const std::string key_prefix = row_at(ctx_.keyspace, position);
+    const std::string key_prefix = row_key_at_position(ctx_.keyspace, position);
     if (!hold(key_prefix)) return;
     StoredDocument document(rows_, key_prefix);
     KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
-    const KeyIndexEntries::Unpublished unpublished = entries.unpublished();
+    const KeyIndexEntries::Unpublished unpublished = entries.summarize_pending_global_terms();
     complete_ = complete_ && entries.complete();
     unpublished.terms > 0 ? ask_to_publish(document, unpublished)
                           : rows_.remove(segment.rows(Part::kOutbox) + position);
@@ -241,7 +244,7 @@ void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDes
   if (ordered.index_version == 0 || CAIRN_PLANTED("segment-outlives-cut")) return;
   const auto segment_of = [&](uint32_t slot) { return Segment(ordered.keyspace_id, ordered, slot); };
   const auto drop_at = [&](uint32_t bound, uint32_t slot) {
-    if (bound % kSegmentSlots != 0) rows.remove_prefix(segment_of(slot).all_rows());
+    if (bound % kSegmentSlots != 0) rows.remove_prefix(segment_of(slot).prefix_of_all_rows());
   };
   if (ordered.order.kind == Kind::kSplit) drop_at(ordered.order.slot, ordered.order.slot);
   if (ordered.order.kind != Kind::kFreeze) return;

@@ -15,19 +15,20 @@ namespace cairn::server::indexing {
 class NearestFilter {
  public:
   // None: the query has no KNN, or this evaluation has no packed vectors. The arguments outlive the filter.
-  static std::optional<NearestFilter> of(EvalContext& ctx, const search::SearchRequest& question,
-                                         const search::SearchPageBuilder& page, bool may_guess);
+  static std::optional<NearestFilter> create_if_applicable(EvalContext& ctx, const search::SearchRequest& question,
+                                                           const search::SearchPageBuilder& page, bool may_guess);
 
   // Works as the free function of that name.
-  std::optional<Candidates> find_candidates(const Wanted& wanted, std::string_view from, std::string_view to);
+  std::optional<Candidates> find_nearest_candidates(const Wanted& wanted, std::string_view from, std::string_view to);
   bool is_too_far_for_result(std::string_view position) const;
-  bool should_pack(std::string_view position) const;  // Whether the document should be given to pack().
-  // Returns false if rows must be fetched first. Requires: should_pack(), and this evaluation has not written the
-  // document.
-  bool pack(StoredDocument& document);
-  // cache_indexed_flag() notes that a document is known to be indexed, and load_indexed_flag() passes that on to a
-  // later query.
-  void load_indexed_flag(std::string_view position, StoredDocument& document) const;
+  // Whether the document should be given to cache_document_vector().
+  bool should_cache_vector(std::string_view position) const;
+  // Returns false if rows must be fetched first. Requires: should_cache_vector(), and this evaluation has not written
+  // the document.
+  bool cache_document_vector(StoredDocument& document);
+  // cache_indexed_flag() notes that a document is known to be indexed, and copy_indexed_flag_from_cache() passes that
+  // on to a later query.
+  void copy_indexed_flag_from_cache(std::string_view position, StoredDocument& document) const;
   void cache_indexed_flag(std::string_view position, const StoredDocument& document);
   bool has_guessed_wrongly() const { return page_.farthest() > guess_; }
 

@@ -47,7 +47,7 @@ size_t PackedVectors::Block::lower_bound_row(std::string_view position) const {
   return static_cast<size_t>(std::lower_bound(positions.begin(), positions.end(), position) - positions.begin());
 }
 
-bool PackedVectors::Block::has_at(size_t row, std::string_view position) const {
+bool PackedVectors::Block::has_position_at_row(size_t row, std::string_view position) const {
   return row < positions.size() && positions[row] == position;
 }
 
@@ -56,7 +56,7 @@ uint64_t PackedVectors::Block::array_bytes() const {
          codes.capacity() * sizeof(int16_t);
 }
 
-void PackedVectors::Block::shrink() {
+void PackedVectors::Block::shrink_to_fit() {
   positions.shrink_to_fit();
   lengths.shrink_to_fit();
   codes.shrink_to_fit();
@@ -78,7 +78,7 @@ void PackedVectors::adjust_memory_reservation(uint64_t added, uint64_t removed) 
   budget_.reserve(memory_, MemoryConsumer::kKeyCaches, memory_.bytes() + added - removed);
 }
 
-void PackedVectors::note_write(std::string_view position, uint64_t batch) {
+void PackedVectors::mark_key_stale(std::string_view position, uint64_t batch) {
   if (unread_.insert_or_assign(std::string(position), batch).second)
     adjust_memory_reservation(kUnreadKeyOverhead + position.size(), 0);
   last_batch_ = std::max(last_batch_, batch);
@@ -88,8 +88,8 @@ void PackedVectors::note_write(std::string_view position, uint64_t batch) {
   }
 }
 
-void PackedVectors::note_as_indexed(std::string_view position, uint64_t applied) {
-  if (applied < last_batch_ || unread_.contains(position) || !is_packed(position)) return;
+void PackedVectors::mark_known_as_indexed(std::string_view position, uint64_t applied) {
+  if (applied < last_batch_ || unread_.contains(position) || !has_cached_vector(position)) return;
   if (memory_left_for_packed_vectors(budget_) > 0 && indexed_.emplace(position).second)
     adjust_memory_reservation(kUnreadKeyOverhead + position.size(), 0);
 }
@@ -100,30 +100,32 @@ bool PackedVectors::is_known_as_indexed(std::string_view position, uint64_t appl
 
 bool PackedVectors::has_too_many_stale_keys() const { return unread_.size() > std::max(kUnreadKeysKept, rows_); }
 
-bool PackedVectors::is_packed(std::string_view position) const {
+bool PackedVectors::has_cached_vector(std::string_view position) const {
   const Block& block = block_of(position)->second;
-  return block.has_at(block.lower_bound_row(position), position);
+  return block.has_position_at_row(block.lower_bound_row(position), position);
 }
 
 void PackedVectors::register_scanned_keys(const Candidates& all, uint64_t applied) {
   if (applied < unnoted_batch_ || all.next <= listed_to_ || memory_left_for_packed_vectors(budget_) == 0) return;
   for (const std::string& position : all.positions) {
-    if (position >= listed_to_ && !unread_.contains(position) && !is_packed(position)) note_write(position, 0);
+    if (position >= listed_to_ && !unread_.contains(position) && !has_cached_vector(position))
+      mark_key_stale(position, 0);
   }
   listed_to_ = all.next;
 }
 
 // Without room, a document still replaces its own vector.
-bool PackedVectors::should_pack(std::string_view position, uint64_t applied) const {
-  if (applied < unnoted_batch_) return false;
+bool PackedVectors::should_cache_vector(std::string_view position, uint64_t applied_batch) const {
+  if (applied_batch < unnoted_batch_) return false;
   const auto unread = unread_.find(position);
   if (unread != unread_.end())
-    return unread->second <= applied && (memory_left_for_packed_vectors(budget_) > 0 || is_packed(position));
-  return position >= listed_to_ && !is_packed(position) && memory_left_for_packed_vectors(budget_) > 0;
+    return unread->second <= applied_batch &&
+           (memory_left_for_packed_vectors(budget_) > 0 || has_cached_vector(position));
+  return position >= listed_to_ && !has_cached_vector(position) && memory_left_for_packed_vectors(budget_) > 0;
 }
 
 // A document with several vectors gets the length NaN, so every query reads it.
-void PackedVectors::pack(std::string_view position, std::span<const std::string_view> vectors) {
+void PackedVectors::store_or_erase_vector(std::string_view position, std::span<const std::string_view> vectors) {
   if (const auto unread = unread_.find(position); unread != unread_.end()) {
     unread_.erase(unread);
     adjust_memory_reservation(0, kUnreadKeyOverhead + position.size());
@@ -132,13 +134,13 @@ void PackedVectors::pack(std::string_view position, std::span<const std::string_
   Block& block = place->second;
   const uint64_t bytes_before = block.array_bytes();
   const size_t row = block.lower_bound_row(position);
-  const bool has_row = block.has_at(row, position);
+  const bool has_row = block.has_position_at_row(row, position);
   if (vectors.size() > 1 || (vectors.size() == 1 && vectors[0].size() == format_.bytes())) {
     if (!has_row) insert_row(block, row, position);
     const std::span codes = std::span(block.codes).subspan(row * codes_per_vector_, codes_per_vector_);
-    block.lengths[row] = vectors.size() == 1 ? search::encode_vector(format_, vectors[0], codes)
+    block.lengths[row] = vectors.size() == 1 ? search::quantize_vector(format_, vectors[0], codes)
                                              : std::numeric_limits<double>::quiet_NaN();
-    if (block.positions.size() > block_rows_max_) split(block);
+    if (block.positions.size() > block_rows_max_) split_block_in_half(block);
   } else if (has_row) {
     erase_row(block, row);
   }
@@ -166,10 +168,10 @@ void PackedVectors::erase_row(Block& block, size_t row) {
   block.positions.erase(block.positions.begin() + at);
   block.lengths.erase(block.lengths.begin() + at);
   block.codes.erase(block.codes.begin() + at * width, block.codes.begin() + (at + 1) * width);
-  if (2 * block.codes.size() < block.codes.capacity()) block.shrink();
+  if (2 * block.codes.size() < block.codes.capacity()) block.shrink_to_fit();
 }
 
-void PackedVectors::split(Block& block) {
+void PackedVectors::split_block_in_half(Block& block) {
   const size_t kept = block.positions.size() / 2;
   const auto at = static_cast<ptrdiff_t>(kept);
   Block& upper = blocks_[block.positions[kept]];
@@ -180,21 +182,22 @@ void PackedVectors::split(Block& block) {
   block.positions.resize(kept);
   block.lengths.resize(kept);
   block.codes.resize(kept * codes_per_vector_);
-  block.shrink();
+  block.shrink_to_fit();
 }
 
-double PackedVectors::least_distance(std::string_view position, const search::DistanceBounds& query) const {
+double PackedVectors::distance_lower_bound(std::string_view position, const search::DistanceBounds& query) const {
   if (unread_.contains(position)) return -kNoDistance;
   const Block& block = block_of(position)->second;
   const size_t row = block.lower_bound_row(position);
-  if (!block.has_at(row, position)) return position < listed_to_ ? kNoDistance : -kNoDistance;
+  if (!block.has_position_at_row(row, position)) return position < listed_to_ ? kNoDistance : -kNoDistance;
   search::DistanceBounds::Interval bounds{};
-  query.of(&block.codes[row * codes_per_vector_], {&block.lengths[row], 1}, {&bounds, 1});
+  query.compute_for_vectors(&block.codes[row * codes_per_vector_], {&block.lengths[row], 1}, {&bounds, 1});
   return bounds.low;
 }
 
-PackedVectors::Scan PackedVectors::scan(std::string_view from, std::string_view to, const search::DistanceBounds& query,
-                                        double farthest, size_t nearest) const {
+PackedVectors::Scan PackedVectors::find_candidates_within_distance(std::string_view from, std::string_view to,
+                                                                   const search::DistanceBounds& query, double farthest,
+                                                                   size_t nearest) const {
   CAIRN_ASSERT(from < to && to <= listed_to_);
   std::vector<std::string> unread;
   for (auto key = unread_.lower_bound(from); key != unread_.end() && key->first < to; ++key)
@@ -212,7 +215,8 @@ PackedVectors::Scan PackedVectors::scan(std::string_view from, std::string_view 
     const bool ends_inside = !block.positions.empty() && block.positions.back() >= to;
     const size_t first = place->first < from ? block.lower_bound_row(from) : 0;
     const size_t rows = (ends_inside ? block.lower_bound_row(to) : block.positions.size()) - first;
-    query.of(block.codes.data() + first * codes_per_vector_, std::span(block.lengths).subspan(first, rows), bounds);
+    query.compute_for_vectors(block.codes.data() + first * codes_per_vector_,
+                              std::span(block.lengths).subspan(first, rows), bounds);
     for (size_t row = 0; row < rows; ++row) {
       if (bounds[row].low > farthest) continue;
       packed.push_back(block.positions[first + row]);

@@ -23,10 +23,10 @@ uint64_t memory_left_for_packed_vectors(const MemoryBudget& budget);
 // Thread safety: on the range loop.
 class PackedVectors {
  public:
-  // `from` is the first position of the range. Every write after the batch `newest` must be told to note_write().
+  // `from` is the first position of the range. Every write after the batch `newest` must be told to mark_key_stale().
   PackedVectors(search::VectorFormat format, std::string from, uint64_t newest, MemoryBudget& budget);
 
-  void note_write(std::string_view position, uint64_t batch);
+  void mark_key_stale(std::string_view position, uint64_t batch);
   // So many keys were written without a query that packing them anew costs no more than keeping them.
   bool has_too_many_stale_keys() const;
 
@@ -34,17 +34,18 @@ class PackedVectors {
   // `all` has every document from listed_to() or before, up to its `next`.
   void register_scanned_keys(const Candidates& all, uint64_t applied);
 
-  // Whether the document should be read, and given to pack().
-  bool should_pack(std::string_view position, uint64_t applied) const;
-  void pack(std::string_view position, std::span<const std::string_view> vectors);  // Requires: should_pack().
+  // Whether the document should be read, and given to store_or_erase_vector().
+  bool should_cache_vector(std::string_view position, uint64_t applied_batch) const;
+  // Requires: should_cache_vector().
+  void store_or_erase_vector(std::string_view position, std::span<const std::string_view> vectors);
 
   // A packed document that a query has found to be in the index stays known as that until its key is written. Both
   // functions do nothing for a caller that may lack a write.
-  void note_as_indexed(std::string_view position, uint64_t applied);
+  void mark_known_as_indexed(std::string_view position, uint64_t applied);
   bool is_known_as_indexed(std::string_view position, uint64_t applied) const;
 
   // Returns the least distance that the document may have. It is infinite for one that has no vector.
-  double least_distance(std::string_view position, const search::DistanceBounds& query) const;
+  double distance_lower_bound(std::string_view position, const search::DistanceBounds& query) const;
 
   struct Scan {
     Candidates candidates;
@@ -52,8 +53,8 @@ class PackedVectors {
   };
   // Returns the next documents that may lie within the distance `farthest`. If `nearest` is not 0, the result may have
   // a lower `farthest`, within which this many of its documents seem to lie. Requires: from < to <= listed_to().
-  Scan scan(std::string_view from, std::string_view to, const search::DistanceBounds& query, double farthest,
-            size_t nearest) const;
+  Scan find_candidates_within_distance(std::string_view from, std::string_view to, const search::DistanceBounds& query,
+                                       double farthest, size_t nearest) const;
 
  private:
   // Consecutive documents, sorted by position. Each has a length, and codes_per_vector_ codes.
@@ -63,17 +64,17 @@ class PackedVectors {
     std::vector<int16_t> codes;
 
     size_t lower_bound_row(std::string_view position) const;
-    bool has_at(size_t row, std::string_view position) const;
+    bool has_position_at_row(size_t row, std::string_view position) const;
     uint64_t array_bytes() const;
-    void shrink();
+    void shrink_to_fit();
   };
   using Blocks = std::map<std::string, Block, std::less<>>;
 
   Blocks::const_iterator block_of(std::string_view position) const { return std::prev(blocks_.upper_bound(position)); }
-  bool is_packed(std::string_view position) const;
+  bool has_cached_vector(std::string_view position) const;
   void insert_row(Block& block, size_t row, std::string_view position);
   void erase_row(Block& block, size_t row);
-  void split(Block& block);
+  void split_block_in_half(Block& block);
   void adjust_memory_reservation(uint64_t added, uint64_t removed);
 
   const search::VectorFormat format_;

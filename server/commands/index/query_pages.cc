@@ -52,7 +52,8 @@ class PageWalk {
 
   // Returns false if NearestFilter has guessed the distance bound wrongly. The page must then be built again.
   bool walk(std::string_view from, std::string_view to, bool may_guess) {
-    if (auto filter = NearestFilter::of(ctx_, question_, *maker_, may_guess)) nearest_.emplace(*filter);
+    if (auto filter = NearestFilter::create_if_applicable(ctx_, question_, *maker_, may_guess))
+      nearest_.emplace(*filter);
     walk_candidates(from, to);
     return !complete_ || ctx_.rows.work.exceeded() || !nearest_ || !nearest_->has_guessed_wrongly();
   }
@@ -86,11 +87,11 @@ class PageWalk {
   enum class Reading : uint8_t { kDone, kPutOff };
 
   void walk_candidates(std::string_view from, std::string_view to) {
-    const Wanted wanted{key_type_of(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
+    const Wanted wanted{indexed_key_type(question_.index()), question_.by_scan() ? nullptr : &question_.index(),
                         &question_.lookup()};
     for (page_.next = from; page_.next < to && !full();) {
-      std::optional<Candidates> found =
-          nearest_ ? nearest_->find_candidates(wanted, page_.next, to) : find_candidates(ctx_, wanted, page_.next, to);
+      std::optional<Candidates> found = nearest_ ? nearest_->find_nearest_candidates(wanted, page_.next, to)
+                                                 : find_candidates(ctx_, wanted, page_.next, to);
       if (!found) {
         complete_ = complete_ && page_.next != from;  // else the next page begins here
         return;
@@ -98,7 +99,7 @@ class PageWalk {
       page_.by_scan = page_.by_scan || found->by_scan;
       for (const std::string& position : found->positions) {
         if (!nearest_) {
-          read(row_at(ctx_.keyspace, position));
+          read(row_key_at_position(ctx_.keyspace, position));
         } else if (read_if_near(position, complete_ && position > from) == Reading::kPutOff) {
           page_.next = position;
           return;
@@ -129,9 +130,9 @@ class PageWalk {
   }
 
   void read(std::string key_prefix) {
-    const std::string key = name_of_key(key_prefix);
+    const std::string key = user_key_from_row_prefix(key_prefix);
     ++work_;
-    if (!question_.index().covers(key) || key.size() > kIndexedKeyBytesMax) return;
+    if (!question_.index().has_prefix_matching(key) || key.size() > kIndexedKeyBytesMax) return;
     StoredDocument document(ctx_.rows, std::move(key_prefix));
     if (hold(document)) process_document(document);
   }
@@ -141,14 +142,14 @@ class PageWalk {
   Reading read_if_near(const std::string& position, bool may_put_off) {
     work_ += kWorkOfPackedLookup;
     if (nearest_->is_too_far_for_result(position)) return Reading::kDone;
-    StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, position));
+    StoredDocument document(ctx_.rows, row_key_at_position(ctx_.keyspace, position));
     if (!hold(document)) return Reading::kDone;
     // The deletion of expired data may be rolled back, so no vector is cached after one.
-    if (nearest_->should_pack(position) && ctx_.rows.written().count == rows_written_before_) {
-      if (!nearest_->pack(document) && may_put_off) return Reading::kPutOff;
+    if (nearest_->should_cache_vector(position) && ctx_.rows.written().count == rows_written_before_) {
+      if (!nearest_->cache_document_vector(document) && may_put_off) return Reading::kPutOff;
       if (nearest_->is_too_far_for_result(position)) return Reading::kDone;
     }
-    nearest_->load_indexed_flag(position, document);
+    nearest_->copy_indexed_flag_from_cache(position, document);
     process_document(document);
     if (ctx_.rows.written().count == rows_written_before_) nearest_->cache_indexed_flag(position, document);
     return Reading::kDone;
@@ -156,7 +157,7 @@ class PageWalk {
 
   void process_document(StoredDocument& document) {
     document.delete_expired_key_or_fields();
-    if (document.is(key_type_of(question_.index())))
+    if (document.is(indexed_key_type(question_.index())))
       deletes_ ? erase(document) : void(work_ += maker_->offer(document));
     complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
     if (document.state() == StoredDocument::State::kCorrupt) error_ = document.error();
@@ -165,7 +166,7 @@ class PageWalk {
   void erase(StoredDocument& document) {
     work_ += 8 * WorkBudget::kRow;
     const search::Definition& index = question_.index();
-    if (!document.passes_filter(index) || !document.terms(index).failure.empty()) return;
+    if (!document.passes_filter(index) || !document.compute_index_terms(index).failure.empty()) return;
     KeyAccess key(ctx_, document.key());
     key.load() == KeyState::kNeedsRows ? void(complete_ = false) : key.erase();
   }
@@ -186,10 +187,10 @@ template <bool kDeletes, search::PageContent kContent = search::PageContent::kRo
 EvalStatus evaluate_query_page(EvalContext& ctx, Argv argv) {
   const auto question = argv.size() == 5 ? decode_search_request_cached(argv[1]) : nullptr;
   if (question == nullptr) return fail(ctx, kUnreadableQuestion);
-  if (!ctx.rows.range->contains_slot(slot_at(argv[3]))) return fail(ctx, kRangeReshaped);
-  const std::string to = std::min(std::string(argv[4]), position_of_slot(ctx.rows.range->last_slot + 1));
+  if (!ctx.rows.range->contains_slot(slot_of_key_position(argv[3]))) return fail(ctx, kRangeReshaped);
+  const std::string to = std::min(std::string(argv[4]), first_key_position_in_slot(ctx.rows.range->last_slot + 1));
   PageWalk walk(ctx, *question, argv[2], kDeletes, kContent);
-  if (!walk.walk(argv[3], to, argv[3] == position_of_slot(ctx.rows.range->first_slot))) {
+  if (!walk.walk(argv[3], to, argv[3] == first_key_position_in_slot(ctx.rows.range->first_slot))) {
     walk.start_over(argv[2], kContent);
     (void)walk.walk(argv[3], to, false);
   }
@@ -208,7 +209,7 @@ EvalStatus evaluate_query_keys(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_term_owners(EvalContext& ctx, Argv argv) {
   int64_t id = 0;
   if (argv.size() != 3 || !parse_integer(argv[2], id)) return fail(ctx, kUnreadableQuestion);
-  const storage::RowPage page{.prefix = part_of(prefix_of_key(ctx.keyspace, argv[1]), Part::kOwner),
+  const storage::RowPage page{.prefix = make_index_row_prefix(prefix_of_key(ctx.keyspace, argv[1]), Part::kOwner),
                               .start_after = {},
                               .rows_max = kTermOwnersMax + 1};
   std::vector<std::string> owners;

@@ -27,14 +27,14 @@ class StatusWalk {
   EvalStatus run(std::string_view from, const std::string& to) {
     page_.next = index_ != nullptr ? from : to;
     while (complete_ && page_.next < to && work_ < kStatusPageWork) {
-      const Segment segment(ctx_.keyspace, *ctx_.rows.range, slot_at(page_.next));
-      const uint32_t first = slot_at(page_.next);
+      const Segment segment(ctx_.keyspace, *ctx_.rows.range, slot_of_key_position(page_.next));
+      const uint32_t first = slot_of_key_position(page_.next);
       const Head head = head_of(segment);
       if (!complete_) break;
-      std::string reached = std::min(to, position_of_slot(segment.end_slot()));
+      std::string reached = std::min(to, first_key_position_in_slot(segment.end_slot()));
       if (counts_) head.built >= index_->id ? count_postings(segment, reached) : count_keys(reached);
       page_.next = std::move(reached);
-      add_progress(head, first, slot_at(page_.next));
+      add_progress(head, first, slot_of_key_position(page_.next));
       if (counts_ && index_->scope != search::Scope::kLocal) look_at_outbox(segment);
     }
     return complete_ ? answer(ctx_, page_.encode()) : EvalStatus::kNeedsRows;
@@ -52,7 +52,8 @@ class StatusWalk {
     if (known_ == nullptr) return;
     const bool built = head.built >= index_->id, present = head.version == ctx_.rows.catalog->version;
     page_.slots_built += built ? end - first : 0;
-    page_.slots_passed += (built ? end : std::clamp(present ? slot_at(head.cursor) : 0, first, end)) - first;
+    page_.slots_passed +=
+        (built ? end : std::clamp(present ? slot_of_key_position(head.cursor) : 0, first, end)) - first;
   }
 
   void look_at_outbox(const Segment& segment) {
@@ -69,7 +70,7 @@ class StatusWalk {
 
   // The two count functions go from the page's cursor towards `reached`, and lower that if they end before it.
   void count_keys(std::string& reached) {
-    const std::optional<Candidates> keys = find_candidates(ctx_, {key_type_of(*index_)}, page_.next, reached);
+    const std::optional<Candidates> keys = find_candidates(ctx_, {indexed_key_type(*index_)}, page_.next, reached);
     if (!keys) return void(complete_ = false);
     reached = keys->next;
     count_by_reading(keys->positions, reached);
@@ -83,8 +84,8 @@ class StatusWalk {
           .prefix = prefix, .start_after = prefix + page_.next, .start_included = true, .rows_max = rows_max};
     };
     const std::vector pages{page_of(segment.rows(Part::kStale), kStaleKeysAtOnce),
-                            page_of(segment.postings(index_->id, kTakenTerm), kCountedAtOnce),
-                            page_of(segment.postings(index_->id, kLeftOutTerm), kCountedAtOnce)};
+                            page_of(segment.postings_prefix(index_->id, kTakenTerm), kCountedAtOnce),
+                            page_of(segment.postings_prefix(index_->id, kLeftOutTerm), kCountedAtOnce)};
     std::vector<RowView::PageKeys> lists;
     if (!ctx_.rows.keys_of_one_moment(pages, lists)) return void(complete_ = false);
     for (size_t i = 0; i < pages.size(); ++i) {
@@ -103,7 +104,7 @@ class StatusWalk {
     page_.documents += taken.size();
     page_.failures += left_out.size();
     if (left_out.empty() || !page_.failure.empty()) return;
-    StoredDocument document(ctx_.rows, row_at(ctx_.keyspace, left_out.front()));
+    StoredDocument document(ctx_.rows, row_key_at_position(ctx_.keyspace, left_out.front()));
     note_failure(document);
     complete_ = complete_ && document.state() != StoredDocument::State::kNeedsRows;
   }
@@ -111,7 +112,7 @@ class StatusWalk {
   void count_by_reading(const std::vector<std::string>& positions, std::string& reached) {
     for (const std::string& position : positions) {
       if (position >= reached) return;
-      read(row_at(ctx_.keyspace, position));
+      read(row_key_at_position(ctx_.keyspace, position));
       if (work_ >= kStatusPageWork) reached = behind(position);
     }
   }
@@ -119,7 +120,7 @@ class StatusWalk {
   // The key is held as in a query (query_pages.cc).
   void read(std::string key_prefix) {
     ++work_;
-    if (!index_->covers(name_of_key(key_prefix))) return;
+    if (!index_->has_prefix_matching(user_key_from_row_prefix(key_prefix))) return;
     work_ += 3 * WorkBudget::kRow;
     StoredDocument document(ctx_.rows, std::move(key_prefix));
     if (!document.is_one_live_row() && !ctx_.rows.use_key(document.key())) return void(complete_ = false);
@@ -142,7 +143,7 @@ class StatusWalk {
   }
 
   void note_failure(StoredDocument& document) {
-    page_.failure = document.terms(*index_).failure;
+    page_.failure = document.compute_index_terms(*index_).failure;
     page_.failed_key = document.key().substr(0, kIndexedKeyBytesMax);
   }
 
@@ -158,10 +159,10 @@ class StatusWalk {
 EvalStatus evaluate_index_status(EvalContext& ctx, Argv argv) {
   int64_t id = 0;
   if (argv.size() != 5 || !parse_integer(argv[1], id)) return fail(ctx, kSyntaxError);
-  if (!ctx.rows.range->contains_slot(slot_at(argv[2]))) return fail(ctx, kRangeReshaped);
+  if (!ctx.rows.range->contains_slot(slot_of_key_position(argv[2]))) return fail(ctx, kRangeReshaped);
   const auto told = search::Definition::decode(argv[4].substr(std::min(argv[4].size(), kCountingWord.size())));
   return StatusWalk(ctx, static_cast<uint32_t>(id), !argv[4].empty(), told ? &*told : nullptr)
-      .run(argv[2], std::min(std::string(argv[3]), position_of_slot(ctx.rows.range->last_slot + 1)));
+      .run(argv[2], std::min(std::string(argv[3]), first_key_position_in_slot(ctx.rows.range->last_slot + 1)));
 }
 }  // namespace
 
@@ -169,7 +170,7 @@ std::string count_documents_argument(const search::Definition& index) {
   return std::string(kCountingWord) + index.encode();
 }
 
-void StatusPage::add(const StatusPage& other) {
+void StatusPage::merge_from(const StatusPage& other) {
   slots_built += other.slots_built;
   slots_passed += other.slots_passed;
   documents += other.documents;

@@ -15,7 +15,7 @@ struct StatusPage {
   uint64_t documents = 0, failures = 0, lag_ms = 0;
   std::string failed_key = {}, failure = {};
 
-  void add(const StatusPage& other);
+  void merge_from(const StatusPage& other);
   std::string encode() const;
   static std::optional<StatusPage> decode(std::string_view bytes);
 };

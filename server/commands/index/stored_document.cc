@@ -20,11 +20,11 @@ constexpr size_t kBytesOfWorkUnit = 16;  // Splitting this many bytes of text in
 class NoFields final : public search::Document {
  public:
   std::string_view key() const override { return {}; }
-  std::optional<std::string_view> value(std::string_view /*field*/) override { return std::nullopt; }
+  std::optional<std::string_view> read_field_value(std::string_view /*field*/) override { return std::nullopt; }
   void visit_fields(const FieldVisit& /*visit*/) override {}
 };
 
-void sort_terms(std::vector<std::string>& terms) {
+void sort_and_deduplicate_terms(std::vector<std::string>& terms) {
   std::ranges::sort(terms);
   terms.erase(std::ranges::unique(terms).begin(), terms.end());
 }
@@ -43,7 +43,7 @@ class StoredDocument::JsonPieces {
    private:
     PieceState read_piece(uint64_t id, std::string_view& bytes) override {
       std::optional<std::string_view>& piece = pieces_.read_[id];
-      if (!piece) piece = pieces_.stored_.piece(id);
+      if (!piece) piece = pieces_.stored_.charge_and_read_piece(id);
       bytes = piece.value_or("");
       return piece                              ? PieceState::kFound
              : pieces_.stored_.must_run_again() ? PieceState::kNotInMemory
@@ -64,7 +64,7 @@ class StoredDocument::JsonPieces {
   std::map<uint64_t, std::optional<std::string_view>> read_;
 };
 
-ValueType key_type_of(const search::Definition& index) {
+ValueType indexed_key_type(const search::Definition& index) {
   return index.of_labels() ? ValueType::kSeries : index.on_json ? ValueType::kJson : ValueType::kHash;
 }
 
@@ -77,8 +77,11 @@ std::string label_term(std::string_view name, std::string_view value) {
 
 StoredDocument::StoredDocument(RowView& rows, std::string key_prefix)
     : key_prefix_(std::move(key_prefix)),
-      key_(name_of_key(key_prefix_)),
-      ctx_{rows, reply_, {get_big_u32(key_prefix_.data())}, static_cast<uint16_t>(slot_at(position_of(key_prefix_)))} {
+      key_(user_key_from_row_prefix(key_prefix_)),
+      ctx_{rows,
+           reply_,
+           {get_big_u32(key_prefix_.data())},
+           static_cast<uint16_t>(slot_of_key_position(strip_keyspace_prefix(key_prefix_)))} {
   read_meta();
 }
 
@@ -120,10 +123,11 @@ bool StoredDocument::passes_filter(const search::Definition& index) {
 
 // The expiry of a field may let a hash pass the filter without any write. So such a hash keeps its terms.
 bool StoredDocument::belongs_to(const search::Definition& index) {
-  return is(key_type_of(index)) && index.covers(key_) && (meta_.first_due.ms != 0 || passes_filter(index));
+  return is(indexed_key_type(index)) && index.has_prefix_matching(key_) &&
+         (meta_.first_due.ms != 0 || passes_filter(index));
 }
 
-std::optional<ElementValue> StoredDocument::element(std::string_view field) {
+std::optional<ElementValue> StoredDocument::read_hash_element(std::string_view field) {
   std::string row_key;
   sharding::append_element_key(row_key, ctx_.keyspace, ctx_.slot, key_, meta_.version, field);
   const RowResult row = ctx_.rows.get(row_key);
@@ -134,12 +138,12 @@ std::optional<ElementValue> StoredDocument::element(std::string_view field) {
   return found;
 }
 
-std::optional<std::string_view> StoredDocument::value(std::string_view field) {
+std::optional<std::string_view> StoredDocument::read_field_value(std::string_view field) {
   if (!meta_.is_exploded()) {
     const auto found = std::ranges::find(fields_, field, &HashField::name);
     return found == fields_.end() ? std::nullopt : std::optional(found->value);
   }
-  const std::optional<ElementValue> found = element(field);
+  const std::optional<ElementValue> found = read_hash_element(field);
   if (!found) return std::nullopt;
   if (found->chunked && !reads_long_values_ && state_ == State::kRead) state_ = State::kHasLongValue;
   if (!ctx_.rows.work.spend(found->size() / kBytesOfWorkUnit)) record_read_failure(EvalStatus::kNeedsRows);
@@ -188,11 +192,11 @@ std::vector<std::string> StoredDocument::label_terms() {
   std::vector<std::string> terms;
   terms.reserve(settings.labels.size());
   for (const series::Label& label : settings.labels) terms.push_back(label_term(label.name, label.value));
-  sort_terms(terms);
+  sort_and_deduplicate_terms(terms);
   return terms;
 }
 
-std::optional<uint64_t> StoredDocument::digest(const search::Definition& index) {
+std::optional<uint64_t> StoredDocument::hash_indexed_content(const search::Definition& index) {
   if (!belongs_to(index)) return std::nullopt;
   std::string summary(1, meta_.first_due.ms != 0 ? '\1' : '\0');
   const auto add = [&](std::string_view value) {
@@ -209,7 +213,7 @@ std::optional<uint64_t> StoredDocument::digest(const search::Definition& index) 
       put_varint(summary, values.bytes());
       put_bytes(summary, values.fault());
       for (const std::string_view value : values.items()) add(value);
-    } else if (const std::optional<ElementValue> found = element(field.name); found && found->chunked) {
+    } else if (const std::optional<ElementValue> found = read_hash_element(field.name); found && found->chunked) {
       // Chunks never change, and no version is given twice.
       put_u8(summary, 'c');
       for (const uint64_t number : {meta_.version, found->version, found->length}) put_u64(summary, number);
@@ -220,20 +224,20 @@ std::optional<uint64_t> StoredDocument::digest(const search::Definition& index) 
   return hash64(summary);
 }
 
-search::DocumentTerms StoredDocument::terms(const search::Definition& index) {
+search::DocumentTerms StoredDocument::compute_index_terms(const search::Definition& index) {
   if (!belongs_to(index)) return {};
   if (index.of_labels()) return {label_terms(), {}};
   search::DocumentTerms found = key_.size() <= kIndexedKeyBytesMax
-                                    ? search::terms_of(index, *this)
+                                    ? search::extract_document_terms(index, *this)
                                     : search::DocumentTerms{{}, "the key has more than 1024 bytes"};
   // A field is missing from the moment of its expiry, and not only when somebody has deleted it.
   if (meta_.first_due.ms != 0 && key_.size() <= kIndexedKeyBytesMax) {
     NoFields none;
-    std::ranges::move(search::terms_of(index, none).terms, std::back_inserter(found.terms));
+    std::ranges::move(search::extract_document_terms(index, none).terms, std::back_inserter(found.terms));
     if (!found.failure.empty()) found.terms.emplace_back(kTakenTerm);
   }
   found.terms.emplace_back(found.failure.empty() ? kTakenTerm : kLeftOutTerm);
-  if (meta_.first_due.ms != 0) sort_terms(found.terms);
+  if (meta_.first_due.ms != 0) sort_and_deduplicate_terms(found.terms);
   return found;
 }
 

@@ -7,7 +7,7 @@
 namespace cairn::server::indexing {
 
 // Returns the type of the keys that the index holds.
-ValueType key_type_of(const search::Definition& index);
+ValueType indexed_key_type(const search::Definition& index);
 
 // Reads a stored key for indexing. It remembers its first failure, and finds nothing from then on. It writes no reply.
 class StoredDocument final : public search::Document {
@@ -41,13 +41,13 @@ class StoredDocument final : public search::Document {
   bool belongs_to(const search::Definition& index);
   // The document's terms in the index, or none if it does not belong there. They include kTakenTerm or kLeftOutTerm, or
   // both if an expiry may make the document indexable.
-  search::DocumentTerms terms(const search::Definition& index);
-  // Returns a hash of all that terms() depends on, at a small part of its cost. It reads no chunks of a long value.
-  // None: the document does not belong to the index.
-  std::optional<uint64_t> digest(const search::Definition& index);
+  search::DocumentTerms compute_index_terms(const search::Definition& index);
+  // Returns a hash of all that compute_index_terms() depends on, at a small part of its cost. It reads no chunks of a
+  // long value. None: the document does not belong to the index.
+  std::optional<uint64_t> hash_indexed_content(const search::Definition& index);
 
   std::string_view key() const override { return key_; }
-  std::optional<std::string_view> value(std::string_view field) override;
+  std::optional<std::string_view> read_field_value(std::string_view field) override;
   void visit_fields(const FieldVisit& visit) override;
   std::string walk_json(const JsonWalk& walk) override;
   // The object meets only one index. The expiry of a field can change the answer, so such a hash is never known.
@@ -57,7 +57,7 @@ class StoredDocument final : public search::Document {
  private:
   class JsonPieces;
 
-  std::optional<ElementValue> element(std::string_view field);
+  std::optional<ElementValue> read_hash_element(std::string_view field);
   void read_meta();
   void record_read_failure(Answered answered);
   std::vector<std::string> label_terms();

@@ -16,7 +16,7 @@ struct VectorCache::Field {
   Field(const search::Definition& of, size_t field, uint32_t first_slot, uint64_t newest, MemoryBudget& budget)
       : index{.id = of.id, .prefixes = of.prefixes},
         number(field),
-        vectors(of.fields[field].vector, position_of_slot(first_slot), newest, budget) {}
+        vectors(of.fields[field].vector, first_key_position_in_slot(first_slot), newest, budget) {}
 
   search::Definition index;  // It has only the id and the prefixes.
   size_t number;
@@ -30,7 +30,8 @@ VectorCache::~VectorCache() = default;
 
 void VectorCache::clear() { fields_.clear(); }
 
-PackedVectors* VectorCache::find_or_make(const search::Definition& index, size_t field, uint32_t first_slot) {
+PackedVectors* VectorCache::find_or_create_field_vectors(const search::Definition& index, size_t field,
+                                                         uint32_t first_slot) {
   for (const auto& known : fields_) {
     if (known->index.id != index.id || known->number != field) continue;
     known->unused_since = kNever;
@@ -40,18 +41,18 @@ PackedVectors* VectorCache::find_or_make(const search::Definition& index, size_t
   return &fields_.emplace_back(std::make_unique<Field>(index, field, first_slot, batches_.newest, budget_))->vectors;
 }
 
-void VectorCache::note_write(std::string_view row_key, uint64_t batch) {
+void VectorCache::mark_written_key_stale(std::string_view row_key, uint64_t batch) {
   const std::string_view key_prefix = sharding::key_prefix_of(row_key);
   if (fields_.empty() || key_prefix.empty() || sharding::is_index_row(row_key)) return;
-  const std::string key = name_of_key(key_prefix);
+  const std::string key = user_key_from_row_prefix(key_prefix);
   if (key.size() > kIndexedKeyBytesMax) return;
   for (const auto& field : fields_) {
-    if (field->index.covers(key)) field->vectors.note_write(position_of(key_prefix), batch);
+    if (field->index.has_prefix_matching(key)) field->vectors.mark_key_stale(strip_keyspace_prefix(key_prefix), batch);
   }
   std::erase_if(fields_, [](const auto& field) { return field->vectors.has_too_many_stale_keys(); });
 }
 
-void VectorCache::trim(Instant now) {
+void VectorCache::evict_under_memory_pressure(Instant now) {
   if (fields_.empty()) return;
   if (budget_.left() == 0) return clear();
   for (const auto& field : fields_) field->unused_since = std::min(field->unused_since, now);

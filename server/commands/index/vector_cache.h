@@ -36,12 +36,12 @@ class VectorCache {
   uint64_t applied_batch() const { return batches_.applied; }
 
   // Returns the vectors of a field, which last until the evaluation ends. Null: the memory budget has no room.
-  PackedVectors* find_or_make(const search::Definition& index, size_t field, uint32_t first_slot);
+  PackedVectors* find_or_create_field_vectors(const search::Definition& index, size_t field, uint32_t first_slot);
 
-  void note_write(std::string_view row_key, uint64_t batch);
+  void mark_written_key_stale(std::string_view row_key, uint64_t batch);
   void clear();
   // Gives memory back if the node needs it, or if other vectors could use it. Call it at each tick.
-  void trim(Instant now);
+  void evict_under_memory_pressure(Instant now);
 
  private:
   struct Field;

@@ -13,12 +13,12 @@ namespace {
 constexpr size_t kShortHeadBytes = 3;
 }  // namespace
 
-void Builder::name(std::string_view text) {
+void Builder::add_member_name(std::string_view text) {
   put_bytes(built_.bytes, text);
   name_hashes_.push_back(hash64(text));
 }
 
-bool Builder::begin(Kind container) {
+bool Builder::begin_container(Kind container) {
   if (open_.size() == kDepthMax) return false;
   const size_t start = begin_value().size();
   *extend(built_.bytes, kShortHeadBytes) = static_cast<char>(container);
@@ -37,7 +37,7 @@ bool Builder::pop_names_and_detect_duplicates(uint64_t count) {
 }
 
 // Rewrites the members of the object that ends, and returns how many are left.
-uint64_t Builder::merge_equal_names(size_t content_at) {
+uint64_t Builder::merge_duplicate_members(size_t content_at) {
   const std::string content = built_.bytes.substr(content_at);
   std::vector<std::pair<std::string_view, std::string_view>> members;
   std::map<std::string_view, size_t> numbers;
@@ -57,13 +57,13 @@ uint64_t Builder::merge_equal_names(size_t content_at) {
   return members.size();
 }
 
-void Builder::end() {
+void Builder::end_container() {
   auto [start, count] = open_.back();
   open_.pop_back();
   std::string& out = built_.bytes;
   const size_t content_at = start + kShortHeadBytes;
   if (out[start] == static_cast<char>(Kind::kObject) && pop_names_and_detect_duplicates(count))
-    count = merge_equal_names(content_at);
+    count = merge_duplicate_members(content_at);
   const size_t length = out.size() - content_at;
   const size_t head_bytes = 1 + varint_bytes(count) + varint_bytes(length);
   if (head_bytes > kShortHeadBytes) out.insert(content_at, head_bytes - kShortHeadBytes, '\0');

@@ -14,10 +14,10 @@ struct Parsed {
   std::string bytes;
   size_t depth = 0;  // The most arrays and objects within each other.
 
-  Value value() const { return value_of(bytes); }
+  Value value() const { return decode_json_value(bytes); }
 };
 
-// The caller keeps to the grammar, calls name() before each member of an object, and gives only valid UTF-8.
+// The caller keeps to the grammar, calls add_member_name() before each member of an object, and gives only valid UTF-8.
 // If an object has a name twice, the last value takes the place of the first.
 class Builder {
  public:
@@ -28,9 +28,9 @@ class Builder {
   void whole(Whole number) { put_json_integer(begin_value(), number); }
   void real(double number) { put_double(begin_value(), number); }
   void string(std::string_view text) { put_string(begin_value(), text); }
-  void name(std::string_view text);
-  [[nodiscard]] bool begin(Kind container);  // False: the value would be deeper than kDepthMax.
-  void end();
+  void add_member_name(std::string_view text);
+  [[nodiscard]] bool begin_container(Kind container);  // False: the value would be deeper than kDepthMax.
+  void end_container();
 
   size_t size() const { return built_.bytes.size(); }
   Parsed finish();  // Requires: one value is complete.
@@ -46,7 +46,7 @@ class Builder {
     return built_.bytes;
   }
   bool pop_names_and_detect_duplicates(uint64_t count);
-  uint64_t merge_equal_names(size_t content_at);
+  uint64_t merge_duplicate_members(size_t content_at);
 
   Parsed built_;
   boost::container::small_vector<Open, 16> open_;

@@ -34,18 +34,18 @@ bool have_equal_members(Source& source, const Value& left, const Value& right) {
 
 bool are_equal(Source& source, const Value& left, const Value& right) {
   if (left.count != right.count) return false;
-  if (!left.is_container()) return order_of(source, left, right) == 0;
+  if (!left.is_container()) return compare_json_scalars(source, left, right) == 0;
   if (left.kind != right.kind) return false;
   return left.kind == Kind::kArray ? have_equal_items(source, left, right) : have_equal_members(source, left, right);
 }
 
-std::partial_ordering order_of(Source& source, const Value& left, const Value& right) {
+std::partial_ordering compare_json_scalars(Source& source, const Value& left, const Value& right) {
   if (left.is_number() && right.is_number()) return as_long_double(left) <=> as_long_double(right);
   if (left.is_boolean() && right.is_boolean()) return left.kind <=> right.kind;
   if (left.kind != right.kind || left.is_container()) return std::partial_ordering::unordered;
   if (left.kind == Kind::kNull) return std::partial_ordering::equivalent;
   std::string left_text, right_text;
-  return source.text(left, left_text) <=> source.text(right, right_text);
+  return source.read_whole_string(left, left_text) <=> source.read_whole_string(right, right_text);
 }
 
 }  // namespace cairn::server::json

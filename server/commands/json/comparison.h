@@ -10,6 +10,6 @@ namespace cairn::server::json {
 // Numbers are equal by their value, and objects whatever the order of their members is.
 bool are_equal(Source& source, const Value& left, const Value& right);
 // Two numbers, two strings, two booleans and two nulls have an order. All other pairs are unordered.
-std::partial_ordering order_of(Source& source, const Value& left, const Value& right);
+std::partial_ordering compare_json_scalars(Source& source, const Value& left, const Value& right);
 
 }  // namespace cairn::server::json

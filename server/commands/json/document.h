@@ -19,12 +19,12 @@ struct Match {
   Value value;
   Place place;
 
-  bool contains(const Match& inner) const;  // A match contains itself too.
+  bool is_same_or_ancestor_of(const Match& inner) const;  // A match contains itself too.
 };
 using Matches = std::vector<Match>;
-void keep_distinct(Matches& matches);  // Keeps each value once, and sorts them by their places.
+void sort_and_deduplicate_matches(Matches& matches);  // Keeps each value once, and sorts them by their places.
 // Keeps each value once, and none that lies within another match.
-void keep_outermost(Matches& matches);
+void remove_nested_matches(Matches& matches);
 
 // A command's access to a document. Its values last until it is changed, which happens once at most.
 class Document final : public Source {
@@ -36,18 +36,18 @@ class Document final : public Source {
   bool exists() const { return rows_.exists(); }
   bool wrong_type() const { return rows_.wrong_type(); }
   const Value& root() const { return root_; }  // Requires: exists(), and status() is no error.
-  Result<Matches> find(std::span<const Step> steps, size_t most = SIZE_MAX);
-  std::string_view keep(std::string bytes);  // Keeps the bytes of an edit as long as the document.
+  Result<Matches> find_path_matches(std::span<const Step> steps, size_t max_matches = SIZE_MAX);
+  std::string_view retain_bytes(std::string bytes);  // Keeps the bytes of an edit as long as the document.
 
   // These change nothing if they return an error. `event` is the name of the notification, or empty for none.
-  Result<void> edit(std::vector<Edit> edits, std::string_view event);
-  Result<void> replace(const Parsed& value, std::string_view event);  // The key keeps its expiry.
-  void erase(std::string_view event);
+  Result<void> apply_and_store_edits(std::vector<Edit> edits, std::string_view event);
+  Result<void> replace_root(const Parsed& value, std::string_view event);  // The key keeps its expiry.
+  void delete_key_and_notify(std::string_view event);
   void set_expiry(uint64_t expire_ms) { rows_.expire_ms = expire_ms; }  // The next change stores it.
 
  private:
   PieceState read_piece(uint64_t id, std::string_view& bytes) override;
-  void store(const PieceChanges& changes, std::string_view event);
+  void store_piece_changes(const PieceChanges& changes, std::string_view event);
 
   Collection rows_;
   Head head_;

@@ -118,7 +118,7 @@ class Editor {
       if (!stretch.is_touched(pending)) {
         put_run(list, run);
         count += run.count;
-      } else if (const std::optional<std::string_view> bytes = source_.piece(run.piece)) {
+      } else if (const std::optional<std::string_view> bytes = source_.charge_and_read_piece(run.piece)) {
         stretch.content = *bytes;
         count += rewrite_run(value.kind, run, stretch, pending, list);
       } else {
@@ -232,7 +232,9 @@ class Editor {
     }
     for (Decoder runs(value.split ? value.content : ""); !runs.at_end() && source_.spend(1);) {
       const Run run = read_run(runs);
-      remove_piece(run.piece, value.kind == Kind::kString ? run.count : source_.piece(run.piece).value_or("").size());
+      remove_piece(run.piece, value.kind == Kind::kString
+                                  ? run.count
+                                  : source_.charge_and_read_piece(run.piece).value_or("").size());
     }
   }
 
@@ -261,7 +263,8 @@ std::optional<Head> Head::decode(std::string_view bytes) {
   return in.ok() && in.at_end() && head.piece_bytes <= kDocumentBytesMax ? std::optional(head) : std::nullopt;
 }
 
-Edit Edit::within(Place container, uint64_t index, uint64_t removed, uint64_t added, std::string_view items) {
+Edit Edit::splice_in_container(Place container, uint64_t index, uint64_t removed, uint64_t added,
+                               std::string_view items) {
   container.push_back(static_cast<uint32_t>(index));
   return {std::move(container), removed, added, items};
 }

@@ -28,8 +28,8 @@ struct Edit {
   bool keeps_name = false;      // The one new item has no name of its own, and takes that of the removed one.
 
   static Edit replacement(const Place& place, std::string_view value) { return {place, 1, 1, value, true}; }
-  static Edit within(Place container, uint64_t index, uint64_t removed, uint64_t added = 0,
-                     std::string_view items = {});
+  static Edit splice_in_container(Place container, uint64_t index, uint64_t removed, uint64_t added = 0,
+                                  std::string_view items = {});
 };
 
 struct PieceChanges {

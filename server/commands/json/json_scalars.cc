@@ -16,7 +16,7 @@ bool is_string(const Value& value) { return value.kind == Kind::kString; }
 enum class Arithmetic : uint8_t { kAdd, kMultiply, kRaise };
 
 // Squares and multiplies. None: the power has more than 127 bits.
-std::optional<Whole> power_of(Whole base, Whole exponent) {
+std::optional<Whole> checked_integer_power(Whole base, Whole exponent) {
   Whole power = 1;
   for (; exponent > 0; exponent /= 2) {
     if (exponent % 2 == 1 && __builtin_mul_overflow(power, base, &power)) return std::nullopt;
@@ -27,13 +27,13 @@ std::optional<Whole> power_of(Whole base, Whole exponent) {
 
 std::optional<Whole> checked_integer_arithmetic(Whole left, Whole right, Arithmetic arithmetic) {
   if (arithmetic == Arithmetic::kAdd) return left + right;
-  if (arithmetic == Arithmetic::kRaise) return power_of(left, right);
+  if (arithmetic == Arithmetic::kRaise) return checked_integer_power(left, right);
   Whole product = 0;
   return __builtin_mul_overflow(left, right, &product) ? std::nullopt : std::optional(product);
 }
 
 // Two integers give an integer, and never lose digits. Only a negative exponent makes a fraction of them.
-Result<std::string> calculate(const Value& left, const Value& right, Arithmetic arithmetic) {
+Result<std::string> apply_json_arithmetic(const Value& left, const Value& right, Arithmetic arithmetic) {
   std::string result;
   if (left.is_whole() && right.is_whole() && (arithmetic != Arithmetic::kRaise || right.whole() >= 0)) {
     const std::optional<Whole> whole = checked_integer_arithmetic(left.whole(), right.whole(), arithmetic);
@@ -50,7 +50,7 @@ Result<std::string> calculate(const Value& left, const Value& right, Arithmetic 
 }
 
 Result<void> run_arithmetic(Call& call, Arithmetic arithmetic, std::string_view event) {
-  CAIRN_TRY(const Parsed operand, value_argument(call, call.argv[3]));
+  CAIRN_TRY(const Parsed operand, parse_json_value_argument(call, call.argv[3]));
   if (!operand.value().is_number()) return refusal("ERR expected a number but found " + quote_for_error(call.argv[3]));
   const bool resp3 = call.reply.proto() == 3;
   const size_t start = call.reply.size();
@@ -62,12 +62,12 @@ Result<void> run_arithmetic(Call& call, Arithmetic arithmetic, std::string_view 
       call.reply.null();
       return {};
     }
-    CAIRN_TRY(std::string encoded, calculate(target.value, operand.value(), arithmetic));
-    const Value result = value_of(target.document.keep(std::move(encoded)));
+    CAIRN_TRY(std::string encoded, apply_json_arithmetic(target.value, operand.value(), arithmetic));
+    const Value result = decode_json_value(target.document.retain_bytes(std::move(encoded)));
     target.edits.push_back(Edit::replacement(target.place, result.encoded));
     print_number(result, texts);
     if (target.legacy) {
-      call.reply.bulk(text_of(target.document, result));
+      call.reply.bulk(to_json_text(target.document, result));
     } else if (resp3) {
       result.kind == Kind::kInteger ? call.reply.integer(static_cast<int64_t>(result.bits))
                                     : answer_double(call, result);
@@ -80,7 +80,7 @@ Result<void> run_arithmetic(Call& call, Arithmetic arithmetic, std::string_view 
                             .wanted = "number",
                             .event = event,
                             .always_array = !legacy};
-  CAIRN_TRY_VOID(run_path_command(call, command, std::ref(answer)));
+  CAIRN_TRY_VOID(run_command_on_path_matches(call, command, std::ref(answer)));
   if (legacy || resp3) return {};
   call.reply.rollback(start);
   call.reply.bulk("[" + texts + "]");
@@ -96,7 +96,7 @@ Result<void> run_numpowby(Call& call) { return run_arithmetic(call, Arithmetic::
 Result<void> run_toggle(Call& call) {
   CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
   const PathCommand command{.path = path, .fits = &is_boolean, .wanted = "bool", .event = "json.toggle"};
-  return run_path_command(call, command, [&](Target& target) -> Result<void> {
+  return run_command_on_path_matches(call, command, [&](Target& target) -> Result<void> {
     static constexpr char kFalse = static_cast<char>(Kind::kFalse), kTrue = static_cast<char>(Kind::kTrue);
     const bool truth = target.value.kind == Kind::kFalse;
     target.edits.push_back(Edit::replacement(target.place, {truth ? &kTrue : &kFalse, 1}));
@@ -107,15 +107,15 @@ Result<void> run_toggle(Call& call) {
 
 Result<void> run_strappend(Call& call) {
   if (call.argv.size() > 4) return refusal("ERR unknown argument " + quote_for_error(call.argv[4]));
-  CAIRN_TRY(const Parsed parsed, value_argument(call, call.argv.back()));
+  CAIRN_TRY(const Parsed parsed, parse_json_value_argument(call, call.argv.back()));
   const Value tail = parsed.value();
   if (!is_string(tail)) return refusal("ERR expected a JSON string but found " + quote_for_error(call.argv.back()));
   const PathCommand command{.path = call.argv.size() == 4 ? call.argv[2] : ".",
                             .fits = &is_string,
                             .wanted = "string",
                             .event = "json.strappend"};
-  return run_path_command(call, command, [&](Target& target) -> Result<void> {
-    target.edits.push_back(Edit::within(target.place, target.value.count, 0, tail.count, tail.content));
+  return run_command_on_path_matches(call, command, [&](Target& target) -> Result<void> {
+    target.edits.push_back(Edit::splice_in_container(target.place, target.value.count, 0, tail.count, tail.content));
     call.count(target.value.count + tail.count);
     return {};
   });
@@ -123,11 +123,11 @@ Result<void> run_strappend(Call& call) {
 
 Result<void> run_strlen(Call& call) {
   CAIRN_TRY(const std::string_view path, trailing_path_or_root(call, 2));
-  return run_path_command(call, {.path = path, .fits = &is_string, .wanted = "string"},
-                          [&](Target& target) -> Result<void> {
-                            call.count(target.value.count);
-                            return {};
-                          });
+  return run_command_on_path_matches(call, {.path = path, .fits = &is_string, .wanted = "string"},
+                                     [&](Target& target) -> Result<void> {
+                                       call.count(target.value.count);
+                                       return {};
+                                     });
 }
 
 }  // namespace cairn::server::json

@@ -18,8 +18,8 @@ struct Assignment {
 };
 
 Result<Assignment> parse_assignment(Call& call, size_t key_at) {
-  CAIRN_TRY(Path path, path_argument(call, call.argv[key_at + 1]));
-  CAIRN_TRY(Parsed value, value_argument(call, call.argv[key_at + 2]));
+  CAIRN_TRY(Path path, parse_json_path_argument(call, call.argv[key_at + 1]));
+  CAIRN_TRY(Parsed value, parse_json_value_argument(call, call.argv[key_at + 2]));
   return Assignment{std::move(path), std::move(value)};
 }
 
@@ -56,7 +56,7 @@ uint64_t put_new_members(Source& source, const Value& patch, const std::map<std:
 }
 
 // Appends the result of applying `patch` to `target`, as a value that is not split into pieces.
-void put_merged(Source& source, const Value& target, const Value& patch, std::string& out) {
+void put_merge_patch_result(Source& source, const Value& target, const Value& patch, std::string& out) {
   if (target.kind != Kind::kObject || patch.kind != Kind::kObject) return put_without_nulls(source, patch, out);
   std::map<std::string_view, Value> unmatched;
   for (Items items(source, patch); items.next() && source.spend(kStepsOfMemberLookup);)
@@ -67,7 +67,8 @@ void put_merged(Source& source, const Value& target, const Value& patch, std::st
     const auto change = unmatched.extract(items.name);
     if (!change.empty() && change.mapped().kind == Kind::kNull) continue;
     put_bytes(members, items.name);
-    change.empty() ? put_raw(members, items.value.encoded) : put_merged(source, items.value, change.mapped(), members);
+    change.empty() ? put_raw(members, items.value.encoded)
+                   : put_merge_patch_result(source, items.value, change.mapped(), members);
     ++count;
   }
   count += put_new_members(source, patch, unmatched, members);
@@ -108,10 +109,11 @@ class Merger {
       }
       put_container(whole, value.kind, false, count, content);
     } else {
-      value.kind == Kind::kString ? put_string(whole, document_.text(value, content)) : put_raw(whole, value.encoded);
+      value.kind == Kind::kString ? put_string(whole, document_.read_whole_string(value, content))
+                                  : put_raw(whole, value.encoded);
     }
     if (!document_.spend_on_bytes(whole.size()) || !document_.complete()) return;
-    is_match ? put_merged(document_, value_of(whole), patch, out) : put_raw(out, whole);
+    is_match ? put_merge_patch_result(document_, decode_json_value(whole), patch, out) : put_raw(out, whole);
   }
 
   void merge(const Value& target, const Place& place, const Value& patch) {
@@ -127,13 +129,13 @@ class Merger {
     for (Items items(document_, target); !unmatched.empty() && items.next();) {
       const auto member = unmatched.extract(items.name);
       if (member.empty() || !count_edit(place)) continue;
-      Edit removal = Edit::within(place, items.index, 1);
+      Edit removal = Edit::splice_in_container(place, items.index, 1);
       member.mapped().kind == Kind::kNull ? edits_.push_back(std::move(removal))
                                           : merge(items.value, removal.place, member.mapped());
     }
     const uint64_t count = put_new_members(document_, patch, unmatched, added);
     if (count > 0 && count_edit(place))
-      edits_.push_back(Edit::within(place, target.count, 0, count, keep(std::move(added))));
+      edits_.push_back(Edit::splice_in_container(place, target.count, 0, count, keep(std::move(added))));
   }
 
   bool count_edit(const Place& container) {
@@ -144,7 +146,7 @@ class Merger {
   std::string_view keep(std::string bytes) {
     kept_bytes_ += bytes.size();
     if (kept_bytes_ > kDocumentBytesMax) document_.fail(kTooLarge);
-    return document_.keep(std::move(bytes));
+    return document_.retain_bytes(std::move(bytes));
   }
 
   Document& document_;
@@ -156,37 +158,40 @@ class Merger {
 Result<bool> plan_new_member(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
   const std::span<const Step> steps = assignment.path.steps;
   if (!std::ranges::all_of(steps, &Step::finds_one_at_most)) return refusal("ERR wrong static path");
-  CAIRN_TRY(const Matches parents, document.find(steps.first(steps.size() - 1)));
+  CAIRN_TRY(const Matches parents, document.find_path_matches(steps.first(steps.size() - 1)));
   if (parents.empty()) return false;
   if (steps.back().kind == Step::Kind::kIndexes) return refusal("ERR array index out of range");
   if (parents[0].value.kind != Kind::kObject) return false;
   std::string member;
   put_bytes(member, steps.back().names[0]);
   member += assignment.value.bytes;
-  edits.push_back(Edit::within(parents[0].place, parents[0].value.count, 0, 1, document.keep(std::move(member))));
+  edits.push_back(Edit::splice_in_container(parents[0].place, parents[0].value.count, 0, 1,
+                                            document.retain_bytes(std::move(member))));
   CAIRN_TRY_VOID(check_depth(edits.back().place, assignment.value.depth));
   return true;
 }
 
-bool sets_root(const Document& document, const Assignment& assignment) {
+bool is_root_replacement(const Document& document, const Assignment& assignment) {
   return assignment.path.steps.empty() && !(assignment.merges && document.exists());
 }
 
 // Finds the edits of an assignment, or the error that it would meet. False: the command answers nil.
 Result<bool> plan_assignment_edits(Document& document, const Assignment& assignment, std::vector<Edit>& edits) {
   CAIRN_TRY_VOID(document.status());
-  if (sets_root(document, assignment)) return document.exists() ? !assignment.only_new : !assignment.only_existing;
+  if (is_root_replacement(document, assignment))
+    return document.exists() ? !assignment.only_new : !assignment.only_existing;
   if (!document.exists() && assignment.only_existing) return false;
   if (!document.exists()) return refusal("ERR new objects must be created at the root");
-  CAIRN_TRY(Matches matches, document.find(assignment.path.steps));
+  CAIRN_TRY(Matches matches, document.find_path_matches(assignment.path.steps));
   if (matches.empty()) return assignment.only_existing ? false : plan_new_member(document, assignment, edits);
   if (assignment.only_new) return false;
-  assignment.merges ? keep_distinct(matches) : keep_outermost(matches);
+  assignment.merges ? sort_and_deduplicate_matches(matches) : remove_nested_matches(matches);
   for (const Match& match : matches) CAIRN_TRY_VOID(check_depth(match.place, assignment.value.depth));
   document.raise_step_limit_for(assignment.value.bytes.size());
   Merger merger(document, edits);
   for (auto outer = matches.begin(); outer != matches.end();) {
-    const auto next = std::find_if_not(outer, matches.end(), [&](const Match& one) { return outer->contains(one); });
+    const auto next =
+        std::find_if_not(outer, matches.end(), [&](const Match& one) { return outer->is_same_or_ancestor_of(one); });
     assignment.merges ? merger.merge_each({outer, next}, assignment.value.value())
                       : edits.push_back(Edit::replacement(outer->place, assignment.value.bytes));
     outer = next;
@@ -195,18 +200,19 @@ Result<bool> plan_assignment_edits(Document& document, const Assignment& assignm
   return true;
 }
 
-Result<bool> assign(Call& call, std::string_view key, const Assignment& assignment, std::string_view event) {
+Result<bool> apply_json_assignment(Call& call, std::string_view key, const Assignment& assignment,
+                                   std::string_view event) {
   Document document(call, key);
   std::vector<Edit> edits;
   CAIRN_TRY(const bool applies, plan_assignment_edits(document, assignment, edits));
   if (!applies) return false;
-  CAIRN_TRY_VOID(sets_root(document, assignment) ? document.replace(assignment.value, event)
-                                                 : document.edit(std::move(edits), event));
+  CAIRN_TRY_VOID(is_root_replacement(document, assignment) ? document.replace_root(assignment.value, event)
+                                                           : document.apply_and_store_edits(std::move(edits), event));
   return true;
 }
 
-Result<void> answer_assignment(Call& call, const Assignment& assignment, std::string_view event) {
-  CAIRN_TRY(const bool applied, assign(call, call.argv[1], assignment, event));
+Result<void> apply_assignment_and_reply(Call& call, const Assignment& assignment, std::string_view event) {
+  CAIRN_TRY(const bool applied, apply_json_assignment(call, call.argv[1], assignment, event));
   applied ? call.reply.ok() : call.reply.null();
   return {};
 }
@@ -226,7 +232,7 @@ Result<void> check_assignments(Call& call, std::span<const Assignment> assignmen
   return call.ok() ? Result<void>() : Error{};
 }
 
-bool can_be_cleared(const Value& value) {
+bool is_nonempty_container_or_nonzero(const Value& value) {
   return value.is_container() ? value.count > 0 : value.is_number() && value.number() != 0;
 }
 
@@ -246,14 +252,14 @@ Result<void> run_set(Call& call) {
   CAIRN_TRY(Assignment assignment, parse_assignment(call, 1));
   assignment.only_new = only_new;
   assignment.only_existing = only_existing;
-  return answer_assignment(call, assignment, "json.set");
+  return apply_assignment_and_reply(call, assignment, "json.set");
 }
 
 Result<void> run_merge(Call& call) {
   if (call.argv.size() > 4) return refusal("ERR unknown option " + quote_for_error(call.argv[4]));
   CAIRN_TRY(Assignment assignment, parse_assignment(call, 1));
   assignment.merges = true;
-  return answer_assignment(call, assignment, "json.merge");
+  return apply_assignment_and_reply(call, assignment, "json.merge");
 }
 
 Result<void> run_mset(Call& call) {
@@ -265,7 +271,7 @@ Result<void> run_mset(Call& call) {
   CAIRN_TRY_VOID(check_assignments(call, assignments));
   bool all = true;
   for (size_t i = 0; i < assignments.size(); ++i) {
-    const Result<bool> applied = assign(call, call.argv[1 + 3 * i], assignments[i], "json.mset");
+    const Result<bool> applied = apply_json_assignment(call, call.argv[1 + 3 * i], assignments[i], "json.mset");
     // Only a refusal takes back the earlier writes.
     if (!applied && i > 0) call.refuse(call.ctx.rows.keep(applied.error().message));
     if (!applied) return applied.error();
@@ -277,46 +283,46 @@ Result<void> run_mset(Call& call) {
 
 Result<void> run_del(Call& call) {
   CAIRN_TRY(const std::string_view text, trailing_path_or_root(call, 2));
-  CAIRN_TRY(const Path path, path_argument(call, text));
+  CAIRN_TRY(const Path path, parse_json_path_argument(call, text));
   Document document(call, call.argv[1]);
   CAIRN_TRY_VOID(document.status());
   if (!document.exists() || path.steps.empty()) {
     call.count(document.exists() ? 1 : 0);
-    if (document.exists()) document.erase("json.del");
+    if (document.exists()) document.delete_key_and_notify("json.del");
     return {};
   }
-  CAIRN_TRY(Matches matches, document.find(path.steps));
-  keep_outermost(matches);
+  CAIRN_TRY(Matches matches, document.find_path_matches(path.steps));
+  remove_nested_matches(matches);
   call.count(matches.size());
   // As in Redis 8, deleting the last item of the root deletes the key.
   const auto is_item_of_root = [](const Match& match) { return match.place.size() == 2; };
   if (!matches.empty() && matches.size() == document.root().count && std::ranges::all_of(matches, is_item_of_root)) {
-    document.erase("json.del");
+    document.delete_key_and_notify("json.del");
     return {};
   }
   std::vector<Edit> edits;
   for (Match& match : matches) edits.push_back({std::move(match.place), 1});
-  return document.edit(std::move(edits), "json.del");
+  return document.apply_and_store_edits(std::move(edits), "json.del");
 }
 
 Result<void> run_clear(Call& call) {
   CAIRN_TRY(const std::string_view text, trailing_path_or_root(call, 2));
-  CAIRN_TRY(const Path path, path_argument(call, text));
+  CAIRN_TRY(const Path path, parse_json_path_argument(call, text));
   Document document(call, call.argv[1]);
   CAIRN_TRY_VOID(document.status());
   if (!document.exists()) return refusal(std::string(kNoSuchDocument));
-  CAIRN_TRY(Matches matches, document.find(path.steps));
-  std::erase_if(matches, [](const Match& match) { return !can_be_cleared(match.value); });
-  keep_outermost(matches);
+  CAIRN_TRY(Matches matches, document.find_path_matches(path.steps));
+  std::erase_if(matches, [](const Match& match) { return !is_nonempty_container_or_nonzero(match.value); });
+  remove_nested_matches(matches);
   std::string zero;
   put_json_integer(zero, 0);
   std::vector<Edit> edits;
   for (const Match& match : matches) {
     edits.push_back(match.value.is_number() ? Edit::replacement(match.place, zero)
-                                            : Edit::within(match.place, 0, match.value.count));
+                                            : Edit::splice_in_container(match.place, 0, match.value.count));
   }
   call.count(edits.size());
-  return document.edit(std::move(edits), "json.clear");
+  return document.apply_and_store_edits(std::move(edits), "json.clear");
 }
 
 }  // namespace cairn::server::json

@@ -15,7 +15,7 @@ namespace {
 constexpr uint64_t kStepsOfInstruction = 8;
 
 // RE2 expands each class of Unicode, and folds the case of each range letter by letter if a flag asks for that.
-uint64_t steps_to_compile(std::string_view pattern) {
+uint64_t estimate_regex_compile_steps(std::string_view pattern) {
   constexpr uint64_t kStepsOfPattern = 400, kStepsOfUnicodeClass = 20'000, kStepsOfFoldedRange = 4'000;
   const bool has_flags = pattern.contains("(?");
   uint64_t steps = kStepsOfPattern + kStepsOfInstruction * pattern.size();
@@ -30,7 +30,7 @@ using Patterns = std::map<std::string, std::shared_ptr<const RE2>, std::less<>>;
 constexpr size_t kPatternsKept = 16;
 
 // An index follows the same path for every document, so each thread keeps its last patterns. That changes no result.
-std::shared_ptr<const RE2> compiled_pattern(std::string_view pattern) {
+std::shared_ptr<const RE2> compile_regex_cached(std::string_view pattern) {
   thread_local Patterns kept;
   if (const auto known = kept.find(pattern); known != kept.end()) return known->second;
   RE2::Options options;
@@ -119,7 +119,7 @@ class Matcher {
   // Counts the values of an operand up to `most`, and gives the last of them.
   size_t find(const Expression& operand, const Value& item, size_t most, Value& found) {
     if (operand.kind == Operator::kLiteral) {
-      found = value_of(operand.literal);
+      found = decode_json_value(operand.literal);
       return 1;
     }
     size_t count = 0;
@@ -136,7 +136,7 @@ class Matcher {
     const auto operand_holds = [&](const Expression& operand) { return holds(operand, item); };
     Value found;
     switch (condition.kind) {
-      case Operator::kLiteral: return value_of(condition.literal).kind > Kind::kFalse;
+      case Operator::kLiteral: return decode_json_value(condition.literal).kind > Kind::kFalse;
       case Operator::kFromItem:
       case Operator::kFromRoot: return find(condition, item, 1, found) == 1;
       case Operator::kNot: return !holds(condition.operands[0], item);
@@ -148,7 +148,7 @@ class Matcher {
 
   template <class Test>
   bool has_value_that(const Expression& operand, const Value& item, const Test& test) {
-    if (operand.kind == Operator::kLiteral) return test(value_of(operand.literal));
+    if (operand.kind == Operator::kLiteral) return test(decode_json_value(operand.literal));
     bool found = false;
     const auto take = [&](const Value& value, const Place& /*place*/) {
       found = test(value);
@@ -177,17 +177,18 @@ class Matcher {
   bool apply_comparison(Operator relation, const Value& left, const Value& right) {
     switch (relation) {
       case Operator::kEqual: return are_equal(source_, left, right);
-      case Operator::kLess: return order_of(source_, left, right) < 0;
-      case Operator::kAtMost: return order_of(source_, left, right) <= 0;
-      case Operator::kGreater: return order_of(source_, left, right) > 0;
-      case Operator::kAtLeast: return order_of(source_, left, right) >= 0;
+      case Operator::kLess: return compare_json_scalars(source_, left, right) < 0;
+      case Operator::kAtMost: return compare_json_scalars(source_, left, right) <= 0;
+      case Operator::kGreater: return compare_json_scalars(source_, left, right) > 0;
+      case Operator::kAtLeast: return compare_json_scalars(source_, left, right) >= 0;
       default: return left.kind == Kind::kString && right.kind == Kind::kString && has_pattern(left, right);
     }
   }
 
   bool has_pattern(const Value& string, const Value& pattern) {
     std::string joined_string, joined_pattern;
-    const std::string_view text = source_.text(string, joined_string), source = source_.text(pattern, joined_pattern);
+    const std::string_view text = source_.read_whole_string(string, joined_string),
+                           source = source_.read_whole_string(pattern, joined_pattern);
     const RE2* compiled = source_.complete() ? compile(source) : nullptr;
     if (compiled == nullptr) return false;
     // At worst, RE2 runs every instruction for every byte.
@@ -200,8 +201,8 @@ class Matcher {
     constexpr size_t kPatternBytesMax = 1024;
     if (const auto known = patterns_.find(pattern); known != patterns_.end()) return known->second.get();
     if (pattern.size() > kPatternBytesMax) source_.fail("ERR a pattern may have 1024 bytes");
-    if (source_.stopped() || !source_.spend(steps_to_compile(pattern))) return nullptr;
-    std::shared_ptr<const RE2> compiled = compiled_pattern(pattern);
+    if (source_.stopped() || !source_.spend(estimate_regex_compile_steps(pattern))) return nullptr;
+    std::shared_ptr<const RE2> compiled = compile_regex_cached(pattern);
     if (!compiled->ok())
       source_.fail("ERR the pattern " + quote_for_error(pattern) +
                    " is invalid: " + quote_for_error(compiled->error()));

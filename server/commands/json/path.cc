@@ -11,7 +11,7 @@
 namespace cairn::server::json {
 namespace {
 
-Expression expression_of(Expression::Kind kind) { return {.kind = kind, .steps = {}}; }
+Expression make_empty_expression(Expression::Kind kind) { return {.kind = kind, .steps = {}}; }
 
 bool has_one_value_at_most(const Expression& operand) {
   return std::ranges::all_of(operand.steps, &Step::finds_one_at_most);
@@ -148,13 +148,13 @@ class PathParser {
         text += byte;
       }
     }
-    const Result<Parsed> parsed = parse_text(text += '"');
+    const Result<Parsed> parsed = parse_json_text(text += '"');
     if (!expect(parsed.has_value(), "a valid string") || !expect(take({&quote, 1}), "a closing quote")) return {};
     return std::string(parsed->value().content);
   }
 
   Expression chain(Operator kind, std::string_view symbol, Expression (PathParser::*next)()) {
-    Expression all = expression_of(kind);
+    Expression all = make_empty_expression(kind);
     do all.operands.push_back((this->*next)());
     while (take_token(symbol));
     return all.operands.size() == 1 ? std::move(all.operands[0]) : std::move(all);
@@ -165,7 +165,7 @@ class PathParser {
   Expression condition() {
     const bool negated = take_token("!");
     if (!negated && !take("(")) return comparison();
-    Expression inner = expression_of(Operator::kNot);
+    Expression inner = make_empty_expression(Operator::kNot);
     if (expect(++parentheses_ <= kParenthesesMax, "at most 32 parentheses within each other"))
       inner.operands.push_back(negated ? condition() : any_of());
     --parentheses_;
@@ -180,7 +180,7 @@ class PathParser {
     Expression left = operand();
     for (const auto& [symbol, kind] : kOperators) {
       if (!take_token(symbol)) continue;
-      Expression compared = expression_of(kind);
+      Expression compared = make_empty_expression(kind);
       compared.operands.push_back(std::move(left));
       compared.operands.push_back(operand());
       compared.of_any_pair =
@@ -201,7 +201,7 @@ class PathParser {
     } else {
       // These are the bytes of numbers, true, false and null.
       const std::string_view word = rest_.substr(0, rest_.find_first_not_of("0123456789+-.Etruefalsn"));
-      Result<Parsed> parsed = parse_text(word);
+      Result<Parsed> parsed = parse_json_text(word);
       if (expect(parsed.has_value(), "a path, a string, a number, true, false or null"))
         found.literal = std::move(parsed->bytes);
       take_bytes(word.size());

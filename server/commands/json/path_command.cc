@@ -11,10 +11,10 @@ namespace cairn::server::json {
 namespace {
 constexpr size_t kTextBytesOfWorkUnit = 16, kPathBytesOfWorkUnit = 2;
 
-Result<void> answer_legacy_read(Call& call, const PathCommand& command, Document& document, const Matches& matches,
-                                const std::function<Result<void>(Target&)>& answer) {
+Result<void> answer_for_first_match(Call& call, const PathCommand& command, Document& document, const Matches& matches,
+                                    const std::function<Result<void>(Target&)>& answer) {
   if (matches.empty()) {
-    if (command.missing_path == PathCommand::Missing::kError) return no_such_path(command.path);
+    if (command.missing_path == PathCommand::Missing::kError) return no_such_path_error(command.path);
     call.reply.null();
     return {};
   }
@@ -30,18 +30,18 @@ Result<void> answer_legacy_read(Call& call, const PathCommand& command, Document
 }
 }  // namespace
 
-Error no_such_path(std::string_view path, std::string_view alternative) {
+Error no_such_path_error(std::string_view path, std::string_view alternative) {
   return refusal(fmt::format("ERR Path {} does not exist{}", quote_for_error(path), alternative));
 }
 
-Result<Path> path_argument(Call& call, std::string_view text) {
+Result<Path> parse_json_path_argument(Call& call, std::string_view text) {
   if (text.size() <= kPathBytesMax && !call.spend(text.size() / kPathBytesOfWorkUnit)) return Error{};
   return Path::parse(text);
 }
 
-Result<Parsed> value_argument(Call& call, std::string_view text) {
+Result<Parsed> parse_json_value_argument(Call& call, std::string_view text) {
   if (!call.spend(text.size() / kTextBytesOfWorkUnit)) return Error{};
-  return parse_text(text);
+  return parse_json_text(text);
 }
 
 Result<int64_t> integer_argument(std::string_view text) {
@@ -60,9 +60,9 @@ Result<void> check_depth(const Place& place, size_t depth) {
   return {};
 }
 
-Result<void> run_path_command(Call& call, const PathCommand& command,
-                              const std::function<Result<void>(Target&)>& answer) {
-  CAIRN_TRY(const Path path, path_argument(call, command.path));
+Result<void> run_command_on_path_matches(Call& call, const PathCommand& command,
+                                         const std::function<Result<void>(Target&)>& answer) {
+  CAIRN_TRY(const Path path, parse_json_path_argument(call, command.path));
   Document document(call, call.argv[1]);
   CAIRN_TRY_VOID(document.status());
   const bool writes = !command.event.empty(), legacy = path.legacy && !command.always_array;
@@ -72,8 +72,8 @@ Result<void> run_path_command(Call& call, const PathCommand& command,
     call.reply.null();
     return {};
   }
-  CAIRN_TRY(const Matches matches, document.find(path.steps, legacy && !writes ? 1 : SIZE_MAX));
-  if (legacy && !writes) return answer_legacy_read(call, command, document, matches, answer);
+  CAIRN_TRY(const Matches matches, document.find_path_matches(path.steps, legacy && !writes ? 1 : SIZE_MAX));
+  if (legacy && !writes) return answer_for_first_match(call, command, document, matches, answer);
   if (!legacy) call.reply.array(matches.size());
   const size_t start = call.reply.size();
   std::vector<Edit> edits;
@@ -89,9 +89,9 @@ Result<void> run_path_command(Call& call, const PathCommand& command,
   }
   if (legacy && call.reply.size() == start) {
     const bool vowel = command.wanted.starts_with('a');
-    return no_such_path(command.path, fmt::format(" or not {} {}", vowel ? "an" : "a", command.wanted));
+    return no_such_path_error(command.path, fmt::format(" or not {} {}", vowel ? "an" : "a", command.wanted));
   }
-  return document.edit(std::move(edits), command.event);
+  return document.apply_and_store_edits(std::move(edits), command.event);
 }
 
 void answer_double(Call& call, const Value& number) {

@@ -8,12 +8,12 @@
 namespace cairn::server::json {
 
 inline Error refusal(std::string text) { return {ErrorCode::kInvalidArgument, std::move(text)}; }
-Error no_such_path(std::string_view path, std::string_view alternative = {});
+Error no_such_path_error(std::string_view path, std::string_view alternative = {});
 inline constexpr std::string_view kNoSuchDocument = "ERR could not perform this operation on a key that doesn't exist";
 
 // These charge the WorkBudget first, so a long argument is parsed in the background.
-Result<Path> path_argument(Call& call, std::string_view text);
-Result<Parsed> value_argument(Call& call, std::string_view text);
+Result<Path> parse_json_path_argument(Call& call, std::string_view text);
+Result<Parsed> parse_json_value_argument(Call& call, std::string_view text);
 Result<int64_t> integer_argument(std::string_view text);
 // Returns the argument `at`, which must be the last one, or the legacy path of the root if the command ends before.
 Result<std::string_view> trailing_path_or_root(const Call& call, size_t at);
@@ -43,8 +43,8 @@ struct Target {
   bool legacy;
 };
 // `answer` writes one reply, and adds the edits for its value. The document changes only if all answers succeed.
-Result<void> run_path_command(Call& call, const PathCommand& command,
-                              const std::function<Result<void>(Target&)>& answer);
+Result<void> run_command_on_path_matches(Call& call, const PathCommand& command,
+                                         const std::function<Result<void>(Target&)>& answer);
 
 void answer_double(Call& call, const Value& number);  // It is a bulk string in RESP2.
 

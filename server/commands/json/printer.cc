@@ -63,13 +63,13 @@ void print_number(const Value& number, std::string& out) {
   put_raw(out, {digits.data(), end.ptr});
 }
 
-bool Printer::has_room(size_t bytes) {
+bool Printer::charge_output_bytes(size_t bytes) {
   if (out_.size() + bytes > kReplyBytesMax) source_.fail(kReplyTooLong);
   return source_.spend_on_bytes(bytes);
 }
 
-[[gnu::noinline]] void Printer::escape(std::string_view text) {
-  if (!has_room(text.size())) return;
+[[gnu::noinline]] void Printer::print_escaped(std::string_view text) {
+  if (!charge_output_bytes(text.size())) return;
   const char* plain = text.data();
   for (const char& c : text) {
     const auto byte = static_cast<uint8_t>(c);
@@ -86,42 +86,42 @@ bool Printer::has_room(size_t bytes) {
 
 [[gnu::flatten]] void Printer::print_string(const Value& string) {
   if (!string.split && !needs_escape(string.content)) {
-    if (has_room(string.count)) put_quoted(out_, string.content);
+    if (charge_output_bytes(string.count)) put_quoted(out_, string.content);
     return;
   }
   put_u8(out_, '"');
-  if (!string.split) escape(string.content);
+  if (!string.split) print_escaped(string.content);
   for (Decoder list(string.split ? string.content : ""); !list.at_end() && !source_.stopped();)
-    escape(source_.piece(read_run(list).piece).value_or(""));
+    print_escaped(source_.charge_and_read_piece(read_run(list).piece).value_or(""));
   put_u8(out_, '"');
 }
 
 void Printer::break_line() {
   if (layout_.newline.empty() && layout_.indent.empty()) return;
-  if (!has_room(layout_.newline.size() + depth_ * layout_.indent.size())) return;
+  if (!charge_output_bytes(layout_.newline.size() + depth_ * layout_.indent.size())) return;
   out_ += layout_.newline;
   for (size_t level = 0; level < depth_; ++level) out_ += layout_.indent;
 }
 
-void Printer::begin(Kind container) {
+void Printer::begin_container(Kind container) {
   put_u8(out_, container == Kind::kArray ? '[' : '{');
   ++depth_;
   has_items_ = false;
 }
 
-void Printer::item() {
+void Printer::begin_item() {
   if (std::exchange(has_items_, true)) put_u8(out_, ',');
   break_line();
 }
 
-[[gnu::flatten]] void Printer::member(std::string_view name) {
-  item();
+[[gnu::flatten]] void Printer::begin_member(std::string_view name) {
+  begin_item();
   print_string({.kind = Kind::kString, .count = name.size(), .content = name, .encoded = {}});
   put_u8(out_, ':');
-  if (!layout_.space.empty() && has_room(layout_.space.size())) out_ += layout_.space;
+  if (!layout_.space.empty() && charge_output_bytes(layout_.space.size())) out_ += layout_.space;
 }
 
-void Printer::end(Kind container) {
+void Printer::end_container(Kind container) {
   --depth_;
   if (std::exchange(has_items_, true)) break_line();
   put_u8(out_, container == Kind::kArray ? ']' : '}');
@@ -140,15 +140,15 @@ void Printer::print(const Value& value) {
     case Kind::kArray:
     case Kind::kObject: break;
   }
-  begin(value.kind);
+  begin_container(value.kind);
   for (Items items(source_, value); items.next();) {
-    value.kind == Kind::kObject ? member(items.name) : item();
+    value.kind == Kind::kObject ? begin_member(items.name) : begin_item();
     print(items.value);
   }
-  end(value.kind);
+  end_container(value.kind);
 }
 
-std::string text_of(Source& source, const Value& value) {
+std::string to_json_text(Source& source, const Value& value) {
   std::string text;
   Printer(source, text).print(value);
   return text;

@@ -23,17 +23,18 @@ class Printer {
 
   void print(const Value& value);
 
-  // These put values into an array or object that no document has. item() or member() goes before each value.
-  void begin(Kind container);
-  void item();
-  void member(std::string_view name);
-  void end(Kind container);
+  // These put values into an array or object that no document has. begin_item() or begin_member() goes before each
+  // value.
+  void begin_container(Kind container);
+  void begin_item();
+  void begin_member(std::string_view name);
+  void end_container(Kind container);
 
  private:
   void print_string(const Value& string);
-  void escape(std::string_view text);
+  void print_escaped(std::string_view text);
   void break_line();
-  bool has_room(size_t bytes);
+  bool charge_output_bytes(size_t bytes);
 
   Source& source_;
   std::string& out_;
@@ -42,6 +43,6 @@ class Printer {
   bool has_items_ = false;  // The innermost open container has an item.
 };
 
-std::string text_of(Source& source, const Value& value);
+std::string to_json_text(Source& source, const Value& value);
 
 }  // namespace cairn::server::json

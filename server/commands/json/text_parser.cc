@@ -25,14 +25,14 @@ class TextHandler {
   static bool on_comment_part(Text /*text*/, Code& /*code*/) { return true; }
   static bool on_comment(Text /*text*/, Code& /*code*/) { return true; }
 
-  bool on_object_begin(Code& code) { return builder.begin(Kind::kObject) || refuse(kTooDeep, code); }
-  bool on_array_begin(Code& code) { return builder.begin(Kind::kArray) || refuse(kTooDeep, code); }
+  bool on_object_begin(Code& code) { return builder.begin_container(Kind::kObject) || refuse(kTooDeep, code); }
+  bool on_array_begin(Code& code) { return builder.begin_container(Kind::kArray) || refuse(kTooDeep, code); }
   bool on_object_end(size_t /*count*/, Code& code) { return end(code); }
   bool on_array_end(size_t /*count*/, Code& code) { return end(code); }
   bool on_key_part(Text text, size_t /*all*/, Code& /*code*/) { return add_part(text); }
   bool on_string_part(Text text, size_t /*all*/, Code& /*code*/) { return add_part(text); }
   bool on_key(Text text, size_t all, Code& /*code*/) {
-    builder.name(joined(text, all));
+    builder.add_member_name(joined(text, all));
     parts_.clear();
     return true;
   }
@@ -77,7 +77,7 @@ class TextHandler {
   }
   bool end(Code& code) {
     if (builder.size() > kDocumentBytesMax) return refuse(kTooLarge, code);
-    builder.end();
+    builder.end_container();
     return true;
   }
   bool add_part(Text text) {
@@ -95,7 +95,7 @@ class TextHandler {
 
 }  // namespace
 
-Result<Parsed> parse_text(std::string_view text) {
+Result<Parsed> parse_json_text(std::string_view text) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   const size_t skipped = text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0;
   boost::json::parse_options options;
@@ -115,7 +115,7 @@ Result<Parsed> parse_text(std::string_view text) {
 bool is_utf8(std::string_view text) {
   std::string quoted = "\"";
   for (const char byte : text) quoted += (byte & 0x80) == 0 ? ' ' : byte;
-  return parse_text(quoted += '"').has_value();
+  return parse_json_text(quoted += '"').has_value();
 }
 
 }  // namespace cairn::server::json

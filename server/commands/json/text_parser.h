@@ -9,7 +9,7 @@
 namespace cairn::server::json {
 
 // Here and in all of this folder, the message of an error is the text of its reply.
-Result<Parsed> parse_text(std::string_view text);
+Result<Parsed> parse_json_text(std::string_view text);
 bool is_utf8(std::string_view text);
 
 }  // namespace cairn::server::json

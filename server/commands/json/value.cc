@@ -42,7 +42,7 @@ void read_value(Decoder& in, Value& value) {
   value.encoded = {start.data(), start.size() - in.remaining()};
 }
 
-Value value_of(std::string_view encoded) {
+Value decode_json_value(std::string_view encoded) {
   Decoder in(encoded);
   Value value;
   read_value(in, value);
@@ -86,7 +86,7 @@ void Source::raise_step_limit_for(size_t bytes) {
   steps_max_ = std::min(steps_max_ + kStepsOfStoredByte * bytes, kStepsMax);
 }
 
-uint64_t Source::work_done() const { return (paid_steps_ + unpaid_steps_) / kStepsOfWorkUnit; }
+uint64_t Source::work_units_spent() const { return (paid_steps_ + unpaid_steps_) / kStepsOfWorkUnit; }
 
 [[gnu::noinline]] void Source::charge_pending_steps() {
   paid_steps_ += unpaid_steps_;
@@ -97,7 +97,7 @@ uint64_t Source::work_done() const { return (paid_steps_ + unpaid_steps_) / kSte
 
 Source::PieceState Source::read_piece(uint64_t /*id*/, std::string_view& /*bytes*/) { return PieceState::kAbsent; }
 
-std::optional<std::string_view> Source::piece(uint64_t id) {
+std::optional<std::string_view> Source::charge_and_read_piece(uint64_t id) {
   if (!spend(WorkBudget::kRow * kStepsOfWorkUnit)) return std::nullopt;
   std::string_view bytes;
   const PieceState state = read_piece(id, bytes);
@@ -107,12 +107,12 @@ std::optional<std::string_view> Source::piece(uint64_t id) {
   return std::nullopt;
 }
 
-std::string_view Source::text(const Value& string, std::string& joined) {
+std::string_view Source::read_whole_string(const Value& string, std::string& joined) {
   if (!spend_on_bytes(string.count)) return {};
   if (!string.split) return string.content;
   joined.clear();
   for (Decoder list(string.content); !list.at_end() && !stopped_;) {
-    joined += piece(read_run(list).piece).value_or("");
+    joined += charge_and_read_piece(read_run(list).piece).value_or("");
     if (joined.size() > string.count) fail_as_corrupt();
   }
   return joined;
@@ -132,7 +132,7 @@ Items::Items(Source& source, const Value& container, uint64_t first)
     next_index_ = run_end_;
     run_end_ += run.count;
     if (run_end_ <= first_) continue;
-    if (const std::optional<std::string_view> bytes = source_.piece(run.piece)) {
+    if (const std::optional<std::string_view> bytes = source_.charge_and_read_piece(run.piece)) {
       items_ = Decoder(*bytes);
       return true;
     }

@@ -41,8 +41,8 @@ struct Value {
   std::string_view type_name() const;  // Returns the name that JSON.TYPE answers.
 };
 
-void read_value(Decoder& in, Value& value);  // Malformed bytes fail `in`.
-Value value_of(std::string_view encoded);    // Requires: the bytes are one well-formed value.
+void read_value(Decoder& in, Value& value);         // Malformed bytes fail `in`.
+Value decode_json_value(std::string_view encoded);  // Requires: the bytes are one well-formed value.
 
 // put_json_integer() requires a number that fits 64 bits, and put_double() a finite one.
 void put_json_integer(std::string& out, Whole number);
@@ -84,11 +84,12 @@ class Source {
   bool spend_on_bytes(size_t bytes) { return spend(1 + bytes / kBytesOfStep); }
   // The limit on the steps of a command grows with the bytes of its document and of its arguments.
   void raise_step_limit_for(size_t bytes);
-  uint64_t work_done() const;  // Returns the steps so far, in units of the WorkBudget.
+  uint64_t work_units_spent() const;  // Returns the steps so far, in units of the WorkBudget.
 
-  std::optional<std::string_view> piece(uint64_t id);  // None: the piece is not in memory, or the walk has failed.
+  // None: the piece is not in memory, or the walk has failed.
+  std::optional<std::string_view> charge_and_read_piece(uint64_t id);
   // Returns all bytes of a string. `joined` holds them if the string is split.
-  std::string_view text(const Value& string, std::string& joined);
+  std::string_view read_whole_string(const Value& string, std::string& joined);
 
  protected:
   enum class PieceState : uint8_t { kFound, kAbsent, kNotInMemory };

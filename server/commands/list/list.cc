@@ -15,7 +15,7 @@ uint64_t magnitude(int64_t number) {
 std::string_view push_event_name(End end) { return end == End::kLow ? "lpush" : "rpush"; }
 std::string_view pop_event_name(End end) { return end == End::kLow ? "lpop" : "rpop"; }
 
-void save_list(List& list, std::string_view event) {
+void save_list_and_notify(List& list, std::string_view event) {
   list.save();
   list.rows().announce(event);
 }
@@ -26,35 +26,35 @@ void push_elements(Call& call, End end, bool create) {
   if (!create && list.size() == 0) return call.count(0);
   for (const std::string_view element : call.argv.subspan(2)) list.push(end, element);
   call.count(list.size());
-  save_list(list, push_event_name(end));
+  save_list_and_notify(list, push_event_name(end));
 }
 
-void write_elements(Call& call, List& list, Slice slice, End from = End::kLow) {
-  list.read(slice, from, [&](std::string_view, std::string_view element) { return call.reply_bulk(element); });
+void reply_with_list_slice(Call& call, List& list, Slice slice, End from = End::kLow) {
+  list.visit_slice(slice, from, [&](std::string_view, std::string_view element) { return call.reply_bulk(element); });
 }
 
-Slice slice_at(End end, const List& list, uint64_t count) {
+Slice slice_at_list_end(End end, const List& list, uint64_t count) {
   return {end == End::kLow ? 0 : list.size() - count, count};
 }
 
-void pop_elements(Call& call, List& list, End end, int64_t wanted, bool as_array) {
+void pop_and_reply_elements(Call& call, List& list, End end, int64_t wanted, bool as_array) {
   const uint64_t count = std::min(static_cast<uint64_t>(wanted), list.size());
   if (as_array) call.reply.array(count);
   if (count == 0) return;
-  write_elements(call, list, slice_at(end, list, count), end);
+  reply_with_list_slice(call, list, slice_at_list_end(end, list, count), end);
   list.remove_from_end(end, count);
-  save_list(list, pop_event_name(end));
+  save_list_and_notify(list, pop_event_name(end));
 }
 
-void pop_list(Call& call, End end, const std::string& name) {
-  if (call.argv.size() > 3) return call.reply.error("ERR wrong number of arguments for '" + name + "' command");
+void run_lpop_or_rpop(Call& call, End end, const std::string& command_name) {
+  if (call.argv.size() > 3) return call.reply.error("ERR wrong number of arguments for '" + command_name + "' command");
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.integer_at_least(2, 0, count, kMustBePositive)) return;
+  if (counted && !call.parse_integer_at_least(2, 0, count, kMustBePositive)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   if (list.size() == 0) return counted ? call.reply.null_array() : call.reply.null();
-  pop_elements(call, list, end, count, counted);
+  pop_and_reply_elements(call, list, end, count, counted);
 }
 
 void move_element(Call& call, End from_end, End to_end) {
@@ -65,7 +65,7 @@ void move_element(Call& call, End from_end, End to_end) {
   if (from.size() == 0) return call.reply.null();
   if (!to.usable()) return;
   std::string moved;
-  from.read(slice_at(from_end, from, 1), from_end, [&](std::string_view, std::string_view element) {
+  from.visit_slice(slice_at_list_end(from_end, from, 1), from_end, [&](std::string_view, std::string_view element) {
     moved = element;
     return call.reply_bulk(element);
   });
@@ -77,10 +77,10 @@ void move_element(Call& call, End from_end, End to_end) {
   from.rows().announce(pop_event_name(from_end));
 }
 
-void parse_and_move(Call& call, bool blocking) {
-  const auto from = parse_end(call, 3, "LEFT", "RIGHT");
+void run_lmove_or_blmove(Call& call, bool blocking) {
+  const auto from = parse_low_or_high_end_keyword(call, 3, "LEFT", "RIGHT");
   if (!from) return;
-  const auto to = parse_end(call, 4, "LEFT", "RIGHT");
+  const auto to = parse_low_or_high_end_keyword(call, 4, "LEFT", "RIGHT");
   if (to && (!blocking || call.check_timeout_argument(5))) move_element(call, *from, *to);
 }
 
@@ -88,15 +88,15 @@ void pop_from_first_nonempty_list(Call& call, const MultiPop& pop, bool as_array
   pop_from_first<List>(call, pop.keys, [&](std::string_view key, List& list) {
     call.reply.array(2);
     call.reply.bulk(key);
-    pop_elements(call, list, pop.end, pop.count, as_array);
+    pop_and_reply_elements(call, list, pop.end, pop.count, as_array);
   });
 }
 
-void pop_from_lists(Call& call, bool blocking) {
+void run_lmpop_or_blmpop(Call& call, bool blocking) {
   if (const auto pop = parse_multi_pop(call, blocking, "LEFT", "RIGHT")) pop_from_first_nonempty_list(call, *pop, true);
 }
 
-void pop_one_from_lists(Call& call, End end) {
+void run_blpop_or_brpop(Call& call, End end) {
   if (call.check_timeout_argument(call.argv.size() - 1))
     pop_from_first_nonempty_list(call, {call.argv.subspan(1, call.argv.size() - 2), end}, false);
 }
@@ -107,22 +107,22 @@ struct PositionSearch {
   int64_t compared_max = 0;      // 0: all
 };
 
-bool parse_position_search(Call& call, PositionSearch& search) {
+bool parse_lpos_options(Call& call, PositionSearch& search) {
   for (size_t at = 3; at < call.argv.size(); at += 2) {
-    if (at + 1 == call.argv.size()) return call.reject(kSyntaxError);
+    if (at + 1 == call.argv.size()) return call.reject_with_error(kSyntaxError);
     if (call.is(at, "RANK")) {
       if (!call.parse_negatable_integer(at + 1, search.rank)) return false;
       if (search.rank != 0) continue;
-      return call.reject(
+      return call.reject_with_error(
           "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start "
           "from the end of the list");
     }
     if (call.is(at, "COUNT")) {
-      if (!call.integer_at_least(at + 1, 0, search.count.emplace(), "ERR COUNT can't be negative")) return false;
+      if (!call.parse_integer_at_least(at + 1, 0, search.count.emplace(), "ERR COUNT can't be negative")) return false;
     } else if (call.is(at, "MAXLEN")) {
-      if (!call.integer_at_least(at + 1, 0, search.compared_max, "ERR MAXLEN can't be negative")) return false;
+      if (!call.parse_integer_at_least(at + 1, 0, search.compared_max, "ERR MAXLEN can't be negative")) return false;
     } else {
-      return call.reject(kSyntaxError);
+      return call.reject_with_error(kSyntaxError);
     }
   }
   return true;
@@ -133,17 +133,17 @@ void run_lpush(Call& call) { push_elements(call, End::kLow, true); }
 void run_rpush(Call& call) { push_elements(call, End::kHigh, true); }
 void run_lpushx(Call& call) { push_elements(call, End::kLow, false); }
 void run_rpushx(Call& call) { push_elements(call, End::kHigh, false); }
-void run_lpop(Call& call) { pop_list(call, End::kLow, "lpop"); }
-void run_rpop(Call& call) { pop_list(call, End::kHigh, "rpop"); }
+void run_lpop(Call& call) { run_lpop_or_rpop(call, End::kLow, "lpop"); }
+void run_rpop(Call& call) { run_lpop_or_rpop(call, End::kHigh, "rpop"); }
 void run_rpoplpush(Call& call) { move_element(call, End::kHigh, End::kLow); }
 
-void run_lmove(Call& call) { parse_and_move(call, false); }
-void run_lmpop(Call& call) { pop_from_lists(call, false); }
+void run_lmove(Call& call) { run_lmove_or_blmove(call, false); }
+void run_lmpop(Call& call) { run_lmpop_or_blmpop(call, false); }
 
-void run_blpop(Call& call) { pop_one_from_lists(call, End::kLow); }
-void run_brpop(Call& call) { pop_one_from_lists(call, End::kHigh); }
-void run_blmove(Call& call) { parse_and_move(call, true); }
-void run_blmpop(Call& call) { pop_from_lists(call, true); }
+void run_blpop(Call& call) { run_blpop_or_brpop(call, End::kLow); }
+void run_brpop(Call& call) { run_blpop_or_brpop(call, End::kHigh); }
+void run_blmove(Call& call) { run_lmove_or_blmove(call, true); }
+void run_blmpop(Call& call) { run_lmpop_or_blmpop(call, true); }
 
 void run_brpoplpush(Call& call) {
   if (call.check_timeout_argument(3)) run_rpoplpush(call);
@@ -157,10 +157,10 @@ void run_llen(Call& call) {
 void run_lindex(Call& call) {
   List list(call, call.argv[1]);
   int64_t index = 0;
-  if (!list.usable() || (list.size() > 0 && !call.integer(2, index))) return;
-  const Slice slice = slice_of(index, index, list.size());
+  if (!list.usable() || (list.size() > 0 && !call.parse_integer_argument(2, index))) return;
+  const Slice slice = normalize_redis_index_range(index, index, list.size());
   if (slice.count == 0) return call.reply.null();
-  write_elements(call, list, slice);
+  reply_with_list_slice(call, list, slice);
 }
 
 void run_lset(Call& call) {
@@ -168,46 +168,46 @@ void run_lset(Call& call) {
   if (!list.usable()) return;
   if (list.size() == 0) return call.reply.error(kNoSuchKey);
   int64_t index = 0;
-  if (!call.integer(2, index)) return;
-  const Slice slice = slice_of(index, index, list.size());
+  if (!call.parse_integer_argument(2, index)) return;
+  const Slice slice = normalize_redis_index_range(index, index, list.size());
   if (slice.count == 0) return call.reply.error("ERR index out of range");
   list.set(slice.first, call.argv[3]);
-  save_list(list, "lset");
+  save_list_and_notify(list, "lset");
   call.reply.ok();
 }
 
 void run_lrange(Call& call) {
   int64_t start = 0, stop = 0;
-  if (!call.integer(2, start) || !call.integer(3, stop)) return;
+  if (!call.parse_integer_argument(2, start) || !call.parse_integer_argument(3, stop)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
-  const Slice slice = slice_of(start, stop, list.size());
+  const Slice slice = normalize_redis_index_range(start, stop, list.size());
   call.reply.array(slice.count);
-  write_elements(call, list, slice);
+  reply_with_list_slice(call, list, slice);
 }
 
 void run_ltrim(Call& call) {
   int64_t start = 0, stop = 0;
-  if (!call.integer(2, start) || !call.integer(3, stop)) return;
+  if (!call.parse_integer_argument(2, start) || !call.parse_integer_argument(3, stop)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   if (list.size() == 0) return call.reply.ok();
-  const Slice kept = slice_of(start, stop, list.size());
+  const Slice kept = normalize_redis_index_range(start, stop, list.size());
   list.remove_from_end(End::kHigh, list.size() - kept.first - kept.count);
   list.remove_from_end(End::kLow, kept.first);
-  save_list(list, "ltrim");
+  save_list_and_notify(list, "ltrim");
   call.reply.ok();
 }
 
 void run_linsert(Call& call) {
-  const auto side = parse_end(call, 2, "BEFORE", "AFTER");
+  const auto side = parse_low_or_high_end_keyword(call, 2, "BEFORE", "AFTER");
   if (!side) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   if (list.size() == 0) return call.count(0);
   std::string below, above;
   bool found = false;
-  list.walk(End::kLow, kSearchedFirst, [&](std::string_view row, std::string_view element) {
+  list.visit_from_end(End::kLow, kSearchedFirst, [&](std::string_view row, std::string_view element) {
     const bool passed = std::exchange(found, found || element == call.argv[3]);
     (passed || (found && side == End::kLow) ? above : below) = row;
     return above.empty();
@@ -216,22 +216,22 @@ void run_linsert(Call& call) {
   if (below.empty() || above.empty()) {
     list.push(*side, call.argv[4]);
   } else {
-    list.insert(below, above, call.argv[4]);
+    list.insert_between(below, above, call.argv[4]);
   }
   call.count(list.size());
-  save_list(list, "linsert");
+  save_list_and_notify(list, "linsert");
 }
 
 void run_lrem(Call& call) {
   int64_t count = 0;
-  if (!call.integer(2, count)) return;
+  if (!call.parse_integer_argument(2, count)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   const End from = count < 0 ? End::kHigh : End::kLow;
   // `leading` counts the matches at the very end of the list, whose removal leaves no gap.
   uint64_t seen = 0, leading = 0;
   std::vector<std::string> inner;
-  list.walk(from, kSearchedFirst, [&](std::string_view row, std::string_view element) {
+  list.visit_from_end(from, kSearchedFirst, [&](std::string_view row, std::string_view element) {
     const bool at_end = seen++ == leading;
     if (element != call.argv[3]) return true;
     if (at_end) {
@@ -245,25 +245,26 @@ void run_lrem(Call& call) {
   if (leading + inner.size() == 0 || !call.ok()) return;
   list.remove_from_end(from, leading);
   list.erase(inner);
-  save_list(list, "lrem");
+  save_list_and_notify(list, "lrem");
 }
 
 void run_lpos(Call& call) {
   PositionSearch search;
-  if (!parse_position_search(call, search)) return;
+  if (!parse_lpos_options(call, search)) return;
   List list(call, call.argv[1]);
   if (!list.usable()) return;
   const size_t start = call.reply.size();
   uint64_t seen = 0, matches = 0;
   int64_t answered = 0;
-  list.walk(search.rank < 0 ? End::kHigh : End::kLow, kSearchedFirst, [&](std::string_view, std::string_view element) {
-    ++seen;
-    if (element == call.argv[2] && ++matches >= magnitude(search.rank)) {
-      call.count(search.rank < 0 ? list.size() - seen : seen - 1);
-      if (++answered == search.count.value_or(1)) return false;
-    }
-    return seen != magnitude(search.compared_max);
-  });
+  list.visit_from_end(search.rank < 0 ? End::kHigh : End::kLow, kSearchedFirst,
+                      [&](std::string_view, std::string_view element) {
+                        ++seen;
+                        if (element == call.argv[2] && ++matches >= magnitude(search.rank)) {
+                          call.count(search.rank < 0 ? list.size() - seen : seen - 1);
+                          if (++answered == search.count.value_or(1)) return false;
+                        }
+                        return seen != magnitude(search.compared_max);
+                      });
   if (search.count) return call.insert_array_header(start, magnitude(answered));
   if (answered == 0) call.reply.null();
 }

@@ -21,29 +21,29 @@ class List {
   uint64_t size() const { return rows_.count; }
 
   // The next three functions call `visit(row, element)`. A slice must lie within the list.
-  void walk(End from, uint64_t expected, const Collection::Visit& visit);
+  void visit_from_end(End from, uint64_t expected, const Collection::Visit& visit);
   // Walks upwards from the row, or from the first element if `row` is empty.
-  void walk_from(std::string_view row, const Collection::Visit& visit);
-  void read(Slice slice, End from, const Collection::Visit& visit);
+  void visit_from_row(std::string_view row, const Collection::Visit& visit);
+  void visit_slice(Slice slice, End from, const Collection::Visit& visit);
 
   void push(End end, std::string_view element);
   void remove_from_end(End end, uint64_t count);  // Removes `count` elements from one end. Requires: count <= size().
   void set(uint64_t index, std::string_view element);
-  // `below` and `above` are the rows of two neighbours.
-  void insert(std::string_view below, std::string_view above, std::string_view element);
+  // `previous_row` and `next_row` are the rows of two neighbours.
+  void insert_between(std::string_view previous_row, std::string_view next_row, std::string_view element);
   void erase(std::span<const std::string> rows);
   void save();
 
  private:
   static constexpr uint64_t kMiddle = uint64_t{1} << 63;
 
-  Interval live_rows() const;
-  std::string row_at(uint64_t index);
+  Interval live_row_interval() const;
+  std::string row_name_at_index(uint64_t index);
   bool seek_block_containing_index(int level, uint64_t& position, uint64_t& index);
-  void put(std::string_view row, std::string_view element);
+  void put_element_row(std::string_view row, std::string_view element);
   void adjust_block_counts(uint64_t position, int64_t change);
-  void cut_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor);
-  void renumber();
+  void remove_rows_in_edited_blocks(const Interval& rows, uint64_t from, uint64_t to, uint64_t survivor);
+  void rewrite_without_position_gaps();
 
   Collection rows_;
   uint64_t first_ = kMiddle, end_ = kMiddle;  // Rows outside of these positions are no longer part of the list.

@@ -41,14 +41,15 @@ std::string event_classes_text(uint32_t classes) {
 }
 
 // With the class `n` a command reads a key before it overwrites it, and so notices that the key has expired.
-uint32_t classes_for_feed(const sharding::RangeDescriptor& range) {
+uint32_t event_classes_needed_by_feed(const sharding::RangeDescriptor& range) {
   const uint32_t classes = Feed::decode(range.feed).classes;
   return classes | ((classes & kExpiredEvent) != 0 ? kNewKeyEvent : 0U);
 }
 
-void send_feed_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
+void send_feed_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key) {
   if (ctx.rows.range == nullptr || ctx.rows.range->feed.empty()) return;
-  if (const Feed feed = Feed::decode(ctx.rows.range->feed); (feed.classes & of) != 0 && key.starts_with(feed.prefix))
+  if (const Feed feed = Feed::decode(ctx.rows.range->feed);
+      (feed.classes & event_class) != 0 && key.starts_with(feed.prefix))
     ctx.rows.notices.push_back({Notice::Kind::kFeedEvent, std::string(key), std::string(event), 0, ctx.database});
 }
 
@@ -63,16 +64,16 @@ void force_entry_for_feed_events(RowView& rows) {
   if (std::ranges::count(rows.notices, Notice::Kind::kFeedEvent, &Notice::kind) != 0) rows.remove(kAbsentRow);
 }
 
-void send_event(EvalContext& ctx, EventClass of, std::string_view event, std::string_view key) {
+void emit_keyspace_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key) {
   if (ctx.keyspace == kCursorKeyspace) return;
   if (ctx.rows.range != nullptr && !ctx.rows.range->feed.empty()) {
-    send_feed_event(ctx, of, event, key);
-    if ((ctx.rows.audience->events() & of) == 0) return;
+    send_feed_event(ctx, event_class, event, key);
+    if ((ctx.rows.audience->events() & event_class) == 0) return;
   }
   const auto send = [&](EventClass on, std::string_view prefix, std::string_view name, std::string_view data) {
     if ((ctx.rows.events & on) == 0) return;
-    std::string channel = (std::string(prefix) + std::to_string(number_of(ctx)) + "__:").append(name);
-    if (ctx.rows.audience->receivers(Notice::Kind::kMessage, channel) == 0) return;
+    std::string channel = (std::string(prefix) + std::to_string(selected_database_number(ctx)) + "__:").append(name);
+    if (ctx.rows.audience->count_receivers(Notice::Kind::kMessage, channel) == 0) return;
     ctx.rows.notices.push_back(
         {.name = std::move(channel), .data = std::string(data), .slot = sharding::key_slot(key)});
   };

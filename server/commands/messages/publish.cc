@@ -10,9 +10,9 @@
 namespace cairn::server {
 namespace {
 
-int64_t send_message(EvalContext& ctx, Notice message) {
+int64_t queue_message_for_subscribers(EvalContext& ctx, Notice message) {
   const SubscriberCounts* audience = ctx.rows.audience;
-  const uint64_t receivers = audience == nullptr ? 0 : audience->receivers(message.kind, message.name);
+  const uint64_t receivers = audience == nullptr ? 0 : audience->count_receivers(message.kind, message.name);
   if (receivers > 0) ctx.rows.notices.push_back(std::move(message));
   return static_cast<int64_t>(receivers);
 }
@@ -23,27 +23,30 @@ EvalStatus publish_encoded_messages(EvalContext& ctx, Argv argv) {
     auto message = Notice::decode(in);
     if (!message || (message->kind != Notice::Kind::kMessage && message->kind != Notice::Kind::kShardMessage))
       return fail(ctx, "ERR internal error: the message could not be read");
-    receivers = send_message(ctx, std::move(*message));
+    receivers = queue_message_for_subscribers(ctx, std::move(*message));
   }
   return answer(ctx, receivers);
 }
 
 }  // namespace
 
-uint16_t home_slot(const Notice& message) {
+uint16_t message_ordering_slot(const Notice& message) {
   return message.kind == Notice::Kind::kShardMessage ? sharding::key_slot(message.name) : 0;
 }
 
-Notice message_of(Argv publish) {
+Notice notice_from_publish_command(Argv publish) {
   const bool sharded = equals_ignoring_case(publish[0], "SPUBLISH");
   return {sharded ? Notice::Kind::kShardMessage : Notice::Kind::kMessage, std::string(publish[1]),
           std::string(publish[2])};
 }
 
-EvalStatus evaluate_publish(EvalContext& ctx, Argv argv) { return answer(ctx, send_message(ctx, message_of(argv))); }
+EvalStatus evaluate_publish(EvalContext& ctx, Argv argv) {
+  return answer(ctx, queue_message_for_subscribers(ctx, notice_from_publish_command(argv)));
+}
 
-size_t answer_pubsub(const SubscriberCounts& audience, Argv argv, RespWriter& reply, CountSubscribers count) {
-  if (!count) count = [&](Topic topic, std::string_view name) { return audience.count(topic, name, {}); };
+size_t answer_pubsub_subcommand(const SubscriberCounts& audience, Argv argv, RespWriter& reply,
+                                CountSubscribers count) {
+  if (!count) count = [&](Topic topic, std::string_view name) { return audience.count_subscribers(topic, name, {}); };
   const std::string_view subcommand = look_up(argv).subcommand->name;
   const Topic topic = subcommand == "NUMPAT"            ? Topic::kPattern
                       : subcommand.starts_with("SHARD") ? Topic::kShardChannel

@@ -10,9 +10,9 @@ namespace cairn::server {
 
 // Returns the slot whose range leader orders this message. All PUBLISH channels share one slot, so a publisher's order
 // holds across channels.
-uint16_t home_slot(const Notice& message);
+uint16_t message_ordering_slot(const Notice& message);
 
-Notice message_of(Argv publish);  // Makes the notice of a PUBLISH or SPUBLISH command.
+Notice notice_from_publish_command(Argv publish);  // Makes the notice of a PUBLISH or SPUBLISH command.
 
 // Brings encoded messages to the range that orders their channel. The reply is the number of receivers of the last one.
 // It may be sent again, because nodes drop a message whose sender and number they have seen.
@@ -21,6 +21,7 @@ extern const CommandSpec kPublishCommand;
 // Answers a known subcommand of PUBSUB. It counts the subscribers of all nodes, unless `count` is given. Returns the
 // number of names that it has examined. It may be called on any thread.
 using CountSubscribers = std::function<uint64_t(Topic, std::string_view name)>;
-size_t answer_pubsub(const SubscriberCounts& audience, Argv argv, RespWriter& reply, CountSubscribers count = {});
+size_t answer_pubsub_subcommand(const SubscriberCounts& audience, Argv argv, RespWriter& reply,
+                                CountSubscribers count = {});
 
 }  // namespace cairn::server

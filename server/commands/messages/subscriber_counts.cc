@@ -17,14 +17,15 @@ void SubscriberCounts::visit_receivers(Notice::Kind kind, std::string_view chann
   }
 }
 
-uint64_t SubscriberCounts::receivers(Notice::Kind kind, std::string_view channel) const {
+uint64_t SubscriberCounts::count_receivers(Notice::Kind kind, std::string_view channel) const {
   const std::lock_guard lock(mutex_);
   uint64_t sum = 0;
   visit_receivers(kind, channel, [&](const auto& count) { sum += count.second; });
   return sum;
 }
 
-void SubscriberCounts::nodes_of(Notice::Kind kind, std::string_view channel, std::vector<NodeId>& nodes) const {
+void SubscriberCounts::find_nodes_with_receivers(Notice::Kind kind, std::string_view channel,
+                                                 std::vector<NodeId>& nodes) const {
   nodes.clear();
   visit_receivers(kind, channel, [&](const auto& count) {
     const auto at = std::ranges::lower_bound(nodes, count.first);
@@ -32,7 +33,7 @@ void SubscriberCounts::nodes_of(Notice::Kind kind, std::string_view channel, std
   });
 }
 
-uint64_t SubscriberCounts::count(Topic topic, std::string_view name, NodeId node) const {
+uint64_t SubscriberCounts::count_subscribers(Topic topic, std::string_view name, NodeId node) const {
   const auto found = names(topic).find(name);
   if (found == names(topic).end()) return 0;
   uint64_t sum = 0;
@@ -40,7 +41,7 @@ uint64_t SubscriberCounts::count(Topic topic, std::string_view name, NodeId node
   return sum;
 }
 
-void SubscriberCounts::set(NodeId node, Topic topic, std::string_view name, uint64_t listeners) {
+void SubscriberCounts::set_subscriber_count(NodeId node, Topic topic, std::string_view name, uint64_t listeners) {
   const std::lock_guard lock(mutex_);
   Names& all = names_[static_cast<size_t>(topic)];
   const auto entry = all.try_emplace(std::string(name)).first;
@@ -50,7 +51,7 @@ void SubscriberCounts::set(NodeId node, Topic topic, std::string_view name, uint
   update_active_topics_mask();
 }
 
-void SubscriberCounts::forget(NodeId node) {
+void SubscriberCounts::remove_node(NodeId node) {
   const std::lock_guard lock(mutex_);
   for (Names& all : names_) {
     for (auto at = all.begin(); at != all.end();) {

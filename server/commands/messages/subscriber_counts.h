@@ -18,27 +18,27 @@ namespace cairn::server {
 class SubscriberCounts {
  public:
   // Subscriptions that get a message of this kind, patterns included.
-  uint64_t receivers(Notice::Kind kind, std::string_view channel) const;
+  uint64_t count_receivers(Notice::Kind kind, std::string_view channel) const;
   bool any(Topic topic) const { return (topics_.load(std::memory_order_relaxed) & bit(topic)) != 0; }
   // The classes of keyspace notifications (events.h); none while nobody has subscribed to anything.
   uint32_t events() const {
     return any(Topic::kChannel) || any(Topic::kPattern) ? events_.load(std::memory_order_relaxed) : 0;
   }
 
-  // Another thread holds this lock while it uses names() or count().
+  // Another thread holds this lock while it uses names() or count_subscribers().
   [[nodiscard]] std::unique_lock<std::mutex> lock() const { return std::unique_lock(mutex_); }
 
   void set_events(uint32_t events) { events_ = events; }
-  void set(NodeId node, Topic topic, std::string_view name, uint64_t listeners);
-  void forget(NodeId node);
+  void set_subscriber_count(NodeId node, Topic topic, std::string_view name, uint64_t listeners);
+  void remove_node(NodeId node);
 
   using Counts = std::map<NodeId, uint64_t>;
   using Names = std::map<std::string, Counts, std::less<>>;
   const Names& names(Topic topic) const { return names_[static_cast<size_t>(topic)]; }
   // With node 0, the count of all nodes together.
-  uint64_t count(Topic topic, std::string_view name, NodeId node = {}) const;
+  uint64_t count_subscribers(Topic topic, std::string_view name, NodeId node = {}) const;
   // Replaces `nodes` by those that have receivers, in their order.
-  void nodes_of(Notice::Kind kind, std::string_view channel, std::vector<NodeId>& nodes) const;
+  void find_nodes_with_receivers(Notice::Kind kind, std::string_view channel, std::vector<NodeId>& nodes) const;
 
  private:
   static constexpr uint32_t bit(Topic topic) { return 1u << static_cast<unsigned>(topic); }

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-// The last chunk row of a hash has the highest version.
+// The last chunk row of a Redis hash has the highest version.
 bool skip_chunk_versions(RowView& rows, std::string_view source, uint64_t owner, std::string_view target) {
   if (CAIRN_PLANTED("moved-rows-keep-versions")) return true;
   storage::RowPage page{.prefix = sharding::version_prefix(source, sharding::RowKind::kChunk, owner),

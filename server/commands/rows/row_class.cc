@@ -20,7 +20,7 @@ std::string prefix_of_key(KeyspaceId keyspace, std::string_view key) {
   return prefix;
 }
 
-storage::RowClass classify_row(std::string_view row_key, std::string_view value) {
+storage::RowClass classify_row_for_key_stats(std::string_view row_key, std::string_view value) {
   constexpr char kMeta = static_cast<char>(sharding::RowKind::kMeta);
   constexpr size_t kDatabasePrefix = 5;
   if (row_key.size() == kDatabasePrefix && value.empty() && row_key.back() == '\x01')
@@ -42,6 +42,6 @@ storage::RowClass classify_row(std::string_view row_key, std::string_view value)
   return row;
 }
 
-bool row_has_weight(std::string_view row_key) { return !sharding::changed_key_of(row_key).empty(); }
+bool is_counted_in_size_limit(std::string_view row_key) { return !sharding::changed_key_of(row_key).empty(); }
 
 }  // namespace cairn::server

@@ -15,8 +15,8 @@ std::string meta_key_of(KeyspaceId keyspace, std::string_view key);
 std::string prefix_of_key(KeyspaceId keyspace, std::string_view key);
 
 // A storage::RowClassifier: meta rows stand for keys. Takes the bytes of any row, of the system range too.
-storage::RowClass classify_row(std::string_view row_key, std::string_view value);
+storage::RowClass classify_row_for_key_stats(std::string_view row_key, std::string_view value);
 // A storage::RowFilter: the rows of a key's value weigh towards the size limit. Those of indexes and tokens do not.
-bool row_has_weight(std::string_view row_key);
+bool is_counted_in_size_limit(std::string_view row_key);
 
 }  // namespace cairn::server

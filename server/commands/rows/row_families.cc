@@ -25,7 +25,7 @@ Family row_family_of_prefix(std::string_view prefix) {
 }
 
 // The rows of one kind and one version of a value form a group. This is part of the format of SSTables.
-std::string_view group_of_row(std::string_view row_key) {
+std::string_view row_group_prefix(std::string_view row_key) {
   using sharding::RowKind;
   const size_t kind_at = sharding::key_prefix_of(row_key).size(), end = kind_at + 1 + sizeof(uint64_t);
   if (kind_at == 0 || row_key.size() < end) return {};
@@ -36,6 +36,8 @@ std::string_view group_of_row(std::string_view row_key) {
 }
 }  // namespace
 
-storage::RowFamilies row_families() { return {&is_block_under_retention, &row_family_of_prefix, &group_of_row}; }
+storage::RowFamilies row_family_classifiers() {
+  return {&is_block_under_retention, &row_family_of_prefix, &row_group_prefix};
+}
 
 }  // namespace cairn::server

@@ -8,6 +8,6 @@ namespace cairn::server {
 
 // Returns the functions that assign rows to separately stored families. They need only the keyspace id in the row key,
 // so they work before the cluster's metadata is loaded. They accept any row.
-storage::RowFamilies row_families();
+storage::RowFamilies row_family_classifiers();
 
 }  // namespace cairn::server

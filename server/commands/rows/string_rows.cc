@@ -11,7 +11,7 @@ namespace {
 constexpr uint64_t kPatchLookupsMax = 4;  // Most patches are absent, so a scan pays sooner than for chunks.
 
 // Calls `piece` with the part of `bytes` that lies in [from, to). `bytes` begins at the offset `at`.
-void visit_within(uint64_t from, uint64_t to, uint64_t at, std::string_view bytes, const PieceVisit& piece) {
+void visit_overlapping_bytes(uint64_t from, uint64_t to, uint64_t at, std::string_view bytes, const PieceVisit& piece) {
   const uint64_t start = std::max(from, at), end = std::min(to, at + bytes.size());
   if (start < end) piece(start, bytes.substr(start - at, end - start));
 }
@@ -44,14 +44,14 @@ uint64_t StringRows::max_patch_count() const {
   return layout_.patches == 0 ? 0 : pieces_for(layout_.length, layout_.patch_bytes);
 }
 
-KeyState StringRows::chunk(uint64_t number, std::string_view& bytes) {
+KeyState StringRows::read_chunk(uint64_t number, std::string_view& bytes) {
   const RowResult row = rows_.get(row_key(number));
   if (row.state == RowState::kNeedsRows) return KeyState::kNeedsRows;
   bytes = row.value;
   return bytes.size() == chunk_size(number) ? KeyState::kFound : KeyState::kCorrupt;
 }
 
-KeyState StringRows::patch(uint64_t number, std::string_view& bytes) {
+KeyState StringRows::read_patch(uint64_t number, std::string_view& bytes) {
   if (number >= max_patch_count()) return KeyState::kAbsent;
   const RowResult row = rows_.get(row_key(kPatchNumberBit + number));
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
@@ -103,7 +103,7 @@ KeyState StringRows::visit_chunks(uint64_t from, uint64_t to, const PieceVisit& 
   uint64_t next = first;
   const auto see = [&](uint64_t number, std::string_view bytes) {
     if (number != next++ || bytes.size() != chunk_size(number)) return false;
-    visit_within(from, to, number * layout_.chunk_bytes, bytes, piece);
+    visit_overlapping_bytes(from, to, number * layout_.chunk_bytes, bytes, piece);
     return true;
   };
   const KeyState state =
@@ -136,16 +136,16 @@ KeyState StringRows::visit_patched_chunks(uint64_t from, uint64_t to, const Piec
   auto next = patches.begin();
   uint64_t done = from;
   const auto show_patch = [&] {
-    visit_within(done, to, next->first, next->second, piece);
+    visit_overlapping_bytes(done, to, next->first, next->second, piece);
     done = next++->first + layout_.patch_bytes;
   };
   while (next != patches.end() && next->first <= done) show_patch();  // The chunks below these are not read.
   const auto show_chunk = [&](uint64_t at, std::string_view bytes) {
     while (next != patches.end() && next->first < at + bytes.size()) {
-      visit_within(done, next->first, at, bytes, piece);
+      visit_overlapping_bytes(done, next->first, at, bytes, piece);
       show_patch();
     }
-    visit_within(done, to, at, bytes, piece);
+    visit_overlapping_bytes(done, to, at, bytes, piece);
   };
   return first_failure(state, visit_chunks(done, to, std::ref(show_chunk)));
 }
@@ -157,7 +157,9 @@ KeyState StringRows::visit(uint64_t offset, uint64_t size, const PieceVisit& pie
   patches_seen_ = 0;
   const uint64_t base_end =
       std::clamp(pieces_for(layout_.base_length, layout_.patch_bytes) * layout_.patch_bytes, offset, end);
-  const auto show = [&](uint64_t at, std::string_view bytes) { visit_within(offset, end, at, bytes, piece); };
+  const auto show = [&](uint64_t at, std::string_view bytes) {
+    visit_overlapping_bytes(offset, end, at, bytes, piece);
+  };
   KeyState state = visit_patched_chunks(offset, base_end, piece);
   state = first_failure(state, visit_patches(base_end, end, std::ref(show)));
   const bool lacks_patches = size == layout_.length && patches_seen_ != layout_.patches;

@@ -41,8 +41,8 @@ class StringRows {
   StringRows(RowView& rows, std::string_view key_prefix, const StringLayout& layout);
 
   // These two look one row up. Only a patch can be kAbsent.
-  KeyState chunk(uint64_t number, std::string_view& bytes);
-  KeyState patch(uint64_t number, std::string_view& bytes);
+  KeyState read_chunk(uint64_t number, std::string_view& bytes);
+  KeyState read_patch(uint64_t number, std::string_view& bytes);
   // As KeyAccess::visit_part().
   KeyState visit(uint64_t offset, uint64_t size, const PieceVisit& piece);
 

@@ -18,7 +18,7 @@ struct TokenRow {
   uint64_t fingerprint = 0;
   uint8_t proto = 2;
   std::string_view reply;
-  uint64_t owner = 0;  // It is token_owner() of the user who has sent the command, or 0 if that is not known.
+  uint64_t owner = 0;  // It is token_owner_hash() of the user who has sent the command, or 0 if that is not known.
 
   std::string encode() const {
     std::string row(1, owner != 0 ? kFormatWithOwner : kFormat);

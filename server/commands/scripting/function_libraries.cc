@@ -7,7 +7,7 @@ namespace cairn::server {
 namespace {
 constexpr uint8_t kLibrariesVersion = 1;
 
-StoredLibrary read_library(Decoder& in) {
+StoredLibrary decode_stored_library(Decoder& in) {
   StoredLibrary library;
   for (std::string* part : {&library.declared.name, &library.text, &library.sha}) *part = in.bytes();
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
@@ -25,7 +25,7 @@ FunctionLibraries FunctionLibraries::decode(std::string_view row) {
   Decoder in(row);
   if (in.u8() != kLibrariesVersion) return all;
   while (in.ok() && !in.at_end()) {
-    StoredLibrary library = read_library(in);
+    StoredLibrary library = decode_stored_library(in);
     if (in.ok() && !all.add(std::move(library), false)) break;
   }
   return all;
@@ -47,7 +47,8 @@ std::string FunctionLibraries::encode() const {
   return row;
 }
 
-std::pair<const StoredLibrary*, const lua::Function*> FunctionLibraries::find(std::string_view function) const {
+std::pair<const StoredLibrary*, const lua::Function*> FunctionLibraries::find_function(
+    std::string_view function) const {
   const auto owner = owners_.find(ascii_lower(function));
   if (owner == owners_.end()) return {};
   const StoredLibrary& library = libraries_.at(owner->second.first);

@@ -27,7 +27,7 @@ class FunctionLibraries {
   const std::map<std::string, StoredLibrary, std::less<>>& all() const { return libraries_; }
   size_t functions() const { return owners_.size(); }
   // Finds a function and its library by the function's name, in any case. Null: there is none.
-  std::pair<const StoredLibrary*, const lua::Function*> find(std::string_view function) const;
+  std::pair<const StoredLibrary*, const lua::Function*> find_function(std::string_view function) const;
 
   // The message of an error is Redis' reply. After an error this object must be dropped.
   Result<void> add(StoredLibrary library, bool replace);

@@ -72,7 +72,7 @@ class KeyWalk {
 
 // A script cannot keep a position under a drawn cursor. So its SCAN never ends among the keys of one tag, and returns
 // all keys of an ordered keyspace at once. Given such a cursor, it begins early enough to miss no key.
-EvalStatus list_keys(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
+EvalStatus evaluate_keys_scan_or_dbsize(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   if (const std::string_view error = scan_error(spec, argv); !error.empty()) return fail(ctx, error);
   ScanOptions options{.count = kEveryKeyCount, .pattern = {}, .type = {}, .slot = {}};
   uint64_t cursor = 0;
@@ -105,7 +105,7 @@ EvalStatus list_keys(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
 
 // Returns the first key after a random position, wrapping around at the end. If many keys share a position, it picks
 // one at random from a page of them.
-EvalStatus random_key(EvalContext& ctx) {
+EvalStatus reply_with_random_key(EvalContext& ctx) {
   const ScanOptions all;
   const size_t choices = is_ordered(ctx.keyspace) || is_compound(ctx.keyspace) ? kScanPageKeysMax : 1;
   std::vector<std::string> keys;
@@ -126,7 +126,7 @@ EvalStatus random_key(EvalContext& ctx) {
   return answer(ctx, std::nullopt);
 }
 
-void write_time(EvalContext& ctx) {
+void reply_with_script_time(EvalContext& ctx) {
   const uint64_t us = ctx.rows.script_time_us();
   ctx.reply.array(2);
   ctx.reply.bulk(std::to_string(us / 1'000'000));
@@ -136,11 +136,14 @@ void write_time(EvalContext& ctx) {
 EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
   if (!allows_option(ctx, kQueuedCommandsLevel, "PUBSUB in a script")) return EvalStatus::kDone;
   const SubscriberCounts nobody;
-  const size_t examined = answer_pubsub(ctx.rows.audience != nullptr ? *ctx.rows.audience : nobody, argv, ctx.reply);
+  const size_t examined =
+      answer_pubsub_subcommand(ctx.rows.audience != nullptr ? *ctx.rows.audience : nobody, argv, ctx.reply);
   return ctx.rows.work.spend(examined) ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
 
-EvalStatus evaluate_database_size(EvalContext& ctx, Argv argv) { return list_keys(ctx, *find_command("DBSIZE"), argv); }
+EvalStatus evaluate_database_size(EvalContext& ctx, Argv argv) {
+  return evaluate_keys_scan_or_dbsize(ctx, *find_command("DBSIZE"), argv);
+}
 
 }  // namespace
 
@@ -170,7 +173,8 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
   };
   if (lists_keys(spec)) {
     ctx.rows.crossed_slots = true;
-    return spec.form == CommandForm::kRandomKey ? random_key(ctx) : list_keys(ctx, spec, argv);
+    return spec.form == CommandForm::kRandomKey ? reply_with_random_key(ctx)
+                                                : evaluate_keys_scan_or_dbsize(ctx, spec, argv);
   }
   if (is("MEMORY", "USAGE")) {
     const std::string_view error = memory_usage_error(argv);
@@ -180,7 +184,7 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));
   if (name == "SELECT") return evaluate_select(ctx, argv);
   if (name == "TIME") {
-    write_time(ctx);
+    reply_with_script_time(ctx);
   } else if (name == "PING" && argv.size() > 2) {
     ctx.reply.error("ERR wrong number of arguments for 'ping' command");
   } else if (name == "PING" || name == "ECHO") {

@@ -38,12 +38,12 @@ std::string ScriptCall::header() const {
   return out += prefixes;
 }
 
-uint64_t ScriptCall::identity() const {
+uint64_t ScriptCall::program_identity_hash() const {
   const bool tagged = !keys.empty() && keys.front().contains('{');
   return hash64(program.sha) + hash64(program.function) + (tagged ? 1 : 0);
 }
 
-bool ScriptCall::may_use(std::string_view key) const {
+bool ScriptCall::is_key_in_allowed_prefixes(std::string_view key) const {
   for (Decoder in(prefixes); in.ok() && !in.at_end();) {
     if (key.starts_with(in.bytes())) return in.ok();
   }
@@ -72,7 +72,7 @@ void fill_in_script_text(std::vector<std::string_view>& words, ScriptTextsBySha&
     words[ScriptCall::kTextAt] = texts.try_emplace(call->program.sha, call->program.text).first->second;
 }
 
-bool carries_script(std::string_view name) {
+bool is_internal_script_command(std::string_view name) {
   return name == kScriptCommand.name || name == kScriptDeletingCommand.name || name == kScriptReadingCommand.name;
 }
 

@@ -43,8 +43,9 @@ struct ScriptCall {
   Rights rights = {};
   bool allows_oom = false;  // The script has the flag `allow-oom`. The name of its command tells that.
 
-  bool may_use(std::string_view key) const;
-  uint64_t identity() const;  // Identifies the call's program. Calls with a {tag} have an identity of their own.
+  bool is_key_in_allowed_prefixes(std::string_view key) const;
+  // Identifies the call's program. Calls with a {tag} have an identity of their own.
+  uint64_t program_identity_hash() const;
 
   // The words of the commands below: name, header, text, the number of keys, the keys, the arguments.
   static constexpr size_t kTextAt = 2;
@@ -55,7 +56,7 @@ struct ScriptCall {
 extern const CommandSpec kScriptCommand;
 extern const CommandSpec kScriptDeletingCommand;  // For scripts with `allow-oom`, which run on a full disk too.
 extern const CommandSpec kScriptReadingCommand;
-bool carries_script(std::string_view name);  // Whether `name` is that of one of these three.
+bool is_internal_script_command(std::string_view name);  // Whether `name` is that of one of these three.
 
 // A script without keys that has to run in another range gets a reply with this prefix, and then the slot.
 inline constexpr std::string_view kRunsInSlot = "-\x01SLOT ";

@@ -6,14 +6,14 @@
 
 namespace cairn::server {
 namespace {
-std::string kind_of_error(std::string_view line) { return std::string(line.substr(1, line.find(' ') - 1)); }
+std::string error_code_of_reply_line(std::string_view line) { return std::string(line.substr(1, line.find(' ') - 1)); }
 }  // namespace
 
 void ScriptCommandStats::count_command(const Invocation& command, bool ran, std::string_view reply) {
   const bool failed = reply.starts_with('-');
   if (failed) {
     last_error_ = reply.substr(0, reply.find('\r'));
-    ++errors_[kind_of_error(last_error_)];
+    ++errors_[error_code_of_reply_line(last_error_)];
   }
   if (!command.known()) return;
   const auto known = std::ranges::find_if(counts_, [&](const Count& count) {
@@ -24,9 +24,9 @@ void ScriptCommandStats::count_command(const Invocation& command, bool ran, std:
   if (ran && failed) ++count.failed;
 }
 
-void ScriptCommandStats::finish(std::string_view reply) {
+void ScriptCommandStats::uncount_propagated_error(std::string_view reply) {
   if (last_error_.empty() || !reply.starts_with(last_error_)) return;
-  const auto error = errors_.find(kind_of_error(last_error_));
+  const auto error = errors_.find(error_code_of_reply_line(last_error_));
   if (--error->second == 0) errors_.erase(error);
 }
 

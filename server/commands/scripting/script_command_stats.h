@@ -31,7 +31,7 @@ class ScriptCommandStats {
   // `ran`: the command has passed the checks of a script.
   void count_command(const Invocation& command, bool ran, std::string_view reply);
   // The session counts the script's reply. So an error that the script passes on is not counted here.
-  void finish(std::string_view reply);
+  void uncount_propagated_error(std::string_view reply);
   bool empty() const { return counts_.empty() && errors_.empty(); }
 
   const std::vector<Count>& counts() const { return counts_; }

@@ -32,7 +32,7 @@ using SharedSelectors = std::shared_ptr<const std::vector<acl::Selector>>;
 
 // Returns the caller's ACL selectors, or null for an unrestricted user. Each thread caches the last few, because every
 // call carries them as text.
-SharedSelectors selectors_of(const ScriptCall& call) {
+SharedSelectors cached_caller_acl_selectors(const ScriptCall& call) {
   constexpr size_t kKept = 64;
   thread_local std::map<std::string, SharedSelectors, std::less<>> kept;
   if ((call.options & ScriptCall::kRestricted) == 0) return nullptr;
@@ -49,9 +49,9 @@ class ScriptRun final : private lua::Host {
 
   EvalStatus run() {
     const size_t start = ctx_.reply.size();
-    const lua::Outcome outcome = lua::run(call_.program, call_.keys, call_.arguments, *this, ctx_.reply);
+    const lua::Outcome outcome = lua::run_lua_program(call_.program, call_.keys, call_.arguments, *this, ctx_.reply);
     if (outcome == lua::Outcome::kReplied && !calls_.empty()) {
-      calls_.finish(std::string_view(ctx_.reply.buffer()).substr(start));
+      calls_.uncount_propagated_error(std::string_view(ctx_.reply.buffer()).substr(start));
       ctx_.rows.notices.push_back({.kind = Notice::Kind::kScriptCalls, .data = calls_.encode()});
     }
     if (outcome == lua::Outcome::kStopped) return conclude_stopped();
@@ -155,8 +155,9 @@ class ScriptRun final : private lua::Host {
   }
 
   std::optional<acl::Denial> denial_of(const Invocation& command) const {
-    return selectors_ == nullptr ? std::nullopt
-                                 : acl::find_denial(*selectors_, command, acl::AccessContext(number_of(ctx_)));
+    return selectors_ == nullptr
+               ? std::nullopt
+               : acl::find_command_acl_denial(*selectors_, command, acl::AccessContext(selected_database_number(ctx_)));
   }
 
   std::string deny(const acl::Denial& denial) {
@@ -164,7 +165,7 @@ class ScriptRun final : private lua::Host {
     noted.user = call_.rights.user;
     noted.session = call_.rights.session;
     if (noted.each.size() < noted.kMax) noted.each.emplace_back(denial.reason_name(), denial.object);
-    return denial.script_reply();
+    return denial.script_error_text();
   }
 
   uint64_t random() override { return ctx_.rows.random(); }
@@ -213,8 +214,10 @@ class ScriptRun final : private lua::Host {
 
   void show(Argv argv) {
     if (ctx_.rows.audience == nullptr || !ctx_.rows.audience->any(Topic::kCommands)) return;
-    append_words(ctx_.rows.notices.emplace_back(Notice{.kind = Notice::Kind::kCommand, .number = number_of(ctx_)}).data,
-                 argv);
+    append_words(
+        ctx_.rows.notices.emplace_back(Notice{.kind = Notice::Kind::kCommand, .number = selected_database_number(ctx_)})
+            .data,
+        argv);
   }
 
   // `slot` becomes that of the command's first key. False: the run ends.
@@ -228,13 +231,14 @@ class ScriptRun final : private lua::Host {
     for_each_key(sub != nullptr ? key_positions(*sub) : key_positions(spec), argv, [&](std::string_view key) {
       const uint16_t own = sharding::key_slot(key);
       if (std::exchange(first, false)) slot = own;
-      foreign = foreign || !call_.may_use(key) || is_fenced(ctx_, key);
+      foreign = foreign || !call_.is_key_in_allowed_prefixes(key) || is_key_routed_to_other_keyspace(ctx_, key);
       elsewhere = elsewhere || (ordered ? call_.keys.empty() || key != call_.keys[0] : own != ctx_.slot);
       if (!first_slot_) first_slot_ = own;
       if (own != first_slot_) ctx_.rows.crossed_slots = true;
       if (any_slot || !elsewhere) free = ctx_.rows.use_key(key) && free;
     });
-    for (const std::string_view head : sort_pattern_prefixes(spec, argv)) foreign = foreign || !call_.may_use(head);
+    for (const std::string_view head : sort_pattern_prefixes(spec, argv))
+      foreign = foreign || !call_.is_key_in_allowed_prefixes(head);
     if (foreign) return refuse("ERR the script uses a key of another keyspace than its own; nothing was changed");
     elsewhere =
         elsewhere || (reads_by_pattern(spec) && !sort_patterns_stay_in_slot(spec, argv, {ctx_.keyspace, ctx_.slot}));
@@ -262,7 +266,7 @@ class ScriptRun final : private lua::Host {
 
   bool request_cross_range_retry() {
     refusal_.clear();
-    write_leaving(refusal_, call_.identity());
+    write_leaving(refusal_, call_.program_identity_hash());
     return false;
   }
 
@@ -286,7 +290,7 @@ class ScriptRun final : private lua::Host {
 
   EvalContext& ctx_;
   const ScriptCall& call_;
-  const SharedSelectors selectors_ = selectors_of(call_);
+  const SharedSelectors selectors_ = cached_caller_acl_selectors(call_);
   const RowView::Effects effects_start_;
   bool has_called_write_ = false;
   size_t notices_counted_;

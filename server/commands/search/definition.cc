@@ -16,7 +16,7 @@ constexpr bool Field::*kStoredFlags[] = {&Field::case_sensitive, &Field::sortabl
                                          &Field::no_index,       &Field::index_missing, &Field::index_empty,
                                          &Field::unique,         &Field::whole_tags};
 
-void put_field(std::string& out, const Field& field) {
+void encode_index_field(std::string& out, const Field& field) {
   put_bytes(out, field.name);
   put_bytes(out, field.alias);
   put_u8(out, static_cast<uint8_t>(field.type));
@@ -31,7 +31,7 @@ void put_field(std::string& out, const Field& field) {
   put_u8(out, field.vector.hnsw ? 1 : 0);
 }
 
-Field take_field(Decoder& in) {
+Field decode_index_field(Decoder& in) {
   Field field{std::string(in.bytes()), std::string(in.bytes()), FieldType{in.u8()}, in.fixed<char>()};
   unsigned flags = in.u8();
   for (const auto flag : kStoredFlags) {
@@ -47,7 +47,7 @@ Field take_field(Decoder& in) {
   return field;
 }
 
-void put_inert_options(std::string& out, const InertOptions& options) {
+void encode_inert_options(std::string& out, const InertOptions& options) {
   put_varint(out, options.size());
   for (const auto& [word, value] : options) {
     put_bytes(out, word);
@@ -55,7 +55,7 @@ void put_inert_options(std::string& out, const InertOptions& options) {
   }
 }
 
-InertOptions take_inert_options(Decoder& in) {
+InertOptions decode_inert_options(Decoder& in) {
   InertOptions options;
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     const std::string_view word = in.bytes();
@@ -64,9 +64,9 @@ InertOptions take_inert_options(Decoder& in) {
   return options;
 }
 
-uint8_t format_of(const Definition& index) {
-  if (index.needs_options_level()) return kOptionsDefinitionFormat;
-  return index.needs_documents_level() ? kDocumentsDefinitionFormat : kFirstDefinitionFormat;
+uint8_t required_definition_format(const Definition& index) {
+  if (index.needs_options_feature_level()) return kOptionsDefinitionFormat;
+  return index.needs_documents_feature_level() ? kDocumentsDefinitionFormat : kFirstDefinitionFormat;
 }
 
 }  // namespace
@@ -81,34 +81,34 @@ std::string_view name_of(Metric metric) {
   return kNames[static_cast<size_t>(metric)];
 }
 
-bool Definition::covers(std::string_view key) const {
+bool Definition::has_prefix_matching(std::string_view key) const {
   for (const std::string& prefix : prefixes)
     if (key.starts_with(prefix)) return true;
   return prefixes.empty();
 }
 
-std::optional<size_t> Definition::field_called(std::string_view alias) const {
+std::optional<size_t> Definition::find_field_by_alias(std::string_view alias) const {
   for (size_t number = 0; number < fields.size(); ++number)
     if (fields[number].alias == alias) return number;
   return std::nullopt;
 }
 
-bool Definition::needs_documents_level() const {
+bool Definition::needs_documents_feature_level() const {
   const auto is_new = [](const Field& field) { return field.type == FieldType::kVector || field.whole_tags; };
   return on_json || folding != CaseFolding::kFixedTable || !filter_text.empty() || std::ranges::any_of(fields, is_new);
 }
 
-bool Definition::needs_options_level() const {
+bool Definition::needs_options_feature_level() const {
   const auto is_new = [](const Field& field) { return field.compares_several || !field.inert.empty(); };
   return !inert.empty() || std::ranges::any_of(fields, is_new);
 }
 
-void Definition::forget_inert_options() {
+void Definition::clear_inert_options() {
   inert.clear();
   for (Field& field : fields) field.inert.clear();
 }
 
-Result<void> Definition::compile() {
+Result<void> Definition::compile_paths_and_filter() {
   using enum json::Path::SeveralValues;
   for (Field& field : fields) {
     if (!on_json) break;
@@ -122,7 +122,7 @@ Result<void> Definition::compile() {
 }
 
 std::string Definition::encode() const {
-  const uint8_t format = format_of(*this);
+  const uint8_t format = required_definition_format(*this);
   std::string out;
   put_u8(out, format);
   put_u32(out, id);
@@ -132,16 +132,16 @@ std::string Definition::encode() const {
   put_u8(out, stop_words.has_value());
   if (stop_words) put_strings(out, *stop_words);
   put_varint(out, fields.size());
-  for (const Field& field : fields) put_field(out, field);
+  for (const Field& field : fields) encode_index_field(out, field);
   if (format == kFirstDefinitionFormat) return out;
   put_u8(out, on_json ? 1 : 0);
   put_u8(out, static_cast<uint8_t>(folding));
   put_bytes(out, filter_text);
   if (format == kDocumentsDefinitionFormat) return out;
-  put_inert_options(out, inert);
+  encode_inert_options(out, inert);
   for (const Field& field : fields) {
     put_u8(out, field.compares_several ? 1 : 0);
-    put_inert_options(out, field.inert);
+    encode_inert_options(out, field.inert);
   }
   return out;
 }
@@ -156,7 +156,7 @@ std::optional<Definition> Definition::decode(std::string_view bytes) {
   if (own_stop_words != 0) index.stop_words = take_strings(in);
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     if (index.fields.size() == kFieldsMax) in.fail();
-    index.fields.push_back(take_field(in));
+    index.fields.push_back(decode_index_field(in));
   }
   if (format >= kDocumentsDefinitionFormat) {
     index.on_json = in.u8() != 0;
@@ -164,15 +164,16 @@ std::optional<Definition> Definition::decode(std::string_view bytes) {
     index.filter_text = in.bytes();
   }
   if (format == kOptionsDefinitionFormat) {
-    index.inert = take_inert_options(in);
+    index.inert = decode_inert_options(in);
     for (Field& field : index.fields) {
       field.compares_several = in.u8() != 0;
-      field.inert = take_inert_options(in);
+      field.inert = decode_inert_options(in);
     }
   }
   if (!in.ok() || !in.at_end() || index.scope > Scope::kAsync || index.prefixes.size() > kPrefixesMax ||
       own_stop_words > 1 || (index.stop_words && !std::ranges::is_sorted(*index.stop_words)) ||
-      format != format_of(index) || index.folding > CaseFolding::kUnicode || !index.compile())
+      format != required_definition_format(index) || index.folding > CaseFolding::kUnicode ||
+      !index.compile_paths_and_filter())
     return std::nullopt;
   return index;
 }

@@ -79,13 +79,13 @@ struct Definition {
   InertOptions inert = {};
 
   bool of_labels() const { return name.empty(); }
-  bool covers(std::string_view key) const;
-  std::optional<size_t> field_called(std::string_view alias) const;
-  bool needs_documents_level() const;  // Builds from before kDocumentIndexesLevel cannot read the encoding.
-  bool needs_options_level() const;    // The same for kIndexOptionsLevel.
-  void forget_inert_options();
+  bool has_prefix_matching(std::string_view key) const;
+  std::optional<size_t> find_field_by_alias(std::string_view alias) const;
+  bool needs_documents_feature_level() const;  // Builds from before kDocumentIndexesLevel cannot read the encoding.
+  bool needs_options_feature_level() const;    // The same for kIndexOptionsLevel.
+  void clear_inert_options();
   // Parses the paths of the fields and the filter. Every definition that is parsed or decoded has been through this.
-  Result<void> compile();
+  Result<void> compile_paths_and_filter();
   std::string encode() const;
   static std::optional<Definition> decode(std::string_view bytes);
   friend bool operator==(const Definition& a, const Definition& b) { return a.encode() == b.encode(); }

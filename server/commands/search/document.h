@@ -20,7 +20,7 @@ class Document {
   virtual std::string_view key() const = 0;
 
   // These two read a hash. The views that `visit` gets last only for its call.
-  virtual std::optional<std::string_view> value(std::string_view field) = 0;
+  virtual std::optional<std::string_view> read_field_value(std::string_view field) = 0;
   virtual void visit_fields(const FieldVisit& visit) = 0;
 
   // Gives a JSON document to `walk`, and returns the error of the source. Each walk has its own limit of steps, so its

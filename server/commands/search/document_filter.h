@@ -16,7 +16,7 @@ class DocumentFilter {
   bool passes(Document& document, uint64_t& work) const;
 
  private:
-  size_t slot_of(const Definition& index, std::string_view name, Failure& failure);
+  size_t find_or_add_input_slot(const Definition& index, std::string_view name, Failure& failure);
 
   std::vector<Field> inputs_;  // The field for each slot of the expression. A field without a name is the key.
   Expression expression_;

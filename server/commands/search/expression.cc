@@ -28,40 +28,40 @@ struct ExpressionParser {
 
   void emit(Expression::Operation operation) {
     made.operations.push_back(std::move(operation));
-    failure.limit(made.operations.size(), kOperationsMax, "operations in an expression");
+    failure.fail_if_over_limit(made.operations.size(), kOperationsMax, "operations in an expression");
   }
   void constant(Value value) { emit({.kind = kConstant, .constant = std::move(value)}); }
 
   // Parses an expression whose operators have at least the precedence `strength`.
   void operation(int strength, size_t depth) {
-    failure.limit(depth, kNestingMax, "levels in an expression");
+    failure.fail_if_over_limit(depth, kNestingMax, "levels in an expression");
     operand(depth);
     for (;;) {
       in.skip_blanks();
       const Operator* next =
           std::ranges::find_if(kOperators, [&](Operator o) { return in.rest().starts_with(o.sign); });
       if (next == std::end(kOperators) || next->strength < strength) return;
-      in.skip(next->sign.size());
+      in.consume_bytes(next->sign.size());
       operation(std::min(next->strength + 1, kPowerStrength), depth + 1);  // Powers group from the right.
-      emit({kCall, 2, function_called(next->sign)});
+      emit({kCall, 2, find_expression_function(next->sign)});
     }
   }
 
   void operand(size_t depth) {
-    if (in.take("(")) {
+    if (in.try_consume("(")) {
       operation(0, depth + 1);
       in.expect(")");
-    } else if (in.take("!")) {
+    } else if (in.try_consume("!")) {
       operation(kPowerStrength, depth + 1);
-      emit({kCall, 1, function_called("!")});
+      emit({kCall, 1, find_expression_function("!")});
     } else if (in.peek() == '-' || in.peek() == '+') {
-      const std::string_view sign = in.skip(1);
+      const std::string_view sign = in.consume_bytes(1);
       constant(Value::of_number(0));
       operation(kPowerStrength, depth + 1);
-      emit({kCall, 2, function_called(sign)});
-    } else if (in.take("@")) {
+      emit({kCall, 2, find_expression_function(sign)});
+    } else if (in.try_consume("@")) {
       emit({kSlot, slot_of(unescaped(name()))});
-    } else if (in.take("$")) {
+    } else if (in.try_consume("$")) {
       emit({.kind = kParameter, .constant = Value::of_text(name())});
     } else if (in.peek() == '"' || in.peek() == '\'') {
       constant(Value::of_text(unescaped(in.read_quoted_text())));
@@ -69,8 +69,8 @@ struct ExpressionParser {
       double number = 0;
       const std::string_view rest = in.rest();
       const auto [end, error] = std::from_chars(rest.begin(), rest.end(), number);
-      if (error != std::errc()) in.syntax_error();
-      in.skip(static_cast<size_t>(end - rest.begin()));
+      if (error != std::errc()) in.fail_with_syntax_error();
+      in.consume_bytes(static_cast<size_t>(end - rest.begin()));
       constant(Value::of_number(number));
     } else {
       call(ascii_lower(name()), depth);
@@ -78,23 +78,25 @@ struct ExpressionParser {
   }
 
   std::string_view name() {
-    const std::string_view word = in.word();
-    if (word.empty()) in.syntax_error();
+    const std::string_view word = in.read_word();
+    if (word.empty()) in.fail_with_syntax_error();
     return word;
   }
 
   void call(std::string_view word, size_t depth) {
-    if (word == "null" || word == "inf") return constant(word == "inf" ? Value::of_number(*number_in(word)) : Value{});
+    if (word == "null" || word == "inf")
+      return constant(word == "inf" ? Value::of_number(*parse_search_number(word)) : Value{});
     in.expect("(");
-    if (word == "timefmt" || word == "parsetime" || word == "matched_terms") failure.refuse(std::string(word) + "()");
-    const Function* function = function_called(word);
+    if (word == "timefmt" || word == "parsetime" || word == "matched_terms")
+      failure.fail_as_unsupported(std::string(word) + "()");
+    const Function* function = find_expression_function(word);
     if (!function) return failure.fail("ERR unknown function ", word);
     size_t arguments = 0;
-    if (!in.take(")")) {
+    if (!in.try_consume(")")) {
       do {
         operation(0, depth + 1);
         ++arguments;
-      } while (in.take(","));
+      } while (in.try_consume(","));
       in.expect(")");
     }
     if (arguments < function->least || arguments > function->most)
@@ -106,20 +108,21 @@ struct ExpressionParser {
 }  // namespace
 
 Expression Expression::parse(std::string_view text, const SlotOf& slot_of, Failure& failure) {
-  failure.limit(text.size(), kExpressionBytesMax, "bytes in an expression");
+  failure.fail_if_over_limit(text.size(), kExpressionBytesMax, "bytes in an expression");
   ExpressionParser parser{{text, failure}, slot_of, failure};
   parser.operation(0, 0);
-  if (parser.in.more()) parser.in.syntax_error();
+  if (parser.in.more()) parser.in.fail_with_syntax_error();
   return std::move(parser.made);
 }
 
-void Expression::bind(const Params& params, Failure& failure) {
+void Expression::bind_parameters(const Params& params, Failure& failure) {
   size_t bytes = 0;
   for (Operation& operation : operations) {
     if (operation.kind != Operation::Kind::kParameter) continue;
     const auto found = params.find(operation.constant.text);
     if (found == params.end()) return failure.fail("ERR no such parameter ", operation.constant.text);
-    failure.limit(bytes += found->second.size(), kExpressionBytesMax, "bytes in the parameters of an expression");
+    failure.fail_if_over_limit(bytes += found->second.size(), kExpressionBytesMax,
+                               "bytes in the parameters of an expression");
     if (failure.failed()) return;
     operation = {.kind = Operation::Kind::kConstant, .constant = Value::of_text(found->second)};
   }

@@ -24,7 +24,7 @@ struct Expression {
 
   static Expression parse(std::string_view text, const SlotOf& slot_of, Failure& failure);
   // Puts in the values of the parameters. Call it before evaluate().
-  void bind(const Params& params, Failure& failure);
+  void bind_parameters(const Params& params, Failure& failure);
   Value evaluate(const Row& row, Row& stack, Work& work) const;
 
   std::vector<Operation> operations;

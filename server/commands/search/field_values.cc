@@ -13,9 +13,9 @@ std::optional<std::string> display_text_of_json(json::Source& source, const json
   if (value.kind == json::Kind::kNull) return std::nullopt;
   if (value.is_boolean()) return value.kind == json::Kind::kTrue ? "1" : "0";
   if (value.kind == json::Kind::kDouble) return number_text(value.number());
-  if (value.kind != json::Kind::kString) return json::text_of(source, value);
+  if (value.kind != json::Kind::kString) return json::to_json_text(source, value);
   std::string joined;
-  return std::string(source.text(value, joined));
+  return std::string(source.read_whole_string(value, joined));
 }
 }  // namespace
 
@@ -41,7 +41,8 @@ struct FieldValues::JsonReader {
       add(value.kind == json::Kind::kTrue ? "true" : "false");
     } else if (value.kind == json::Kind::kString && type != FieldType::kNumeric && type != FieldType::kVector) {
       if (count_bytes(value.count))
-        values.items_.push_back(value.split ? source.text(value, values.made_.emplace_front()) : value.content);
+        values.items_.push_back(value.split ? source.read_whole_string(value, values.made_.emplace_front())
+                                            : value.content);
     } else if (value.kind != json::Kind::kNull) {
       values.fault_ = kHasWrongJsonType;
     }
@@ -80,7 +81,7 @@ void FieldValues::read(Document& document, const Field& field) {
   bytes_ = 0;
   fault_ = {};
   if (field.path == nullptr) {
-    const std::optional<std::string_view> value = document.value(field.name);
+    const std::optional<std::string_view> value = document.read_field_value(field.name);
     if (value) bytes_ = items_.emplace_back(*value).size();
     return;
   }
@@ -105,21 +106,21 @@ Result<Shown> display_value_at_path(Document& document, const JsonPath& path, bo
                           if (value.is_boolean()) shown.number = value.kind == json::Kind::kTrue ? 1 : 0;
                           return false;
                         });
-    shown.work = root.source.work_done();
+    shown.work = root.source.work_units_spent();
   };
   const auto all = [&](const JsonRoot& root) {
     json::Printer printer(root.source, shown.text.emplace());
     bool found = false;
-    printer.begin(json::Kind::kArray);
+    printer.begin_container(json::Kind::kArray);
     json::visit_matches(root.source, root.value, path.steps,
                         [&](const json::Value& value, const json::Place& /*place*/) {
-                          printer.item();
+                          printer.begin_item();
                           printer.print(value);
                           return found = true;
                         });
-    printer.end(json::Kind::kArray);
+    printer.end_container(json::Kind::kArray);
     if (!found) shown.text.reset();
-    shown.work = root.source.work_done();
+    shown.work = root.source.work_units_spent();
   };
   std::string error = all_matches ? document.walk_json(std::ref(all)) : document.walk_json(std::ref(first));
   if (!error.empty()) return Error{ErrorCode::kInvalidArgument, std::move(error)};

@@ -27,12 +27,12 @@ std::partial_ordering compare_two_arguments(Arguments in) {
   return coerce_to_text(in[0]) && coerce_to_text(in[1]) ? in[0].text <=> in[1].text : std::partial_ordering::unordered;
 }
 
-Value differs(Arguments in) {
+Value evaluate_not_equal(Arguments in) {
   const auto order = compare_two_arguments(in);
   return Value::of_number(order < 0 || order > 0);
 }
 
-Value occurrences(Arguments in) {
+Value count_substring_occurrences(Arguments in) {
   const std::string &text = in[0].text, &part = in[1].text;
   if (part.empty()) return Value::of_number(static_cast<double>(text.size() + 1));
   double count = 0;
@@ -82,7 +82,7 @@ Value split_text(Arguments in) {
     size_t to = end;
     while (from < to && strips[static_cast<uint8_t>(text[from])]) ++from;
     while (from < to && strips[static_cast<uint8_t>(text[to - 1])]) --to;
-    if (from < to) put_text(list.text, text.substr(from, to - from));
+    if (from < to) put_sortable_text(list.text, text.substr(from, to - from));
   }
   return list;
 }
@@ -92,9 +92,9 @@ Value geo_distance(Arguments in) {
   GeoPoint points[2];
   size_t at = 0;
   for (GeoPoint& point : points) {
-    auto given = at < in.size() ? point_in(in[at++].text) : std::nullopt;
+    auto given = at < in.size() ? parse_geo_point_text(in[at++].text) : std::nullopt;
     if (!given && at < in.size()) {
-      given = point_in(in[at - 1].text + ',' + in[at].text);
+      given = parse_geo_point_text(in[at - 1].text + ',' + in[at].text);
       ++at;
     }
     if (!given) return {};
@@ -153,13 +153,13 @@ constexpr Function kFunctions[] = {
     {"startswith", 2, 2, {}, [](Arguments in) { return Value::of_number(in[0].text.starts_with(in[1].text)); }},
     {"lower", 1, 1, {}, lower_case_value},
     {"upper", 1, 1, {}, upper_case_value},
-    {"contains", 2, 2, {}, occurrences},
+    {"contains", 2, 2, {}, count_substring_occurrences},
     {"substr", 3, 3, {}, substring},
     {"split", 1, 3, {}, split_text},
     {"geodistance", 2, 4, {}, geo_distance},
 
     {"==", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) == 0); }},
-    {"!=", 2, 2, {}, {}, differs},
+    {"!=", 2, 2, {}, {}, evaluate_not_equal},
     {"<", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) < 0); }},
     {"<=", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) <= 0); }},
     {">", 2, 2, {}, {}, [](Arguments in) { return Value::of_number(compare_two_arguments(in) > 0); }},
@@ -188,7 +188,7 @@ Value Function::call(Arguments arguments) const {
   return a && b ? Value::of_number(of_numbers(*a, *b)) : Value{};
 }
 
-const Function* function_called(std::string_view name) {
+const Function* find_expression_function(std::string_view name) {
   const Function* found = std::ranges::find(kFunctions, name, &Function::name);
   return found == std::end(kFunctions) ? nullptr : found;
 }

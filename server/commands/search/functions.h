@@ -22,6 +22,6 @@ struct Function {
 
   Value call(Arguments arguments) const;  // The call may change the arguments.
 };
-const Function* function_called(std::string_view name);  // The name must be in lower case.
+const Function* find_expression_function(std::string_view name);  // The name must be in lower case.
 
 }  // namespace cairn::server::search

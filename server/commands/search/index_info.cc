@@ -51,9 +51,9 @@ constexpr std::string_view kUnkeptCollectorFigures[] = {
     "bytes_collected",         "total_ms_run",    "total_cycles", "average_cycle_time_ms", "last_run_time_ms",
     "gc_numeric_trees_missed", "gc_blocks_denied"};
 
-double number_of_option(const InertOptions& options, std::string_view word, double usual) {
+double numeric_option_or_default(const InertOptions& options, std::string_view word, double default_value) {
   const auto given = options.find(word);
-  return given == options.end() ? usual : number_in(given->second).value_or(usual);
+  return given == options.end() ? default_value : parse_search_number(given->second).value_or(default_value);
 }
 
 // Returns the counts that tune an approximate search. RediSearch shows those of HNSW also if they were not given.
@@ -76,7 +76,7 @@ std::vector<std::pair<std::string_view, uint64_t>> vector_tuning_parameters(cons
   return counts;
 }
 
-std::vector<std::string> flags_of(const Definition& index) {
+std::vector<std::string> index_option_flags(const Definition& index) {
   std::vector<std::string> flags;
   for (const char* flag : {"NOFREQS", "NOFIELDS", "NOOFFSETS", "NOHL", "MAXTEXTFIELDS"})
     if (index.inert.contains(flag)) flags.emplace_back(flag);
@@ -91,7 +91,7 @@ void write_stop_words(InfoWriter& out, const Definition& index) {
   out.texts("stopwords_list", take_strings(in));
 }
 
-void write_attribute(InfoWriter& out, const Field& field) {
+void write_field_info(InfoWriter& out, const Field& field) {
   const bool tag = field.type == FieldType::kTag, text = field.type == FieldType::kText;
   // node-redis takes a word that it does not know for the name of a pair, so UNIQUE is the last.
   const std::pair<bool, const char*> known[] = {{field.case_sensitive, "CASESENSITIVE"},
@@ -116,7 +116,7 @@ void write_attribute(InfoWriter& out, const Field& field) {
   out.text("attribute", field.alias);
   out.text("type", name_of(field.type));
   if (tag) out.text("SEPARATOR", {&field.separator, field.whole_tags ? 0U : 1U});
-  if (text) out.real("WEIGHT", number_of_option(field.inert, "WEIGHT", 1));
+  if (text) out.real("WEIGHT", numeric_option_or_default(field.inert, "WEIGHT", 1));
   if (field.type == FieldType::kVector) {
     out.text("algorithm", field.vector.hnsw ? "HNSW" : "FLAT");
     out.text("data_type", field.vector.element_bytes == sizeof(float) ? "FLOAT32" : "FLOAT64");
@@ -124,30 +124,30 @@ void write_attribute(InfoWriter& out, const Field& field) {
     out.text("distance_metric", name_of(field.vector.metric));
   }
   for (const auto& [name, count] : tuning) out.count(name, count);
-  if (field.inert.contains("EPSILON")) out.real("epsilon", number_of_option(field.inert, "EPSILON", 0));
+  if (field.inert.contains("EPSILON")) out.real("epsilon", numeric_option_or_default(field.inert, "EPSILON", 0));
   if (out.proto() == 3) return out.texts("flags", flags);
   for (const std::string& flag : flags) out.bulk(flag);
 }
 
 }  // namespace
 
-std::string info_reply(const Definition& index, const IndexFigures& figures, int proto) {
+std::string build_ft_info_reply(const Definition& index, const IndexFigures& figures, int proto) {
   constexpr std::string_view kScopes[] = {"LOCAL", "GLOBAL", "GLOBAL ASYNC"};
   std::string reply;
   InfoWriter out(reply, proto);
   out.map((index.stop_words ? 16 : 15) + std::size(kUnkeptFigures));
   out.text("index_name", index.name);
-  out.texts("index_options", flags_of(index));
+  out.texts("index_options", index_option_flags(index));
   out.bulk("index_definition");
   out.map((index.filter ? 4 : 3) + index.inert.count("LANGUAGE"));
   out.text("key_type", index.on_json ? "JSON" : "HASH");
   out.texts("prefixes", index.prefixes.empty() ? std::vector<std::string>(1) : index.prefixes);
   if (index.filter) out.text("filter", index.filter_text);
   if (index.inert.contains("LANGUAGE")) out.text("default_language", index.inert.at("LANGUAGE"));
-  out.real("default_score", number_of_option(index.inert, "SCORE", 1));
+  out.real("default_score", numeric_option_or_default(index.inert, "SCORE", 1));
   out.bulk("attributes");
   out.array(index.fields.size());
-  for (const Field& field : index.fields) write_attribute(out, field);
+  for (const Field& field : index.fields) write_field_info(out, field);
   out.count("num_docs", figures.documents);
   for (const std::string_view name : kUnkeptFigures) out.count(name, 0);
   out.count("hash_indexing_failures", figures.failures);

@@ -15,6 +15,6 @@ struct IndexFigures {
   std::vector<std::string> aliases = {};
   uint64_t cursors_of_index = 0, cursors_of_node = 0, cursors_max = 0;
 };
-std::string info_reply(const Definition& index, const IndexFigures& figures, int proto);
+std::string build_ft_info_reply(const Definition& index, const IndexFigures& figures, int proto);
 
 }  // namespace cairn::server::search

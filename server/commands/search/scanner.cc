@@ -2,7 +2,7 @@
 
 namespace cairn::server::search {
 
-std::string_view Scanner::skip(size_t bytes) {
+std::string_view Scanner::consume_bytes(size_t bytes) {
   const std::string_view skipped = rest().substr(0, bytes);
   at_ += skipped.size();
   return skipped;
@@ -12,42 +12,42 @@ void Scanner::skip_blanks() {
   while (is_blank(peek())) ++at_;
 }
 
-bool Scanner::take_without_skipping_blanks(std::string_view token) {
-  return rest().starts_with(token) && !skip(token.size()).empty();
+bool Scanner::try_consume_adjacent(std::string_view token) {
+  return rest().starts_with(token) && !consume_bytes(token.size()).empty();
 }
 
-bool Scanner::take(std::string_view token) {
+bool Scanner::try_consume(std::string_view token) {
   skip_blanks();
-  return take_without_skipping_blanks(token);
+  return try_consume_adjacent(token);
 }
 
 void Scanner::expect(std::string_view token) {
-  if (!take(token)) syntax_error();
+  if (!try_consume(token)) fail_with_syntax_error();
 }
 
-void Scanner::syntax_error() {
+void Scanner::fail_with_syntax_error() {
   // The client library Redis OM matches on the words "Syntax error".
   if (!failure_.failed()) failure_.fail("Syntax error at offset " + std::to_string(at_) + " near ", rest());
 }
 
-std::string_view Scanner::word() {
+std::string_view Scanner::read_word() {
   const std::string_view text = rest();
   size_t end = 0;
   while (end < text.size() && (is_word_byte(text[end]) || (text[end] == '\\' && end + 1 < text.size())))
     end += text[end] == '\\' ? 2 : 1;
-  return skip(end);
+  return consume_bytes(end);
 }
 
-std::string_view Scanner::until(std::string_view ends) {
+std::string_view Scanner::read_until_any_of(std::string_view ends) {
   const std::string_view text = rest();
   size_t end = 0;
   while (end < text.size() && !ends.contains(text[end])) end += text[end] == '\\' ? 2 : 1;
-  return skip(end);
+  return consume_bytes(end);
 }
 
 std::string_view Scanner::read_quoted_text() {
-  const std::string_view quote = skip(1), text = until(quote);
-  if (!take_without_skipping_blanks(quote)) syntax_error();
+  const std::string_view quote = consume_bytes(1), text = read_until_any_of(quote);
+  if (!try_consume_adjacent(quote)) fail_with_syntax_error();
   return text;
 }
 

@@ -15,16 +15,16 @@ class Scanner {
   bool more() const { return !rest().empty(); }
   char peek(size_t ahead = 0) const { return ahead < rest().size() ? rest()[ahead] : '\0'; }
   char previous() const { return at_ > 0 ? text_[at_ - 1] : '\0'; }
-  std::string_view skip(size_t bytes);
+  std::string_view consume_bytes(size_t bytes);
   void skip_blanks();
-  bool take_without_skipping_blanks(std::string_view token);
-  bool take(std::string_view token);  // Like take_without_skipping_blanks(), but skips blanks first.
+  bool try_consume_adjacent(std::string_view token);
+  bool try_consume(std::string_view token);  // Like try_consume_adjacent(), but skips blanks first.
   void expect(std::string_view token);
-  void syntax_error();
+  void fail_with_syntax_error();
 
   // The next three functions keep backslashes, and never end at a byte that a backslash escapes.
-  std::string_view word();
-  std::string_view until(std::string_view ends);
+  std::string_view read_word();
+  std::string_view read_until_any_of(std::string_view ends);
   std::string_view read_quoted_text();  // Requires: the next byte is the quote.
 
  private:

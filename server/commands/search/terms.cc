@@ -17,10 +17,10 @@ constexpr size_t kUncutTermBytes = 256;
 constexpr int kCellBits = 26;                            // The bits of each coordinate in a geo score.
 constexpr GeoPoint kLastPoint{179.9999999, 85.0511287};  // The very edges of the map have scores beyond all cells.
 
-uint64_t cell_of(GeoPoint point) {
+uint64_t geohash_cell_of(GeoPoint point) {
   return static_cast<uint64_t>(GeoPoint{std::min(point.longitude, kLastPoint.longitude),
                                         std::clamp(point.latitude, -kLastPoint.latitude, kLastPoint.latitude)}
-                                   .score());
+                                   .to_zset_score());
 }
 
 // Takes the fields of one document in turn.
@@ -57,12 +57,12 @@ class TermMaker {
   void add_value(size_t number, std::string_view value) {
     const Field& field = index_.fields[number];
     if (field.type == FieldType::kNumeric) {
-      const auto parsed = number_in(value);
+      const auto parsed = parse_search_number(value);
       parsed ? made_.terms.push_back(number_term(number, *parsed))
              : fail(quote_for_error(field.name) + " is not a number");
     } else if (field.type == FieldType::kGeo) {
-      const auto point = point_in(value);
-      point ? made_.terms.push_back(number_term(number, static_cast<double>(cell_of(*point))))
+      const auto point = parse_geo_point_text(value);
+      point ? made_.terms.push_back(number_term(number, static_cast<double>(geohash_cell_of(*point))))
             : fail(quote_for_error(field.name) + " is not a longitude and a latitude");
     } else if (field.type == FieldType::kVector) {
       if (value.size() != field.vector.bytes())
@@ -76,7 +76,8 @@ class TermMaker {
   void add_pieces(size_t number, Pieces pieces) {
     std::vector<std::string>& terms = made_.terms;
     if (buffer_.size() > 2048) {  // Sorting all repeats would take longer.
-      for (const std::string_view piece : pieces.distinct(kTermsMax)) terms.push_back(word_or_tag_term(number, piece));
+      for (const std::string_view piece : pieces.collect_distinct(kTermsMax))
+        terms.push_back(word_or_tag_term(number, piece));
     } else {
       for (std::string_view piece; pieces.next(piece);) terms.push_back(word_or_tag_term(number, piece));
     }
@@ -89,13 +90,13 @@ class TermMaker {
 };
 
 bool is_valid_value(const Field& field, std::string_view value) {
-  if (field.type == FieldType::kNumeric) return number_in(value).has_value();
-  if (field.type == FieldType::kGeo) return point_in(value).has_value();
+  if (field.type == FieldType::kNumeric) return parse_search_number(value).has_value();
+  if (field.type == FieldType::kGeo) return parse_geo_point_text(value).has_value();
   return field.type != FieldType::kVector || value.size() == field.vector.bytes();
 }
 
 // Returns a bound on the number of terms, which counts repeats. It stops counting above kTermsMax.
-size_t count_terms(const Definition& index, std::span<const FieldValues> values) {
+size_t term_count_upper_bound(const Definition& index, std::span<const FieldValues> values) {
   size_t terms = values.size();
   std::string buffer;
   for (size_t number = 0; number < values.size(); ++number) {
@@ -132,17 +133,18 @@ std::string number_term(size_t field, double number) {
   return term;
 }
 
-Lookup prefix_lookup(size_t field, std::string_view prefix) {
+Lookup lookup_for_prefix(size_t field, std::string_view prefix) {
   const std::string from = word_or_tag_term(field, prefix.substr(0, kUncutTermBytes - 2));
-  return {Lookup::Kind::kInterval, from, behind_prefix(from)};
+  return {Lookup::Kind::kInterval, from, first_string_after_prefix(from)};
 }
 
-// GeoArea::score_ranges() misses points, as Redis does, when a circle comes near a pole. This takes a box around the
-// circle, and cells of at least half its size: its middle, edges and corners then touch every cell that it does.
-Lookup circle_lookup(size_t field, GeoPoint center, double meters) {
+// GeoArea::covering_score_ranges() misses points, as Redis does, when a circle comes near a pole. This takes a box
+// around the circle, and cells of at least half its size: its middle, edges and corners then touch every cell that it
+// does.
+Lookup lookup_for_geo_radius(size_t field, GeoPoint center, double meters) {
   constexpr double kRadians = std::numbers::pi / 180;
   const double north = meters / GeoPoint{}.meters_to({0, 1}) * 1.001 + 1e-6;
-  if (std::fabs(center.latitude) + north >= 89.9) return prefix_lookup(field, {});
+  if (std::fabs(center.latitude) + north >= 89.9) return lookup_for_prefix(field, {});
   const double east = std::asin(std::sin(north * kRadians) / std::cos(center.latitude * kRadians)) / kRadians;
   const int bits = std::clamp(std::ilogb(std::min(359 / east, 170 / north)), 0, kCellBits);
   const uint64_t cells = uint64_t{1} << 2 * (kCellBits - bits);
@@ -150,7 +152,7 @@ Lookup circle_lookup(size_t field, GeoPoint center, double meters) {
   for (const int column : {-1, 0, 1}) {
     for (const int row : {-1, 0, 1}) {
       const GeoPoint corner{std::remainder(center.longitude + column * east, 360), center.latitude + row * north};
-      const uint64_t first = cell_of(corner) & ~(cells - 1);
+      const uint64_t first = geohash_cell_of(corner) & ~(cells - 1);
       const std::string from = number_term(field, static_cast<double>(first));
       if (std::ranges::find(lookup.parts, from, &Lookup::from) == lookup.parts.end())
         lookup.parts.push_back({Lookup::Kind::kInterval, from, number_term(field, static_cast<double>(first + cells))});
@@ -159,7 +161,7 @@ Lookup circle_lookup(size_t field, GeoPoint center, double meters) {
   return lookup;
 }
 
-DocumentTerms terms_of(const Definition& index, Document& document) {
+DocumentTerms extract_document_terms(const Definition& index, Document& document) {
   FieldValues values;
   const auto add_fields = [&](TermMaker& maker, bool only_unique) {
     for (size_t number = 0; number < index.fields.size() && !maker.overflows(); ++number) {
@@ -196,7 +198,7 @@ bool can_be_indexed(const Definition& index, std::span<const FieldValues> values
   if (split_bytes / 2 + 2 * items <= kTermsMax) return true;
 
   work += split_bytes / 16;
-  if (count_terms(index, values) <= kTermsMax) return true;
+  if (term_count_upper_bound(index, values) <= kTermsMax) return true;
 
   work += bytes / 4 + 2 * kTermsMax;
   TermMaker maker(index);
@@ -205,7 +207,7 @@ bool can_be_indexed(const Definition& index, std::span<const FieldValues> values
   return !maker.failed();
 }
 
-bool is_unique(const Definition& index, std::string_view term) {
+bool is_term_of_unique_field(const Definition& index, std::string_view term) {
   if (term.size() < 2) return false;
   const auto number = static_cast<uint8_t>(term[0]);
   return number < index.fields.size() && index.fields[number].unique;

@@ -21,13 +21,14 @@ struct DocumentTerms {
   size_t split_bytes = 0;  // This many bytes were split into tags and words.
 };
 // The function does not look at the index's FILTER.
-DocumentTerms terms_of(const Definition& index, Document& document);
+DocumentTerms extract_document_terms(const Definition& index, Document& document);
 
-// Whether terms_of() succeeds, mostly without making terms. `values` has one for each field. Adds to `work`, in 0.1 us.
+// Whether extract_document_terms() succeeds, mostly without making terms. `values` has one for each field. Adds to
+// `work`, in 0.1 us.
 bool can_be_indexed(const Definition& index, std::span<const FieldValues> values, uint64_t& work);
 
 // Whether the term is of a UNIQUE field, so that no other document may have it.
-bool is_unique(const Definition& index, std::string_view term);
+bool is_term_of_unique_field(const Definition& index, std::string_view term);
 
 // Where the documents lie that a query may match. It may name more of them, never fewer.
 struct Lookup {
@@ -46,7 +47,7 @@ struct Lookup {
 std::string term_for_missing_field(size_t field);
 std::string word_or_tag_term(size_t field, std::string_view piece);  // Returns the term for a tag or a word.
 std::string number_term(size_t field, double number);
-Lookup prefix_lookup(size_t field, std::string_view prefix);
-Lookup circle_lookup(size_t field, GeoPoint center, double meters);
+Lookup lookup_for_prefix(size_t field, std::string_view prefix);
+Lookup lookup_for_geo_radius(size_t field, GeoPoint center, double meters);
 
 }  // namespace cairn::server::search

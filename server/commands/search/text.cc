@@ -54,7 +54,7 @@ constexpr auto kCaseShifts = [] {
 }();
 
 // The stored terms of indexes with CaseFolding::kFixedTable depend on this function, so it must not change.
-void fold_by_table(std::span<char> text) {
+void fold_case_by_fixed_table(std::span<char> text) {
   for (size_t at = 0; at < text.size(); ++at) {
     const auto lead = static_cast<uint8_t>(text[at]);
     if (lead >= 'A' && lead <= 'Z') text[at] ^= 0x20;
@@ -72,16 +72,16 @@ void fold_by_table(std::span<char> text) {
 }
 
 // Inverts the case of the 26 letters from `first` on.
-void flip_ascii_letters(std::span<char> text, char first) {
+void flip_ascii_letter_case(std::span<char> text, char first) {
   for (char& c : text) c = static_cast<char>(c >= first && c < first + 26 ? c ^ 0x20 : c);
 }
 
 constexpr int32_t kFinalSigma = 0x3C2, kSharpS = 0xDF;
-int32_t small_letter_of(int32_t code) { return code == kFinalSigma ? code + 1 : utf8proc_tolower(code); }
-int32_t capital_of(int32_t code) { return code == kSharpS ? code : utf8proc_toupper(code); }
+int32_t lower_case_code_point(int32_t code) { return code == kFinalSigma ? code + 1 : utf8proc_tolower(code); }
+int32_t upper_case_code_point(int32_t code) { return code == kSharpS ? code : utf8proc_toupper(code); }
 
 // Maps each code point beyond ASCII. That may change the length of the text.
-void map_beyond_ascii(std::string& text, int32_t (*map)(int32_t)) {
+void map_non_ascii_code_points(std::string& text, int32_t (*map)(int32_t)) {
   const auto is_ascii = [](char c) { return (c & 0x80) == 0; };
   if (std::ranges::all_of(text, is_ascii)) return;
   std::string mapped;
@@ -127,17 +127,17 @@ std::string unescaped_tag(std::string_view text) {
 }
 
 void fold_case(std::string& text, CaseFolding folding) {
-  if (folding == CaseFolding::kFixedTable) return fold_by_table(text);
-  map_beyond_ascii(text, small_letter_of);
-  flip_ascii_letters(text, 'A');
+  if (folding == CaseFolding::kFixedTable) return fold_case_by_fixed_table(text);
+  map_non_ascii_code_points(text, lower_case_code_point);
+  flip_ascii_letter_case(text, 'A');
 }
 
 void convert_to_upper_case(std::string& text) {
-  map_beyond_ascii(text, capital_of);
-  flip_ascii_letters(text, 'a');
+  map_non_ascii_code_points(text, upper_case_code_point);
+  flip_ascii_letter_case(text, 'a');
 }
 
-std::optional<double> number_in(std::string_view text) {
+std::optional<double> parse_search_number(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   double number = 0;
   return parse_whole_text(text, number) && !std::isnan(number) ? std::optional(number) : std::nullopt;
@@ -150,13 +150,13 @@ std::string number_text(double number) {
   return {text, std::to_chars(text, std::end(text), number).ptr};
 }
 
-std::optional<GeoPoint> point_in(std::string_view text) {
+std::optional<GeoPoint> parse_geo_point_text(std::string_view text) {
   text = trimmed(text, kWhitespace);
   const size_t gap = text.find(text.contains(',') ? ',' : ' ');
   if (gap == std::string_view::npos) return std::nullopt;
-  const auto east = number_in(trimmed(text.substr(0, gap), kWhitespace)),
-             north = number_in(trimmed(text.substr(gap + 1), kWhitespace));
-  if (!east || !north || !GeoPoint{*east, *north}.valid()) return std::nullopt;
+  const auto east = parse_search_number(trimmed(text.substr(0, gap), kWhitespace)),
+             north = parse_search_number(trimmed(text.substr(gap + 1), kWhitespace));
+  if (!east || !north || !GeoPoint{*east, *north}.is_valid()) return std::nullopt;
   return GeoPoint{*east, *north};
 }
 
@@ -170,7 +170,7 @@ double decode_sortable_double(const char* bytes) {
   return std::bit_cast<double>((bits & kSignOfDouble) != 0 ? bits ^ kSignOfDouble : ~bits);
 }
 
-std::string behind_prefix(std::string_view prefix) {
+std::string first_string_after_prefix(std::string_view prefix) {
   std::string behind(prefix.substr(0, prefix.find_last_not_of('\xFF') + 1));
   if (!behind.empty()) behind.back() = static_cast<char>(behind.back() + 1);
   return behind;
@@ -180,7 +180,8 @@ std::string behind_prefix(std::string_view prefix) {
 // the separator may be one.
 Pieces::Pieces(const Definition& index, const Field& field, std::string_view value, std::string& buffer)
     : index_(index), field_(field), text_(buffer.assign(value)) {
-  if (!field.case_sensitive && index.folding == CaseFolding::kUnicode) map_beyond_ascii(text_, small_letter_of);
+  if (!field.case_sensitive && index.folding == CaseFolding::kUnicode)
+    map_non_ascii_code_points(text_, lower_case_code_point);
 }
 
 std::span<char> Pieces::next_tag() {
@@ -202,7 +203,7 @@ bool Pieces::next(std::string_view& piece) {
   while (at_ <= text_.size()) {
     const std::span<char> found = tags ? next_tag() : next_word();
     if (!field_.case_sensitive)
-      index_.folding == CaseFolding::kUnicode ? flip_ascii_letters(found, 'A') : fold_by_table(found);
+      index_.folding == CaseFolding::kUnicode ? flip_ascii_letter_case(found, 'A') : fold_case_by_fixed_table(found);
     piece = {found.data(), found.size()};
     if (piece.empty() ? field_.index_empty && (tags || text_.empty()) : tags || !is_stop_word(index_, piece))
       return true;
@@ -210,9 +211,9 @@ bool Pieces::next(std::string_view& piece) {
   return false;
 }
 
-std::vector<std::string_view> Pieces::distinct(size_t most) {
+std::vector<std::string_view> Pieces::collect_distinct(size_t limit) {
   std::unordered_set<std::string_view> seen;
-  for (std::string_view piece; seen.size() <= most && next(piece);) seen.insert(piece);
+  for (std::string_view piece; seen.size() <= limit && next(piece);) seen.insert(piece);
   return {seen.begin(), seen.end()};
 }
 

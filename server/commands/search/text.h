@@ -18,14 +18,15 @@ std::string unescaped_tag(std::string_view text);
 void fold_case(std::string& text, CaseFolding folding);
 void convert_to_upper_case(std::string& text);
 
-std::optional<double> number_in(std::string_view text);  // Parses a decimal number or an infinity, but never NaN.
-std::string number_text(double number);                  // Returns the shortest text that parses to the same number.
-std::optional<GeoPoint> point_in(std::string_view text);
+// Parses a decimal number or an infinity, but never NaN.
+std::optional<double> parse_search_number(std::string_view text);
+std::string number_text(double number);  // Returns the shortest text that parses to the same number.
+std::optional<GeoPoint> parse_geo_point_text(std::string_view text);
 
 void put_sortable_double(std::string& out, double number);  // Appends 8 bytes that sort as the numbers do.
 double decode_sortable_double(const char* bytes);
 // Returns the lowest string that sorts after all strings with this prefix, or an empty one if there is none.
-std::string behind_prefix(std::string_view prefix);
+std::string first_string_after_prefix(std::string_view prefix);
 
 // The tags of a TAG value or the words of a TEXT value, as they are indexed. They are views into `buffer`.
 class Pieces {
@@ -33,8 +34,8 @@ class Pieces {
   Pieces(const Definition& index, const Field& field, std::string_view value, std::string& buffer);
 
   bool next(std::string_view& piece);
-  // Returns the remaining pieces, each once. It stops when it has more than `most`.
-  std::vector<std::string_view> distinct(size_t most);
+  // Returns the remaining pieces, each once. It stops when it has more than `limit`.
+  std::vector<std::string_view> collect_distinct(size_t limit);
 
  private:
   std::span<char> next_tag();

@@ -22,16 +22,16 @@ struct Value {
   bool is_true() const { return kind == Kind::kNumber ? number != 0 : !text.empty(); }
   std::optional<double> as_number() const;  // A text that holds a number is converted too.
   // The encodings of a list's items, or of the value itself. None of a missing one.
-  std::vector<std::string> items() const;
+  std::vector<std::string> encoded_items() const;
 };
 using Row = std::vector<Value>;
 
 // Appends the one encoding that serves to send, compare and sort values. No encoding is a prefix of another. Numbers
 // sort before texts, and a missing value last, also if `descending`.
-void put_value(std::string& out, const Value& value, bool descending = false);
-void put_text(std::string& out, std::string_view text);
+void put_sortable_value(std::string& out, const Value& value, bool descending = false);
+void put_sortable_text(std::string& out, std::string_view text);
 // Decodes one value from the front of `in`, and consumes at least a byte if there is one. Bytes that are no ascending
 // encoding give a missing value.
-Value take_value(std::string_view& in);
+Value take_sortable_value(std::string_view& in);
 
 }  // namespace cairn::server::search

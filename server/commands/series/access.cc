@@ -7,31 +7,34 @@
 
 namespace cairn::server::series {
 
-std::optional<Labels> labels_of(Call& call, std::string_view key) {
+std::optional<Labels> read_series_labels(Call& call, std::string_view key) {
   Series series(call, key, Series::Reach::kOther);
   return series.found() ? std::optional(series.settings().labels) : std::nullopt;
 }
 
-std::optional<Sample> newest_of(Call& call, std::string_view key, bool latest) {
+std::optional<Sample> read_newest_sample(Call& call, std::string_view key, bool latest) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return std::nullopt;
-  const std::optional<Sample> open = latest ? open_bucket_of(series) : std::nullopt;
-  return open ? open : series.newest();
+  const std::optional<Sample> open = latest ? compute_unfinished_bucket(series) : std::nullopt;
+  return open ? open : series.newest_visible_sample();
 }
 
-void select(Call& call, std::string_view key, const Query& query,
-            const std::function<bool(std::span<const Sample>)>& visit) {
+void query_series_samples(Call& call, std::string_view key, const Query& query,
+                          const std::function<bool(std::span<const Sample>)>& visit) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return;
-  run_query({series, series.visible_from_ms(), query.latest ? open_bucket_of(series) : std::nullopt}, query, visit);
+  run_query({series, series.visible_from_ms(), query.latest ? compute_unfinished_bucket(series) : std::nullopt}, query,
+            visit);
 }
 
-Stored store(Call& call, std::string_view key, const Labels& labels, std::span<const Sample> samples) {
+Stored add_samples_creating_series(Call& call, std::string_view key, const Labels& labels,
+                                   std::span<const Sample> samples) {
   Series series(call, key);
   if (!call.ok() || !call.spend(samples.size())) return {};
   if (series.exists() && !series.found()) return {samples.size(), kNotASeries};
   if (!series.exists()) {
-    if (!within_limits(labels)) return {samples.size(), "ERR TSDB: a series has at most 256 labels of 65536 bytes"};
+    if (!are_labels_within_limits(labels))
+      return {samples.size(), "ERR TSDB: a series has at most 256 labels of 65536 bytes"};
     Settings settings;
     settings.labels = labels;
     series.create({.policy = Policy::kLast}, std::move(settings));
@@ -44,8 +47,8 @@ Stored store(Call& call, std::string_view key, const Labels& labels, std::span<c
   }
   Stored stored;
   for (const Sample& sample : samples) {
-    const std::string_view error =
-        sample.ms > kTimeMax ? "ERR TSDB: invalid timestamp" : add_sample(series, sample, Policy::kLast);
+    const std::string_view error = sample.ms > kTimeMax ? "ERR TSDB: invalid timestamp"
+                                                        : add_sample_and_apply_rules(series, sample, Policy::kLast);
     if (!call.ok()) return {};
     if (error.empty()) {
       notify(call.ctx, kModuleEvent, "ts.add", key);

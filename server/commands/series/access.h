@@ -26,11 +26,11 @@ inline constexpr size_t kLabelsBytesMax = 64 * 1024;  // This limits the names a
 // is no longer ok().
 
 // None: the key is no series.
-std::optional<Labels> labels_of(Call& call, std::string_view key);
-std::optional<Sample> newest_of(Call& call, std::string_view key, bool latest);
+std::optional<Labels> read_series_labels(Call& call, std::string_view key);
+std::optional<Sample> read_newest_sample(Call& call, std::string_view key, bool latest);
 // `visit` gets the result in its order, in pieces, and returns false to stop.
-void select(Call& call, std::string_view key, const Query& query,
-            const std::function<bool(std::span<const Sample>)>& visit);
+void query_series_samples(Call& call, std::string_view key, const Query& query,
+                          const std::function<bool(std::span<const Sample>)>& visit);
 
 struct Stored {
   size_t refused = 0;
@@ -38,6 +38,7 @@ struct Stored {
 };
 // Adds samples in any order, with the policy LAST, and sends the events of TS.ADD. A missing series is made with these
 // labels, whose values may have any bytes, and keeps that policy. A key of another type refuses all samples.
-Stored store(Call& call, std::string_view key, const Labels& labels, std::span<const Sample> samples);
+Stored add_samples_creating_series(Call& call, std::string_view key, const Labels& labels,
+                                   std::span<const Sample> samples);
 
 }  // namespace cairn::server::series

@@ -13,7 +13,7 @@ constexpr auto kAggregatorNames =
                                      "var.p", "var.s", "twa", "countnan", "countall"});
 }  // namespace
 
-std::optional<Aggregator> aggregator_named(std::string_view name) {
+std::optional<Aggregator> parse_aggregator_name(std::string_view name) {
   const auto lower = [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; };
   for (size_t i = 0; i < kAggregatorNames.size(); ++i) {
     if (std::ranges::equal(name, kAggregatorNames.at(i), {}, lower)) return static_cast<Aggregator>(i);
@@ -23,7 +23,7 @@ std::optional<Aggregator> aggregator_named(std::string_view name) {
 
 std::string_view to_string(Aggregator aggregator) { return kAggregatorNames.at(static_cast<size_t>(aggregator)); }
 
-double reduce(Aggregator aggregator, std::span<const double> values) {
+double aggregate_values(Aggregator aggregator, std::span<const double> values) {
   Accumulator all(aggregator);
   for (const double value : values) {
     const Sample sample{0, value};

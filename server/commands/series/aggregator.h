@@ -27,10 +27,10 @@ enum class Aggregator : uint8_t {
   kCountNan,
   kCountAll
 };
-std::optional<Aggregator> aggregator_named(std::string_view name);  // The name may be in any case.
-std::string_view to_string(Aggregator aggregator);                  // Returns the name in lower case.
+std::optional<Aggregator> parse_aggregator_name(std::string_view name);  // The name may be in any case.
+std::string_view to_string(Aggregator aggregator);                       // Returns the name in lower case.
 
 // REDUCE takes the values that series have at one time. Requires: there are some, and the aggregator is not kTwa.
-double reduce(Aggregator aggregator, std::span<const double> values);
+double aggregate_values(Aggregator aggregator, std::span<const double> values);
 
 }  // namespace cairn::server::series

@@ -23,7 +23,7 @@ std::string BlockRows::row_key(uint64_t end_ms) const {
   return key;
 }
 
-void BlockRows::walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit) {
+void BlockRows::visit_blocks(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit) {
   RowView& rows = call_.ctx.rows;
   const uint64_t kept_ms = keyspace_retention_start_ms(rows), end_ms = std::min(high_ms + 1, head_.sealed_end_ms);
   // Round the bound down, so that a retry a moment later requests the same page.
@@ -67,7 +67,7 @@ bool BlockRows::decode(const Block& block, Samples& out) {
 
 // With a retention, an emptied block keeps its row. A tombstone never expires, so it would keep its file from being
 // dropped.
-void BlockRows::put(Name name, std::span<const Sample> samples) {
+void BlockRows::write_block(Name name, std::span<const Sample> samples) {
   RowView& rows = call_.ctx.rows;
   if (!call_.ok() || !call_.spend(work_to_encode(samples.size()))) return;
   if (rows.retention_ms != 0) {
@@ -77,7 +77,8 @@ void BlockRows::put(Name name, std::span<const Sample> samples) {
   std::string& row = value_scratch();
   put_varint(row, name.death_ms);
   if (!samples.empty()) {
-    append_block(row, samples, head_.options.packing == Packing::kGorilla ? Codec::kGorilla : Codec::kDecimal);
+    append_encoded_sample_block(row, samples,
+                                head_.options.packing == Packing::kGorilla ? Codec::kGorilla : Codec::kDecimal);
     head_.oldest_ms = head_.sealed_end_ms == 0 ? name.end_ms : std::min(head_.oldest_ms, name.end_ms);
     head_.sealed_end_ms = std::max(head_.sealed_end_ms, name.end_ms + 1);
   }
@@ -85,16 +86,16 @@ void BlockRows::put(Name name, std::span<const Sample> samples) {
   call_.wrote_row();
 }
 
-void BlockRows::trim(uint64_t below_ms, size_t blocks_max) {
-  if (head_.oldest_ms >= below_ms) return;
+void BlockRows::delete_blocks_before(uint64_t before_ms, size_t blocks_max) {
+  if (head_.oldest_ms >= before_ms) return;
   std::vector<Name> old;
   uint64_t oldest_ms = head_.sealed_end_ms;
-  walk(0, kTimeMax, End::kLow, blocks_max + 1, [&](const Block& block) {
-    const bool goes = block.name.end_ms < below_ms && old.size() < blocks_max;
+  visit_blocks(0, kTimeMax, End::kLow, blocks_max + 1, [&](const Block& block) {
+    const bool goes = block.name.end_ms < before_ms && old.size() < blocks_max;
     goes ? old.push_back(block.name) : void(oldest_ms = block.name.end_ms);
     return goes;
   });
-  for (const Name name : old) put(name, {});
+  for (const Name name : old) write_block(name, {});
   head_.oldest_ms = oldest_ms;
 }
 

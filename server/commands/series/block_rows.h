@@ -33,12 +33,13 @@ class BlockRows {
       : call_(call), head_(head), key_prefix_(key_prefix) {}
 
   // Visits the living blocks that end from `low_ms` to `high_ms`. `expected`: this many rows are read at first.
-  void walk(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit);
+  void visit_blocks(uint64_t low_ms, uint64_t high_ms, End from, uint64_t expected, const Visit& visit);
   bool decode(const Block& block, Samples& out);  // Replaces `out` by the block's samples. False: the call has failed.
 
-  void put(Name name, std::span<const Sample> samples);  // Writes a block, or deletes it if there are no samples.
-  // Deletes at most `blocks_max` of the oldest blocks that end before `below_ms`.
-  void trim(uint64_t below_ms, size_t blocks_max);
+  // Writes a block, or deletes it if there are no samples.
+  void write_block(Name name, std::span<const Sample> samples);
+  // Deletes at most `blocks_max` of the oldest blocks that end before `before_ms`.
+  void delete_blocks_before(uint64_t before_ms, size_t blocks_max);
 
  private:
   std::string row_key(uint64_t end_ms) const;

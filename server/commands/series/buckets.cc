@@ -10,10 +10,10 @@ namespace {
 // exponents, and leaves room for a weight of 2^64.
 constexpr double kMeanScale = 0x1p-128;
 
-Sample scaled_down(Sample sample) { return {sample.ms, sample.value * kMeanScale}; }
+Sample scale_down_to_avoid_overflow(Sample sample) { return {sample.ms, sample.value * kMeanScale}; }
 
 // Rounding must not carry the mean of finite values beyond the largest one.
-double scaled_up(double mean) {
+double undo_overflow_scaling(double mean) {
   constexpr double kLargest = std::numeric_limits<double>::max();
   return std::isfinite(mean) ? std::clamp(mean / kMeanScale, -kLargest, kLargest) : mean;
 }
@@ -29,7 +29,7 @@ double interpolated_mean(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
   return (interpolate_at(a, b, from_ms) + interpolate_at(a, b, to_ms)) / 2;
 }
 
-double area_under(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
+double area_under_line(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
   return from_ms == to_ms ? 0 : interpolated_mean(a, b, from_ms, to_ms) * static_cast<double>(to_ms - from_ms);
 }
 }  // namespace
@@ -87,7 +87,7 @@ double Accumulator::result() const {
   const auto count = static_cast<double>(count_);
   const auto sample_variance = [&] { return count_ == 1 ? 0 : second_ / (count - 1); };
   switch (aggregator_) {
-    case Aggregator::kAvg: return std::isfinite(value_) ? value_ / count : scaled_up(second_ / count);
+    case Aggregator::kAvg: return std::isfinite(value_) ? value_ / count : undo_overflow_scaling(second_ / count);
     case Aggregator::kMax: return second_;
     case Aggregator::kRange: return second_ - value_;
     case Aggregator::kCount:
@@ -124,23 +124,24 @@ bool SampleDownsampler::add(std::span<const Sample> samples) {
   return left_ > 0;
 }
 
-void SampleDownsampler::finish(const std::optional<Sample>& behind) {
-  close_bucket(behind);
-  if (filled_) emit_empty_buckets(filled_->last_ms + 1, behind);
+void SampleDownsampler::emit_remaining_buckets(const std::optional<Sample>& next_sample) {
+  finish_and_emit_bucket(next_sample);
+  if (filled_) emit_empty_buckets(filled_->last_ms + 1, next_sample);
 }
 
 void SampleDownsampler::add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms) {
   if (!area_is_scaled_) {
-    const double sum = area_ + area_under(a, b, from_ms, to_ms);
+    const double sum = area_ + area_under_line(a, b, from_ms, to_ms);
     area_is_scaled_ = !std::isfinite(sum);
     area_ = area_is_scaled_ ? area_ * kMeanScale : sum;
   }
-  if (area_is_scaled_) area_ += area_under(scaled_down(a), scaled_down(b), from_ms, to_ms);
+  if (area_is_scaled_)
+    area_ += area_under_line(scale_down_to_avoid_overflow(a), scale_down_to_avoid_overflow(b), from_ms, to_ms);
 }
 
 void SampleDownsampler::begin_bucket(Sample first) {
   const Bucket next = bucket_of(first.ms, query_.bucket_ms, query_.align_ms);
-  close_bucket(first);
+  finish_and_emit_bucket(first);
   emit_empty_buckets(next.start_ms, first);
   bucket_ = next;
   values_ = Accumulator(aggregator_);
@@ -149,14 +150,14 @@ void SampleDownsampler::begin_bucket(Sample first) {
   area_is_scaled_ = false;
 }
 
-void SampleDownsampler::close_bucket(const std::optional<Sample>& next) {
+void SampleDownsampler::finish_and_emit_bucket(const std::optional<Sample>& next) {
   if (!bucket_ || !previous_) return;
   if (aggregator_ != Aggregator::kTwa) return emit_bucket(bucket_->start_ms, values_.result());
   const uint64_t to_ms = next ? std::min(bucket_->end_ms, query_.to_ms) : previous_->ms;
   if (next) add_area(*previous_, *next, previous_->ms, to_ms);
   if (to_ms == line_from_ms_) return emit_bucket(bucket_->start_ms, previous_->value);
   const double mean = area_ / static_cast<double>(to_ms - line_from_ms_);
-  emit_bucket(bucket_->start_ms, area_is_scaled_ ? scaled_up(mean) : mean);
+  emit_bucket(bucket_->start_ms, area_is_scaled_ ? undo_overflow_scaling(mean) : mean);
 }
 
 // Gives the empty buckets between `previous_` and `next` that start before `until_ms`. They are counted before they are
@@ -181,7 +182,8 @@ void SampleDownsampler::emit_empty_buckets(uint64_t until_ms, const std::optiona
       const uint64_t from_ms = std::max(start_ms, query_.from_ms), to_ms = std::min(end_ms, query_.to_ms);
       value = interpolated_mean(*previous_, *next, from_ms, to_ms);
       if (!std::isfinite(value))
-        value = scaled_up(interpolated_mean(scaled_down(*previous_), scaled_down(*next), from_ms, to_ms));
+        value = undo_overflow_scaling(interpolated_mean(scale_down_to_avoid_overflow(*previous_),
+                                                        scale_down_to_avoid_overflow(*next), from_ms, to_ms));
     }
     emit_bucket(start_ms, value);
   }

@@ -66,12 +66,12 @@ class SampleDownsampler {
   // twa and EMPTY need the last sample before the query's interval, and the first one behind it.
   void lead_in(Sample before) { previous_ = before; }
   bool add(std::span<const Sample> samples);  // False: no more samples are wanted.
-  void finish(const std::optional<Sample>& behind);
+  void emit_remaining_buckets(const std::optional<Sample>& next_sample);
   bool too_many_empty() const { return too_many_empty_; }
 
  private:
   void begin_bucket(Sample first);
-  void close_bucket(const std::optional<Sample>& next);
+  void finish_and_emit_bucket(const std::optional<Sample>& next);
   void emit_empty_buckets(uint64_t until_ms, const std::optional<Sample>& next);
   void add_area(Sample a, Sample b, uint64_t from_ms, uint64_t to_ms);
   void emit_bucket(uint64_t start_ms, double value);

@@ -49,7 +49,7 @@ constexpr auto kSeriesOptions = std::to_array<SeriesOption>({
 
 }  // namespace
 
-std::span<const OptionSpec> options_of(Syntax syntax) {
+std::span<const OptionSpec> option_specs_for_syntax(Syntax syntax) {
   static const auto kBySyntax = [] {
     std::array<std::vector<OptionSpec>, static_cast<size_t>(Syntax::kMultiRange) + 1> tables;
     for (size_t number = 0; number < tables.size(); ++number) {
@@ -62,7 +62,7 @@ std::span<const OptionSpec> options_of(Syntax syntax) {
   return kBySyntax.at(static_cast<size_t>(syntax));
 }
 
-std::string error_of(const OptionReader& options) {
+std::string tsdb_option_error(const OptionReader& options) {
   return options.error().empty() ? "" : "ERR TSDB: " + options.error();
 }
 

@@ -11,9 +11,9 @@ namespace cairn::server::series {
 // The commands that have the same options. kRange stands for TS.REVRANGE too, kIncrement for TS.INCRBY and TS.DECRBY.
 enum class Syntax : uint8_t { kCreate, kAlter, kAdd, kIncrement, kRule, kGet, kInfo, kRange, kMultiGet, kMultiRange };
 
-std::span<const OptionSpec> options_of(Syntax syntax);
+std::span<const OptionSpec> option_specs_for_syntax(Syntax syntax);
 
 // Returns the error reply for the word at which the reader has stopped. Empty: it has read all words.
-std::string error_of(const OptionReader& options);
+std::string tsdb_option_error(const OptionReader& options);
 
 }  // namespace cairn::server::series

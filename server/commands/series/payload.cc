@@ -9,7 +9,7 @@ constexpr std::string_view kTooManyDumped = "ERR TSDB: DUMP and RESTORE take at 
 constexpr std::string_view kBadPayload = "ERR Bad data format";
 
 // Looks at the headers of the blocks. Returns an error text, which is empty on success.
-std::string_view check_headers(Call& call, std::string_view blocks) {
+std::string_view check_dumped_block_headers(Call& call, std::string_view blocks) {
   const RowView& rows = call.ctx.rows;
   uint64_t samples = 0, next_ms = 0;
   for (Decoder in(blocks); !in.at_end();) {
@@ -29,11 +29,11 @@ std::string_view check_headers(Call& call, std::string_view blocks) {
 void dump_series(Call& call, std::string_view key, std::string& out) {
   Series series(call, key, Series::Reach::kOther);
   if (!series.found()) return;
-  dump_head(series.head().options, series.settings(), out);
+  dump_options_and_labels(series.head().options, series.settings(), out);
   if (dump_blocks(series, 0, kReplyBytesMax, out)) call.refuse(kReplyTooLong);
 }
 
-void dump_head(const Options& options, Settings settings, std::string& out) {
+void dump_options_and_labels(const Options& options, Settings settings, std::string& out) {
   put_u8(out, kPayloadFormat);
   options.encode(out);
   settings.source.reset();
@@ -52,29 +52,30 @@ std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t byt
   const auto end_block = [&] {
     if (block.empty() || !call.spend(work_to_encode(block.size()))) return;
     bytes.clear();
-    append_block(bytes, block, Codec::kDecimal);
+    append_encoded_sample_block(bytes, block, Codec::kDecimal);
     put_bytes(out, bytes);
     block.clear();
   };
-  series.scan(std::max(from_ms, series.visible_from_ms()), kTimeMax, End::kLow, [&](std::span<const Sample> piece) {
-    for (const Sample& sample : piece) {
-      if (block.empty() && samples > 0 && out.size() >= bytes_max) {
-        next_ms = sample.ms;
-        return false;
-      }
-      block.push_back(sample);
-      ++samples;
-      if (block.size() == kDumpedBlockSamples) end_block();
-    }
-    if (samples > kDumpedSamplesMax) call.refuse(kTooManyDumped);
-    return call.ok();
-  });
+  series.scan_samples(std::max(from_ms, series.visible_from_ms()), kTimeMax, End::kLow,
+                      [&](std::span<const Sample> piece) {
+                        for (const Sample& sample : piece) {
+                          if (block.empty() && samples > 0 && out.size() >= bytes_max) {
+                            next_ms = sample.ms;
+                            return false;
+                          }
+                          block.push_back(sample);
+                          ++samples;
+                          if (block.size() == kDumpedBlockSamples) end_block();
+                        }
+                        if (samples > kDumpedSamplesMax) call.refuse(kTooManyDumped);
+                        return call.ok();
+                      });
   if (call.ok()) end_block();
   return next_ms;
 }
 
-void put_dumped(const Dumped& dumped, std::string& out) {
-  dump_head(dumped.options, dumped.settings, out);
+void encode_dumped_series(const Dumped& dumped, std::string& out) {
+  dump_options_and_labels(dumped.options, dumped.settings, out);
   out += dumped.blocks;
 }
 
@@ -86,11 +87,11 @@ std::optional<Dumped> parse_dumped_series(Call& call, std::string_view bytes) {
   const bool valid = known && dumped.settings.decode(in.bytes()) && in.ok() && !dumped.settings.source &&
                      dumped.settings.rules.empty();
   dumped.blocks = in.rest();
-  std::string_view error = valid ? check_headers(call, dumped.blocks) : kBadPayload;
+  std::string_view error = valid ? check_dumped_block_headers(call, dumped.blocks) : kBadPayload;
   for (Samples samples; error.empty() && call.ok() && !in.at_end(); samples.clear()) {
     if (!decode_block(in.bytes(), samples)) error = kBadPayload;
   }
-  if (!error.empty()) call.reject(error);
+  if (!error.empty()) call.reject_with_error(error);
   return error.empty() && call.ok() ? std::optional(std::move(dumped)) : std::nullopt;
 }
 
@@ -102,20 +103,21 @@ void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint
   Samples samples;
   for (Decoder in(dumped.blocks); !in.at_end() && call.ok() && decode_block(in.bytes(), samples); samples.clear()) {
     for (const Sample& sample : samples) {
-      if (sample.ms >= kept_ms) series.put(sample, Policy::kLast);
+      if (sample.ms >= kept_ms) series.upsert_sample(sample, Policy::kLast);
     }
   }
   series.save();
 }
 
-bool extend_series(Call& call, std::string_view key, const Dumped& dumped) {
+bool merge_dump_into_series(Call& call, std::string_view key, const Dumped& dumped) {
   Series series(call, key);
   if (!series.usable()) return false;
-  if (series.head().has_rules) return call.reject("ERR TSDB: RESTORE adds no samples to a series that has rules");
+  if (series.head().has_rules)
+    return call.reject_with_error("ERR TSDB: RESTORE adds no samples to a series that has rules");
   Samples samples;
   for (Decoder in(dumped.blocks); !in.at_end() && call.ok() && decode_block(in.bytes(), samples); samples.clear()) {
     for (const Sample& sample : samples) {
-      if (call.ok() && series.refusal_of(sample.ms).empty()) series.put(sample, Policy::kLast);
+      if (call.ok() && series.check_timestamp_allowed(sample.ms).empty()) series.upsert_sample(sample, Policy::kLast);
     }
   }
   series.save();

@@ -11,10 +11,10 @@ inline constexpr uint64_t kDumpedSamplesMax = 100'000'000;
 
 // Appends the options, the labels and the visible samples. Equal series give equal bytes, wherever their blocks end.
 void dump_series(Call& call, std::string_view key, std::string& out);
-// dump_head() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops after `bytes_max` of output,
-// and then returns the time at which to continue.
+// dump_options_and_labels() and dump_blocks() are the two halves of dump_series(). dump_blocks() stops after
+// `bytes_max` of output, and then returns the time at which to continue.
 class Series;
-void dump_head(const Options& options, Settings settings, std::string& out);
+void dump_options_and_labels(const Options& options, Settings settings, std::string& out);
 std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out);
 
 struct Dumped {
@@ -22,13 +22,14 @@ struct Dumped {
   Settings settings;
   std::string blocks;  // Each block has its length in front.
 };
-void put_dumped(const Dumped& dumped, std::string& out);  // Appends what dump_series() would, so without rules.
+// Appends what dump_series() would, so without rules.
+void encode_dumped_series(const Dumped& dumped, std::string& out);
 // Decodes every block. Without a value the command ends, and an error was answered unless the call has failed.
 std::optional<Dumped> parse_dumped_series(Call& call, std::string_view bytes);
 // Requires: the key is absent. Samples that the keyspace's retention would hide are left out.
 void restore_series(Call& call, std::string_view key, const Dumped& dumped, uint64_t expire_ms);
 // Adds the samples to a series without rules, and replaces those of the same times. Returns false if the command must
 // stop.
-bool extend_series(Call& call, std::string_view key, const Dumped& dumped);
+bool merge_dump_into_series(Call& call, std::string_view key, const Dumped& dumped);
 
 }  // namespace cairn::server::series

@@ -11,8 +11,8 @@ namespace cairn::server::series {
 namespace {
 constexpr size_t kFilterTimesMax = 128;
 
-bool means_start(std::string_view word) { return word == "-" || equals_ignoring_case(word, "START"); }
-bool means_end(std::string_view word) { return word == "+" || equals_ignoring_case(word, "END"); }
+bool is_start_keyword(std::string_view word) { return word == "-" || equals_ignoring_case(word, "START"); }
+bool is_end_keyword(std::string_view word) { return word == "+" || equals_ignoring_case(word, "END"); }
 
 // A reply of a million samples is made of these, so each is put together on the stack.
 class SampleText {
@@ -65,30 +65,30 @@ class SampleText {
 
 bool parse_time(std::string_view text, uint64_t& ms) { return parse_whole_text(text, ms) && ms <= kTimeMax; }
 
-bool parse_value(std::string_view text, double& value) {
+bool parse_sample_value(std::string_view text, double& value) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
   return parse_whole_text(text, value);
 }
 
-bool parse_bound(std::string_view text, uint64_t& ms) {
+bool parse_time_range_bound(std::string_view text, uint64_t& ms) {
   ms = text == "+" ? kTimeMax : 0;
   return text == "-" || text == "+" || parse_time(text, ms);
 }
 
 std::string_view parse_aggregation(std::string_view name, std::string_view duration, Aggregator& aggregator,
                                    uint64_t& bucket_ms) {
-  const std::optional<Aggregator> named = aggregator_named(name);
+  const std::optional<Aggregator> named = parse_aggregator_name(name);
   if (!named) return "ERR TSDB: Unknown aggregation type";
   aggregator = *named;
   return parse_time(duration, bucket_ms) && bucket_ms > 0 ? "" : "ERR TSDB: bucketDuration must be greater than zero";
 }
 
-std::string_view QueryParser::take_bounds(std::string_view from, std::string_view to) {
-  if (!parse_bound(from, query_.from_ms)) return kWrongFrom;
-  return parse_bound(to, query_.to_ms) ? "" : kWrongTo;
+std::string_view QueryParser::parse_time_bounds(std::string_view from, std::string_view to) {
+  if (!parse_time_range_bound(from, query_.from_ms)) return kWrongFrom;
+  return parse_time_range_bound(to, query_.to_ms) ? "" : kWrongTo;
 }
 
-std::string_view QueryParser::take_option(OptionReader& options) {
+std::string_view QueryParser::parse_option(OptionReader& options) {
   needs_buckets_ = needs_buckets_ || options.is("ALIGN") || options.is("BUCKETTIMESTAMP") || options.is("EMPTY");
   query_.latest = query_.latest || options.is("LATEST");
   query_.empty = query_.empty || options.is("EMPTY");
@@ -100,18 +100,18 @@ std::string_view QueryParser::take_option(OptionReader& options) {
     return "ERR TSDB: Invalid COUNT value";
   if (!options.is("FILTER_BY_VALUE")) return {};
   auto& [low, high] = query_.only_values.emplace();
-  const bool valid = parse_value(options.value(0), low) && parse_value(options.value(1), high);
+  const bool valid = parse_sample_value(options.value(0), low) && parse_sample_value(options.value(1), high);
   return valid && !std::isnan(low) && !std::isnan(high) ? "" : "ERR TSDB: FILTER_BY_VALUE needs two numbers";
 }
 
-std::string_view QueryParser::finish() const {
+std::string_view QueryParser::check_required_aggregation() const {
   return needs_buckets_ && query_.aggregators.empty() ? "ERR TSDB: ALIGN, BUCKETTIMESTAMP and EMPTY need AGGREGATION"
                                                       : "";
 }
 
 std::string_view QueryParser::parse_timestamp_filter(OptionReader& options) {
   std::vector<uint64_t>& times = query_.only_times.emplace();
-  for (uint64_t ms = 0; !options.rest().empty() && parse_time(options.rest()[0], ms); options.take(1)) {
+  for (uint64_t ms = 0; !options.rest().empty() && parse_time(options.rest()[0], ms); options.consume_arguments(1)) {
     if (times.size() == kFilterTimesMax) return "ERR TSDB: FILTER_BY_TS takes at most 128 timestamps";
     times.push_back(ms);
   }
@@ -133,15 +133,15 @@ std::string_view QueryParser::parse_aggregators(std::string_view names, std::str
 }
 
 std::string_view QueryParser::parse_alignment(std::string_view word) {
-  query_.align_ms = means_start(word) ? query_.from_ms : query_.to_ms;
-  const bool valid = means_start(word) || means_end(word) || parse_time(word, query_.align_ms);
+  query_.align_ms = is_start_keyword(word) ? query_.from_ms : query_.to_ms;
+  const bool valid = is_start_keyword(word) || is_end_keyword(word) || parse_time(word, query_.align_ms);
   return valid ? "" : "ERR TSDB: unknown ALIGN parameter";
 }
 
 std::string_view QueryParser::parse_bucket_timestamp(std::string_view word) {
-  if (means_start(word) || equals_ignoring_case(word, "LOW")) {
+  if (is_start_keyword(word) || equals_ignoring_case(word, "LOW")) {
     query_.stamp = Query::Stamp::kStart;
-  } else if (means_end(word) || equals_ignoring_case(word, "HIGH")) {
+  } else if (is_end_keyword(word) || equals_ignoring_case(word, "HIGH")) {
     query_.stamp = Query::Stamp::kEnd;
   } else if (word == "~" || equals_ignoring_case(word, "MID")) {
     query_.stamp = Query::Stamp::kMiddle;
@@ -153,14 +153,14 @@ std::string_view QueryParser::parse_bucket_timestamp(std::string_view word) {
 
 std::string parse_query(Argv words, Query& query) {
   QueryParser parser(query);
-  OptionReader options(words.subspan(2), options_of(Syntax::kRange));
-  std::string_view error = parser.take_bounds(words[0], words[1]);
-  while (error.empty() && options.next()) error = parser.take_option(options);
-  if (!options.error().empty()) return error_of(options);
-  return std::string(error.empty() ? parser.finish() : error);
+  OptionReader options(words.subspan(2), option_specs_for_syntax(Syntax::kRange));
+  std::string_view error = parser.parse_time_bounds(words[0], words[1]);
+  while (error.empty() && options.next()) error = parser.parse_option(options);
+  if (!options.error().empty()) return tsdb_option_error(options);
+  return std::string(error.empty() ? parser.check_required_aggregation() : error);
 }
 
-void write_value(RespWriter& reply, double value) {
+void write_sample_value(RespWriter& reply, double value) {
   SampleText text;
   text.add_value(value, reply.proto());
   reply.raw(text.view());
@@ -184,7 +184,7 @@ void write_results(RespWriter& reply, const Query& query, std::span<const Sample
     }
     reply.array(1 + values);
     reply.integer(static_cast<int64_t>(results[at].ms));
-    for (const Sample& sample : results.subspan(at, values)) write_value(reply, sample.value);
+    for (const Sample& sample : results.subspan(at, values)) write_sample_value(reply, sample.value);
   }
 }
 

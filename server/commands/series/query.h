@@ -43,9 +43,9 @@ class QueryParser {
  public:
   explicit QueryParser(Query& query) : query_(query) {}
 
-  std::string_view take_bounds(std::string_view from, std::string_view to);
-  std::string_view take_option(OptionReader& options);  // Requires: the reader is at an option of Syntax::kRange.
-  std::string_view finish() const;
+  std::string_view parse_time_bounds(std::string_view from, std::string_view to);
+  std::string_view parse_option(OptionReader& options);  // Requires: the reader is at an option of Syntax::kRange.
+  std::string_view check_required_aggregation() const;
 
  private:
   std::string_view parse_timestamp_filter(OptionReader& options);
@@ -62,8 +62,8 @@ std::string parse_query(Argv words, Query& query);
 
 // The parsers return false if the text is no time from 0 to kTimeMax, or no value. NaN and the infinities are values.
 bool parse_time(std::string_view text, uint64_t& ms);
-bool parse_value(std::string_view text, double& value);
-bool parse_bound(std::string_view text, uint64_t& ms);  // Accepts a time, `-` or `+`.
+bool parse_sample_value(std::string_view text, double& value);
+bool parse_time_range_bound(std::string_view text, uint64_t& ms);  // Accepts a time, `-` or `+`.
 // Parses the two arguments of the option AGGREGATION, with one aggregator. Returns the error, or an empty text.
 std::string_view parse_aggregation(std::string_view name, std::string_view duration, Aggregator& aggregator,
                                    uint64_t& bucket_ms);
@@ -72,7 +72,7 @@ inline constexpr std::string_view kWrongFrom = "ERR TSDB: wrong fromTimestamp";
 inline constexpr std::string_view kWrongTo = "ERR TSDB: wrong toTimestamp";
 
 // Writes the shortest digits that parse to the same value.
-void write_value(RespWriter& reply, double value);
+void write_sample_value(RespWriter& reply, double value);
 // A sample is [integer, value]; the value is a simple string in RESP2, and a double in RESP3.
 void write_sample(RespWriter& reply, Sample sample);
 // Writes the results of a query, each as an array of its time and its values. It stops if the reply is too long.

@@ -73,7 +73,7 @@ class QueryRun {
     return SampleDownsampler::Extent{std::max(first->ms, from_ms), std::min(last->ms, to_ms)};
   }
 
-  // As Series::scan(), with the samples that pass the filters.
+  // As Series::scan_samples(), with the samples that pass the filters.
   void scan_passing(uint64_t from_ms, uint64_t to_ms, End from, const Series::Pieces& visit) {
     from_ms = std::max(from_ms, source_.from_ms);
     if (query_.only_times) {
@@ -94,7 +94,7 @@ class QueryRun {
       if (more && call_.ok() && latest && latest->ms >= from_ms && latest->ms <= to_ms) show({&*latest, 1});
     };
     if (from == End::kHigh) show_latest();
-    if (more) source_.series.scan(from_ms, to_ms, from, std::ref(show));
+    if (more) source_.series.scan_samples(from_ms, to_ms, from, std::ref(show));
     if (from == End::kLow) show_latest();
   }
 
@@ -132,7 +132,8 @@ class QueryRun {
     bool open = true;
     scan_passing(from_ms, query_.to_ms, End::kLow,
                  [&](std::span<const Sample> piece) { return open = buckets.add(piece); });
-    if (open) buckets.finish(needs_neighbours ? nearest(query_.to_ms + 1, kTimeMax, End::kLow) : std::nullopt);
+    if (open)
+      buckets.emit_remaining_buckets(needs_neighbours ? nearest(query_.to_ms + 1, kTimeMax, End::kLow) : std::nullopt);
     if (buckets.too_many_empty())
       call_.refuse("ERR TSDB: EMPTY would make more than 5000000 buckets; use COUNT, larger buckets or less time");
     hand_over();
@@ -179,7 +180,7 @@ class QueryRun {
 
 // Runs the query once for each aggregator, and joins the buckets. Without EMPTY, a bucket in which all samples are NaN
 // exists only for the aggregators that count those.
-void run_each_aggregator(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
+void run_aggregators_and_join_buckets(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
   Call& call = source.series.call();
   std::vector<Samples> columns;
   Query single = query;
@@ -210,7 +211,8 @@ void run_each_aggregator(const QuerySource& source, const Query& query, const Se
 }  // namespace
 
 void run_query(const QuerySource& source, const Query& query, const Series::Pieces& visit) {
-  query.aggregators.size() > 1 ? run_each_aggregator(source, query, visit) : QueryRun(source, query).run(visit);
+  query.aggregators.size() > 1 ? run_aggregators_and_join_buckets(source, query, visit)
+                               : QueryRun(source, query).run(visit);
 }
 
 std::optional<Sample> first_non_nan_sample(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {

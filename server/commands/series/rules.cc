@@ -16,7 +16,7 @@ class Partner {
 
   Partner(Series& of, std::string_view key, Role role) {
     Call& call = of.call();
-    if (key == of.key() || is_fenced(call.ctx, key)) return;
+    if (key == of.key() || is_key_routed_to_other_keyspace(call.ctx, key)) return;
     if (!call.ctx.rows.use_key(key)) {
       call.rows_missing();
       return;
@@ -35,9 +35,9 @@ class Partner {
 };
 
 // The time of the stored sample of an interval that lies next to one of its ends.
-std::optional<uint64_t> nearest_time(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
+std::optional<uint64_t> outermost_sample_time_between(Series& series, uint64_t from_ms, uint64_t to_ms, End from) {
   std::optional<uint64_t> found;
-  series.scan(from_ms, to_ms, from, [&](std::span<const Sample> piece) {
+  series.scan_samples(from_ms, to_ms, from, [&](std::span<const Sample> piece) {
     found = from == End::kLow ? piece.front().ms : piece.back().ms;
     return false;
   });
@@ -51,18 +51,20 @@ std::optional<uint64_t> nearest_time(Series& series, uint64_t from_ms, uint64_t 
 std::optional<uint64_t> find_start_of_complete_buckets(Series& source, const Rule& rule, uint64_t late_ms) {
   const uint64_t seen_ms = rule.seen_from_ms(source.retained_from_ms());
   const Bucket late = rule.bucket(late_ms);
-  if (late_ms < seen_ms || nearest_time(source, seen_ms, late.end_ms - 1, End::kHigh)) return std::nullopt;
-  const std::optional<uint64_t> oldest_ms = nearest_time(source, late.end_ms, kTimeMax, End::kLow);
+  if (late_ms < seen_ms || outermost_sample_time_between(source, seen_ms, late.end_ms - 1, End::kHigh))
+    return std::nullopt;
+  const std::optional<uint64_t> oldest_ms = outermost_sample_time_between(source, late.end_ms, kTimeMax, End::kLow);
   Partner partner(source, rule.destination, Partner::Role::kDestination);
   Series* const destination = partner.get();
   if (!oldest_ms || destination == nullptr) return std::nullopt;
   const uint64_t complete_ms = rule.bucket(*oldest_ms).start_ms;
   const uint64_t from_ms = std::max(late.start_ms, destination->visible_from_ms());
-  return nearest_time(*destination, from_ms, complete_ms - 1, End::kLow) ? std::optional(complete_ms) : std::nullopt;
+  return outermost_sample_time_between(*destination, from_ms, complete_ms - 1, End::kLow) ? std::optional(complete_ms)
+                                                                                          : std::nullopt;
 }
 
 // Runs before a late sample is added. No rule computes a bucket again whose samples are lost.
-void exclude_incomplete_buckets(Series& source, uint64_t late_ms, uint64_t newest_ms) {
+void advance_rules_past_lost_samples(Series& source, uint64_t late_ms, uint64_t newest_ms) {
   for (size_t i = 0; i < source.settings().rules.size(); ++i) {
     const Rule& rule = source.settings().rules[i];
     if (rule.bucket(late_ms).end_ms > newest_ms) continue;
@@ -74,13 +76,14 @@ void exclude_incomplete_buckets(Series& source, uint64_t late_ms, uint64_t newes
 // The newest samples, from `deleted_from_ms` on, have gone. A rule that was made behind a sample far ahead sees the
 // samples that come from now on. But a bucket of the destination that the source has not closed is the only trace of
 // lost samples, so the rule begins behind it.
-uint64_t rule_start_after_deletion(Series& source, const Rule& rule, uint64_t deleted_from_ms) {
+uint64_t rule_since_ms_after_tail_delete(Series& source, const Rule& rule, uint64_t deleted_from_ms) {
   const std::optional<Sample> newest = source.head().newest;
   Partner partner(source, rule.destination, Partner::Role::kDestination);
   if (Series* const destination = partner.get()) {
     const uint64_t from_ms = std::max(newest ? rule.bucket(newest->ms).start_ms : 0, destination->visible_from_ms());
     const uint64_t end_ms = rule.bucket(std::min(deleted_from_ms, kTimeMax)).start_ms;
-    const auto lost_ms = from_ms < end_ms ? nearest_time(*destination, from_ms, end_ms - 1, End::kHigh) : std::nullopt;
+    const auto lost_ms =
+        from_ms < end_ms ? outermost_sample_time_between(*destination, from_ms, end_ms - 1, End::kHigh) : std::nullopt;
     if (lost_ms) return rule.bucket(*lost_ms).end_ms;
   }
   return std::min(rule.since_ms, newest ? newest->ms + 1 : 0);
@@ -114,12 +117,14 @@ Samples compute_buckets(Series& source, const Rule& rule, uint64_t seen_ms, uint
 void replace_buckets(Series& destination, uint64_t from_ms, uint64_t to_ms, const Samples& results) {
   bool changed = false;
   for (const Sample& result : results) {
-    if (result.ms > from_ms) changed |= destination.remove(from_ms, std::min(result.ms - 1, to_ms)).count > 0;
+    if (result.ms > from_ms)
+      changed |= destination.remove_visible_samples(from_ms, std::min(result.ms - 1, to_ms)).count > 0;
     from_ms = std::max(from_ms, result.ms + 1);
   }
-  if (from_ms <= to_ms) changed |= destination.remove(from_ms, to_ms).count > 0;
+  if (from_ms <= to_ms) changed |= destination.remove_visible_samples(from_ms, to_ms).count > 0;
   for (const Sample& result : results) {
-    if (destination.refusal_of(result.ms).empty()) changed |= destination.put(result, Policy::kLast).empty();
+    if (destination.check_timestamp_allowed(result.ms).empty())
+      changed |= destination.upsert_sample(result, Policy::kLast).empty();
   }
   destination.save();
   if (changed) notify(destination.call().ctx, kModuleEvent, "ts.add:dest", destination.key());
@@ -178,13 +183,13 @@ void apply_compaction_rules(Series& source, const Change& change) {
 }
 }  // namespace
 
-std::string_view add_sample(Series& series, Sample sample, Policy policy) {
+std::string_view add_sample_and_apply_rules(Series& series, Sample sample, Policy policy) {
   const std::optional<Sample> before = series.head().newest;
   const uint64_t retained_ms = series.retained_from_ms();
-  std::string_view error = series.refusal_of(sample.ms);
+  std::string_view error = series.check_timestamp_allowed(sample.ms);
   if (error.empty() && series.head().has_rules && before && sample.ms < before->ms)
-    exclude_incomplete_buckets(series, sample.ms, before->ms);
-  if (error.empty()) error = series.put(sample, policy);
+    advance_rules_past_lost_samples(series, sample.ms, before->ms);
+  if (error.empty()) error = series.upsert_sample(sample, policy);
   if (!error.empty() || !series.head().has_rules) return error;
   if (!before) {
     series.update_next_bucket_close();
@@ -197,15 +202,15 @@ std::string_view add_sample(Series& series, Sample sample, Policy policy) {
   return {};
 }
 
-void change_options(Series& series, const Options& options) {
+void set_options_and_prune_rules(Series& series, const Options& options) {
   if (options.retention_ms != series.head().options.retention_ms) drop_rules_without_destination(series);
   series.set_options(options);
 }
 
-uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
+uint64_t delete_samples_and_apply_rules(Series& series, uint64_t from_ms, uint64_t to_ms) {
   if (to_ms >= series.head().newest.value_or(Sample()).ms) drop_rules_without_destination(series);
   const uint64_t retained_ms = series.retained_from_ms();
-  const Series::Removed removed = series.remove(from_ms, to_ms);
+  const Series::Removed removed = series.remove_visible_samples(from_ms, to_ms);
   if (removed.count == 0 || !series.head().has_rules) return removed.count;
   const std::optional<Sample> newest = series.head().newest;
   const bool reopens = !newest || newest->ms < removed.last_ms;
@@ -213,18 +218,18 @@ uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms) {
   apply_compaction_rules(
       series, {.first_ms = first_ms, .last_ms = removed.last_ms, .retained_from_ms = retained_ms, .reopens = reopens});
   for (size_t i = 0; reopens && i < series.settings().rules.size(); ++i) {
-    const uint64_t since_ms = rule_start_after_deletion(series, series.settings().rules[i], from_ms);
+    const uint64_t since_ms = rule_since_ms_after_tail_delete(series, series.settings().rules[i], from_ms);
     if (since_ms != series.settings().rules[i].since_ms) series.mutable_settings().rules[i].since_ms = since_ms;
   }
   return removed.count;
 }
 
-std::optional<Sample> open_bucket_of(Series& destination) {
+std::optional<Sample> compute_unfinished_bucket(Series& destination) {
   const std::optional<std::string>& name = destination.settings().source;
   if (!name) return std::nullopt;
   Partner partner(destination, *name, Partner::Role::kSource);
   Series* const source = partner.get();
-  const std::optional<Sample> newest = source != nullptr ? source->newest() : std::nullopt;
+  const std::optional<Sample> newest = source != nullptr ? source->newest_visible_sample() : std::nullopt;
   if (!newest) return std::nullopt;
   const Rule& rule = *std::ranges::find(source->settings().rules, destination.key(), &Rule::destination);
   const Samples results =
@@ -247,7 +252,7 @@ std::optional<std::string> existing_source_key(Series& destination) {
   return name && Partner(destination, *name, Partner::Role::kSource).get() != nullptr ? name : std::nullopt;
 }
 
-bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view b) {
+bool can_link_keys_by_rule(const EvalContext& ctx, std::string_view a, std::string_view b) {
   return (!ctx.rows.across_ranges && !ctx.rows.has_all_keys) || a == b ||
          (!is_ordered(ctx.keyspace) && sharding::key_slot(a) == sharding::key_slot(b));
 }
@@ -258,7 +263,7 @@ void copy_series(Series& from, Series& to, bool renames) {
   settings.source = renames ? existing_source_key(from) : std::nullopt;
   settings.rules = renames ? rules_with_existing_destination(from) : std::vector<Rule>();
   if (!from.call().ok()) return;
-  if ((settings.source || !settings.rules.empty()) && !may_share_rule(from.call().ctx, from.key(), to.key()))
+  if ((settings.source || !settings.rules.empty()) && !can_link_keys_by_rule(from.call().ctx, from.key(), to.key()))
     return from.call().refuse(kRuleApart);
   for (const Rule& rule : settings.rules) {
     Series destination(from.call(), rule.destination, Series::Reach::kOther);

@@ -9,12 +9,13 @@
 namespace cairn::server::series {
 
 // The next three functions change a series and the destinations of its rules. The caller saves the series.
-std::string_view add_sample(Series& series, Sample sample, Policy policy);  // Returns the error, or nothing.
-uint64_t delete_samples(Series& series, uint64_t from_ms, uint64_t to_ms);
-void change_options(Series& series, const Options& options);
+std::string_view add_sample_and_apply_rules(Series& series, Sample sample,
+                                            Policy policy);  // Returns the error, or nothing.
+uint64_t delete_samples_and_apply_rules(Series& series, uint64_t from_ms, uint64_t to_ms);
+void set_options_and_prune_rules(Series& series, const Options& options);
 
 // Returns the unfinished bucket of the compaction rule that writes to this series, which the option LATEST shows.
-std::optional<Sample> open_bucket_of(Series& destination);
+std::optional<Sample> compute_unfinished_bucket(Series& destination);
 
 // rules_with_existing_destination() and existing_source_key() leave out rules whose other series was deleted or
 // replaced.
@@ -27,6 +28,6 @@ void copy_series(Series& from, Series& to, bool renames);
 
 // One leader writes both series of a rule, so no split may part them.
 inline constexpr std::string_view kRuleApart = "CROSSSLOT the series of a rule need one slot: give them one {tag}";
-bool may_share_rule(const EvalContext& ctx, std::string_view a, std::string_view b);
+bool can_link_keys_by_rule(const EvalContext& ctx, std::string_view a, std::string_view b);
 
 }  // namespace cairn::server::series

@@ -18,15 +18,15 @@ constexpr uint64_t kWindowsOfRetention = 16;
 size_t block_samples_max(const RowView& rows) {  // 1,024; a sealed block is halved above twice that
   return std::clamp<size_t>(size_t{rows.block_samples_min} * 64 / 15, 2, kBlockSamplesMax / 4);
 }
-size_t open_bytes_max(const RowView& rows) { return std::max<size_t>(4 * block_samples_max(rows), 64); }   // 4,096
-size_t tail_bytes_max(const RowView& rows) { return std::max<size_t>(block_samples_max(rows) / 16, 12); }  // 64
+size_t open_block_bytes_max(const RowView& rows) { return std::max<size_t>(4 * block_samples_max(rows), 64); }  // 4,096
+size_t tail_bytes_max(const RowView& rows) { return std::max<size_t>(block_samples_max(rows) / 16, 12); }       // 64
 
 std::span<const Sample> between(std::span<const Sample> samples, uint64_t from_ms, uint64_t to_ms) {
   const auto first = std::ranges::lower_bound(samples, from_ms, {}, &Sample::ms);
   return {first, std::ranges::upper_bound(first, samples.end(), to_ms, {}, &Sample::ms)};
 }
 
-void note_removed(Series::Removed& removed, uint64_t count, uint64_t first_ms, uint64_t last_ms) {
+void add_to_removed_summary(Series::Removed& removed, uint64_t count, uint64_t first_ms, uint64_t last_ms) {
   removed = {removed.count + count, std::min(removed.first_ms, first_ms), std::max(removed.last_ms, last_ms)};
 }
 
@@ -34,14 +34,14 @@ void note_removed(Series::Removed& removed, uint64_t count, uint64_t first_ms, u
 bool erase_samples_between(Samples& samples, uint64_t from_ms, uint64_t to_ms, Series::Removed& removed) {
   const std::span<const Sample> gone = between(samples, from_ms, to_ms);
   if (gone.empty()) return false;
-  note_removed(removed, gone.size(), gone.front().ms, gone.back().ms);
+  add_to_removed_summary(removed, gone.size(), gone.front().ms, gone.back().ms);
   const auto first = samples.begin() + (gone.data() - samples.data());
   samples.erase(first, first + std::ssize(gone));
   return true;
 }
 
 // Applies the duplicate policy to `kept`. If it returns an error, `kept` is unchanged.
-std::string_view resolve_duplicate(Policy policy, double& kept, double value) {
+std::string_view apply_duplicate_policy(Policy policy, double& kept, double value) {
   if (policy == Policy::kBlock)
     return "ERR TSDB: Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode";
   if (policy >= Policy::kMin && (std::isnan(kept) || std::isnan(value)))
@@ -71,7 +71,9 @@ Series::Series(Call& call, std::string_view key, Reach reach) : call_(call), key
     head_.was_ahead = true;
 }
 
-bool Series::usable() { return call_.ok() && (found_ || call_.reject(exists_ ? kWrongType : kNoSuchSeries)); }
+bool Series::usable() {
+  return call_.ok() && (found_ || call_.reject_with_error(exists_ ? kWrongType : kNoSuchSeries));
+}
 
 void Series::create(const Options& options, Settings settings) {
   if (call_.ctx.rows.level < kSeriesLevel) {
@@ -90,7 +92,7 @@ void Series::create_as_copy(Series& original) {
   const uint64_t version = head_.version;
   head_ = original.head_;
   head_.version = version;
-  head_.tail.insert(0, original.earlier_bytes());
+  head_.tail.insert(0, original.read_open_block_prefix());
   head_.earlier_bytes = 0;
   expire_ms_ = original.expire_ms_;
 }
@@ -158,22 +160,22 @@ uint64_t Series::visible_from_ms() const {
   return std::max(retained_from_ms(), keyspace_retention_start_ms(call_.ctx.rows));
 }
 
-std::optional<Sample> Series::newest() const {
+std::optional<Sample> Series::newest_visible_sample() const {
   return head_.newest && head_.newest->ms >= keyspace_retention_start_ms(call_.ctx.rows) ? head_.newest : std::nullopt;
 }
 
-std::string_view Series::earlier_bytes() {
+std::string_view Series::read_open_block_prefix() {
   if (head_.earlier_bytes == 0) return {};
   if (!earlier_) earlier_ = read_auxiliary_row(kOpenRow);
   if (earlier_ && earlier_->size() != head_.earlier_bytes) call_.refuse(kCorruptRow);
   return earlier_.value_or("");
 }
 
-Samples Series::decode_open() {
+Samples Series::decode_open_block() {
   Samples samples;
   const uint32_t count = head_.open.count();
   if (count == 0) return samples;
-  const std::string stream = std::string(earlier_bytes()) + head_.tail;
+  const std::string stream = std::string(read_open_block_prefix()) + head_.tail;
   if (!call_.ok() || !call_.spend(2 * work_to_decode(count))) return samples;
   samples.reserve(std::min(count, kBlockSamplesMax) + size_t{1});
   if (count <= kBlockSamplesMax && decode_gorilla(stream, count, samples)) return samples;
@@ -183,12 +185,12 @@ Samples Series::decode_open() {
 
 Samples Series::open_block_samples() {
   write_back_edited_block();
-  Samples samples = decode_open();
+  Samples samples = decode_open_block();
   if (head_.newest) samples.push_back(*head_.newest);
   return samples;
 }
 
-void Series::scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
+void Series::scan_samples(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
   write_back_edited_block();
   from_ms = std::max(from_ms, keyspace_retention_start_ms(call_.ctx.rows));
   if (!head_.newest || from_ms > to_ms) return;
@@ -205,13 +207,13 @@ void Series::scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visi
   };
   const auto show_open = [&] {
     if (more && head_.open.count() > 0 && from_ms <= head_.open.last().ms && to_ms >= head_.sealed_end_ms)
-      show(decode_open());
+      show(decode_open_block());
   };
   if (from == End::kHigh) {
     show({&newest, 1});
     show_open();
   }
-  if (more) scan_sealed(from_ms, to_ms, from, std::ref(show));
+  if (more) scan_sealed_blocks(from_ms, to_ms, from, std::ref(show));
   if (from == End::kLow) {
     show_open();
     show({&newest, 1});
@@ -219,7 +221,7 @@ void Series::scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visi
 }
 
 // `visit` gets whole blocks.
-void Series::scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
+void Series::scan_sealed_blocks(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit) {
   Samples samples;
   bool more = true;
   const BlockRows::Visit show = [&](const BlockRows::Block& block) {
@@ -227,17 +229,19 @@ void Series::scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Piece
     return more = blocks_.decode(block, samples) && visit(samples);
   };
   if (from == End::kLow) {
-    return blocks_.walk(from_ms, kTimeMax, from, kFirstBlocks,
-                        [&](const BlockRows::Block& block) { return show(block) && block.name.end_ms < to_ms; });
+    return blocks_.visit_blocks(from_ms, kTimeMax, from, kFirstBlocks, [&](const BlockRows::Block& block) {
+      return show(block) && block.name.end_ms < to_ms;
+    });
   }
   // The block that owns `to_ms` may end behind it.
-  blocks_.walk(to_ms + 1, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) { return show(block) && false; });
-  if (more) blocks_.walk(from_ms, to_ms, from, kFirstBlocks, show);
+  blocks_.visit_blocks(to_ms + 1, kTimeMax, End::kLow, 1,
+                       [&](const BlockRows::Block& block) { return show(block) && false; });
+  if (more) blocks_.visit_blocks(from_ms, to_ms, from, kFirstBlocks, show);
 }
 
 // ---- Writing ----
 
-std::string_view Series::refusal_of(uint64_t ms) const {
+std::string_view Series::check_timestamp_allowed(uint64_t ms) const {
   const RowView& rows = call_.ctx.rows;
   if (ms < visible_from_ms()) return kOlderThanRetention;
   if (rows.retention_ms != 0 && ms > rows.now_ms() + kAheadMsMax)
@@ -245,7 +249,7 @@ std::string_view Series::refusal_of(uint64_t ms) const {
   return {};
 }
 
-std::string_view Series::put(Sample sample, Policy policy) {
+std::string_view Series::upsert_sample(Sample sample, Policy policy) {
   std::string_view error;
   if (!head_.newest || sample.ms > head_.newest->ms) {
     write_back_edited_block();
@@ -253,7 +257,7 @@ std::string_view Series::put(Sample sample, Policy policy) {
     seal_open_block_if_due(sample.ms);
     head_.newest = sample;
   } else if (sample.ms == head_.newest->ms) {
-    error = resolve_duplicate(policy, head_.newest->value, sample.value);
+    error = apply_duplicate_policy(policy, head_.newest->value, sample.value);
   } else {
     Edit& edit = load_block_for_edit(sample.ms);
     const auto at = std::ranges::lower_bound(edit.samples, sample.ms, {}, &Sample::ms);
@@ -262,7 +266,7 @@ std::string_view Series::put(Sample sample, Policy policy) {
       edit.changed = true;
     } else {
       const Sample before = *at;
-      error = resolve_duplicate(policy, at->value, sample.value);
+      error = apply_duplicate_policy(policy, at->value, sample.value);
       edit.changed = edit.changed || before != *at;
     }
     if (edit.samples.size() > 2 * block_samples_max(call_.ctx.rows)) write_back_edited_block();
@@ -283,10 +287,11 @@ void Series::seal_open_block_if_due(uint64_t ms) {
   const RowView& rows = call_.ctx.rows;
   const uint32_t count = head_.open.count();
   if (count == 0) return;
-  const bool full = count >= block_samples_max(rows) || head_.earlier_bytes + head_.tail.size() >= open_bytes_max(rows);
+  const bool full =
+      count >= block_samples_max(rows) || head_.earlier_bytes + head_.tail.size() >= open_block_bytes_max(rows);
   const bool enough = rows.retention_ms != 0 || count >= rows.block_samples_min;
   if (!full && !(enough && ms / rows.block_period_ms > head_.open.last().ms / rows.block_period_ms)) return;
-  if (const Samples samples = decode_open(); !samples.empty()) blocks_.put({samples.back().ms}, samples);
+  if (const Samples samples = decode_open_block(); !samples.empty()) blocks_.write_block({samples.back().ms}, samples);
   head_.open = {};
   head_.tail.clear();
   head_.earlier_bytes = 0;
@@ -310,7 +315,7 @@ Series::Edit& Series::load_block_for_edit(uint64_t ms) {
   if (edit_ && ms >= edit_->from_ms && (!edit_->sealed || ms <= edit_->sealed->end_ms)) return *edit_;
   write_back_edited_block();
   Edit& edit = edit_.emplace(Edit());
-  blocks_.walk(ms, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) {
+  blocks_.visit_blocks(ms, kTimeMax, End::kLow, 1, [&](const BlockRows::Block& block) {
     edit.sealed = block.name;
     edit.from_ms = std::min(ms, block.header.first_ms);
     blocks_.decode(block, edit.samples);
@@ -318,7 +323,7 @@ Series::Edit& Series::load_block_for_edit(uint64_t ms) {
   });
   if (edit.sealed) return edit;
   edit.from_ms = head_.sealed_end_ms = std::min(head_.sealed_end_ms, ms);
-  edit.samples = decode_open();
+  edit.samples = decode_open_block();
   return edit;
 }
 
@@ -331,15 +336,15 @@ void Series::write_back_edited_block() {
   std::span<const Sample> samples = edit.samples;
   if (samples.size() > 2 * block_samples_max(call_.ctx.rows)) {
     const std::span<const Sample> half = samples.first(samples.size() / 2);
-    blocks_.put({half.back().ms}, half);
+    blocks_.write_block({half.back().ms}, half);
     samples = samples.subspan(half.size());
   }
-  blocks_.put(*edit.sealed, samples);
+  blocks_.write_block(*edit.sealed, samples);
 }
 
-Series::Removed Series::remove(uint64_t from_ms, uint64_t to_ms) {
+Series::Removed Series::remove_visible_samples(uint64_t from_ms, uint64_t to_ms) {
   const uint64_t retained_before_ms = retained_from_ms();
-  const Removed removed = erase(std::max(from_ms, visible_from_ms()), to_ms);
+  const Removed removed = erase_stored_samples(std::max(from_ms, visible_from_ms()), to_ms);
   erase_beyond_old_retention(retained_before_ms);
   return removed;
 }
@@ -357,14 +362,14 @@ void Series::erase_beyond_old_retention(uint64_t retained_before_ms) {
       if (rule.is_cut_at(complete_ms)) rule.since_ms = rule.bucket(complete_ms).end_ms;
     }
   }
-  if (complete_ms > 0) erase(0, complete_ms - 1);
+  if (complete_ms > 0) erase_stored_samples(0, complete_ms - 1);
 }
 
-Series::Removed Series::erase(uint64_t from_ms, uint64_t to_ms) {
+Series::Removed Series::erase_stored_samples(uint64_t from_ms, uint64_t to_ms) {
   write_back_edited_block();
   Removed removed;
   if (!head_.newest || from_ms > to_ms || from_ms > head_.newest->ms) return removed;
-  erase_sealed(from_ms, to_ms, removed);
+  erase_from_sealed_blocks(from_ms, to_ms, removed);
   if (to_ms >= head_.sealed_end_ms) {
     Samples samples = open_block_samples();
     if (erase_samples_between(samples, from_ms, to_ms, removed)) {
@@ -377,15 +382,15 @@ Series::Removed Series::erase(uint64_t from_ms, uint64_t to_ms) {
   return removed;
 }
 
-void Series::erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed) {
+void Series::erase_from_sealed_blocks(uint64_t from_ms, uint64_t to_ms, Removed& removed) {
   std::vector<std::pair<BlockRows::Name, Samples>> changes;
   bool at_front = from_ms <= head_.oldest_ms;
   uint64_t oldest_ms = head_.oldest_ms;
-  blocks_.walk(from_ms, kTimeMax, End::kLow, kFirstBlocks, [&](const BlockRows::Block& block) {
+  blocks_.visit_blocks(from_ms, kTimeMax, End::kLow, kFirstBlocks, [&](const BlockRows::Block& block) {
     const BlockHeader& header = block.header;
     const bool whole = header.first_ms >= from_ms && header.last_ms <= to_ms;
     Samples rest;
-    if (whole) note_removed(removed, header.count, header.first_ms, header.last_ms);
+    if (whole) add_to_removed_summary(removed, header.count, header.first_ms, header.last_ms);
     if (whole || (header.first_ms <= to_ms && blocks_.decode(block, rest) &&
                   erase_samples_between(rest, from_ms, to_ms, removed)))
       changes.emplace_back(block.name, std::move(rest));
@@ -393,19 +398,19 @@ void Series::erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed) {
     if (at_front) oldest_ms = block.name.end_ms + 1;
     return block.name.end_ms < to_ms;
   });
-  for (const auto& [name, rest] : changes) blocks_.put(name, rest);
+  for (const auto& [name, rest] : changes) blocks_.write_block(name, rest);
   head_.oldest_ms = oldest_ms;  // later reads need not pass the deleted rows
 }
 
 Samples Series::reopen_last_block() {
   Samples samples;
   BlockRows::Name name;
-  blocks_.walk(0, kTimeMax, End::kHigh, 1, [&](const BlockRows::Block& block) {
+  blocks_.visit_blocks(0, kTimeMax, End::kHigh, 1, [&](const BlockRows::Block& block) {
     name = block.name;
     blocks_.decode(block, samples);
     return false;
   });
-  if (!samples.empty()) blocks_.put(name, {});
+  if (!samples.empty()) blocks_.write_block(name, {});
   head_.sealed_end_ms = samples.empty() ? 0 : samples.front().ms;
   return samples;
 }
@@ -417,14 +422,14 @@ void Series::trim_blocks_beyond_retention() {
   if (head_.has_rules) {
     for (const Rule& rule : settings().rules) below_ms = std::min(below_ms, rule.bucket(retained_from_ms()).start_ms);
   }
-  blocks_.trim(below_ms, seals_ * kTrimmedBySeal);
+  blocks_.delete_blocks_before(below_ms, seals_ * kTrimmedBySeal);
 }
 
 // The encoder still needs the last byte.
-void Series::save_open_block() {
+void Series::spill_open_block_tail_if_large() {
   RowView& rows = call_.ctx.rows;
   if (head_.tail.size() > tail_bytes_max(rows)) {
-    const std::string_view earlier = earlier_bytes();
+    const std::string_view earlier = read_open_block_prefix();
     if (!call_.ok()) return;
     std::string& row = value_scratch().append(earlier).append(head_.tail, 0, head_.tail.size() - 1);
     rows.put(auxiliary_row_key(kOpenRow), row);
@@ -440,7 +445,7 @@ void Series::save() {
   write_back_edited_block();
   if (settings_changed_) update_next_bucket_close();
   trim_blocks_beyond_retention();
-  save_open_block();
+  spill_open_block_tail_if_large();
   if (!call_.ok()) return;
   RowView& rows = call_.ctx.rows;
   if (created_) mark_key(call_.ctx, key_prefix_);

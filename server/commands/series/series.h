@@ -49,16 +49,17 @@ class Series {
 
   uint64_t retained_from_ms() const;  // The series' RETENTION hides the samples before this time.
   uint64_t visible_from_ms() const;   // As retained_from_ms(), but it also follows the keyspace's retention.
-  std::optional<Sample> newest() const;
+  std::optional<Sample> newest_visible_sample() const;
   // Visits the stored samples of an interval, also those that RETENTION hides. The times rise within each piece.
-  void scan(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
+  void scan_samples(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
   Samples open_block_samples();  // Returns the samples that are in no sealed block.
 
-  std::string_view refusal_of(uint64_t ms) const;  // Why no sample may have this time, or empty if one may.
-  // Returns the error of the policy, or nothing. Requires: refusal_of() is empty.
-  std::string_view put(Sample sample, Policy policy);
-  Removed remove(uint64_t from_ms, uint64_t to_ms);  // Removes the visible samples of the interval.
-  void save();                                       // Writes all changes. The object must not be used afterwards.
+  // Why no sample may have this time, or empty if one may.
+  std::string_view check_timestamp_allowed(uint64_t ms) const;
+  // Returns the error of the policy, or nothing. Requires: check_timestamp_allowed() is empty.
+  std::string_view upsert_sample(Sample sample, Policy policy);
+  Removed remove_visible_samples(uint64_t from_ms, uint64_t to_ms);  // Removes the visible samples of the interval.
+  void save();  // Writes all changes. The object must not be used afterwards.
 
  private:
   // Late samples change this block in memory, so that several of them pack it once.
@@ -71,21 +72,21 @@ class Series {
 
   std::string auxiliary_row_key(char name) const;
   std::optional<std::string_view> read_auxiliary_row(char name);
-  std::string_view earlier_bytes();
-  Samples decode_open();
+  std::string_view read_open_block_prefix();
+  Samples decode_open_block();
   void append_to_open_block(Sample sample);
   void seal_open_block_if_due(uint64_t ms);
   void rewrite_open_block(std::span<const Sample> samples);
   Edit& load_block_for_edit(uint64_t ms);
   void write_back_edited_block();
-  void scan_sealed(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
-  Removed erase(uint64_t from_ms, uint64_t to_ms);
-  void erase_sealed(uint64_t from_ms, uint64_t to_ms, Removed& removed);
+  void scan_sealed_blocks(uint64_t from_ms, uint64_t to_ms, End from, const Pieces& visit);
+  Removed erase_stored_samples(uint64_t from_ms, uint64_t to_ms);
+  void erase_from_sealed_blocks(uint64_t from_ms, uint64_t to_ms, Removed& removed);
   Samples reopen_last_block();
   void erase_beyond_old_retention(uint64_t retained_before_ms);
   void extend_idle_expiry();
   void trim_blocks_beyond_retention();
-  void save_open_block();
+  void spill_open_block_tail_if_large();
 
   Call& call_;
   const std::string_view key_;

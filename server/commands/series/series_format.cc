@@ -10,7 +10,7 @@ constexpr unsigned kIgnores = 1U << (kPolicyBits + kPackingBits);
 
 enum HeadFlag : uint8_t { kHasNewest = 1, kHasOpen = 2, kHasBlocks = 4, kHasRules = 8, kWasAhead = 16, kEmptied = 32 };
 
-uint64_t take_time(Decoder& in) {
+uint64_t decode_sample_timestamp(Decoder& in) {
   const uint64_t ms = in.varint();
   if (ms > kTimeMax) in.fail();
   return ms;
@@ -30,9 +30,9 @@ void Options::decode(Decoder& in) {
   const unsigned bits = in.u8();
   policy = static_cast<Policy>(bits % (1U << kPolicyBits));
   packing = static_cast<Packing>((bits >> kPolicyBits) % (1U << kPackingBits));
-  retention_ms = take_time(in);
+  retention_ms = decode_sample_timestamp(in);
   if ((bits & kIgnores) != 0) {
-    ignore_ms = take_time(in);
+    ignore_ms = decode_sample_timestamp(in);
     ignore_value = in.fixed<double>();
   }
   const bool valid = bits < 2 * kIgnores && policy <= Policy::kSum && packing <= Packing::kGorilla && ignore_value >= 0;
@@ -49,7 +49,7 @@ void Head::encode(std::string& out) const {
                                    flag(sealed_end_ms != 0, kHasBlocks) | flag(has_rules, kHasRules) |
                                    flag(was_ahead, kWasAhead) | flag(emptied_death_ms != 0, kEmptied)));
   if (open.count() > 0) {
-    open.save(out);
+    open.save_state(out);
     put_varint(out, earlier_bytes);
     put_bytes(out, tail);
   }
@@ -75,13 +75,13 @@ bool Head::decode(std::string_view payload) {
   has_rules = (flags & kHasRules) != 0;
   was_ahead = (flags & kWasAhead) != 0;
   if ((flags & kHasOpen) != 0) {
-    open.load(in);
+    open.load_state(in);
     earlier_bytes = in.varint();
     tail = in.bytes();
     if (open.count() == 0 || tail.empty()) return false;
   }
   if ((flags & kHasNewest) != 0) {
-    const uint64_t ms = take_time(in) + (open.count() > 0 ? open.last().ms : 0);
+    const uint64_t ms = decode_sample_timestamp(in) + (open.count() > 0 ? open.last().ms : 0);
     newest = Sample{ms, in.fixed<double>()};
   }
   const uint64_t newest_ms = newest ? newest->ms : 0;
@@ -94,7 +94,7 @@ bool Head::decode(std::string_view payload) {
   return in.ok() && in.at_end() && flags < 2U * kEmptied && newest_ms <= kTimeMax;
 }
 
-bool within_limits(const Labels& labels) {
+bool are_labels_within_limits(const Labels& labels) {
   size_t bytes = 0;
   for (const Label& label : labels) bytes += label.name.size() + label.value.size();
   return labels.size() <= kLabelsMax && bytes <= kLabelsBytesMax;
@@ -128,11 +128,12 @@ bool Settings::decode(std::string_view row) {
   }
   if (in.u8() != 0) source = in.bytes();
   while (!in.at_end() && rules.size() < kRulesMax) {
-    Rule rule{std::string(in.bytes()), static_cast<Aggregator>(in.u8()), take_time(in), take_time(in), in.varint()};
+    Rule rule{std::string(in.bytes()), static_cast<Aggregator>(in.u8()), decode_sample_timestamp(in),
+              decode_sample_timestamp(in), in.varint()};
     if (rule.aggregator > Aggregator::kCountAll || rule.bucket_ms == 0) return false;
     rules.push_back(std::move(rule));
   }
-  return in.ok() && in.at_end() && is_chunk_size(chunk_size) && within_limits(labels);
+  return in.ok() && in.at_end() && is_chunk_size(chunk_size) && are_labels_within_limits(labels);
 }
 
 }  // namespace cairn::server::series

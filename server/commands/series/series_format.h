@@ -75,7 +75,7 @@ struct Rule {
 inline constexpr size_t kRulesMax = 64;  // The limit on the compaction rules of one source series.
 inline constexpr uint64_t kChunkSizeDefault = 4096;
 inline bool is_chunk_size(uint64_t bytes) { return bytes >= 48 && bytes <= 1024 * 1024 && bytes % 8 == 0; }
-bool within_limits(const Labels& labels);
+bool are_labels_within_limits(const Labels& labels);
 
 // A rule holds only while its source and its destination name each other.
 struct Settings {

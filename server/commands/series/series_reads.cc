@@ -16,17 +16,17 @@ struct ReadFlags {
 };
 
 // Reads the options of TS.GET or TS.INFO. Returns nothing after answering an error.
-std::optional<ReadFlags> read_flags(Call& call, Syntax syntax) {
-  OptionReader options(call.argv.subspan(2), options_of(syntax));
+std::optional<ReadFlags> parse_get_or_info_flags(Call& call, Syntax syntax) {
+  OptionReader options(call.argv.subspan(2), option_specs_for_syntax(syntax));
   ReadFlags flags;
   while (options.next())
     (options.is("LATEST") ? flags.latest : options.is("DEBUG") ? flags.debug : flags.blocks) = true;
   if (options.error().empty()) return flags;
-  call.reply.error(error_of(options));
+  call.reply.error(tsdb_option_error(options));
   return std::nullopt;
 }
 
-void answer_range(Call& call, bool reverse) {
+void answer_ts_range(Call& call, bool reverse) {
   Query query;
   query.reverse = reverse;
   if (const std::string error = parse_query(call.argv.subspan(2), query); !error.empty())
@@ -36,7 +36,8 @@ void answer_range(Call& call, bool reverse) {
   if (!series.usable()) return;
   const size_t start = call.reply.size();
   size_t count = 0;
-  const QuerySource source{series, series.visible_from_ms(), query.latest ? open_bucket_of(series) : std::nullopt};
+  const QuerySource source{series, series.visible_from_ms(),
+                           query.latest ? compute_unfinished_bucket(series) : std::nullopt};
   run_query(source, query, [&](std::span<const Sample> piece) {
     write_results(call.reply, query, piece);
     count += piece.size() / query.values_per_result();
@@ -55,7 +56,7 @@ struct Chunk {
 };
 
 // Only a block in which the retention ends is decoded. The open block is always the last chunk.
-std::vector<Chunk> chunks_of(Series& series) {
+std::vector<Chunk> collect_chunk_summaries(Series& series) {
   const uint64_t from_ms = series.visible_from_ms();
   const auto visible = [&](const Samples& samples, uint64_t bytes) {
     const auto first = std::ranges::lower_bound(samples, from_ms, {}, &Sample::ms);
@@ -63,7 +64,7 @@ std::vector<Chunk> chunks_of(Series& series) {
     return Chunk{first->ms, samples.back().ms, static_cast<uint64_t>(samples.end() - first), bytes};
   };
   std::vector<Chunk> chunks;
-  series.blocks().walk(from_ms, kTimeMax, End::kLow, 64, [&](const BlockRows::Block& block) {
+  series.blocks().visit_blocks(from_ms, kTimeMax, End::kLow, 64, [&](const BlockRows::Block& block) {
     const BlockHeader& header = block.header;
     if (header.first_ms >= from_ms) {
       chunks.push_back({header.first_ms, header.last_ms, header.count, block.bytes.size()});
@@ -77,7 +78,7 @@ std::vector<Chunk> chunks_of(Series& series) {
   return chunks;
 }
 
-std::string in_case(std::string_view name, int (*convert)(int)) {
+std::string convert_letter_case(std::string_view name, int (*convert)(int)) {
   std::string text(name);
   for (char& letter : text) letter = static_cast<char>(convert(letter));
   return text;
@@ -91,7 +92,7 @@ class InfoReply {
     const bool debug = flags.debug;
     const std::optional<std::string> source = existing_source_key(series_);
     const std::vector<Rule> rules = rules_with_existing_destination(series_);
-    const std::vector<Chunk> chunks = chunks_of(series_);
+    const std::vector<Chunk> chunks = collect_chunk_summaries(series_);
     if (!call_.ok() || !call_.spend(debug ? WorkBudget::kRow * chunks.size() : 0)) return;
     const Options& options = series_.head().options;
     reply_.map(14 + (debug ? 2 : 0) + (flags.blocks ? 1 : 0));
@@ -99,8 +100,10 @@ class InfoReply {
     number("retentionTime", options.retention_ms);
     number("chunkCount", chunks.size());
     number("chunkSize", series_.settings().chunk_size);
-    field("chunkType").status(in_case(kPackingNames.at(static_cast<size_t>(options.packing)), std::tolower));
-    field("duplicatePolicy").status(in_case(kPolicyNames.at(static_cast<size_t>(options.policy)), std::tolower));
+    field("chunkType")
+        .status(convert_letter_case(kPackingNames.at(static_cast<size_t>(options.packing)), std::tolower));
+    field("duplicatePolicy")
+        .status(convert_letter_case(kPolicyNames.at(static_cast<size_t>(options.policy)), std::tolower));
     write_labels();
     source ? field("sourceKey").bulk(*source) : field("sourceKey").null();
     write_rules(rules);
@@ -122,7 +125,7 @@ class InfoReply {
   void fraction(std::string_view name, double value) {
     std::string line;
     RespWriter writer(line, reply_.proto());
-    write_value(writer, value);
+    write_sample_value(writer, value);
     reply_.proto() == 3 ? field(name).raw(line) : field(name).bulk(line.substr(1, line.size() - 3));
   }
 
@@ -159,7 +162,7 @@ class InfoReply {
       reply_.bulk(rule.destination);
       if (reply_.proto() == 3) reply_.array(3);
       call_.count(rule.bucket_ms);
-      reply_.status(in_case(to_string(rule.aggregator), std::toupper));
+      reply_.status(convert_letter_case(to_string(rule.aggregator), std::toupper));
       call_.count(rule.align_ms);
     }
   }
@@ -169,7 +172,7 @@ class InfoReply {
     constexpr size_t kBlocksShown = 16;
     const uint64_t from_ms = series_.visible_from_ms();
     std::vector<std::string> blocks;
-    series_.blocks().walk(from_ms, kTimeMax, End::kHigh, kBlocksShown, [&](const BlockRows::Block& block) {
+    series_.blocks().visit_blocks(from_ms, kTimeMax, End::kHigh, kBlocksShown, [&](const BlockRows::Block& block) {
       if (block.header.first_ms >= from_ms) blocks.emplace_back(block.bytes);
       return blocks.size() < kBlocksShown;
     });
@@ -197,20 +200,20 @@ class InfoReply {
 }  // namespace
 
 void run_get(Call& call) {
-  const std::optional<ReadFlags> flags = read_flags(call, Syntax::kGet);
+  const std::optional<ReadFlags> flags = parse_get_or_info_flags(call, Syntax::kGet);
   if (!flags) return;
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
-  std::optional<Sample> sample = flags->latest ? open_bucket_of(series) : std::nullopt;
-  if (!sample) sample = series.newest();
+  std::optional<Sample> sample = flags->latest ? compute_unfinished_bucket(series) : std::nullopt;
+  if (!sample) sample = series.newest_visible_sample();
   sample ? write_sample(call.reply, *sample) : call.reply.array(0);
 }
 
-void run_range(Call& call) { answer_range(call, false); }
-void run_revrange(Call& call) { answer_range(call, true); }
+void run_range(Call& call) { answer_ts_range(call, false); }
+void run_revrange(Call& call) { answer_ts_range(call, true); }
 
 void run_info(Call& call) {
-  const std::optional<ReadFlags> flags = read_flags(call, Syntax::kInfo);
+  const std::optional<ReadFlags> flags = parse_get_or_info_flags(call, Syntax::kInfo);
   if (!flags) return;
   Series series(call, call.argv[1]);
   if (series.usable()) InfoReply(series).write(*flags);

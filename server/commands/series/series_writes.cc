@@ -14,7 +14,7 @@ constexpr std::string_view kInvalidTime = "ERR TSDB: invalid timestamp";
 constexpr std::string_view kInvalidValue = "ERR TSDB: invalid value";
 
 template <class Enum, size_t kCount>
-std::optional<Enum> word_among(const std::array<std::string_view, kCount>& names, std::string_view word) {
+std::optional<Enum> parse_enum_ignoring_case(const std::array<std::string_view, kCount>& names, std::string_view word) {
   const auto found = std::ranges::find_if(names, [&](auto name) { return equals_ignoring_case(word, name); });
   return found == names.end() ? std::nullopt : std::optional(static_cast<Enum>(found - names.begin()));
 }
@@ -24,14 +24,14 @@ class OptionWords {
  public:
   // The options begin at the argument `from`.
   OptionWords(Call& call, Syntax command, size_t from)
-      : call_(call), command_(command), words_(call.argv.subspan(from), options_of(command)) {}
+      : call_(call), command_(command), words_(call.argv.subspan(from), option_specs_for_syntax(command)) {}
 
   // Returns false after answering an error.
   bool parse() {
     while (words_.next()) {
-      if (const std::string_view error = option(); !error.empty()) return call_.reject(error);
+      if (const std::string_view error = option(); !error.empty()) return call_.reject_with_error(error);
     }
-    return words_.error().empty() || call_.reject(error_of(words_));
+    return words_.error().empty() || call_.reject_with_error(tsdb_option_error(words_));
   }
   void create(Series& series) {
     Settings settings;
@@ -60,7 +60,7 @@ class OptionWords {
     if (words_.is("UNCOMPRESSED")) return packing("UNCOMPRESSED");
     if (words_.is("IGNORE")) {
       const bool valid =
-          parse_time(words_.value(0), options.ignore_ms) && parse_value(words_.value(1), options.ignore_value);
+          parse_time(words_.value(0), options.ignore_ms) && parse_sample_value(words_.value(1), options.ignore_value);
       return valid && options.ignore_value >= 0 ? "" : "ERR TSDB: IGNORE needs two numbers that are not negative";
     }
     if (words_.is("CHUNK_SIZE")) {
@@ -74,14 +74,14 @@ class OptionWords {
   }
 
   std::string_view policy(Policy& target) const {
-    const auto named = word_among<Policy>(kPolicyNames, words_.value());
+    const auto named = parse_enum_ignoring_case<Policy>(kPolicyNames, words_.value());
     target = named.value_or(target);
     return named ? "" : "ERR TSDB: Unknown DUPLICATE_POLICY";
   }
 
   std::string_view packing(std::string_view word) {
     if (command_ == Syntax::kAlter) return "ERR TSDB: the ENCODING of a series cannot be changed";
-    const auto named = word_among<Packing>(kPackingNames, word);
+    const auto named = parse_enum_ignoring_case<Packing>(kPackingNames, word);
     options.packing = named.value_or(options.packing);
     return named ? "" : "ERR TSDB: unknown ENCODING parameter";
   }
@@ -89,7 +89,7 @@ class OptionWords {
   // The labels end at the word of an option in upper case.
   bool labels_end() const {
     if (words_.rest().empty()) return true;
-    const OptionSpec* option = words_.find(words_.rest()[0]);
+    const OptionSpec* option = words_.find_option_spec(words_.rest()[0]);
     if (option == nullptr || option->word != words_.rest()[0]) return false;
     return call_.ctx.rows.level >= kSeriesOptionsLevel || older_builds_see_option(words_.rest());
   }
@@ -98,8 +98,9 @@ class OptionWords {
   static bool older_builds_see_option(Argv words) {
     uint64_t ms = 0;
     double value = 0;
-    if (words[0] == "IGNORE") return words.size() > 2 && parse_time(words[1], ms) && parse_value(words[2], value);
-    return words[0] == "ON_DUPLICATE" && words.size() > 1 && word_among<Policy>(kPolicyNames, words[1]);
+    if (words[0] == "IGNORE")
+      return words.size() > 2 && parse_time(words[1], ms) && parse_sample_value(words[2], value);
+    return words[0] == "ON_DUPLICATE" && words.size() > 1 && parse_enum_ignoring_case<Policy>(kPolicyNames, words[1]);
   }
 
   std::string_view labels() {
@@ -109,7 +110,7 @@ class OptionWords {
       if (words_.rest().size() == 1)
         return call_.ctx.rows.keep("ERR TSDB: unknown option, or a label without a value: " +
                                    quote_for_error(words_.rest()[0]));
-      const std::string_view name = words_.take(1)[0], value = words_.take(1)[0];
+      const std::string_view name = words_.consume_arguments(1)[0], value = words_.consume_arguments(1)[0];
       bytes += name.size() + value.size();
       if (labels.size() == kLabelsMax || bytes > kLabelsBytesMax)
         return "ERR TSDB: a series has at most 256 labels of 65536 bytes";
@@ -130,55 +131,56 @@ class OptionWords {
 
 // Returns an error text, which is empty on success.
 std::string_view parse_sample(const Call& call, std::string_view time, std::string_view value, Sample& sample) {
-  if (!parse_value(value, sample.value)) return kInvalidValue;
+  if (!parse_sample_value(value, sample.value)) return kInvalidValue;
   if (time != "*") return parse_time(time, sample.ms) ? "" : kInvalidTime;
   sample.ms = call.ctx.rows.now_ms();
   return {};
 }
 
-bool is_ignored(const Series& series, Sample sample, Policy policy) {
+bool is_within_ignore_thresholds(const Series& series, Sample sample, Policy policy) {
   const Options& options = series.head().options;
   if (!options.ignores() || options.policy != Policy::kLast || policy != Policy::kLast) return false;
-  const std::optional<Sample> newest = series.newest();
+  const std::optional<Sample> newest = series.newest_visible_sample();
   return newest && sample.ms >= newest->ms && sample.ms - newest->ms <= options.ignore_ms &&
          std::fabs(sample.value - newest->value) <= options.ignore_value;
 }
 
 // Answers the time or the error. True: the sample was added.
-bool add_and_answer(Series& series, Sample sample, Policy policy) {
+bool add_sample_and_reply(Series& series, Sample sample, Policy policy) {
   Call& call = series.call();
-  if (is_ignored(series, sample, policy)) {
-    call.count(series.newest().value_or(sample).ms);
+  if (is_within_ignore_thresholds(series, sample, policy)) {
+    call.count(series.newest_visible_sample().value_or(sample).ms);
     return false;
   }
-  if (const std::string_view error = add_sample(series, sample, policy); !error.empty()) return call.reject(error);
+  if (const std::string_view error = add_sample_and_apply_rules(series, sample, policy); !error.empty())
+    return call.reject_with_error(error);
   call.count(sample.ms);
   return true;
 }
 
 // Returns false if the command must stop. A new series is stored only with its first sample.
-bool find_or_create(Series& series, OptionWords& words) {
+bool find_or_create_series(Series& series, OptionWords& words) {
   if (!series.call().ok()) return false;
   if (!series.exists()) words.create(series);
-  return series.found() || series.call().reject(kNotASeries);
+  return series.found() || series.call().reject_with_error(kNotASeries);
 }
 
-void increment_newest_sample(Call& call, bool down) {
+void add_incremented_sample(Call& call, bool decrement) {
   OptionWords words(call, Syntax::kIncrement, 3);
   Sample sample;
   if (!words.parse()) return;
   const std::string_view error = parse_sample(call, words.time, call.argv[2], sample);
   if (!error.empty() || std::isnan(sample.value)) return call.reply.error(error.empty() ? kInvalidValue : error);
   Series series(call, call.argv[1]);
-  if (!find_or_create(series, words)) return;
-  const Sample newest = series.newest().value_or(Sample());
+  if (!find_or_create_series(series, words)) return;
+  const Sample newest = series.newest_visible_sample().value_or(Sample());
   if (sample.ms < newest.ms)
     return call.reply.error("ERR TSDB: timestamp must be equal to or higher than the maximum existing timestamp");
   if (std::isnan(newest.value)) return call.reply.error("ERR TSDB: cannot increment or decrement a NaN");
-  sample.value = down ? newest.value - sample.value : newest.value + sample.value;
-  if (!add_and_answer(series, sample, Policy::kLast)) return;
+  sample.value = decrement ? newest.value - sample.value : newest.value + sample.value;
+  if (!add_sample_and_reply(series, sample, Policy::kLast)) return;
   series.save();
-  notify(call.ctx, kGenericEvent, down ? "ts.decrby" : "ts.incrby", call.argv[1]);
+  notify(call.ctx, kGenericEvent, decrement ? "ts.decrby" : "ts.incrby", call.argv[1]);
 }
 
 // `triples` all name this series.
@@ -190,7 +192,7 @@ void add_madd_samples(Series& series, Argv triples) {
     if (error.empty() && !series.found()) error = series.exists() ? kNotASeries : kNoSuchSeries;
     if (!error.empty()) {
       call.reply.error(error);
-    } else if (add_and_answer(series, sample, series.head().options.policy)) {
+    } else if (add_sample_and_reply(series, sample, series.head().options.policy)) {
       notify(call.ctx, kModuleEvent, "ts.add", series.key());
     }
   }
@@ -202,12 +204,12 @@ std::string_view parse_rule_aggregation(OptionReader& options, Rule& rule) {
   const std::string_view error = parse_aggregation(options.value(0), options.value(1), rule.aggregator, rule.bucket_ms);
   const std::string_view next = options.rest().empty() ? "" : options.rest()[0];
   if (!error.empty() || next.find_first_of("+-0123456789") != 0) return error;
-  return parse_time(options.take(1)[0], rule.align_ms) ? "" : "ERR TSDB: Couldn't parse alignTimestamp";
+  return parse_time(options.consume_arguments(1)[0], rule.align_ms) ? "" : "ERR TSDB: Couldn't parse alignTimestamp";
 }
 
 // Returns an error text, which is empty on success. Without SINCE, the rule's `since_ms` is above every time.
 std::string parse_rule(const Call& call, Rule& rule) {
-  OptionReader options(call.argv.subspan(3), options_of(Syntax::kRule));
+  OptionReader options(call.argv.subspan(3), option_specs_for_syntax(Syntax::kRule));
   rule.since_ms = UINT64_MAX;
   bool aggregates = false;
   while (options.next()) {
@@ -216,7 +218,7 @@ std::string parse_rule(const Call& call, Rule& rule) {
     aggregates = true;
     if (const std::string_view error = parse_rule_aggregation(options, rule); !error.empty()) return std::string(error);
   }
-  if (!options.error().empty()) return error_of(options);
+  if (!options.error().empty()) return tsdb_option_error(options);
   if (!aggregates) return "ERR TSDB: Couldn't parse AGGREGATION";
   if (call.argv[1] == call.argv[2]) return "ERR TSDB: the source key and destination key should be different";
   // A range of such a keyspace may be split between any two keys.
@@ -243,7 +245,7 @@ void run_alter(Call& call) {
   OptionWords words(call, Syntax::kAlter, 2);
   words.options = series.head().options;
   if (!call.ok() || !words.parse() || !series.usable()) return;
-  change_options(series, words.options);
+  set_options_and_prune_rules(series, words.options);
   if (words.names_settings()) words.apply(series.mutable_settings());
   series.save();
   notify(call.ctx, kModuleEvent, "ts.alter", call.argv[1]);
@@ -257,8 +259,8 @@ void run_add(Call& call) {
   OptionWords words(call, Syntax::kAdd, 4);
   if (!words.parse()) return;
   Series series(call, call.argv[1]);
-  if (!find_or_create(series, words) ||
-      !add_and_answer(series, sample, words.on_duplicate.value_or(series.head().options.policy)))
+  if (!find_or_create_series(series, words) ||
+      !add_sample_and_reply(series, sample, words.on_duplicate.value_or(series.head().options.policy)))
     return;
   series.save();
   notify(call.ctx, kModuleEvent, "ts.add", call.argv[1]);
@@ -278,22 +280,22 @@ void run_madd(Call& call) {
   }
 }
 
-void run_incrby(Call& call) { increment_newest_sample(call, false); }
-void run_decrby(Call& call) { increment_newest_sample(call, true); }
+void run_incrby(Call& call) { add_incremented_sample(call, false); }
+void run_decrby(Call& call) { add_incremented_sample(call, true); }
 
 void run_del(Call& call) {
   uint64_t from_ms = 0, to_ms = 0;
-  if (!parse_bound(call.argv[2], from_ms)) return call.reply.error(kWrongFrom);
-  if (!parse_bound(call.argv[3], to_ms)) return call.reply.error(kWrongTo);
+  if (!parse_time_range_bound(call.argv[2], from_ms)) return call.reply.error(kWrongFrom);
+  if (!parse_time_range_bound(call.argv[3], to_ms)) return call.reply.error(kWrongTo);
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
-  call.count(delete_samples(series, from_ms, to_ms));
+  call.count(delete_samples_and_apply_rules(series, from_ms, to_ms));
   series.save();
   notify(call.ctx, kModuleEvent, "ts.del", call.argv[1]);
 }
 
 void run_createrule(Call& call) {
-  if (!may_share_rule(call.ctx, call.argv[1], call.argv[2])) return call.reply.error(kRuleApart);
+  if (!can_link_keys_by_rule(call.ctx, call.argv[1], call.argv[2])) return call.reply.error(kRuleApart);
   Rule rule;
   if (const std::string error = parse_rule(call, rule); !error.empty()) return call.reply.error(error);
   Series source(call, call.argv[1]), destination(call, call.argv[2]);

@@ -9,24 +9,24 @@
 namespace cairn::server {
 namespace {
 
-void save_set(Collection& set, std::string_view event) {
+void save_set_and_notify(Collection& set, std::string_view event) {
   pack_if_small(set);
-  set.save();
+  set.save_or_delete_if_empty();
   set.announce(event);
 }
 
-void add_or_remove_members(Call& call, bool wanted) {
+void add_or_remove_members(Call& call, bool adding) {
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   const Argv members = call.argv.subspan(2);
   const RowOrder order = order_of_fields(members);
   uint64_t changed = 0;
-  for (size_t i = 0; i < members.size(); ++i) changed += set_membership(set, members[order[i]], wanted);
-  if (changed > 0) save_set(set, wanted ? "sadd" : "srem");
+  for (size_t i = 0; i < members.size(); ++i) changed += add_or_remove_member(set, members[order[i]], adding);
+  if (changed > 0) save_set_and_notify(set, adding ? "sadd" : "srem");
   call.count(changed);
 }
 
-void answer_members(Collection& set) {
+void reply_with_all_set_members(Collection& set) {
   set.call().reply.set(set.count);
   visit_set(set, [&](std::string_view member) { return set.call().reply_bulk(member); });
 }
@@ -39,7 +39,8 @@ bool combine_sets(Call& call, Algebra algebra, Argv keys, const std::function<bo
     if (!sets.emplace_back(call, key, Encoding::kSet).pay_for_opening()) return false;
   }
   if (!std::ranges::all_of(sets, &Collection::usable)) return false;
-  combine(algebra, sets, [&](std::string_view member, std::span<SourceValue>) { return visit(member); });
+  visit_set_operation_result(algebra, sets,
+                             [&](std::string_view member, std::span<SourceValue>) { return visit(member); });
   return call.ok();
 }
 
@@ -64,9 +65,9 @@ void store_combined_sets(Call& call, Algebra algebra, std::string_view event) {
     return call.reserve_memory(member.size());
   };
   if (!combine_sets(call, algebra, call.argv.subspan(2), collect)) return;
-  target.drop();
+  target.delete_key_and_reset();
   fill_set(target, members);
-  target.save();
+  target.save_or_delete_if_empty();
   target.announce_stored(event);
   call.count(members.size());
 }
@@ -83,19 +84,19 @@ void run_scard(Call& call) {
 
 void run_sismember(Call& call) {
   Collection set(call, call.argv[1], Encoding::kSet);
-  if (set.usable()) call.count(find_member(set, call.argv[2]).has_value());
+  if (set.usable()) call.count(find_member_value(set, call.argv[2]).has_value());
 }
 
 void run_smismember(Call& call) {
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   call.reply.array(call.argv.size() - 2);
-  for (const std::string_view member : call.argv.subspan(2)) call.count(find_member(set, member).has_value());
+  for (const std::string_view member : call.argv.subspan(2)) call.count(find_member_value(set, member).has_value());
 }
 
 void run_smembers(Call& call) {
   Collection set(call, call.argv[1], Encoding::kSet);
-  if (set.usable()) answer_members(set);
+  if (set.usable()) reply_with_all_set_members(set);
 }
 
 void run_smove(Call& call) {
@@ -103,10 +104,10 @@ void run_smove(Call& call) {
   const std::string_view member = call.argv[3];
   if (!from.exists()) return call.count(0);
   if (!from.usable() || !to.usable()) return;
-  if (call.argv[1] == call.argv[2]) return call.count(find_member(from, member).has_value());
-  if (!set_membership(from, member, false)) return call.count(0);
-  save_set(from, "srem");
-  if (set_membership(to, member, true)) save_set(to, "sadd");
+  if (call.argv[1] == call.argv[2]) return call.count(find_member_value(from, member).has_value());
+  if (!add_or_remove_member(from, member, false)) return call.count(0);
+  save_set_and_notify(from, "srem");
+  if (add_or_remove_member(to, member, true)) save_set_and_notify(to, "sadd");
   call.count(1);
 }
 
@@ -114,20 +115,20 @@ void run_spop(Call& call) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.integer_at_least(2, 0, count, kMustBePositive)) return;
+  if (counted && !call.parse_integer_at_least(2, 0, count, kMustBePositive)) return;
   Collection set(call, call.argv[1], Encoding::kSet);
   if (!set.usable()) return;
   if (!counted && !set.exists()) return call.reply.null();
   const uint64_t popped = std::min(static_cast<uint64_t>(count), set.count);
   if (counted && popped == set.count) {
-    answer_members(set);
-    set.drop();
+    reply_with_all_set_members(set);
+    set.delete_key_and_reset();
     if (popped > 0) set.announce("spop");
     return;
   }
   if (counted) call.reply.set(popped);
-  pop_members(set, popped, [&](std::string_view member) { call.reply_bulk(member); });
-  if (popped > 0) save_set(set, "spop");
+  pop_random_members(set, popped, [&](std::string_view member) { call.reply_bulk(member); });
+  if (popped > 0) save_set_and_notify(set, "spop");
 }
 
 void run_srandmember(Call& call) {
@@ -143,7 +144,7 @@ void run_srandmember(Call& call) {
   for (const uint64_t place : places) call.reply_bulk(member_at(set, place));
 }
 
-void run_sscan(Call& call) { scan_members(call, Encoding::kSet); }
+void run_sscan(Call& call) { run_sscan_or_zscan(call, Encoding::kSet); }
 
 void run_sunion(Call& call) { answer_combined_sets(call, Algebra::kUnion); }
 void run_sinter(Call& call) { answer_combined_sets(call, Algebra::kIntersection); }
@@ -154,12 +155,12 @@ void run_sdiffstore(Call& call) { store_combined_sets(call, Algebra::kDifference
 
 void run_sintercard(Call& call) {
   int64_t number = 0, limit = 0, count = 0;
-  if (!call.integer_at_least(1, 1, number, "ERR numkeys should be greater than 0")) return;
+  if (!call.parse_integer_at_least(1, 1, number, "ERR numkeys should be greater than 0")) return;
   const auto keys = static_cast<size_t>(number);
   if (keys > call.argv.size() - 2) return call.reply.error("ERR Number of keys can't be greater than number of args");
   for (size_t at = 2 + keys; at < call.argv.size(); at += 2) {
     if (!call.is(at, "LIMIT") || at + 1 == call.argv.size()) return call.reply.error(kSyntaxError);
-    if (!call.integer_at_least(at + 1, 0, limit, "ERR LIMIT can't be negative")) return;
+    if (!call.parse_integer_at_least(at + 1, 0, limit, "ERR LIMIT can't be negative")) return;
   }
   const auto tally = [&](std::string_view) { return ++count != limit; };
   if (combine_sets(call, Algebra::kIntersection, call.argv.subspan(2, keys), tally)) call.reply.integer(count);

@@ -10,54 +10,55 @@ namespace {
 constexpr uint64_t kIntegerSetMax = 512;
 constexpr uint64_t kPoppedOneByOne = 64;
 
-std::string member_index_row_name(uint64_t place) {
-  std::string name{'p', static_cast<char>(place >> 32)};
-  put_big_u32(name, static_cast<uint32_t>(place));
+std::string member_index_row_name(uint64_t index) {
+  std::string name{'p', static_cast<char>(index >> 32)};
+  put_big_u32(name, static_cast<uint32_t>(index));
   return name;
 }
 
-void put_member(Collection& set, std::string_view row, std::string_view member, uint64_t place) {
+void write_member_and_index_rows(Collection& set, std::string_view row, std::string_view member, uint64_t index) {
   std::string value;
-  put_varint(value, place);
-  set.put(row, value);
-  set.put(member_index_row_name(place), member);
+  put_varint(value, index);
+  set.put_row(row, value);
+  set.put_row(member_index_row_name(index), member);
 }
 
-void count_new_member(Collection& set, std::string_view member) {
+void update_set_size_and_encoding(Collection& set, std::string_view member) {
   ++set.count;
   int64_t number = 0;
   set.outgrown = set.outgrown || set.count > kIntegerSetMax || !parse_integer(member, number);
 }
 
 void add_member(Collection& set, std::string_view row, std::string_view member) {
-  put_member(set, row, member, set.count);
-  count_new_member(set, member);
+  write_member_and_index_rows(set, row, member, set.count);
+  update_set_size_and_encoding(set, member);
 }
 
 // If the member does not fit, all members move into rows.
 void add_packed_member(Collection& set, size_t index, std::string_view member) {
   set.call().spend(WorkBudget::kRow / 2);
-  if (set.packed()->insert(index, member, set.call().ctx.rows.packed_bytes_max)) return count_new_member(set, member);
-  const PackedItems members = set.unpack();
-  for (size_t i = 0; i < members.size(); ++i) add_member(set, member_row(members[i]), members[i]);
-  add_member(set, member_row(member), member);
+  if (set.packed()->try_insert(index, member, set.call().ctx.rows.packed_bytes_max))
+    return update_set_size_and_encoding(set, member);
+  const PackedItems members = set.take_items_and_unpack();
+  for (size_t i = 0; i < members.size(); ++i) add_member(set, row_name_for_member(members[i]), members[i]);
+  add_member(set, row_name_for_member(member), member);
 }
 
 // In a set that is stored as rows, the last member takes the index of the removed one.
-void remove_member(Collection& set, std::string_view member, uint64_t place) {
+void remove_member(Collection& set, std::string_view member, uint64_t index) {
   --set.count;
-  if (PackedItems* members = set.packed()) return members->erase(place);
-  if (place != set.count) {
+  if (PackedItems* members = set.packed()) return members->erase(index);
+  if (index != set.count) {
     const std::string last = member_at(set, set.count);
-    put_member(set, member_row(last), last, place);
+    write_member_and_index_rows(set, row_name_for_member(last), last, index);
   }
-  set.remove(member_row(member));
-  set.remove(member_index_row_name(set.count));
+  set.remove_row(row_name_for_member(member));
+  set.remove_row(member_index_row_name(set.count));
 }
 
 // A pop looks up two rows and writes four. For a large share it is cheaper to read the set in order, and to write what
 // stays as a new one.
-void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(std::string_view)>& see) {
+void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(std::string_view)>& on_popped) {
   Call& call = set.call();
   if (!call.expect(2 * WorkBudget::kRow * (set.count - count))) return;
   std::vector<std::string> staying;
@@ -65,7 +66,7 @@ void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(
   visit_members(set, [&](std::string_view member, std::string_view) {
     if (call.ctx.rows.random() % unseen-- < count) {
       --count;
-      see(member);
+      on_popped(member);
     } else {
       call.reserve_memory(staying.emplace_back(member).size());
     }
@@ -78,39 +79,40 @@ void pop_by_rewriting(Collection& set, uint64_t count, const std::function<void(
 }
 }  // namespace
 
-bool set_membership(Collection& set, std::string_view member, bool wanted) {
+bool add_or_remove_member(Collection& set, std::string_view member, bool should_add) {
   if (const PackedItems* members = set.packed()) {
     const size_t index = packed_lower_bound(*members, Encoding::kSet, member);
-    if ((index < members->size() && (*members)[index] == member) == wanted) return false;
-    wanted ? add_packed_member(set, index, member) : remove_member(set, member, index);
+    if ((index < members->size() && (*members)[index] == member) == should_add) return false;
+    should_add ? add_packed_member(set, index, member) : remove_member(set, member, index);
     return true;
   }
-  const std::string row = member_row(member);
-  const auto place = set.get(row);
-  if (place.has_value() == wanted) return false;
+  const std::string row = row_name_for_member(member);
+  const auto place = set.get_row(row);
+  if (place.has_value() == should_add) return false;
   place ? remove_member(set, member, Decoder(*place).varint()) : add_member(set, row, member);
   return true;
 }
 
 void fill_set(Collection& set, std::span<const std::string> members) {
-  set.reserve(members.size());
+  set.use_row_layout_if_large(members.size());
   for (const std::string& member : members)
-    set.packed() != nullptr ? void(set_membership(set, member, true)) : add_member(set, member_row(member), member);
+    set.packed() != nullptr ? void(add_or_remove_member(set, member, true))
+                            : add_member(set, row_name_for_member(member), member);
 }
 
-std::string member_at(Collection& set, uint64_t place) {
-  if (const PackedItems* members = set.packed()) return std::string((*members)[place]);
-  const auto member = set.get(member_index_row_name(place));
+std::string member_at(Collection& set, uint64_t index) {
+  if (const PackedItems* members = set.packed()) return std::string((*members)[index]);
+  const auto member = set.get_row(member_index_row_name(index));
   if (!member) set.call().refuse(kCorruptRow);
   return std::string(member.value_or(""));
 }
 
-void pop_members(Collection& set, uint64_t count, const std::function<void(std::string_view)>& see) {
-  if (count >= kPoppedOneByOne && count >= set.count / 4) return pop_by_rewriting(set, count, see);
+void pop_random_members(Collection& set, uint64_t count, const std::function<void(std::string_view)>& on_popped) {
+  if (count >= kPoppedOneByOne && count >= set.count / 4) return pop_by_rewriting(set, count, on_popped);
   for (; count > 0 && set.call().spend(1); --count) {
     const uint64_t place = set.call().ctx.rows.random() % set.count;
     const std::string member = member_at(set, place);
-    see(member);
+    on_popped(member);
     remove_member(set, member, place);
   }
 }

@@ -17,19 +17,19 @@ bool leaf_needs_split(size_t keys, size_t bytes) {
   return keys > 1 && bytes > (keys > kFewKeys ? kLeafBytes : kBytesOfFewKeys);
 }
 
-uint64_t total_of(std::span<const TreeEntry> entries) {
+uint64_t sum_entry_counts(std::span<const TreeEntry> entries) {
   uint64_t total = 0;
   for (const auto& entry : entries) total += entry.count;
   return total;
 }
 
-// The shortest string above `below` that is not above `key`.
-std::string_view shortest_separator(std::string_view below, std::string_view key) {
-  return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, below).in1 - key.begin()) + 1);
+// The shortest string above `lower_key` that is not above `key`.
+std::string_view shortest_separator(std::string_view lower_key, std::string_view key) {
+  return key.substr(0, static_cast<size_t>(std::ranges::mismatch(key, lower_key).in1 - key.begin()) + 1);
 }
 
 // Prefetches the row into the CPU cache. A binary search would otherwise miss one cache line after another.
-void prefetch_lines(std::string_view row) {
+void prefetch_row_cache_lines(std::string_view row) {
   constexpr size_t kCacheLine = 64, kBytesMax = 1024;
   for (size_t at = 0; at < std::min(row.size() + kCacheLine, kBytesMax); at += kCacheLine)
     __builtin_prefetch(row.data() + std::min(at, row.size()));
@@ -72,7 +72,8 @@ struct Stretch {
 }  // namespace
 
 // Builds the row name of a node. It is valid only for the next call of the Collection.
-[[gnu::always_inline]] inline std::string_view CountedTree::node_row(char part, size_t level, std::string_view name) {
+[[gnu::always_inline]] inline std::string_view CountedTree::node_row_name(char part, size_t level,
+                                                                          std::string_view name) {
   char* const row = rows_.name_room(prefix_.size() + 2 + name.size());
   char* const out = prefix_.empty() ? row : write_raw(row, prefix_);
   char* const end = write_fixed(write_fixed(out, part), static_cast<char>(level));
@@ -91,9 +92,9 @@ TreeNode CountedTree::load_node(size_t level, Entry node) {
   if (node.count == 0) return {};
   const size_t depth = shape_.height - level;
   if (depth < path_.size() && path_[depth].name == node.key) return path_[depth].node;
-  const auto keys = rows_.get(node_row(kKeysPart, level, node.key));
-  if (keys && depth > 1) prefetch_lines(*keys);
-  const auto counts = level == 0 || !shape_.counted ? "" : rows_.get(node_row(kCountsPart, level, node.key));
+  const auto keys = rows_.get_row(node_row_name(kKeysPart, level, node.key));
+  if (keys && depth > 1) prefetch_row_cache_lines(*keys);
+  const auto counts = level == 0 || !shape_.counted ? "" : rows_.get_row(node_row_name(kCountsPart, level, node.key));
   const TreeNode loaded = keys && counts ? TreeNode(*keys, *counts) : TreeNode();
   if (shape_.counted ? loaded.count_before(loaded.size()) != node.count : loaded.size() == 0) {
     rows_.call().refuse(kCorruptRow);
@@ -120,43 +121,44 @@ uint64_t CountedTree::rank(std::string_view key) {
 
 std::string CountedTree::key_at(uint64_t rank) {
   std::string found(sizeof(double), '\0');
-  walk({.skipped = rank}, [&](std::string_view key) {
+  visit_keys({.skipped = rank}, [&](std::string_view key) {
     found = key;
     return false;
   });
   return found;
 }
 
-void CountedTree::walk(Walk how, const Visit& visit) {
-  CAIRN_ASSERT(shape_.counted || how.skipped == 0);
-  if (how.low < how.high) walk_node(shape_.height, root(), how, visit);
+void CountedTree::visit_keys(Walk options, const Visit& visit) {
+  CAIRN_ASSERT(shape_.counted || options.skipped == 0);
+  if (options.low < options.high) visit_subtree_keys(shape_.height, root(), options, visit);
 }
 
 // After a missing node, the walk only requests further nodes for the same fetch: enough for the keys expected and
 // passed.
-bool CountedTree::walk_node(size_t level, Entry entry, Walk& how, const Visit& visit) {
+bool CountedTree::visit_subtree_keys(size_t level, Entry entry, Walk& options, const Visit& visit) {
   Call& call = rows_.call();
   const TreeNode node = load_node(level, entry);
   if (node.size() == 0 || (level == 0 && !call.ok())) {
     constexpr uint64_t kKeysGuessed = 8;
-    return (how.expected -= std::min(how.expected, shape_.counted ? entry.count : kKeysGuessed)) > 0;
+    return (options.expected -= std::min(options.expected, shape_.counted ? entry.count : kKeysGuessed)) > 0;
   }
-  Stretch rest{node, how.from, how.low.empty() ? 0 : node.lower_bound(how.low),
-               how.high == kAboveAll ? node.size() : node.lower_bound(how.high)};
+  Stretch rest{node, options.from, options.low.empty() ? 0 : node.lower_bound(options.low),
+               options.high == kAboveAll ? node.size() : node.lower_bound(options.high)};
   if (level > 0 && rest.low > 0) --rest.low;
   // Otherwise the first child may have keys in front of the interval.
-  if (level == 0 || (how.from == End::kLow ? how.low.empty() : how.high == kAboveAll)) rest.skip(how.skipped);
-  for (; rest.low < rest.high; rest.skip(how.skipped)) {
+  if (level == 0 || (options.from == End::kLow ? options.low.empty() : options.high == kAboveAll))
+    rest.skip(options.skipped);
+  for (; rest.low < rest.high; rest.skip(options.skipped)) {
     const Entry next = rest.take();
-    how.expected += level == 0;
-    const bool more = level > 0 ? walk_node(level - 1, next, how, visit)
+    options.expected += level == 0;
+    const bool more = level > 0 ? visit_subtree_keys(level - 1, next, options, visit)
                                 : call.spend(WorkBudget::of_scanned(next.key.size())) && visit(next.key);
     if (!more) return false;
   }
   return true;
 }
 
-void CountedTree::write() {
+void CountedTree::write_pending_changes() {
   if (!rows_.call().ok() || toggled_.empty()) return;
   if (toggled_.size() > 1) std::sort(toggled_.begin(), toggled_.end());
   Entries top;
@@ -173,12 +175,12 @@ void CountedTree::write() {
 void CountedTree::toggle_keys_in_subtree(size_t level, Entry entry, Keys keys, Entries& replacement) {
   const TreeNode node = load_node(level, entry);
   if (node.size() == 0 && entry.count > 0) return;
-  if (level == 0 && toggle_in_leaf(entry, node, keys)) return replacement.push_back(entry);
+  if (level == 0 && try_edit_leaf_without_split(entry, node, keys)) return replacement.push_back(entry);
   Entries after;
   if (level == 0) {
     after = entries_with_keys_toggled(node, keys);
     added_ += after.size() - node.size();
-  } else if (change_children(level, entry, node, keys, after)) {
+  } else if (toggle_keys_in_children(level, entry, node, keys, after)) {
     return replacement.push_back(entry);
   }
   if (rows_.call().ok())
@@ -188,7 +190,7 @@ void CountedTree::toggle_keys_in_subtree(size_t level, Entry entry, Keys keys, E
 
 // The fast path for inserting, erasing or replacing one key when the leaf neither splits nor becomes empty. Returns
 // true if it has written the leaf and updated the count in `entry`.
-bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) {
+bool CountedTree::try_edit_leaf_without_split(Entry& entry, const TreeNode& leaf, Keys keys) {
   if (keys.size() > 2 || leaf.size() == 0 || keys.front().empty() || !rows_.call().ok()) return false;
   const size_t from = leaf.lower_bound(keys.front());
   const auto is_there = [&](const std::string& key) { return from < leaf.size() && leaf.key(from) == key; };
@@ -204,7 +206,7 @@ bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) 
   std::string& row = value_scratch();
   if (size == 0 || size > kLeafKeys || leaf_needs_split(size, bytes) || !leaf.write_keys_with(from, to, added, row))
     return false;
-  rows_.put(node_row(kKeysPart, 0, entry.key), row);
+  rows_.put_row(node_row_name(kKeysPart, 0, entry.key), row);
   entry.count = size;
   added_ += size - leaf.size();
   return true;
@@ -212,7 +214,7 @@ bool CountedTree::toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys) 
 
 // Returns true in the usual case that only one child's count has changed. The count is then written, and `entry`
 // updated.
-bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after) {
+bool CountedTree::toggle_keys_in_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after) {
   Entries made;
   size_t next = 0;
   for (const size_t all = keys.size(); !keys.empty(); made.clear()) {
@@ -230,7 +232,7 @@ bool CountedTree::change_children(size_t level, Entry& entry, const TreeNode& no
       std::string& row = value_scratch();
       node.write_counts_with(above - 1, more, row);
       entry.count += more;
-      rows_.put(node_row(kCountsPart, level, entry.key), row);
+      rows_.put_row(node_row_name(kCountsPart, level, entry.key), row);
       return true;
     }
     after.reserve(kFanOut + 1);
@@ -272,23 +274,23 @@ CountedTree::Entry CountedTree::put_node(size_t level, std::string_view name, st
                                          const TreeNode& before) {
   if (level > 0 && shape_.counted) {
     std::string& row = value_scratch();
-    TreeNode::write_counts(entries.size(), total_of(entries), row,
+    TreeNode::write_counts(entries.size(), sum_entry_counts(entries), row,
                            [&, sum = uint64_t{0}](size_t i) mutable { return sum += entries[i].count; });
-    rows_.put(node_row(kCountsPart, level, name), row);
+    rows_.put_row(node_row_name(kCountsPart, level, name), row);
   }
   bool same_keys = entries.size() == before.size();
   for (size_t i = 0; same_keys && i < entries.size(); ++i) same_keys = entries[i].key == before.key(i);
   if (!same_keys) {
     std::string& row = value_scratch();
     TreeNode::write_keys(entries, row);
-    rows_.put(node_row(kKeysPart, level, name), row);
+    rows_.put_row(node_row_name(kKeysPart, level, name), row);
   }
-  return {name, total_of(entries)};
+  return {name, sum_entry_counts(entries)};
 }
 
 void CountedTree::remove_node(size_t level, std::string_view name) {
-  rows_.remove(node_row(kKeysPart, level, name));
-  if (level > 0) rows_.remove(node_row(kCountsPart, level, name));
+  rows_.remove_row(node_row_name(kKeysPart, level, name));
+  if (level > 0) rows_.remove_row(node_row_name(kCountsPart, level, name));
 }
 
 }  // namespace cairn::server

@@ -43,11 +43,11 @@ class CountedTree {
     uint64_t skipped = 0;
     uint64_t expected = 1;  // The number of keys to fetch together.
   };
-  void walk(Walk how, const Visit& visit);
+  void visit_keys(Walk options, const Visit& visit);
 
-  // Inserts the key, or erases it if it is there. Reads do not see that before write().
+  // Inserts the key, or erases it if it is there. Reads do not see that before write_pending_changes().
   void toggle(std::string key) { toggled_.push_back(std::move(key)); }
-  void write();
+  void write_pending_changes();
   void clear();  // Empties the tree, after its collection was dropped.
 
  private:
@@ -56,12 +56,12 @@ class CountedTree {
   using Keys = std::span<const std::string>;
 
   Entry root() const { return {{}, shape_.keys}; }
-  std::string_view node_row(char part, size_t level, std::string_view name);
+  std::string_view node_row_name(char part, size_t level, std::string_view name);
   TreeNode load_node(size_t level, Entry node);
-  bool toggle_in_leaf(Entry& entry, const TreeNode& leaf, Keys keys);
-  bool walk_node(size_t level, Entry entry, Walk& how, const Visit& visit);
+  bool try_edit_leaf_without_split(Entry& entry, const TreeNode& leaf, Keys keys);
+  bool visit_subtree_keys(size_t level, Entry entry, Walk& options, const Visit& visit);
   void toggle_keys_in_subtree(size_t level, Entry entry, Keys keys, Entries& replacement);
-  bool change_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after);
+  bool toggle_keys_in_children(size_t level, Entry& entry, const TreeNode& node, Keys keys, Entries& after);
   void split_and_write_nodes(size_t level, std::string_view name, std::span<const Entry> entries,
                              const TreeNode& before, Entries& nodes);
   Entry put_node(size_t level, std::string_view name, std::span<const Entry> entries, const TreeNode& before);
@@ -70,7 +70,7 @@ class CountedTree {
   Collection& rows_;
   const std::string prefix_;
   Shape shape_;         // The shape of the written rows, without the toggles that wait.
-  uint64_t added_ = 0;  // The keys that write() has added to leaves so far, modulo 2^64.
+  uint64_t added_ = 0;  // The keys that write_pending_changes() has added to leaves so far, modulo 2^64.
   boost::container::small_vector<std::string, 2> toggled_;
   // The node of each level that was loaded last, until rows are written: a change mostly follows a walk.
   struct Loaded {

@@ -19,7 +19,7 @@ std::string_view zadd_options_error(const AddOptions& options, size_t arguments)
   return options.increment && arguments > 2 ? "ERR INCR option supports a single increment-element pair" : "";
 }
 
-void parse_and_add(Call& call, AddOptions options) {
+void parse_and_run_zadd(Call& call, AddOptions options) {
   const std::pair<std::string_view, bool*> words[] = {{"NX", &options.only_new},      {"XX", &options.only_old},
                                                       {"GT", &options.only_higher},   {"LT", &options.only_lower},
                                                       {"CH", &options.count_changed}, {"INCR", &options.increment}};
@@ -36,7 +36,7 @@ void parse_and_add(Call& call, AddOptions options) {
     if (!parse_score(call.argv[at], members.emplace_back(0, call.argv[at + 1]).first))
       return call.reply.error(kNotAFloat);
   }
-  add_scored(call, options, members);
+  add_scored_members_and_reply(call, options, members);
 }
 
 void answer_scores(Call& call, bool as_array) {
@@ -58,18 +58,18 @@ void answer_rank(Call& call, End from) {
   if (!set.usable()) return;
   const auto score = set.score(call.argv[2]);
   if (!score) return scored ? call.reply.null_array() : call.reply.null();
-  const uint64_t rank = set.rank(order_key(*score, call.argv[2]));
+  const uint64_t rank = set.rank(encode_score_member_key(*score, call.argv[2]));
   if (scored) call.reply.array(2);
   call.count(from == End::kLow ? rank : set.size() - 1 - rank);
   if (scored) write_score(call.reply, *score);
 }
 
 // Pops up to `wanted` members from `end`, and returns their order keys (score and member).
-std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
+std::vector<std::string> pop_scored_members(SortedSet& set, End end, int64_t wanted) {
   const uint64_t count = std::min(static_cast<uint64_t>(wanted), set.size());
   if (count == 0) return {};
   std::vector<std::string> popped;
-  set.walk({.from = end, .expected = count}, [&](std::string_view key) {
+  set.visit_order_keys({.from = end, .expected = count}, [&](std::string_view key) {
     popped.emplace_back(key);
     return popped.size() < count && set.rows.call().reserve_memory(key.size());
   });
@@ -78,51 +78,52 @@ std::vector<std::string> pop_scored(SortedSet& set, End end, int64_t wanted) {
   return popped;
 }
 
-void pop_from_sorted_sets(Call& call, bool blocking) {
+void run_zmpop_or_bzmpop(Call& call, bool blocking) {
   const auto parsed = parse_multi_pop(call, blocking, "MIN", "MAX");
   if (!parsed) return;
   pop_from_first<SortedSet>(call, parsed->keys, [&call, pop = *parsed](std::string_view key, SortedSet& set) {
     call.reply.array(2);
     call.reply.bulk(key);
-    answer_scored(call, pop_scored(set, pop.end, pop.count), Scores::kPaired);
+    reply_with_scored_members(call, pop_scored_members(set, pop.end, pop.count), Scores::kPaired);
   });
 }
 
-void pop_one_from_sorted_sets(Call& call, End end) {
+void run_bzpopmin_or_bzpopmax(Call& call, End end) {
   if (!call.check_timeout_argument(call.argv.size() - 1)) return;
   pop_from_first<SortedSet>(call, call.argv.subspan(1, call.argv.size() - 2),
                             [&](std::string_view key, SortedSet& set) {
                               call.reply.array(3);
                               call.reply.bulk(key);
-                              for (const std::string& popped : pop_scored(set, end, 1))
-                                write_scored(call, popped, Scores::kFlat);
+                              for (const std::string& popped : pop_scored_members(set, end, 1))
+                                write_member_and_score(call, popped, Scores::kFlat);
                             });
 }
 
-void pop_sorted_set(Call& call, End end) {
+void run_zpopmin_or_zpopmax(Call& call, End end) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
   const bool counted = call.argv.size() == 3;
   int64_t count = 1;
-  if (counted && !call.integer_at_least(2, 0, count, kMustBePositive)) return;
+  if (counted && !call.parse_integer_at_least(2, 0, count, kMustBePositive)) return;
   SortedSet set(call, call.argv[1]);
   if (set.usable())
-    answer_scored(call, pop_scored(set, end, count), counted ? score_reply_format(call, true) : Scores::kFlat);
+    reply_with_scored_members(call, pop_scored_members(set, end, count),
+                              counted ? score_reply_format(call, true) : Scores::kFlat);
 }
 
 }  // namespace
 
-void run_zadd(Call& call) { parse_and_add(call, {}); }
-void run_zincrby(Call& call) { parse_and_add(call, {.increment = true}); }
+void run_zadd(Call& call) { parse_and_run_zadd(call, {}); }
+void run_zincrby(Call& call) { parse_and_run_zadd(call, {.increment = true}); }
 void run_zscore(Call& call) { answer_scores(call, false); }
 void run_zmscore(Call& call) { answer_scores(call, true); }
 void run_zrank(Call& call) { answer_rank(call, End::kLow); }
 void run_zrevrank(Call& call) { answer_rank(call, End::kHigh); }
-void run_zpopmin(Call& call) { pop_sorted_set(call, End::kLow); }
-void run_zpopmax(Call& call) { pop_sorted_set(call, End::kHigh); }
-void run_zmpop(Call& call) { pop_from_sorted_sets(call, false); }
-void run_bzmpop(Call& call) { pop_from_sorted_sets(call, true); }
-void run_bzpopmin(Call& call) { pop_one_from_sorted_sets(call, End::kLow); }
-void run_bzpopmax(Call& call) { pop_one_from_sorted_sets(call, End::kHigh); }
+void run_zpopmin(Call& call) { run_zpopmin_or_zpopmax(call, End::kLow); }
+void run_zpopmax(Call& call) { run_zpopmin_or_zpopmax(call, End::kHigh); }
+void run_zmpop(Call& call) { run_zmpop_or_bzmpop(call, false); }
+void run_bzmpop(Call& call) { run_zmpop_or_bzmpop(call, true); }
+void run_bzpopmin(Call& call) { run_bzpopmin_or_bzpopmax(call, End::kLow); }
+void run_bzpopmax(Call& call) { run_bzpopmin_or_bzpopmax(call, End::kHigh); }
 
 void run_zcard(Call& call) {
   SortedSet set(call, call.argv[1]);
@@ -134,7 +135,7 @@ void run_zrem(Call& call) {
   if (!set.usable()) return;
   const uint64_t before = set.size();
   for (const std::string_view member : call.argv.subspan(2)) {
-    if (const auto score = set.score(member)) set.erase(std::array{order_key(*score, member)});
+    if (const auto score = set.score(member)) set.erase(std::array{encode_score_member_key(*score, member)});
   }
   call.count(before - set.size());
   if (set.size() != before) set.save("zrem");
@@ -153,17 +154,18 @@ void run_zrandmember(Call& call) {
   const std::vector<uint64_t> ranks = random_member_indexes(set.rows, count);
   if (counted) call.reply.array(scored_items(ranks.size(), scores));
   if (ranks.size() * WorkBudget::kSeek < set.size()) {
-    for (const uint64_t rank : ranks) write_scored(call, set.key_at(rank), scores);
+    for (const uint64_t rank : ranks) write_member_and_score(call, set.order_key_at_rank(rank), scores);
     return;
   }
   std::vector<std::string> all;
-  set.walk({.expected = set.size()},
-           [&](std::string_view key) { return call.reserve_memory(all.emplace_back(key).size()); });
-  for (size_t i = 0; i < ranks.size() && call.ok(); ++i) write_scored(call, all[ranks[i]], scores);
+  set.visit_order_keys({.expected = set.size()},
+                       [&](std::string_view key) { return call.reserve_memory(all.emplace_back(key).size()); });
+  for (size_t i = 0; i < ranks.size() && call.ok(); ++i) write_member_and_score(call, all[ranks[i]], scores);
 }
 
 void run_zscan(Call& call) {
-  scan_members(call, Encoding::kSortedSet, [](std::string_view score) { return score_text(score_of(score)); });
+  run_sscan_or_zscan(call, Encoding::kSortedSet,
+                     [](std::string_view score) { return score_text(decode_score_from_key(score)); });
 }
 
 }  // namespace cairn::server

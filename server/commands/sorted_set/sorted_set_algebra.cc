@@ -24,15 +24,15 @@ class ScoredAlgebra {
     }
     std::vector<std::string> keys;
     int64_t count = 0;
-    combine(algebra_, sources_, [&](std::string_view member, std::span<SourceValue> values) {
+    visit_set_operation_result(algebra_, sources_, [&](std::string_view member, std::span<SourceValue> values) {
       if (wanted_ == Wanted::kCount) return ++count != limit_;
-      keys.push_back(order_key(aggregate(values), member));
+      keys.push_back(encode_score_member_key(aggregate(values), member));
       return call_.spend(WorkBudget::kRow) && call_.reserve_memory(member.size());
     });
     if (wanted_ == Wanted::kCount) return call_.reply.integer(count);
     std::ranges::sort(keys);
-    if (wanted_ == Wanted::kStore) return store_scored(call_, call_.argv[1], keys, store_event());
-    answer_scored(call_, keys, score_reply_format(call_, scored_));
+    if (wanted_ == Wanted::kStore) return store_sorted_set_and_reply(call_, call_.argv[1], keys, store_event());
+    reply_with_scored_members(call_, keys, score_reply_format(call_, scored_));
   }
 
  private:
@@ -46,10 +46,11 @@ class ScoredAlgebra {
   bool open_sources() {
     const Asking asking(call_.ctx);
     int64_t keys = 0;
-    if (!call_.integer(at_++, keys)) return false;
+    if (!call_.parse_integer_argument(at_++, keys)) return false;
     if (keys < 1)
-      return call_.reject("ERR at least 1 input key is needed for '" + ascii_lower(call_.argv[0]) + "' command");
-    if (static_cast<size_t>(keys) > call_.argv.size() - at_) return call_.reject(kSyntaxError);
+      return call_.reject_with_error("ERR at least 1 input key is needed for '" + ascii_lower(call_.argv[0]) +
+                                     "' command");
+    if (static_cast<size_t>(keys) > call_.argv.size() - at_) return call_.reject_with_error(kSyntaxError);
     for (; keys > 0; --keys, ++at_) {
       if (sources_.emplace_back(call_, call_.argv[at_], Encoding::kSortedSet).wrong_type()) {
         sources_.pop_back();
@@ -66,7 +67,7 @@ class ScoredAlgebra {
     const bool weighs = algebra_ != Algebra::kDifference && wanted_ != Wanted::kCount;
     if (weighs && left >= weights_.size() && call_.is(word, "WEIGHTS")) {
       for (double& weight : weights_) {
-        if (!parse_score(call_.argv[at_++], weight)) return call_.reject("ERR weight value is not a float");
+        if (!parse_score(call_.argv[at_++], weight)) return call_.reject_with_error("ERR weight value is not a float");
       }
       return true;
     }
@@ -77,13 +78,13 @@ class ScoredAlgebra {
         return allows_option(call_.ctx, kAggregateCountLevel, "AGGREGATE COUNT");
       }
       aggregate_ = call_.is(name, "MIN") ? Aggregate::kMin : call_.is(name, "MAX") ? Aggregate::kMax : Aggregate::kSum;
-      return aggregate_ != Aggregate::kSum || call_.is(name, "SUM") || call_.reject(kSyntaxError);
+      return aggregate_ != Aggregate::kSum || call_.is(name, "SUM") || call_.reject_with_error(kSyntaxError);
     }
     if (wanted_ == Wanted::kCount && left > 0 && call_.is(word, "LIMIT")) {
-      return call_.integer_at_least(at_++, 0, limit_, "ERR LIMIT can't be negative");
+      return call_.parse_integer_at_least(at_++, 0, limit_, "ERR LIMIT can't be negative");
     }
     scored_ = wanted_ == Wanted::kMembers && call_.is(word, "WITHSCORES");
-    return scored_ || call_.reject(kSyntaxError);
+    return scored_ || call_.reject_with_error(kSyntaxError);
   }
 
   // Rounding and infinities make the order matter. Redis begins with the smallest source.
@@ -94,7 +95,7 @@ class ScoredAlgebra {
     std::optional<double> total;
     for (const auto& [i, value] : values) {
       const bool counts_one = aggregate_ == Aggregate::kCount || sources_[i].encoding() == Encoding::kSet;
-      double score = weights_[i] * (counts_one ? 1 : score_of(value));
+      double score = weights_[i] * (counts_one ? 1 : decode_score_from_key(value));
       if (!total || algebra_ == Algebra::kUnion) score = number(score);
       if (!total) {
         total = score;

@@ -22,7 +22,7 @@ std::string_view print_score(double score, ScoreText& text) {
 }
 }  // namespace
 
-std::string order_key(double score, std::string_view member) {
+std::string encode_score_member_key(double score, std::string_view member) {
   const auto bits = std::bit_cast<uint64_t>(score == 0 ? 0.0 : score);
   std::string key;
   const uint64_t ordered = (bits & kSignBit) != 0 ? ~bits : bits | kSignBit;
@@ -30,7 +30,7 @@ std::string order_key(double score, std::string_view member) {
   return key;
 }
 
-double score_of(std::string_view order_key) {
+double decode_score_from_key(std::string_view order_key) {
   const uint64_t bits = std::byteswap(Decoder(order_key).u64());
   return std::bit_cast<double>((bits & kSignBit) != 0 ? bits ^ kSignBit : ~bits);
 }
@@ -62,38 +62,39 @@ void write_double(RespWriter& reply, std::string_view text) {
   reply.buffer().append(",").append(text).append("\r\n");
 }
 
-Scores score_reply_format(const Call& call, bool wanted) {
-  if (!wanted) return Scores::kWithout;
+Scores score_reply_format(const Call& call, bool with_scores) {
+  if (!with_scores) return Scores::kWithout;
   return call.reply.proto() == 3 ? Scores::kPaired : Scores::kFlat;
 }
 
-bool write_scored(Call& call, std::string_view order_key, Scores scores) {
+bool write_member_and_score(Call& call, std::string_view order_key, Scores scores) {
   if (scores == Scores::kPaired) call.reply.array(2);
   if (!call.reply_bulk(member_of(order_key))) return false;
-  if (scores != Scores::kWithout) write_score(call.reply, score_of(order_key));
+  if (scores != Scores::kWithout) write_score(call.reply, decode_score_from_key(order_key));
   return true;
 }
 
-void answer_scored(Call& call, const std::vector<std::string>& order_keys, Scores scores) {
+void reply_with_scored_members(Call& call, const std::vector<std::string>& order_keys, Scores scores) {
   call.reply.array(scored_items(order_keys.size(), scores));
-  for (const std::string& key : order_keys) write_scored(call, key, scores);
+  for (const std::string& key : order_keys) write_member_and_score(call, key, scores);
 }
 
-void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys,
-                  std::string_view event) {
+void store_sorted_set_and_reply(Call& call, std::string_view key, const std::vector<std::string>& order_keys,
+                                std::string_view event) {
   const Asking asking(call.ctx, false);
   SortedSet target(call, key);
   if (!call.ok() || !call.expect(3 * WorkBudget::kRow * order_keys.size())) return;
   target.clear();
-  target.rows.reserve(order_keys.size());
-  for (const std::string& entry : order_keys) target.set(member_of(entry), std::nullopt, score_of(entry));
+  target.rows.use_row_layout_if_large(order_keys.size());
+  for (const std::string& entry : order_keys)
+    target.set_member_score(member_of(entry), std::nullopt, decode_score_from_key(entry));
   target.save();
   target.rows.announce_stored(event);
   call.count(order_keys.size());
 }
 
 std::optional<double> SortedSet::score(std::string_view member) {
-  return find_member(rows, member).transform(score_of);
+  return find_member_value(rows, member).transform(decode_score_from_key);
 }
 
 uint64_t SortedSet::rank(std::string_view key) {
@@ -101,27 +102,27 @@ uint64_t SortedSet::rank(std::string_view key) {
   return items != nullptr ? packed_lower_bound(*items, Encoding::kSortedSet, key) : order_.rank(key);
 }
 
-std::string SortedSet::key_at(uint64_t rank) {
+std::string SortedSet::order_key_at_rank(uint64_t rank) {
   const PackedItems* items = rows.packed();
   return items != nullptr ? std::string((*items)[rank]) : order_.key_at(rank);
 }
 
-void SortedSet::walk(CountedTree::Walk how, const CountedTree::Visit& visit) {
+void SortedSet::visit_order_keys(CountedTree::Walk options, const CountedTree::Visit& visit) {
   const PackedItems* items = rows.packed();
-  if (items == nullptr) return order_.walk(how, visit);
-  const uint64_t low = rank(how.low), high = std::max(low, rank(how.high));
-  for (uint64_t i = how.skipped; i < high - low; ++i) {
-    if (!rows.call().spend(1) || !visit((*items)[how.from == End::kLow ? low + i : high - 1 - i])) break;
+  if (items == nullptr) return order_.visit_keys(options, visit);
+  const uint64_t low = rank(options.low), high = std::max(low, rank(options.high));
+  for (uint64_t i = options.skipped; i < high - low; ++i) {
+    if (!rows.call().spend(1) || !visit((*items)[options.from == End::kLow ? low + i : high - 1 - i])) break;
   }
 }
 
 void SortedSet::clear() {
-  rows.drop();
+  rows.delete_key_and_reset();
   order_.clear();
 }
 
 void SortedSet::insert_member_rows(std::string key) {
-  rows.put(member_row(member_of(key)), std::string_view(key).substr(0, sizeof(double)));
+  rows.put_row(row_name_for_member(member_of(key)), std::string_view(key).substr(0, sizeof(double)));
   order_.toggle(std::move(key));
   ++rows.count;
 }
@@ -131,20 +132,21 @@ void SortedSet::erase_packed(std::string_view key) {
   index < rows.packed()->size() ? rows.packed()->erase(index) : rows.call().refuse(kCorruptRow);
 }
 
-void SortedSet::set(std::string_view member, std::optional<double> before, double score) {
+void SortedSet::set_member_score(std::string_view member, std::optional<double> old_score, double score) {
   PackedItems* const items = rows.packed();
-  if (before) {
-    items != nullptr ? erase_packed(order_key(*before, member)) : order_.toggle(order_key(*before, member));
+  if (old_score) {
+    items != nullptr ? erase_packed(encode_score_member_key(*old_score, member))
+                     : order_.toggle(encode_score_member_key(*old_score, member));
     --rows.count;
   }
-  std::string key = order_key(score, member);
+  std::string key = encode_score_member_key(score, member);
   if (items == nullptr) {
     insert_member_rows(std::move(key));
-  } else if (items->insert(rank(key), key, rows.call().ctx.rows.packed_bytes_max)) {
+  } else if (items->try_insert(rank(key), key, rows.call().ctx.rows.packed_bytes_max)) {
     rows.call().spend(WorkBudget::kRow / 2);
     ++rows.count;
   } else {
-    const PackedItems earlier = rows.unpack();
+    const PackedItems earlier = rows.take_items_and_unpack();
     for (size_t i = 0; i < earlier.size(); ++i) insert_member_rows(std::string(earlier[i]));
     insert_member_rows(std::move(key));
   }
@@ -157,16 +159,16 @@ void SortedSet::erase(std::span<const std::string> order_keys) {
     if (rows.packed() != nullptr) {
       erase_packed(key);
     } else {
-      rows.remove(member_row(member_of(key)));
+      rows.remove_row(row_name_for_member(member_of(key)));
       order_.toggle(key);
     }
   }
   rows.count -= order_keys.size();
 }
 
-void SortedSet::collect(Slice ranks, std::vector<std::string>& order_keys) {
+void SortedSet::collect_keys_at_ranks(Slice ranks, std::vector<std::string>& order_keys) {
   if (ranks.count == 0) return;
-  walk({.skipped = ranks.first, .expected = ranks.count}, [&](std::string_view key) {
+  visit_order_keys({.skipped = ranks.first, .expected = ranks.count}, [&](std::string_view key) {
     return rows.call().reserve_memory(order_keys.emplace_back(key).size()) && --ranks.count > 0;
   });
 }
@@ -181,29 +183,30 @@ void SortedSet::erase_ranks(Slice ranks) {
   if (!call.expect(WorkBudget::kRow * std::min(staying, ranks.count))) return;
   std::vector<std::string> keys;
   if (staying > 0 && (ranks.count <= kErasedOneByOne || ranks.count < staying)) {
-    collect(ranks, keys);
+    collect_keys_at_ranks(ranks, keys);
     if (call.ok()) erase(keys);
     return;
   }
-  collect({0, ranks.first}, keys);
-  collect({behind, size() - behind}, keys);
+  collect_keys_at_ranks({0, ranks.first}, keys);
+  collect_keys_at_ranks({behind, size() - behind}, keys);
   if (!call.ok()) return;
   rows.clear_rows_for_rewrite();
   order_.clear();
-  rows.reserve(staying);
-  for (const std::string& key : keys) set(member_of(key), std::nullopt, score_of(key));
+  rows.use_row_layout_if_large(staying);
+  for (const std::string& key : keys) set_member_score(member_of(key), std::nullopt, decode_score_from_key(key));
 }
 
 void SortedSet::save() {
   pack_if_small(rows);
-  if (rows.packed() != nullptr) return rows.save();
-  if (size() > 0) order_.write();
+  if (rows.packed() != nullptr) return rows.save_or_delete_if_empty();
+  if (size() > 0) order_.write_pending_changes();
   if (size() > 0 && order_.shape().keys != size()) rows.call().refuse(kCorruptRow);
   rows.may_keep_meta_row = true;
-  rows.save(std::string(1, static_cast<char>(order_.shape().height)));
+  rows.save_or_delete_if_empty(std::string(1, static_cast<char>(order_.shape().height)));
 }
 
-void add_scored(Call& call, const AddOptions& options, std::span<const std::pair<double, std::string_view>> members) {
+void add_scored_members_and_reply(Call& call, const AddOptions& options,
+                                  std::span<const std::pair<double, std::string_view>> members) {
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   uint64_t added = 0, changed = 0;
@@ -216,7 +219,7 @@ void add_scored(Call& call, const AddOptions& options, std::span<const std::pair
     if (before && ((options.only_higher && score <= *before) || (options.only_lower && score >= *before))) continue;
     result = score;
     if (before == score) continue;
-    set.set(member, before, score);
+    set.set_member_score(member, before, score);
     ++(before ? changed : added);
   }
   if (added + changed > 0) set.save(options.increment ? "zincr" : "zadd");

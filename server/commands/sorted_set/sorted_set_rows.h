@@ -10,8 +10,8 @@
 namespace cairn::server {
 
 // An order key is a score and a member. Its bytes sort as the set does.
-std::string order_key(double score, std::string_view member = {});
-double score_of(std::string_view order_key);
+std::string encode_score_member_key(double score, std::string_view member = {});
+double decode_score_from_key(std::string_view order_key);
 inline std::string_view member_of(std::string_view order_key) {
   return order_key.substr(std::min(sizeof(double), order_key.size()));
 }
@@ -24,12 +24,13 @@ void write_score(RespWriter& reply, double score);
 
 enum class Scores : uint8_t { kWithout, kFlat, kPaired };
 // What WITHSCORES means in the protocol of the call.
-Scores score_reply_format(const Call& call, bool wanted);
+Scores score_reply_format(const Call& call, bool with_scores);
 inline size_t scored_items(size_t members, Scores scores) { return scores == Scores::kFlat ? 2 * members : members; }
-bool write_scored(Call& call, std::string_view order_key, Scores scores);
-void answer_scored(Call& call, const std::vector<std::string>& order_keys, Scores scores);
+bool write_member_and_score(Call& call, std::string_view order_key, Scores scores);
+void reply_with_scored_members(Call& call, const std::vector<std::string>& order_keys, Scores scores);
 // Replaces the key by these distinct members, and answers their number.
-void store_scored(Call& call, std::string_view key, const std::vector<std::string>& order_keys, std::string_view event);
+void store_sorted_set_and_reply(Call& call, std::string_view key, const std::vector<std::string>& order_keys,
+                                std::string_view event);
 
 class SortedSet {
  public:
@@ -42,17 +43,17 @@ class SortedSet {
   std::optional<double> score(std::string_view member);
   // These three take and give order keys, as the functions of CountedTree do. Call them before any change.
   uint64_t rank(std::string_view key);
-  std::string key_at(uint64_t rank);
-  void walk(CountedTree::Walk how, const CountedTree::Visit& visit);
+  std::string order_key_at_rank(uint64_t rank);
+  void visit_order_keys(CountedTree::Walk options, const CountedTree::Visit& visit);
 
   void clear();  // Deletes the key, of any type.
-  void set(std::string_view member, std::optional<double> before, double score);
+  void set_member_score(std::string_view member, std::optional<double> old_score, double score);
   void erase(std::span<const std::string> order_keys);
   // Erases the members of these ranks. The work grows with the members that go or with those that stay, whichever are
   // fewer.
   void erase_ranks(Slice ranks);
   // The order keys of these ranks are appended.
-  void collect(Slice ranks, std::vector<std::string>& order_keys);
+  void collect_keys_at_ranks(Slice ranks, std::vector<std::string>& order_keys);
   void save();
   void save(std::string_view event) {
     save();
@@ -74,6 +75,7 @@ struct AddOptions {
   bool count_changed = false, increment = false;
 };
 // Adds to the key argv[1], and answers.
-void add_scored(Call& call, const AddOptions& options, std::span<const std::pair<double, std::string_view>> members);
+void add_scored_members_and_reply(Call& call, const AddOptions& options,
+                                  std::span<const std::pair<double, std::string_view>> members);
 
 }  // namespace cairn::server

@@ -14,12 +14,12 @@ StreamId collect_claimable(Stream& stream, Group& group, Group::Filter filter, u
   Call& call = stream.rows.call();
   StreamId highest = kLowestId;
   for (bool more = filter.low <= filter.high; more && found.size() < limit && call.ok();) {
-    std::vector<Delivery> page = group.deliveries(filter);
+    std::vector<Delivery> page = group.list_pending_entries(filter);
     more = page.size() == filter.limit && page.back().id != filter.high;
     if (more) filter.low = page.back().id.next();
     std::ranges::stable_sort(page, {}, &Delivery::time_ms);
     for (size_t i = 0; i < page.size() && found.size() < limit; ++i) {
-      if (!stream.fields(page[i].id) && call.ok()) continue;
+      if (!stream.read_entry_fields(page[i].id) && call.ok()) continue;
       highest = std::max(highest, page[i].id);
       found.push_back(std::move(page[i]));
     }
@@ -31,7 +31,7 @@ StreamId collect_claimable(Stream& stream, Group& group, Group::Filter filter, u
 
 Claimable find_claimable(Stream& stream, Group& group, uint64_t idle_ms, uint64_t limit) {
   const bool is_large = group.pending().count > kClaimCandidates;
-  const ClaimSearch last = is_large ? group.claim_search() : ClaimSearch();
+  const ClaimSearch last = is_large ? group.load_claim_search_cursor() : ClaimSearch();
   if (stream.size() == 0 || group.age_ms(last.oldest_ms) < idle_ms) return {};
 
   Claimable found;

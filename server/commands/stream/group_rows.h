@@ -59,9 +59,9 @@ class Group {
   std::optional<uint64_t> lag() const;
   uint64_t age_ms(uint64_t time_ms) const;
 
-  const Consumer* consumer(std::string_view name) { return find(name); }  // Null: there is no such consumer.
-  std::map<std::string, Consumer> consumers();                            // Returns the consumers as they were saved.
-  std::optional<Delivery> delivery(StreamId id);
+  const Consumer* consumer(std::string_view name) { return find_consumer(name); }  // Null: there is no such consumer.
+  std::map<std::string, Consumer> read_all_consumers();  // Returns the consumers as they were saved.
+  std::optional<Delivery> find_pending_entry(StreamId id);
   struct Filter {
     StreamId low = kLowestId, high = kHighestId;
     uint64_t limit = kNoLimit;
@@ -70,21 +70,21 @@ class Group {
     End from = End::kLow;
     uint64_t* oldest_skipped_ms = nullptr;  // It is lowered to the time of each delivery that is not idle enough.
   };
-  std::vector<Delivery> deliveries(const Filter& filter);
-  ClaimSearch claim_search();
-  void set_claim_search(const ClaimSearch& search);
+  std::vector<Delivery> list_pending_entries(const Filter& filter);
+  ClaimSearch load_claim_search_cursor();
+  void save_claim_search_cursor(const ClaimSearch& search);
 
   void create();
   void destroy();  // Deletes the group. No save() is needed.
   // Notes that the consumer was seen, and creates it, with the event, if it is new.
   void touch_or_create_consumer(std::string_view name);
   uint64_t remove_consumer(std::string_view name);  // Returns how many deliveries the consumer had.
-  void advance(StreamId id);                        // Notes that the group has read this entry.
-  void deliver(const std::optional<Delivery>& before, const Delivery& now);
-  void note_activity(std::string_view name);  // Requires: the consumer exists.
+  void advance_last_delivered_id(StreamId id);      // Notes that the group has read this entry.
+  void add_or_reassign_pending_entry(const std::optional<Delivery>& before, const Delivery& updated);
+  void update_consumer_active_time(std::string_view name);  // Requires: the consumer exists.
   // For RESTORE: without events, and a delivery does not count as seeing its consumer.
   void restore_consumer(std::string_view name, const Consumer& times);
-  void add_delivery(const Delivery& delivery);  // Requires: the delivery's consumer exists.
+  void add_pending_entry(const Delivery& delivery);  // Requires: the delivery's consumer exists.
   void acknowledge(const Delivery& delivery);
   void save();  // Writes the group. The stream needs its own save() afterwards.
 
@@ -97,20 +97,20 @@ class Group {
   using SeeDelivery = std::function<bool(Delivery)>;
 
   std::string row_prefix(char part) const;
-  Consumer* find(std::string_view name);
-  void count_new_consumer(std::string_view name);
+  Consumer* find_consumer(std::string_view name);
+  void register_new_consumer(std::string_view name);
   void decrement_pending_counts(const Delivery& delivery);
-  void put_delivery(const Delivery& delivery);
-  void scan_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
-  void walk_deliveries(const Filter& filter, const Pending& among, const SeeDelivery& see);
-  bool walk_index(std::optional<std::string_view> owner, CountedTree::Shape shape, const Filter& filter,
-                  const SeeDelivery& see);
+  void store_and_count_pending_entry(const Delivery& delivery);
+  void visit_pending_by_row_scan(const Filter& filter, const Pending& among, const SeeDelivery& visit);
+  void visit_pending_using_indexes(const Filter& filter, const Pending& among, const SeeDelivery& visit);
+  bool visit_pending_in_one_index(std::optional<std::string_view> owner, CountedTree::Shape shape, const Filter& filter,
+                                  const SeeDelivery& visit);
   std::string index_prefix(std::optional<std::string_view> consumer) const;
   bool is_index_complete(std::optional<std::string_view> consumer) const;  // Tells whether that index has all its ids.
   IdIndex& index_for_update(std::optional<std::string_view> consumer, const Pending& pending);
-  void toggle_in_indexes(const Delivery& delivery, bool of_group);
+  void toggle_id_in_pending_indexes(const Delivery& delivery, bool also_group_index);
   void backfill_pending_indexes();
-  void write_index(std::optional<std::string_view> consumer, Pending& pending);
+  void write_pending_index_changes(std::optional<std::string_view> consumer, Pending& pending);
 
   Stream& stream_;
   Collection& rows_;
@@ -129,6 +129,6 @@ class Group {
 };
 
 // The error for an unknown group of a stream that exists.
-std::string no_such_group(std::string_view key, std::string_view group);
+std::string no_such_group_error(std::string_view key, std::string_view group);
 
 }  // namespace cairn::server

@@ -7,7 +7,7 @@
 namespace cairn::server {
 namespace {
 // Each number has its bytes without the leading zeros, and their count in front. So keys sort as ids do.
-std::string index_key(StreamId id) {
+std::string encode_sortable_stream_id(StreamId id) {
   std::string key;
   for (const uint64_t number : {id.ms, id.sequence}) {
     const auto bytes = static_cast<uint8_t>((std::bit_width(number) + 7) / 8);
@@ -17,25 +17,26 @@ std::string index_key(StreamId id) {
   return key;
 }
 
-uint64_t get_index_number(Decoder& in) {
+uint64_t decode_sortable_id_part(Decoder& in) {
   uint64_t number = 0;
   for (const char byte : in.raw(in.u8())) number = number << 8U | static_cast<uint8_t>(byte);
   return number;
 }
 }  // namespace
 
-void IdIndex::walk(StreamId low, StreamId high, End from, uint64_t expected,
-                   const std::function<bool(StreamId)>& visit) {
-  tree_.walk({index_key(low), next_name(index_key(high)), from, 0, expected}, [&](std::string_view key) {
-    Decoder in(key);
-    return visit({get_index_number(in), get_index_number(in)});
-  });
+void IdIndex::visit_ids(StreamId low, StreamId high, End from, uint64_t expected,
+                        const std::function<bool(StreamId)>& visit) {
+  tree_.visit_keys({encode_sortable_stream_id(low), next_name(encode_sortable_stream_id(high)), from, 0, expected},
+                   [&](std::string_view key) {
+                     Decoder in(key);
+                     return visit({decode_sortable_id_part(in), decode_sortable_id_part(in)});
+                   });
 }
 
-void IdIndex::toggle(StreamId id) { tree_.toggle(index_key(id)); }
+void IdIndex::toggle_membership(StreamId id) { tree_.toggle(encode_sortable_stream_id(id)); }
 
-CountedTree::Shape IdIndex::write() {
-  tree_.write();
+CountedTree::Shape IdIndex::write_pending_changes() {
+  tree_.write_pending_changes();
   return tree_.shape();
 }
 

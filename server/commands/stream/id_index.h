@@ -16,10 +16,10 @@ class IdIndex {
   IdIndex(Collection& rows, std::string prefix, CountedTree::Shape shape) : tree_(rows, std::move(prefix), shape) {}
 
   // Both ends are included. `visit` returns false to stop.
-  void walk(StreamId low, StreamId high, End from, uint64_t expected, const std::function<bool(StreamId)>& visit);
-  // The id enters, or leaves if it is there. Walks see that after write().
-  void toggle(StreamId id);
-  CountedTree::Shape write();
+  void visit_ids(StreamId low, StreamId high, End from, uint64_t expected, const std::function<bool(StreamId)>& visit);
+  // The id enters, or leaves if it is there. Walks see that after write_pending_changes().
+  void toggle_membership(StreamId id);
+  CountedTree::Shape write_pending_changes();
 
  private:
   CountedTree tree_;

@@ -19,8 +19,9 @@ struct TrimOptions {
   size_t next = 2;  // The index of the first argument after the options.
 };
 
-bool read_not_negative(Call& call, size_t at, const std::string& option, int64_t& value) {
-  return call.integer(at, value) && (value >= 0 || call.reject("ERR The " + option + " argument must be >= 0."));
+bool parse_non_negative_option(Call& call, size_t at, const std::string& option, int64_t& value) {
+  return call.parse_integer_argument(at, value) &&
+         (value >= 0 || call.reject_with_error("ERR The " + option + " argument must be >= 0."));
 }
 
 bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
@@ -29,22 +30,22 @@ bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
     const bool by_length = call.is(at, "MAXLEN");
     if (left > 0 && (by_length || call.is(at, "MINID"))) {
       if (options.length || options.lowest) {
-        return call.reject("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+        return call.reject_with_error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
       }
       options.approximate = left > 1 && call.is(at + 1, "~");
       at += options.approximate || (left > 1 && call.is(at + 1, "=")) ? 2 : 1;
-      const bool read = by_length ? read_not_negative(call, at, "MAXLEN", options.length.emplace())
-                                  : read_id(call, at, options.lowest.emplace());
+      const bool read = by_length ? parse_non_negative_option(call, at, "MAXLEN", options.length.emplace())
+                                  : parse_stream_id_argument(call, at, options.lowest.emplace());
       if (!read) return false;
     } else if (left > 0 && call.is(at, "LIMIT")) {
-      if (!read_not_negative(call, ++at, "LIMIT", options.limit.emplace())) return false;
-    } else if (const auto rule = parse_on_reference(call, at); rule && !options.on_reference) {
+      if (!parse_non_negative_option(call, ++at, "LIMIT", options.limit.emplace())) return false;
+    } else if (const auto rule = parse_reference_policy(call, at); rule && !options.on_reference) {
       if (!allows_option(call.ctx, kLaterCommandsLevel, call.argv[at])) return false;
       options.on_reference = rule;
     } else if (adding && call.is(at, "NOMKSTREAM")) {
       options.create = false;
     } else {
-      return adding || call.reject(kSyntaxError);
+      return adding || call.reject_with_error(kSyntaxError);
     }
   }
   return true;
@@ -53,11 +54,11 @@ bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
 bool check_trim_options(Call& call, bool adding, const TrimOptions& options) {
   if (!options.length && !options.lowest) {
     if (options.limit > 0)
-      return call.reject("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
-    if (!adding) return call.reject("ERR syntax error, XTRIM must be called with a trimming strategy");
+      return call.reject_with_error("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy");
+    if (!adding) return call.reject_with_error("ERR syntax error, XTRIM must be called with a trimming strategy");
   }
   return !options.limit || options.approximate ||
-         call.reject("ERR syntax error, LIMIT cannot be used without the special ~ option");
+         call.reject_with_error("ERR syntax error, LIMIT cannot be used without the special ~ option");
 }
 
 // Deletes the oldest entries that `rule` allows to be deleted: at most `count`, and none above `highest`.
@@ -69,14 +70,14 @@ uint64_t trim_by_reference_policy(Stream& stream, OnReference rule, StreamId hig
   StreamId low = kLowestId;
   // Pieces grow, because a command runs again for each fetch.
   for (uint64_t piece = std::min(count, kFirstPieceIds); going.size() < count && call.ok(); piece *= 4) {
-    const std::vector<StreamId> ids = stream.ids(low, highest, piece);
+    const std::vector<StreamId> ids = stream.list_entry_ids(low, highest, piece);
     for (size_t i = 0; i < ids.size() && going.size() < count; ++i) {
-      if (references.release(ids[i]) && call.reserve_memory(sizeof(StreamId))) going.push_back(ids[i]);
+      if (references.try_release_for_deletion(ids[i]) && call.reserve_memory(sizeof(StreamId))) going.push_back(ids[i]);
     }
     if (ids.size() < piece || ids.back() == highest) break;
     low = ids.back().next();
   }
-  references.save();
+  references.save_changed_groups();
   stream.trim_listed_entries(going);
   return going.size();
 }
@@ -90,7 +91,7 @@ uint64_t trim_stream(Stream& stream, const TrimOptions& options) {
   if (rule != OnReference::kKeep && stream.groups > 0)
     return trim_by_reference_policy(stream, rule, options.lowest ? options.lowest->previous() : kHighestId, count);
   if (options.lowest) count = stream.count_below(*options.lowest, count);
-  stream.trim(count);
+  stream.trim_oldest(count);
   return count;
 }
 
@@ -116,17 +117,18 @@ struct WantedId {
 void answer_stream_range(Call& call, End from) {
   StreamId low, high;
   const bool reverse = from == End::kHigh;
-  if (!read_id_bound(call, reverse ? 3 : 2, End::kLow, low) || !read_id_bound(call, reverse ? 2 : 3, End::kHigh, high))
+  if (!parse_id_bound_argument(call, reverse ? 3 : 2, End::kLow, low) ||
+      !parse_id_bound_argument(call, reverse ? 2 : 3, End::kHigh, high))
     return;
   int64_t limit = kIntegerMax;
   for (size_t at = 4; at < call.argv.size(); at += 2) {
     if (!call.is(at, "COUNT") || at + 1 == call.argv.size()) return call.reply.error(kSyntaxError);
-    if (!call.integer(at + 1, limit)) return;
+    if (!call.parse_integer_argument(at + 1, limit)) return;
   }
   Stream stream(call, call.argv[1]);
   if (!stream.usable()) return;
   if (stream.exists() && limit <= 0) return call.reply.null_array();
-  stream.answer_entries(low, high, from, static_cast<uint64_t>(limit));
+  stream.reply_with_entry_array(low, high, from, static_cast<uint64_t>(limit));
 }
 
 }  // namespace
@@ -178,7 +180,7 @@ void run_xdel(Call& call) {
   if (!stream.exists()) return call.count(0);
   std::vector<StreamId> ids;
   for (size_t at = 2; at < call.argv.size(); ++at) {
-    if (!read_id(call, at, ids.emplace_back())) return;
+    if (!parse_stream_id_argument(call, at, ids.emplace_back())) return;
   }
   uint64_t deleted = 0;
   for (const StreamId id : ids) deleted += stream.erase(id);
@@ -199,13 +201,13 @@ void run_xrevrange(Call& call) { answer_stream_range(call, End::kHigh); }
 void run_xsetid(Call& call) {
   StreamId id, deleted;
   std::optional<int64_t> added;
-  if (!read_id(call, 2, id)) return;
+  if (!parse_stream_id_argument(call, 2, id)) return;
   for (size_t at = 3; at < call.argv.size(); at += 2) {
     if (at + 1 < call.argv.size() && call.is(at, "ENTRIESADDED")) {
-      if (!call.integer(at + 1, added.emplace())) return;
+      if (!call.parse_integer_argument(at + 1, added.emplace())) return;
       if (added < 0) return call.reply.error("ERR entries_added must be positive");
     } else if (at + 1 < call.argv.size() && call.is(at, "MAXDELETEDID")) {
-      if (!read_id(call, at + 1, deleted)) return;
+      if (!parse_stream_id_argument(call, at + 1, deleted)) return;
       if (id < deleted)
         return call.reply.error("ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
     } else {
@@ -215,7 +217,7 @@ void run_xsetid(Call& call) {
   Stream stream(call, call.argv[1]);
   if (!stream.usable()) return;
   if (!stream.exists()) return call.reply.error(kNoSuchKey);
-  if (stream.newest_entry() > id)
+  if (stream.newest_entry_id() > id)
     return call.reply.error("ERR The ID specified in XSETID is smaller than the target stream top item");
   if (added && static_cast<uint64_t>(*added) < stream.size()) {
     return call.reply.error("ERR The entries_added specified in XSETID is smaller than the target stream length");

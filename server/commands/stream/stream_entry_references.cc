@@ -4,7 +4,7 @@
 
 namespace cairn::server {
 
-std::optional<OnReference> parse_on_reference(const Call& call, size_t at) {
+std::optional<OnReference> parse_reference_policy(const Call& call, size_t at) {
   if (call.is(at, "KEEPREF")) return OnReference::kKeep;
   if (call.is(at, "DELREF")) return OnReference::kDelete;
   return call.is(at, "ACKED") ? std::optional(OnReference::kSpare) : std::nullopt;
@@ -18,17 +18,17 @@ StreamEntryReferences::StreamEntryReferences(Stream& stream, OnReference rule) :
   }
 }
 
-Group* StreamEntryReferences::find(std::string_view name) {
+Group* StreamEntryReferences::find_group(std::string_view name) {
   const auto known = std::ranges::find(members_, name, &Member::name);
   Group& group = known != members_.end() ? known->group : members_.emplace_back(stream_, name).group;
   return group.exists() ? &group : nullptr;
 }
 
-bool StreamEntryReferences::release(StreamId id) {
+bool StreamEntryReferences::try_release_for_deletion(StreamId id) {
   if (rule_ == OnReference::kKeep) return true;
   if (id > highest_released_ || !stream_.rows.call().spend(members_.size())) return false;
   for (Member& member : members_) {
-    const auto delivery = member.group.delivery(id);
+    const auto delivery = member.group.find_pending_entry(id);
     if (!delivery) continue;
     if (rule_ == OnReference::kSpare) return false;
     member.group.acknowledge(*delivery);
@@ -36,7 +36,7 @@ bool StreamEntryReferences::release(StreamId id) {
   return true;
 }
 
-bool StreamEntryReferences::save() {
+bool StreamEntryReferences::save_changed_groups() {
   bool changed = false;
   for (Member& member : members_) {
     if (member.group.pending().count == member.pending_before) continue;

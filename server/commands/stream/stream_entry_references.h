@@ -15,20 +15,20 @@ enum class OnReference : uint8_t {
   kDelete,  // Its deliveries go with it.
   kSpare,   // The entry stays until every group has read and acknowledged it.
 };
-std::optional<OnReference> parse_on_reference(const Call& call, size_t at);
+std::optional<OnReference> parse_reference_policy(const Call& call, size_t at);
 
 class StreamEntryReferences {
  public:
   // With the rule kKeep, the constructor reads no group.
   StreamEntryReferences(Stream& stream, OnReference rule);
 
-  Group* find(std::string_view name);  // Null: there is no such group.
+  Group* find_group(std::string_view name);  // Null: there is no such group.
   // The rule is applied to an entry that is about to go. False: the entry has to stay.
-  bool release(StreamId id);
-  // release() refuses every id above this one.
+  bool try_release_for_deletion(StreamId id);
+  // try_release_for_deletion() refuses every id above this one.
   StreamId highest_released() const { return highest_released_; }
   // Only groups that have lost deliveries are written. The stream needs its own save() afterwards.
-  bool save();
+  bool save_changed_groups();
 
  private:
   struct Member {

@@ -18,10 +18,10 @@ bool parse_group_options(Call& call, GroupOptions& options) {
       continue;
     }
     if (!call.is(at, "ENTRIESREAD") || at + 1 == call.argv.size())
-      return call.reject(odd_arguments("XGROUP", call.argv[1]));
+      return call.reject_with_error(odd_arguments("XGROUP", call.argv[1]));
     int64_t read = 0;
-    if (!call.integer(++at, read)) return false;
-    if (read < -1) return call.reject("ERR value for ENTRIESREAD must be positive or -1");
+    if (!call.parse_integer_argument(++at, read)) return false;
+    if (read < -1) return call.reject_with_error("ERR value for ENTRIESREAD must be positive or -1");
     options.entries_read = read < 0 ? std::nullopt : std::optional<uint64_t>(read);
   }
   return true;
@@ -30,11 +30,11 @@ bool parse_group_options(Call& call, GroupOptions& options) {
 // CREATE and SETID. False: nothing has changed.
 bool create_group_or_set_id(Call& call, const Stream& stream, Group& group, const GroupOptions& options) {
   const bool create = call.is(1, "CREATE");
-  if (call.argv.size() > 8) return call.reject(odd_arguments("XGROUP", call.argv[1]));
+  if (call.argv.size() > 8) return call.reject_with_error(odd_arguments("XGROUP", call.argv[1]));
   const std::string_view text = call.argv[4];
-  const auto id = text == "$" ? stream.last_id() : create ? parse_stream_id(text) : parse_stream_place(text);
-  if (!id) return call.reject(kInvalidId);
-  if (create && group.exists()) return call.reject("BUSYGROUP Consumer Group name already exists");
+  const auto id = text == "$" ? stream.last_id() : create ? parse_stream_id(text) : parse_stream_id_or_min_max(text);
+  if (!id) return call.reject_with_error(kInvalidId);
+  if (create && group.exists()) return call.reject_with_error("BUSYGROUP Consumer Group name already exists");
   if (create) group.create();
   group.last_id = *id;
   group.entries_read = options.entries_read;
@@ -73,7 +73,8 @@ void run_xgroup(Call& call) {
     stream.save();
     return stream.rows.announce("xgroup-destroy");
   }
-  if (!group.exists() && !call.is(1, "CREATE")) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
+  if (!group.exists() && !call.is(1, "CREATE"))
+    return call.reply.error(no_such_group_error(call.argv[2], call.argv[3]));
   const bool places = call.is(1, "CREATE") || call.is(1, "SETID");
   if (!(places ? create_group_or_set_id(call, stream, group, options) : create_or_delete_consumer(call, group))) return;
   group.save();

@@ -18,25 +18,26 @@ std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence
   return id;
 }
 
-std::optional<StreamId> parse_stream_place(std::string_view text, uint64_t sequence) {
+std::optional<StreamId> parse_stream_id_or_min_max(std::string_view text, uint64_t sequence) {
   if (text == "-") return kLowestId;
   return text == "+" ? kHighestId : parse_stream_id(text, sequence);
 }
 
-bool read_id(Call& call, size_t at, StreamId& id) {
+bool parse_stream_id_argument(Call& call, size_t at, StreamId& id) {
   const auto parsed = parse_stream_id(call.argv[at]);
   if (parsed) id = *parsed;
-  return parsed || call.reject(kInvalidId);
+  return parsed || call.reject_with_error(kInvalidId);
 }
 
-bool read_id_bound(Call& call, size_t at, End end, StreamId& id) {
+bool parse_id_bound_argument(Call& call, size_t at, End end, StreamId& id) {
   const std::string_view text = call.argv[at];
   const bool low = end == End::kLow, open = text.starts_with('(');
   const uint64_t sequence = low ? 0 : kHighestId.sequence;
-  const auto parsed = open ? parse_stream_id(text.substr(1), sequence) : parse_stream_place(text, sequence);
-  if (!parsed) return call.reject(kInvalidId);
+  const auto parsed = open ? parse_stream_id(text.substr(1), sequence) : parse_stream_id_or_min_max(text, sequence);
+  if (!parsed) return call.reject_with_error(kInvalidId);
   if (open && parsed == (low ? kHighestId : kLowestId)) {
-    return call.reject(low ? "ERR invalid start ID for the interval" : "ERR invalid end ID for the interval");
+    return call.reject_with_error(low ? "ERR invalid start ID for the interval"
+                                      : "ERR invalid end ID for the interval");
   }
   id = !open ? *parsed : low ? parsed->next() : parsed->previous();
   return true;

@@ -24,11 +24,11 @@ inline constexpr std::string_view kInvalidId = "ERR Invalid stream ID specified 
 // "MS-SEQUENCE", or "MS" with the given sequence.
 std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t sequence = 0);
 // Parses an id as parse_stream_id() does, and also takes "-" and "+".
-std::optional<StreamId> parse_stream_place(std::string_view text, uint64_t sequence = 0);
+std::optional<StreamId> parse_stream_id_or_min_max(std::string_view text, uint64_t sequence = 0);
 
-// read_id() and read_id_bound() answer an error themselves if they return false.
-bool read_id(Call& call, size_t at, StreamId& id);
+// parse_stream_id_argument() and parse_id_bound_argument() answer an error themselves if they return false.
+bool parse_stream_id_argument(Call& call, size_t at, StreamId& id);
 // One end of an interval. `id` belongs to the interval, also where the argument begins with "(".
-bool read_id_bound(Call& call, size_t at, End end, StreamId& id);
+bool parse_id_bound_argument(Call& call, size_t at, End end, StreamId& id);
 
 }  // namespace cairn::server

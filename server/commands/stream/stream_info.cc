@@ -23,11 +23,11 @@ void write_group_read_position(Call& call, const Group& group) {
   write_named_number(call, "lag", group.lag());
 }
 
-void answer_consumers(Call& call, Stream& stream) {
+void answer_xinfo_consumers(Call& call, Stream& stream) {
   Group group(stream, call.argv[3]);
-  if (!group.exists()) return call.reply.error(no_such_group(call.argv[2], call.argv[3]));
+  if (!group.exists()) return call.reply.error(no_such_group_error(call.argv[2], call.argv[3]));
   call.reply.array(group.consumer_count());
-  for (const auto& [name, consumer] : group.consumers()) {
+  for (const auto& [name, consumer] : group.read_all_consumers()) {
     call.reply.map(4);
     write_named_text(call, "name", name);
     write_named_number(call, "pending", consumer.pending.count);
@@ -37,7 +37,7 @@ void answer_consumers(Call& call, Stream& stream) {
   }
 }
 
-void answer_groups(Call& call, Stream& stream) {
+void answer_xinfo_groups(Call& call, Stream& stream) {
   call.reply.array(stream.groups);
   for (const std::string& name : group_names(stream)) {
     const Group group(stream, name);
@@ -49,10 +49,10 @@ void answer_groups(Call& call, Stream& stream) {
   }
 }
 
-void write_deliveries(Call& call, Group& group, const Pending& pending, const Group::Filter& filter) {
+void write_pending_entries_info(Call& call, Group& group, const Pending& pending, const Group::Filter& filter) {
   write_named_number(call, "pel-count", pending.count);
   call.reply.bulk("pending");
-  const std::vector<Delivery> listed = group.deliveries(filter);
+  const std::vector<Delivery> listed = group.list_pending_entries(filter);
   call.reply.array(listed.size());
   for (const Delivery& delivery : listed) {
     call.reply.array(filter.consumer ? 3 : 4);
@@ -68,26 +68,26 @@ void write_full_group(Call& call, Stream& stream, std::string_view group_name, u
   call.reply.map(7);
   write_named_text(call, "name", group_name);
   write_group_read_position(call, group);
-  write_deliveries(call, group, group.pending(), {.limit = limit});
+  write_pending_entries_info(call, group, group.pending(), {.limit = limit});
   call.reply.bulk("consumers");
   call.reply.array(group.consumer_count());
-  for (const auto& [name, consumer] : group.consumers()) {
+  for (const auto& [name, consumer] : group.read_all_consumers()) {
     call.reply.map(5);
     write_named_text(call, "name", name);
     write_named_number(call, "seen-time", consumer.seen_ms);
     call.reply.bulk("active-time");
     consumer.active_ms ? call.count(*consumer.active_ms) : call.reply.integer(-1);
-    write_deliveries(call, group, consumer.pending, {.limit = limit, .consumer = name});
+    write_pending_entries_info(call, group, consumer.pending, {.limit = limit, .consumer = name});
   }
 }
 
-void answer_stream(Call& call, Stream& stream) {
+void answer_xinfo_stream(Call& call, Stream& stream) {
   const bool full = call.argv.size() > 3, counted = call.argv.size() > 4;
   if ((full && !call.is(3, "FULL")) || (counted && (call.argv.size() != 6 || !call.is(4, "COUNT")))) {
     return call.reply.error(odd_arguments("XINFO", call.argv[1]));
   }
   int64_t count = kListedByDefault;
-  if (counted && !call.integer(5, count)) return;
+  if (counted && !call.parse_integer_argument(5, count)) return;
   call.reply.map(full ? 9 : 10);
   write_named_number(call, "length", stream.size());
   write_named_number(call, "radix-tree-keys", 0);
@@ -100,13 +100,13 @@ void answer_stream(Call& call, Stream& stream) {
     write_named_number(call, "groups", stream.groups);
     for (const End end : {End::kLow, End::kHigh}) {
       call.reply.bulk(end == End::kLow ? "first-entry" : "last-entry");
-      if (stream.write_entries(kLowestId, kHighestId, end, 1).empty()) call.reply.null();
+      if (stream.append_entries_to_reply(kLowestId, kHighestId, end, 1).empty()) call.reply.null();
     }
     return;
   }
   const uint64_t limit = count == 0 ? kNoLimit : static_cast<uint64_t>(count < 0 ? kListedByDefault : count);
   call.reply.bulk("entries");
-  stream.answer_entries(kLowestId, kHighestId, End::kLow, limit);
+  stream.reply_with_entry_array(kLowestId, kHighestId, End::kLow, limit);
   call.reply.bulk("groups");
   call.reply.array(stream.groups);
   for (const std::string& name : group_names(stream)) write_full_group(call, stream, name, limit);
@@ -118,8 +118,8 @@ void run_xinfo(Call& call) {
   Stream stream(call, call.argv[2]);
   if (!stream.usable()) return;
   if (!stream.exists()) return call.reply.error(kNoSuchKey);
-  if (call.is(1, "CONSUMERS")) return answer_consumers(call, stream);
-  call.is(1, "GROUPS") ? answer_groups(call, stream) : answer_stream(call, stream);
+  if (call.is(1, "CONSUMERS")) return answer_xinfo_consumers(call, stream);
+  call.is(1, "GROUPS") ? answer_xinfo_groups(call, stream) : answer_xinfo_stream(call, stream);
 }
 
 }  // namespace cairn::server

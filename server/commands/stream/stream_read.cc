@@ -35,8 +35,8 @@ class StreamRead {
 
  private:
   bool require_xreadgroup(const std::string& option) {
-    return grouped_ ||
-           call_.reject("ERR The " + option + " option is only supported by XREADGROUP. You called XREAD instead.");
+    return grouped_ || call_.reject_with_error("ERR The " + option +
+                                               " option is only supported by XREADGROUP. You called XREAD instead.");
   }
 
   bool parse() {
@@ -46,9 +46,10 @@ class StreamRead {
       if (left > 0 && call_.is(at, "STREAMS")) return parse_streams(call_.argv.subspan(at + 1));
       if (left > 0 && call_.is(at, "BLOCK")) {
         uint64_t ms = 0;
-        if (const auto error = parse_timeout_ms(call_.argv[++at], ms); !error.empty()) return call_.reject(error);
+        if (const auto error = parse_timeout_ms(call_.argv[++at], ms); !error.empty())
+          return call_.reject_with_error(error);
       } else if (left > 0 && call_.is(at, "COUNT")) {
-        if (!call_.integer(++at, number)) return false;
+        if (!call_.parse_integer_argument(++at, number)) return false;
         limit_ = number > 0 ? static_cast<uint64_t>(number) : kNoLimit;
       } else if (left > 1 && call_.is(at, "GROUP")) {
         if (!require_xreadgroup("GROUP")) return false;
@@ -63,50 +64,54 @@ class StreamRead {
         break;
       }
     }
-    return call_.reject(kSyntaxError);
+    return call_.reject_with_error(kSyntaxError);
   }
 
   bool parse_claim(size_t at) {
     int64_t ms = 0;
-    if (!require_xreadgroup("CLAIM") || !call_.integer(at, ms, "ERR min-idle-time is not an integer or out of range"))
+    if (!require_xreadgroup("CLAIM") ||
+        !call_.parse_integer_argument(at, ms, "ERR min-idle-time is not an integer or out of range"))
       return false;
-    if (ms < 0) return call_.reject("ERR min-idle-time must be a positive integer");
+    if (ms < 0) return call_.reject_with_error("ERR min-idle-time must be a positive integer");
     claim_idle_ms_ = static_cast<uint64_t>(ms);
     return allows_option(call_.ctx, kStreamClaimLevel, "XREADGROUP with CLAIM");
   }
 
   bool parse_streams(Argv rest) {
     if (rest.size() % 2 != 0) {
-      return call_.reject("ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+      return call_.reject_with_error(
+          "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
     }
     keys_ = rest.first(rest.size() / 2);
-    return !grouped_ || group_ || call_.reject("ERR Missing GROUP option for XREADGROUP");
+    return !grouped_ || group_ || call_.reject_with_error("ERR Missing GROUP option for XREADGROUP");
   }
 
   bool resolve(size_t i, std::optional<StreamId>& after) {
     Stream stream(call_, keys_[i]);
     if ((keys_.size() > 1 && !stream.rows.pay_for_opening()) || !stream.usable()) return false;
     if (group_ && !Group(stream, *group_).exists()) {
-      return call_.reject("NOGROUP No such key '" + std::string(until_zero(keys_[i])) + "' or consumer group '" +
-                          std::string(until_zero(*group_)) + "' in XREADGROUP with GROUP option");
+      return call_.reject_with_error("NOGROUP No such key '" + std::string(until_zero(keys_[i])) +
+                                     "' or consumer group '" + std::string(until_zero(*group_)) +
+                                     "' in XREADGROUP with GROUP option");
     }
     const size_t at = call_.argv.size() - keys_.size() + i;
     if (call_.is(at, ">")) {
-      return grouped_ || call_.reject(
+      return grouped_ || call_.reject_with_error(
                              "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> "
                              "<consumer> option.");
     }
-    if (!call_.is(at, "$") && !call_.is(at, "+")) return read_id(call_, at, after.emplace());
+    if (!call_.is(at, "$") && !call_.is(at, "+")) return parse_stream_id_argument(call_, at, after.emplace());
     if (grouped_) {
       const std::string sign(call_.argv[at]);
-      return call_.reject("ERR The " + sign +
-                          " ID is meaningless in the context of XREADGROUP: you want to read the history of this "
-                          "consumer by specifying a proper ID, or use the > ID to get new messages. The " +
-                          sign + " ID would just return an empty result set.");
+      return call_.reject_with_error(
+          "ERR The " + sign +
+          " ID is meaningless in the context of XREADGROUP: you want to read the history of this "
+          "consumer by specifying a proper ID, or use the > ID to get new messages. The " +
+          sign + " ID would just return an empty result set.");
     }
     after = stream.last_id();
     if (call_.is(at, "$")) return true;
-    if (const auto newest = stream.newest_entry()) after = newest->previous();
+    if (const auto newest = stream.newest_entry_id()) after = newest->previous();
     return allows_option(call_.ctx, kLaterCommandsLevel, "XREAD with +");
   }
 
@@ -130,14 +135,15 @@ class StreamRead {
   std::vector<StreamId> write_after(Stream& stream, StreamId after, uint64_t limit) {
     if (after == kHighestId || limit == 0) return {};
     static constexpr std::array<uint64_t, 2> kNeverDelivered{};  // With CLAIM, an entry has an idle time and a count.
-    return stream.write_entries(after.next(), kHighestId, End::kLow, limit,
-                                std::span(kNeverDelivered).first(claim_idle_ms_ ? 2 : 0));
+    return stream.append_entries_to_reply(after.next(), kHighestId, End::kLow, limit,
+                                          std::span(kNeverDelivered).first(claim_idle_ms_ ? 2 : 0));
   }
 
   size_t write_claimed(Stream& stream, Group& group, const std::vector<Delivery>& claimed) {
     for (const Delivery& before : claimed) {
-      stream.write_entry(before.id, stream.fields(before.id), std::array{group.age_ms(before.time_ms), before.count});
-      group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
+      stream.append_entry_to_reply(before.id, stream.read_entry_fields(before.id),
+                                   std::array{group.age_ms(before.time_ms), before.count});
+      group.add_or_reassign_pending_entry(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
     }
     return claimed.size();
   }
@@ -157,28 +163,31 @@ class StreamRead {
     const std::vector<StreamId> ids = write_after(stream, group.last_id, limit_ - claimed);
     const bool is_empty = claimed == 0 && ids.empty();
     if (is_empty && !is_poll_) return 0;
-    if (found.next_search) group.set_claim_search(*found.next_search);
+    if (found.next_search) group.save_claim_search_cursor(*found.next_search);
     if (is_empty) {
       note_empty_poll(stream, group, found.next_search.has_value());
       return 0;
     }
     for (const StreamId id : ids) {
-      group.advance(id);
-      if (!acknowledged_) group.deliver(group.delivery(id), {id, consumer_, call_.ctx.rows.now_ms()});
+      group.advance_last_delivered_id(id);
+      if (!acknowledged_)
+        group.add_or_reassign_pending_entry(group.find_pending_entry(id), {id, consumer_, call_.ctx.rows.now_ms()});
     }
     group.touch_or_create_consumer(consumer_);
-    if (!acknowledged_ || claimed > 0) group.note_activity(consumer_);
+    if (!acknowledged_ || claimed > 0) group.update_consumer_active_time(consumer_);
     save(stream, group);
     return claimed + ids.size();
   }
 
   size_t write_history(Stream& stream, StreamId after) {
     Group group(stream, *group_);
-    const auto held = group.deliveries({.low = after.next(), .limit = limit_, .consumer = consumer_});
+    const auto held = group.list_pending_entries({.low = after.next(), .limit = limit_, .consumer = consumer_});
     for (const Delivery& before : held) {
-      const auto fields = stream.fields(before.id);
-      stream.write_entry(before.id, fields);
-      if (fields) group.deliver(before, {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
+      const auto fields = stream.read_entry_fields(before.id);
+      stream.append_entry_to_reply(before.id, fields);
+      if (fields)
+        group.add_or_reassign_pending_entry(before,
+                                            {before.id, consumer_, call_.ctx.rows.now_ms(), before.next_count()});
     }
     group.touch_or_create_consumer(consumer_);
     save(stream, group);

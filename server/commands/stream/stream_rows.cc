@@ -15,7 +15,7 @@ constexpr uint64_t kEntriesAtFirst = 1024;
 constexpr uint64_t kTrimmedOneByOne = 1024;
 }  // namespace
 
-std::string id_row(std::string prefix, StreamId id) {
+std::string row_name_for_stream_id(std::string prefix, StreamId id) {
   prefix.reserve(prefix.size() + kIdBytes + 1);
   put_big_u64(prefix, id.ms);
   put_big_u64(prefix, id.sequence);
@@ -47,7 +47,7 @@ void Stream::save() {
   header.reserve(3 * 2 * sizeof(uint64_t) + 4 * kVarintBytesMax);
   for (const StreamId id : {first_, last_, highest_deleted}) put_id(header, id);
   for (const uint64_t number : {added, groups, groups_made, generation_}) put_varint(header, number);
-  rows.save(header);
+  rows.save_or_delete_if_empty(header);
 }
 
 std::string Stream::entry_prefix() const {
@@ -62,109 +62,112 @@ Interval Stream::entry_row_interval(StreamId low, StreamId high) const {
   // No row lies above the last id, so use a constant bound there. The last id may change before a retry, and a page
   // fetched from disk is reused only for equal bounds.
   const StreamId end = high >= last_ ? kHighestId : high;
-  return {id_row(entry_prefix(), std::max(low, first_)), next_name(id_row(entry_prefix(), end))};
+  return {row_name_for_stream_id(entry_prefix(), std::max(low, first_)),
+          next_name(row_name_for_stream_id(entry_prefix(), end))};
 }
 
-std::optional<StreamId> Stream::newest_entry() {
-  if (fields(last_)) return last_;
-  return rows.name_at(entry_row_interval(first_, last_), End::kHigh).transform(id_of_row);
+std::optional<StreamId> Stream::newest_entry_id() {
+  if (read_entry_fields(last_)) return last_;
+  return rows.row_name_at_offset(entry_row_interval(first_, last_), End::kHigh).transform(id_of_row);
 }
 
-std::optional<std::string_view> Stream::fields(StreamId id) {
+std::optional<std::string_view> Stream::read_entry_fields(StreamId id) {
   if (size() == 0 || id < first_ || id > last_) return std::nullopt;
-  return rows.get(id_row(entry_prefix(), id));
+  return rows.get_row(row_name_for_stream_id(entry_prefix(), id));
 }
 
-std::vector<StreamId> Stream::ids(StreamId low, StreamId high, uint64_t limit) {
+std::vector<StreamId> Stream::list_entry_ids(StreamId low, StreamId high, uint64_t limit) {
   std::vector<StreamId> found;
-  rows.scan(entry_row_interval(low, high), {End::kLow, limit, false}, [&](std::string_view row, std::string_view) {
+  rows.scan_rows(entry_row_interval(low, high), {End::kLow, limit, false}, [&](std::string_view row, std::string_view) {
     found.push_back(id_of_row(row));
     return found.size() < limit;
   });
   return found;
 }
 
-void Stream::visit_all(StreamId from, const std::function<bool(StreamId, Argv)>& visit) {
+void Stream::visit_entries_from(StreamId from, const std::function<bool(StreamId, Argv)>& visit) {
   if (!rows.call().expect(size())) return;
   std::vector<std::string_view> words;
-  rows.scan(entry_row_interval(from, last_), {.expected = size()}, [&](std::string_view row, std::string_view fields) {
-    Decoder in(fields);
-    const uint64_t items = in.varint();
-    if (!read_words(in.rest(), words) || words.size() != items) rows.call().refuse(kCorruptRow);
-    return rows.call().ok() && visit(id_of_row(row), words);
-  });
+  rows.scan_rows(entry_row_interval(from, last_), {.expected = size()},
+                 [&](std::string_view row, std::string_view fields) {
+                   Decoder in(fields);
+                   const uint64_t items = in.varint();
+                   if (!read_words(in.rest(), words) || words.size() != items) rows.call().refuse(kCorruptRow);
+                   return rows.call().ok() && visit(id_of_row(row), words);
+                 });
 }
 
-void Stream::write_entry(StreamId id, std::optional<std::string_view> fields, std::span<const uint64_t> numbers) {
+void Stream::append_entry_to_reply(StreamId id, std::optional<std::string_view> fields,
+                                   std::span<const uint64_t> trailing_integers) {
   Call& call = rows.call();
-  call.reply.array(2 + numbers.size());
+  call.reply.array(2 + trailing_integers.size());
   call.reply.bulk(id.text());
   if (!fields) return call.reply.null_array();
   Decoder in(*fields);
   uint64_t items = in.varint();
   call.reply.array(items);
   for (; items > 0 && in.ok(); --items) call.reply_bulk(in.bytes());
-  for (const uint64_t number : numbers) call.count(number);
+  for (const uint64_t number : trailing_integers) call.count(number);
   if (!in.ok()) call.refuse(kCorruptRow);
 }
 
-std::vector<StreamId> Stream::write_entries(StreamId low, StreamId high, End from, uint64_t limit,
-                                            std::span<const uint64_t> numbers) {
+std::vector<StreamId> Stream::append_entries_to_reply(StreamId low, StreamId high, End from, uint64_t limit,
+                                                      std::span<const uint64_t> trailing_integers) {
   std::vector<StreamId> ids;
-  rows.scan(entry_row_interval(low, high), {from, std::min(limit, kEntriesAtFirst)},
-            [&](std::string_view row, std::string_view fields) {
-              write_entry(ids.emplace_back(id_of_row(row)), fields, numbers);
-              return ids.size() < limit && rows.call().ok();
-            });
+  rows.scan_rows(entry_row_interval(low, high), {from, std::min(limit, kEntriesAtFirst)},
+                 [&](std::string_view row, std::string_view fields) {
+                   append_entry_to_reply(ids.emplace_back(id_of_row(row)), fields, trailing_integers);
+                   return ids.size() < limit && rows.call().ok();
+                 });
   return ids;
 }
 
-void Stream::answer_entries(StreamId low, StreamId high, End from, uint64_t limit) {
+void Stream::reply_with_entry_array(StreamId low, StreamId high, End from, uint64_t limit) {
   const size_t start = rows.call().reply.size();
-  rows.call().insert_array_header(start, write_entries(low, high, from, limit).size());
+  rows.call().insert_array_header(start, append_entries_to_reply(low, high, from, limit).size());
 }
 
-void Stream::rewrite(StreamId id, Argv fields) {
+void Stream::store_entry_fields(StreamId id, Argv fields) {
   std::string& value = value_scratch();
   put_varint(value, fields.size());
   for (const std::string_view item : fields) put_bytes(value, item);
-  // This builds the name of id_row() in place, which saves an allocation for each entry.
+  // This builds the name of row_name_for_stream_id() in place, which saves an allocation for each entry.
   const std::string prefix = entry_prefix();
   const size_t name_bytes = prefix.size() + kIdBytes;
   char* const name = rows.name_room(name_bytes);
   write_fixed(write_fixed(write_raw(name, prefix), std::byteswap(id.ms)), std::byteswap(id.sequence));
-  rows.put({name, name_bytes}, value);
+  rows.put_row({name, name_bytes}, value);
 }
 
 void Stream::append(StreamId id, Argv fields) {
-  rewrite(id, fields);
+  store_entry_fields(id, fields);
   if (rows.count++ == 0) first_ = id;
   last_ = id;
   ++added;
 }
 
-void Stream::set_first(const std::optional<std::string>& row) {
+void Stream::set_first_id_from_row(const std::optional<std::string>& row) {
   if (!row && size() > 0) rows.call().refuse(kCorruptRow);
   if (rows.call().ok()) first_ = row ? id_of_row(*row) : kLowestId;
 }
 
 bool Stream::erase(StreamId id) {
-  if (!fields(id)) return false;
-  rows.remove(id_row(entry_prefix(), id));
+  if (!read_entry_fields(id)) return false;
+  rows.remove_row(row_name_for_stream_id(entry_prefix(), id));
   --rows.count;
   highest_deleted = std::max(highest_deleted, id);
-  if (id == first_) set_first(rows.name_at(entry_row_interval(id, last_), End::kLow));
+  if (id == first_) set_first_id_from_row(rows.row_name_at_offset(entry_row_interval(id, last_), End::kLow));
   return true;
 }
 
-void Stream::trim_listed_entries(std::span<const StreamId> going) {
-  if (going.empty()) return;
-  const std::vector<StreamId> first = ids(first_, going.back(), going.size());
+void Stream::trim_listed_entries(std::span<const StreamId> trimmed_ids) {
+  if (trimmed_ids.empty()) return;
+  const std::vector<StreamId> first = list_entry_ids(first_, trimmed_ids.back(), trimmed_ids.size());
   if (!rows.call().ok()) return;
-  const auto oldest = static_cast<size_t>(std::ranges::mismatch(going, first).in1 - going.begin());
-  trim(oldest);
-  for (const StreamId id : going.subspan(oldest)) {
-    rows.remove(id_row(entry_prefix(), id));
+  const auto oldest = static_cast<size_t>(std::ranges::mismatch(trimmed_ids, first).in1 - trimmed_ids.begin());
+  trim_oldest(oldest);
+  for (const StreamId id : trimmed_ids.subspan(oldest)) {
+    rows.remove_row(row_name_for_stream_id(entry_prefix(), id));
     --rows.count;
     highest_deleted = std::max(highest_deleted, id);
   }
@@ -174,30 +177,31 @@ uint64_t Stream::count_below(StreamId id, uint64_t limit) {
   if (id <= first_) return 0;
   if (id > last_) return std::min(size(), limit);
   uint64_t count = 0;
-  rows.scan(entry_row_interval(first_, id.previous()), {.values = false},
-            [&](std::string_view, std::string_view) { return ++count < limit; });
+  rows.scan_rows(entry_row_interval(first_, id.previous()), {.values = false},
+                 [&](std::string_view, std::string_view) { return ++count < limit; });
   return count;
 }
 
-void Stream::trim(uint64_t count) {
+void Stream::trim_oldest(uint64_t count) {
   // In a busy stream the next entry is of the same millisecond, and a lookup finds it faster than a scan.
-  for (; count > 0 && count <= kTrimmedOneByOne && fields(first_.next()); --count, --rows.count)
-    rows.remove(id_row(entry_prefix(), std::exchange(first_, first_.next())));
+  for (; count > 0 && count <= kTrimmedOneByOne && read_entry_fields(first_.next()); --count, --rows.count)
+    rows.remove_row(row_name_for_stream_id(entry_prefix(), std::exchange(first_, first_.next())));
   if (count == 0) return;
   const Interval all = entry_row_interval(first_, last_);
   rows.count -= count;
   std::optional<std::string> survivor;
   if (count <= kTrimmedOneByOne) {
-    const std::vector<std::string> oldest = rows.names(all, End::kLow, count + 1);
-    for (size_t i = 0; i < std::min<size_t>(count, oldest.size()); ++i) rows.remove(oldest[i]);
+    const std::vector<std::string> oldest = rows.list_row_names(all, End::kLow, count + 1);
+    for (size_t i = 0; i < std::min<size_t>(count, oldest.size()); ++i) rows.remove_row(oldest[i]);
     if (oldest.size() > count) survivor = oldest.back();
   } else if (size() == 0) {
-    rows.discard(entry_prefix());
+    rows.discard_rows_with_prefix(entry_prefix());
   } else {
-    survivor = count < size() ? rows.name_at(all, End::kLow, count) : rows.name_at(all, End::kHigh, size() - 1);
+    survivor = count < size() ? rows.row_name_at_offset(all, End::kLow, count)
+                              : rows.row_name_at_offset(all, End::kHigh, size() - 1);
     if (survivor) rows.discard_rows_between(all.from, *survivor);
   }
-  set_first(survivor);
+  set_first_id_from_row(survivor);
 }
 
 void Stream::set_last_id(StreamId id) {
@@ -205,7 +209,7 @@ void Stream::set_last_id(StreamId id) {
   last_ = id;
 }
 
-std::optional<uint64_t> Stream::ordinal(StreamId id) const {
+std::optional<uint64_t> Stream::entries_added_up_to(StreamId id) const {
   if (added == 0 || id == last_ || (size() == 0 && id < last_)) return added;
   if (id > first_ || has_gaps_from(kLowestId)) return std::nullopt;
   return added - size() + (id == first_ ? 1 : 0);

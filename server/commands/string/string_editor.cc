@@ -9,7 +9,7 @@
 namespace cairn::server {
 
 // A change that is too large for a shared log entry writes the string anew, since those chunks go ahead of the command.
-StringEditor::Pages StringEditor::choose_page_kind(uint64_t written_bytes) const {
+StringEditor::Pages StringEditor::choose_write_granularity(uint64_t written_bytes) const {
   const StringSizes sizes(ctx_.rows);
   if (length_ > kStringBytesMax) return Pages::kPatches;
   if (!key_.chunked()) {
@@ -55,10 +55,10 @@ KeyState StringEditor::read_pages() {
   std::string_view chunk;
   for (Page& page : pages_) {
     const uint64_t start = page.number * page_bytes_, wanted = start / layout_.chunk_bytes;
-    KeyState state = rows.patch(page.number, page.stored);
+    KeyState state = rows.read_patch(page.number, page.stored);
     page.has_patch = state == KeyState::kFound;
     if (state == KeyState::kAbsent && start < layout_.base_length) {
-      if (std::exchange(chunk_number, wanted) != wanted) chunk_state = rows.chunk(wanted, chunk);
+      if (std::exchange(chunk_number, wanted) != wanted) chunk_state = rows.read_chunk(wanted, chunk);
       state = chunk_state;
       if (state == KeyState::kFound) page.stored = chunk.substr(start % layout_.chunk_bytes, page_bytes_);
     }
@@ -67,7 +67,7 @@ KeyState StringEditor::read_pages() {
   return result;
 }
 
-Answered StringEditor::load_whole(bool writes) {
+Answered StringEditor::load_whole_string(bool writes) {
   kind_ = Pages::kWhole;
   if (writes && !ctx_.rows.take_memory(length_)) return EvalStatus::kNeedsRows;
   return go_on(ctx_, key_.read_text(whole_));
@@ -83,13 +83,13 @@ Answered StringEditor::load(std::span<const ByteRange> ranges) {
   }
   CAIRN_ASSERT(length_ <= kBitmapBytesMax);
   if (key_.chunked()) layout_ = key_.layout();
-  kind_ = choose_page_kind(written_bytes);
-  if (kind_ == Pages::kWhole) return load_whole(written_bytes != 0);
+  kind_ = choose_write_granularity(written_bytes);
+  if (kind_ == Pages::kWhole) return load_whole_string(written_bytes != 0);
   update_layout_for_edit();
   collect_affected_pages(ranges);
   const uint64_t bytes = pages_.size() * (page_bytes_ + key_.meta_key().size());
   if (written_bytes != 0 && bytes > kSharedEntryMax.bytes)
-    return length_ <= kStringBytesMax ? load_whole(true) : fail(ctx_, kTooManyPatches);
+    return length_ <= kStringBytesMax ? load_whole_string(true) : fail(ctx_, kTooManyPatches);
   if (pages_.size() > 2 && !(ctx_.rows.work.spend(WorkBudget::of_scanned(bytes)) && ctx_.rows.take_memory(bytes)))
     return EvalStatus::kNeedsRows;
   return go_on(ctx_, read_pages());
@@ -101,7 +101,7 @@ StringEditor::Page& StringEditor::page_at(uint64_t offset) {
   return *page;
 }
 
-std::string& StringEditor::editable(Page& page) const {
+std::string& StringEditor::mutable_page_bytes(Page& page) const {
   if (page.changed.empty()) {
     page.changed.resize(std::min(page_bytes_, length_ - page.number * page_bytes_));
     page.stored.copy(page.changed.data(), page.changed.size());
@@ -133,7 +133,7 @@ void StringEditor::write(uint64_t offset, std::string_view bytes) {
   }
   while (!bytes.empty()) {
     const uint64_t within = offset % page_bytes_;
-    const size_t copied = bytes.copy(editable(page_at(offset)).data() + within, page_bytes_ - within);
+    const size_t copied = bytes.copy(mutable_page_bytes(page_at(offset)).data() + within, page_bytes_ - within);
     bytes.remove_prefix(copied);
     offset += copied;
   }
@@ -151,9 +151,9 @@ void StringEditor::save() {
   StringRows rows(ctx_.rows, key_.key_prefix(), layout_);
   for (Page& page : pages_) {
     if (kind_ == Pages::kChunks) {
-      if (editable(page) != page.stored) rows.put_chunk(page.number, page.changed);
+      if (mutable_page_bytes(page) != page.stored) rows.put_chunk(page.number, page.changed);
     } else if (!page.changed.empty() || !key_.chunked()) {
-      const std::string_view bytes = without_trailing_zeros(editable(page));
+      const std::string_view bytes = without_trailing_zeros(mutable_page_bytes(page));
       if (bytes.empty() && page.stored.empty()) continue;
       rows.put_patch(page.number, bytes);
       layout_.patches += page.has_patch ? 0 : 1;

@@ -51,13 +51,13 @@ class StringEditor {
     std::string changed = {};  // Empty: nothing was written.
   };
 
-  Pages choose_page_kind(uint64_t written_bytes) const;
+  Pages choose_write_granularity(uint64_t written_bytes) const;
   void update_layout_for_edit();
   void collect_affected_pages(std::span<const ByteRange> ranges);
   KeyState read_pages();
-  Answered load_whole(bool writes);
+  Answered load_whole_string(bool writes);
   Page& page_at(uint64_t offset);
-  std::string& editable(Page& page) const;
+  std::string& mutable_page_bytes(Page& page) const;
 
   EvalContext& ctx_;
   KeyAccess& key_;

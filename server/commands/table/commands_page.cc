@@ -31,7 +31,7 @@ std::string_view command_scope_name(const CommandSpec& spec) {
 template <class Spec>
 std::string redis_difference_table_row(const std::string& name, const Spec& spec) {
   if (spec.differs.empty()) return {};
-  const std::string arguments = table_cell(arguments_text(parse_arguments(spec.arguments)));
+  const std::string arguments = escape_markdown_table_cell(arguments_text(parse_arguments(spec.arguments)));
   return fmt::format("| {}{}{} | {} |\n", name, arguments.empty() ? "" : " ", arguments, spec.differs);
 }
 
@@ -93,16 +93,17 @@ Commands of one pipeline that wait together share their time. An EXEC has the ti
 them an equal share.
 )";
 
-std::string unsupported_section() {
+std::string unsupported_commands_markdown() {
   std::string text = "\n## Unsupported commands\n\n| command | error |\n| --- | --- |\n";
   for (const auto& [command, subcommand, error] : unsupported_commands())
-    text += fmt::format("| {}{}{} | {} |\n", command, subcommand.empty() ? "" : " ", subcommand, table_cell(error));
+    text += fmt::format("| {}{}{} | {} |\n", command, subcommand.empty() ? "" : " ", subcommand,
+                        escape_markdown_table_cell(error));
   return text;
 }
 
 }  // namespace
 
-std::string table_cell(std::string_view text) {
+std::string escape_markdown_table_cell(std::string_view text) {
   std::string out;
   for (const char c : text) {
     if (c == '|') out += '\\';
@@ -127,7 +128,8 @@ std::string commands_page() {
   }
   for (const auto& [cells, names] : by_family_and_scope) commands += table_rows_listing_names(cells, names);
   return fmt::format(kIntroduction, kRedisVersion, command_table().size(), subcommand_table().size()) +
-         fmt::format(kCommandTables, commands, subcommands, differences) + unsupported_section() + std::string(kTimes);
+         fmt::format(kCommandTables, commands, subcommands, differences) + unsupported_commands_markdown() +
+         std::string(kTimes);
 }
 
 }  // namespace cairn::server

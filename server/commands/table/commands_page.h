@@ -9,6 +9,6 @@ namespace cairn::server {
 // Every command and subcommand and what differs from Redis, as Markdown.
 std::string commands_page();
 // `text` in a cell of a Markdown table, which '|' would end.
-std::string table_cell(std::string_view text);
+std::string escape_markdown_table_cell(std::string_view text);
 
 }  // namespace cairn::server

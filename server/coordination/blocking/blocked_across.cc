@@ -20,35 +20,35 @@ BlockedAcross::BlockedAcross(BlockedConnections& table, TransactionCoordinator& 
   recheck_interval_ = wait.recheck_interval();
 }
 
-void BlockedAcross::attempt() {
+void BlockedAcross::start_next_attempt() {
   if (under_way_) return;
-  if (end_) return finish_without_element();
+  if (end_) return finish_with_nil_or_error();
   under_way_ = true;
   changed_ = false;
-  schedule(deadline_);
+  schedule_next_attempt(deadline_);
   const std::string ticket = BlockingTicket{.client = {}, .waited = ++attempts_ > 1}.encode();
   std::vector<std::string_view> argv{kAttemptCommand.name, ticket};
   argv.insert(argv.end(), words_.begin(), words_.end());
-  transactions_.submit({.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
-                        .done = while_blocked([this](std::string_view reply, TransactionReadCache* rows) {
-                          on_attempt_reply(reply, rows);
-                        }),
-                        // The first attempt runs even if the client has closed its sending side, so it still gets an
-                        // element that is there.
-                        .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
-                        .only_reads = !takes_,
-                        .watches = true});
+  transactions_.enqueue_for_session(
+      {.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
+       .done =
+           while_blocked([this](std::string_view reply, TransactionReadCache* rows) { on_attempt_reply(reply, rows); }),
+       // The first attempt runs even if the client has closed its sending side, so it still gets an
+       // element that is there.
+       .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
+       .only_reads = !takes_,
+       .watches = true});
 }
 
 void BlockedAcross::on_attempt_reply(std::string_view reply, TransactionReadCache* rows) {
   under_way_ = false;
-  if (reply.starts_with(verdict_text(Verdict::kReply))) return finish(reply.substr(1));
-  if (rows == nullptr || reply.starts_with('-')) return finish(reply);
-  if (end_) return finish_without_element();
+  if (reply.starts_with(verdict_text(Verdict::kReply))) return unblock_with_reply(reply.substr(1));
+  if (rows == nullptr || reply.starts_with('-')) return unblock_with_reply(reply);
+  if (end_) return finish_with_nil_or_error();
   if (std::vector<std::string_view> ids;
       reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
     std::ranges::copy_backward(ids, words_.end());
-  if (recheck_interval_) schedule(std::min(deadline_, loop_.now() + *recheck_interval_));
+  if (recheck_interval_) schedule_next_attempt(std::min(deadline_, loop_.now() + *recheck_interval_));
   await_key_changes(*rows);
 }
 
@@ -61,7 +61,7 @@ void BlockedAcross::await_key_changes(TransactionReadCache& rows) {
     append_words(marks.try_emplace(key.share, name, "").first->second.second,
                  std::array<std::string_view, 2>{name, mark});
   }
-  const TransactionStepSender sender = transactions_.sender_for(call_.place.keyspace);
+  const TransactionStepSender sender = transactions_.make_step_sender(call_.place.keyspace);
   for (const auto& [share, of_range] : marks) {
     std::string client;
     ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);
@@ -81,10 +81,10 @@ bool BlockedAcross::schedule_retry_on_key_change(uint64_t attempt, std::string_v
   if (end_ || has_left()) return false;
   if (attempt != attempts_ || changed_) return changed_;
   if (reply.starts_with('-')) {
-    finish(reply);
+    unblock_with_reply(reply);
     return false;
   }
-  schedule(kNextTurn);
+  schedule_next_attempt(kNextTurn);
   return changed_ = true;
 }
 

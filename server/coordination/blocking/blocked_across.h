@@ -18,7 +18,7 @@ class BlockedAcross final : public BlockedCommand {
                 Instant deadline, bool waited = false);
 
  private:
-  void attempt() override;
+  void start_next_attempt() override;
   void on_attempt_reply(std::string_view reply, TransactionReadCache* rows);
   void await_key_changes(TransactionReadCache& rows);
   bool schedule_retry_on_key_change(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.

@@ -13,7 +13,7 @@ BlockedCommand::BlockedCommand(BlockedConnections& table, const CommandCall& cal
       call_{call.spec, {}, call.place, call.proto, call.target},
       deadline_(deadline) {}
 
-void BlockedCommand::schedule(Instant due) {
+void BlockedCommand::schedule_next_attempt(Instant due) {
   CAIRN_ASSERT(!left_);
   table_.due_.erase({std::exchange(due_, due), arrival_});
   if (due != kNever) table_.due_.emplace(std::pair(due, arrival_), this);
@@ -22,12 +22,12 @@ void BlockedCommand::schedule(Instant due) {
 
 // Removes the command from the table. The caller holds a reference, so it is not destroyed here.
 void BlockedCommand::remove_from_table() {
-  schedule(kNever);
+  schedule_next_attempt(kNever);
   left_ = true;
   table_.by_session_.erase(call_.target.id);
 }
 
-void BlockedCommand::finish(std::string_view reply) {
+void BlockedCommand::unblock_with_reply(std::string_view reply) {
   remove_from_table();
   // Whichever part has withdrawn the last attempt, an earlier attempt may have created the consumer.
   if (is_error(reply, kClientClosed) && call_.spec != nullptr && call_.spec->name == "XREADGROUP")
@@ -35,20 +35,20 @@ void BlockedCommand::finish(std::string_view reply) {
   range_router_.deliver(call_.target, reply);
 }
 
-void BlockedCommand::finish_without_element() {
+void BlockedCommand::finish_with_nil_or_error() {
   std::string text;
   RespWriter reply(text, call_.proto);
   if (end_ == Unblock::kError) reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
   if (end_ == Unblock::kClosed) reply.error(kClientClosed);
   if (text.empty()) reply.null_array();
-  finish(text);
+  unblock_with_reply(text);
 }
 
-void BlockedConnections::add(const std::shared_ptr<BlockedCommand>& command) {
+void BlockedConnections::add_and_start_first_attempt(const std::shared_ptr<BlockedCommand>& command) {
   const bool is_only_one = by_session_.emplace(command->call_.target.id, command).second;
   CAIRN_ASSERT(is_only_one);
   command->arrival_ = ++last_arrival_;
-  command->attempt();
+  command->start_next_attempt();
 }
 
 // The command ends in the next iteration of the event loop, because another connection's command may be running now.
@@ -60,8 +60,8 @@ bool BlockedConnections::unblock(uint64_t session, Unblock reason) {
   if (!waits && reason != Unblock::kClosed) return false;
   command->end_ = reason;
   command->deadline_ = BlockedCommand::kNextTurn;
-  command->schedule(BlockedCommand::kNextTurn);
-  if (reason == Unblock::kClosed) command->connection_closed();
+  command->schedule_next_attempt(BlockedCommand::kNextTurn);
+  if (reason == Unblock::kClosed) command->withdraw_wait_on_disconnect();
   return waits;
 }
 
@@ -79,9 +79,9 @@ void BlockedConnections::run_due_attempts() {
   const Instant now = loop_.now();
   while (!due_.empty() && due_.begin()->first.first <= now) {
     const std::shared_ptr<BlockedCommand> command = due_.begin()->second->shared_from_this();
-    command->schedule(kNever);
+    command->schedule_next_attempt(kNever);
     if (now >= command->deadline_ && !command->end_) command->end_ = Unblock::kTimeout;
-    command->attempt();
+    command->start_next_attempt();
   }
   armed_ = kNever;
   arm_timer();

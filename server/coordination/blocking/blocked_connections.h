@@ -27,13 +27,13 @@ class BlockedCommand : protected DataPlanePart, public std::enable_shared_from_t
   static constexpr Instant kNextTurn = 0;
 
   // This runs when the command is added, when its scheduled time has come, and soon after `end_` was set.
-  virtual void attempt() = 0;
-  virtual void connection_closed() {}  // This runs at once, before the next attempt.
+  virtual void start_next_attempt() = 0;
+  virtual void withdraw_wait_on_disconnect() {}  // This runs at once, before the next attempt.
 
   // Sets the time of the next attempt, in place of any earlier one. kNever cancels the attempt.
-  void schedule(Instant due);
-  void finish(std::string_view reply);
-  void finish_without_element();  // Ends the command with a reply that tells why the wait is over, such as a timeout.
+  void schedule_next_attempt(Instant due);
+  void unblock_with_reply(std::string_view reply);
+  void finish_with_nil_or_error();  // Ends the command with a reply that tells why the wait is over, such as a timeout.
   // Wraps `callback` so that it does nothing once the command is no longer blocked.
   auto while_blocked(auto callback) {
     return [weak = weak_from_this(), callback = std::move(callback)](auto... arguments) {
@@ -67,7 +67,7 @@ class BlockedConnections : DataPlanePart {
       : DataPlanePart(part), range_router_(range_router) {}
 
   // Blocks the command's connection. The reply may be sent before this call returns.
-  void add(const std::shared_ptr<BlockedCommand>& command);
+  void add_and_start_first_attempt(const std::shared_ptr<BlockedCommand>& command);
   // Returns false if the connection is not blocked, or its wait is over already.
   bool unblock(uint64_t session, Unblock reason);
   // Stops retrying blocked commands. A command with an attempt under way ends when that attempt is answered.

@@ -49,16 +49,16 @@ LogIndex BlockedInRange::known_commit_index() const {
   return std::max(last_applied().index, range_router_.known_log(range_).value_or(KnownLog{}).commit);
 }
 
-void BlockedInRange::attempt() {
+void BlockedInRange::start_next_attempt() {
   if (ticket_.mode != BlockingTicket::Mode::kWait) return;
   if (end_) ticket_.mode = BlockingTicket::Mode::kLastTry;
   if (end_ || (under_way_ <= 1 && verdict_.empty())) return send_attempt();
-  schedule(std::min(loop_.now() + kFirstRenewal, deadline_));
+  schedule_next_attempt(std::min(loop_.now() + kFirstRenewal, deadline_));
 }
 
 void BlockedInRange::send_attempt() {
-  if (under_way_ == 0 && range_router_.has_split(call_.place)) return reroute();
-  if (const RangeId now = range_router_.range_at(call_.place, key_).value_or(range_);
+  if (under_way_ == 0 && range_router_.has_split(call_.place)) return restart_as_cross_range_wait();
+  if (const RangeId now = range_router_.find_range_for_key(call_.place, key_).value_or(range_);
       now != range_ && under_way_ == 0) {
     range_ = now;  // The new range has no receipts of the old one.
     ticket_.unserved_to = unsure_ ? 0 : known_commit_index().value;
@@ -79,7 +79,7 @@ void BlockedInRange::send_attempt() {
   if (first && log && log->term.value == 0 && shared_.ranges.find(range_) == nullptr) ticket.term = 0;
   if (!takes_ || (!unsure_ && under_way_ == 0)) ticket.unserved_to = BlockingTicket::kNeverServed;
   const Instant renewal = loop_.now() + (first ? std::min(kFirstRenewal, renew_every_) : renew_every_);
-  schedule(ticket.mode == BlockingTicket::Mode::kWait ? std::min(renewal, deadline_) : kNever);
+  schedule_next_attempt(ticket.mode == BlockingTicket::Mode::kWait ? std::min(renewal, deadline_) : kNever);
   ++under_way_;
 
   const std::string encoded = ticket.encode();
@@ -93,7 +93,7 @@ void BlockedInRange::send_attempt() {
   const bool waits = ticket.mode == BlockingTicket::Mode::kWait;
   range_router_.ask(
       call, range_, while_blocked([this, term = ticket.term, attempt = ticket.attempt, waits](std::string_view reply) {
-        if (waits && is_verdict(reply, Verdict::kNothing)) return on_unqueued_reply(attempt);
+        if (waits && is_verdict(reply, Verdict::kNothing)) return on_reply_client_not_queued(attempt);
         const bool harmless = term == 0 && outcome_of(reply) == Outcome::kUnknown && !table_.stopped();
         harmless ? on_attempt_reply(attempt, verdict_text(Verdict::kAgain)) : on_attempt_reply(attempt, reply);
       }));
@@ -101,20 +101,22 @@ void BlockedInRange::send_attempt() {
 
 // Routes the command again, once no attempt is in flight. If an attempt's reply was lost, it may have popped an
 // element, and then the command ends instead.
-void BlockedInRange::reroute() {
+void BlockedInRange::restart_as_cross_range_wait() {
   if (unsure_) return finish_with_verdict();
-  if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_without_element();
+  if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_with_nil_or_error();
   remove_from_table();
   const std::vector<std::string_view> argv(words_.begin(), words_.end());
   const CommandCall call{call_.spec, argv, {call_.place.keyspace, kAcrossRanges}, call_.proto, call_.target};
-  table_.add(std::make_shared<BlockedAcross>(table_, shared_.transactions, call, deadline_, ticket_.waited));
+  table_.add_and_start_first_attempt(
+      std::make_shared<BlockedAcross>(table_, shared_.transactions, call, deadline_, ticket_.waited));
 }
 
 // A reply with an element ends the command at once, because its receipt stops all other attempts. Any other reply ends
 // it only when no attempt can pop an element any more.
 void BlockedInRange::on_attempt_reply(uint64_t attempt, std::string_view reply) {
-  if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-')) return finish(reply.substr(1));
-  record_reply(attempt, reply);
+  if (is_verdict(reply, Verdict::kReply) && !reply.substr(1).starts_with('-'))
+    return unblock_with_reply(reply.substr(1));
+  update_verdict_from_reply(attempt, reply);
   if (--under_way_ > 0) return;
   if (verdict_.empty() && losses_ < kLossesMax && !table_.stopped()) return send_attempt();
   finish_with_verdict();
@@ -122,13 +124,13 @@ void BlockedInRange::on_attempt_reply(uint64_t attempt, std::string_view reply) 
 
 // The leader needed a background thread to find nothing, as for a CLAIM among many pending entries, and so has not
 // queued the client. The next renewal looks at all keys again.
-void BlockedInRange::on_unqueued_reply(uint64_t attempt) {
+void BlockedInRange::on_reply_client_not_queued(uint64_t attempt) {
   ticket_.waited = false;
   if (end_ || !verdict_.empty() || table_.stopped()) return on_attempt_reply(attempt, verdict_text(Verdict::kAgain));
   --under_way_;
 }
 
-void BlockedInRange::record_reply(uint64_t attempt, std::string_view reply) {
+void BlockedInRange::update_verdict_from_reply(uint64_t attempt, std::string_view reply) {
   if (is_indeterminate(outcome_of(reply))) last_before_loss_ = shared_.last_attempt;
   const bool withdrawn = is_verdict(verdict_, Verdict::kNothing);
   if (takes_ && outcome_of(reply) == Outcome::kShortOfCopies) {  // A retry would wait for the same missing replicas.
@@ -168,14 +170,14 @@ void BlockedInRange::record_reply(uint64_t attempt, std::string_view reply) {
 }
 
 void BlockedInRange::finish_with_verdict() {
-  if (is_verdict(verdict_, Verdict::kReply)) return finish(std::string_view(verdict_).substr(1));
-  if (outcome_of(verdict_) == Outcome::kShortOfCopies) return finish(verdict_);
-  if (is_verdict(verdict_, Verdict::kNothing)) return finish_without_element();
-  if (unsure_ || is_verdict(verdict_, Verdict::kUnknown)) return finish(kNobodyTells);
-  finish(verdict_.empty() ? kLeaderNotAsked : verdict_);
+  if (is_verdict(verdict_, Verdict::kReply)) return unblock_with_reply(std::string_view(verdict_).substr(1));
+  if (outcome_of(verdict_) == Outcome::kShortOfCopies) return unblock_with_reply(verdict_);
+  if (is_verdict(verdict_, Verdict::kNothing)) return finish_with_nil_or_error();
+  if (unsure_ || is_verdict(verdict_, Verdict::kUnknown)) return unblock_with_reply(kNobodyTells);
+  unblock_with_reply(verdict_.empty() ? kLeaderNotAsked : verdict_);
 }
 
-void BlockedInRange::connection_closed() {
+void BlockedInRange::withdraw_wait_on_disconnect() {
   if (std::exchange(ticket_.mode, BlockingTicket::Mode::kWithdraw) != BlockingTicket::Mode::kWithdraw) send_attempt();
 }
 

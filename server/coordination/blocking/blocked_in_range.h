@@ -31,16 +31,16 @@ class BlockedInRange final : public BlockedCommand {
   BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait);
 
  private:
-  void attempt() override;
-  void connection_closed() override;
+  void start_next_attempt() override;
+  void withdraw_wait_on_disconnect() override;
   // How far the local replica has applied the range's log. 0 if there is no local replica.
   storage::AppliedPosition last_applied() const;
   LogIndex known_commit_index() const;  // A lower bound of the commit index of the range's log.
   void send_attempt();
-  void reroute();
+  void restart_as_cross_range_wait();
   void on_attempt_reply(uint64_t attempt, std::string_view reply);
-  void on_unqueued_reply(uint64_t attempt);
-  void record_reply(uint64_t attempt, std::string_view reply);
+  void on_reply_client_not_queued(uint64_t attempt);
+  void update_verdict_from_reply(uint64_t attempt, std::string_view reply);
   void finish_with_verdict();
 
   Shared& shared_;

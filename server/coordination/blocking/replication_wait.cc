@@ -15,24 +15,29 @@ ReplicationWait::ReplicationWait(BlockedConnections& table, const ReplyTarget& t
     : BlockedCommand(table, {nullptr, {}, {}, 2, target}, kNever), request_(request) {
   deadline_ = deadline_in(request.timeout_ms, loop_.now());
   for (const auto& [place, key] : ranges)
-    ranges_.push_back(
-        {place, key, range_router_.range_at(place, key).value_or(kAnyRange), {}, request.certain, !request.early});
+    ranges_.push_back({place,
+                       key,
+                       range_router_.find_range_for_key(place, key).value_or(kAnyRange),
+                       {},
+                       request.certain,
+                       !request.early});
 }
 
-void ReplicationWait::attempt() {
-  if (end_) return end_ == Unblock::kError ? finish_without_element() : reply_with_replica_count();
+void ReplicationWait::start_next_attempt() {
+  if (end_) return end_ == Unblock::kError ? finish_with_nil_or_error() : reply_with_replica_count();
   const Duration pause = std::exchange(pause_, std::clamp(2 * pause_, kMillisecond, kPollPauseMax));
-  schedule(std::min(loop_.now() + pause, deadline_));
+  schedule_next_attempt(std::min(loop_.now() + pause, deadline_));
   if (pause == 0 || unanswered_ > 0) return;
   unanswered_ = ranges_.size();
   for (Range& range : ranges_) {
-    range_router_.ask_leader(kRangeStatusCommand, range.id,
-                             while_blocked([this, &range](std::string_view reply) { on_range_status(range, reply); }));
+    range_router_.send_command_to_leader(
+        kRangeStatusCommand, range.id,
+        while_blocked([this, &range](std::string_view reply) { record_status_and_reply_if_done(range, reply); }));
   }
 }
 
-void ReplicationWait::on_range_status(Range& range, std::string_view reply) {
-  if (const std::optional<RangeId> merged = range_router_.range_at(range.place, range.key);
+void ReplicationWait::record_status_and_reply_if_done(Range& range, std::string_view reply) {
+  if (const std::optional<RangeId> merged = range_router_.find_range_for_key(range.place, range.key);
       outcome_of(reply) == Outcome::kRangeChanged && merged) {
     range.id = *merged;
     range.wanted = {};
@@ -52,7 +57,7 @@ void ReplicationWait::reply_with_replica_count() {
   std::string text;
   RespWriter reply(text, 2);
   request_.answer(followers(), reply, committed());
-  finish(text);
+  unblock_with_reply(text);
 }
 
 }  // namespace cairn::server

@@ -14,7 +14,8 @@ class ReplicationWait final : public BlockedCommand {
  public:
   // Each entry identifies a range by a keyspace and a slot, and in an ordered keyspace also by a key.
   using Places = std::vector<std::pair<KeyPlace, std::string>>;
-  // Requires: `ranges` is not empty. The reply is never sent from inside BlockedConnections::add().
+  // Requires: `ranges` is not empty. The reply is never sent from inside
+  // BlockedConnections::add_and_start_first_attempt().
   ReplicationWait(BlockedConnections& table, const ReplyTarget& target, const CopyRequest& request,
                   const Places& ranges);
 
@@ -27,8 +28,8 @@ class ReplicationWait final : public BlockedCommand {
     int64_t followers = 0;
     bool committed = true;
   };
-  void attempt() override;
-  void on_range_status(Range& range, std::string_view reply);
+  void start_next_attempt() override;
+  void record_status_and_reply_if_done(Range& range, std::string_view reply);
   void reply_with_replica_count();
   int64_t followers() const { return std::ranges::min_element(ranges_, {}, &Range::followers)->followers; }
   bool committed() const { return std::ranges::all_of(ranges_, &Range::committed); }

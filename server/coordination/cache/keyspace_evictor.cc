@@ -33,13 +33,13 @@ constexpr size_t kEvictedAtOnce = 2048, kIndexedEvictedAtOnce = 128;
 
 uint64_t subtract_or_zero(uint64_t number, uint64_t less) { return number - std::min(number, less); }
 
-uint64_t bytes_in(const RangeSizesFrame& frame) {
+uint64_t total_reported_range_bytes(const RangeSizesFrame& frame) {
   uint64_t bytes = 0;
   for (const auto& [range, size] : frame.ranges) bytes += size.bytes;
   return bytes;
 }
 
-RangeSize without_freed(RangeSize size, uint64_t freed) {
+RangeSize size_minus_freed_bytes(RangeSize size, uint64_t freed) {
   size.bytes = subtract_or_zero(size.bytes, freed);
   return size;
 }
@@ -50,46 +50,46 @@ RangeSize without_freed(RangeSize size, uint64_t freed) {
 void KeyspaceEvictor::set_limit(const SizeLimit& limit) {
   const SizeLimit before = std::exchange(limit_, limit);
   if (before.policy != limit.policy) {
-    search_.restart();
+    search_.clear_victims_and_ranks();
     for (auto& [range, heard] : heard_) heard.size.exhausted = false;
   }
   refresh_led_ranges();
-  update_balance();
-  wake();
+  update_size_balance();
+  schedule_eviction_pass();
 }
 
-void KeyspaceEvictor::tick() {
+void KeyspaceEvictor::schedule_periodic_eviction_pass() {
   ticked_ = true;
-  wake();
+  schedule_eviction_pass();
 }
 
-void KeyspaceEvictor::on_peer_report(const RangeSizesFrame& frame) {
+void KeyspaceEvictor::record_peer_range_sizes(const RangeSizesFrame& frame) {
   for (const auto& [range, size] : frame.ranges) {
     if (const auto known = heard_.find(range);
         known == heard_.end() || known->second.size.generation <= size.generation)
       heard_[range] = {size, loop_.now()};
   }
   balance_.note_peer_report();
-  wake();
+  schedule_eviction_pass();
 }
 
-void KeyspaceEvictor::on_peer_report(NodeId from, const EvictionRanksFrame& frame) {
+void KeyspaceEvictor::record_peer_eviction_ranks(NodeId from, const EvictionRanksFrame& frame) {
   search_.record_peer_ranks(from, frame);
-  wake();
+  schedule_eviction_pass();
 }
 
-void KeyspaceEvictor::wrote(const Replica& replica, size_t bytes) {
+void KeyspaceEvictor::record_written_bytes(const Replica& replica, size_t bytes) {
   if (std::exchange(evaluating_own_, false)) return;
   balance_.record_written_bytes(bytes);
   written_ += bytes;
   large_key_bytes_ = std::max<uint64_t>(large_key_bytes_, bytes);
   const auto own = led_.find(replica.range());
   if (own != led_.end()) own->second.written += bytes;
-  if (own == led_.end() || written_ >= balance_.bytes_between_measurements()) wake();
+  if (own == led_.end() || written_ >= balance_.bytes_between_measurements()) schedule_eviction_pass();
 }
 
-bool KeyspaceEvictor::admits_writes(RangeId range) {
-  if (passing_ || balance_.admits()) return true;
+bool KeyspaceEvictor::admit_or_hold_writes(RangeId range) {
+  if (passing_ || balance_.can_admit_writes()) return true;
   // An eviction may be queued behind a long command that holds one of its keys. That command has to write in order to
   // finish, so holding back writes any longer would deadlock.
   const auto own = led_.find(range);
@@ -97,20 +97,20 @@ bool KeyspaceEvictor::admits_writes(RangeId range) {
     return true;
   if (!std::exchange(holds_, true)) {
     held_since_ = loop_.now();
-    wake();
+    schedule_eviction_pass();
   }
   return false;
 }
 
-void KeyspaceEvictor::wake() {
+void KeyspaceEvictor::schedule_eviction_pass() {
   if (!std::exchange(woken_, true)) loop_.run_later(life_.guard([this] { measure_and_evict(); }));
 }
 
-void KeyspaceEvictor::wake_after(Duration pause) {
+void KeyspaceEvictor::schedule_eviction_pass_after(Duration pause) {
   if (std::exchange(timer_set_, true)) return;
   loop_.run_after(pause, life_.guard([this] {
     timer_set_ = false;
-    wake();
+    schedule_eviction_pass();
   }));
 }
 
@@ -122,12 +122,12 @@ void KeyspaceEvictor::measure_and_evict() {
   if (all_due) written_ = 0;
   for (auto& [range, own] : led_) {
     own.needs_measuring = own.needs_measuring || all_due;
-    measure_size(range, own);
+    start_size_measurement_if_due(range, own);
   }
   search_.divide_excess_among_nodes(ticked_);
-  update_balance();
-  report_to_peers();
-  search_.plan_survey(ticked_);
+  update_size_balance();
+  send_sizes_and_ranks_if_due();
+  search_.decide_if_rank_survey_due(ticked_);
   if (balance_.own_excess() > 0) {
     evict_chosen_victims();
   } else if (search_.needs_survey() && balance_.own_evictable_bytes() > 0) {
@@ -135,7 +135,7 @@ void KeyspaceEvictor::measure_and_evict() {
   }
   // If nothing can be evicted, waiting writes run or are refused after one measurement. Waiting for an exact size could
   // take forever while deletions keep arriving.
-  resume_writes((balance_.lacks_victims() && just_measured_) || loop_.now() >= held_since_ + kHeldForSizeMax);
+  resume_held_writes((balance_.lacks_victims() && just_measured_) || loop_.now() >= held_since_ + kHeldForSizeMax);
   ticked_ = just_measured_ = false;
 }
 
@@ -148,7 +148,7 @@ void KeyspaceEvictor::refresh_led_ranges() {
     if (replica != nullptr && replica->is_elected() && replica->core().term() == own.term &&
         replica->shape().generation == own.generation)
       return false;
-    if (own.measured) heard_[range] = {without_freed(own.size, own.freed), loop_.now()};
+    if (own.measured) heard_[range] = {size_minus_freed_bytes(own.size, own.freed), loop_.now()};
     return true;
   });
   for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace_)) {
@@ -156,12 +156,12 @@ void KeyspaceEvictor::refresh_led_ranges() {
     if (replica == nullptr || !replica->is_elected() || led_.contains(span.range)) continue;
     led_[span.range] = {
         .serial = ++serials_, .term = replica->core().term(), .generation = replica->shape().generation};
-    replica->cache().set_full(balance_.full());
+    replica->cache().set_keyspace_full(balance_.full());
   }
   if (ticked_) std::erase_if(heard_, [this](const auto& entry) { return !ranges_.map().has(entry.first); });
 }
 
-void KeyspaceEvictor::update_balance() {
+void KeyspaceEvictor::update_size_balance() {
   using Leader = SizeBalance::Range::Leader;
   std::vector<SizeBalance::Range> all;
   uint64_t unmeasured = 0;
@@ -172,7 +172,7 @@ void KeyspaceEvictor::update_balance() {
     const auto heard = heard_.find(span.range);
     if (own != led_.end()) unmeasured += own->second.written;
     if (own != led_.end() && own->second.measured) {
-      range = {without_freed(own->second.size, own->second.freed), Leader::kThisNode};
+      range = {size_minus_freed_bytes(own->second.size, own->second.freed), Leader::kThisNode};
     } else if (heard != heard_.end()) {
       range = {heard->second.size, now < heard->second.at + kSizeSilentAfter ? Leader::kPeer : Leader::kSilent};
     }
@@ -180,16 +180,16 @@ void KeyspaceEvictor::update_balance() {
     const sharding::RangeDescriptor* row = node_.directory.find_range(span.range);
     if (range.size.generation < std::max(span.generation, row != nullptr ? row->generation : 0)) range.size = {};
   }
-  balance_.update(limit_, all, unmeasured);
-  for (const auto& [range, own] : led_) ranges_.find(range)->cache().set_full(balance_.full());
+  balance_.recompute_size_and_excess(limit_, all, unmeasured);
+  for (const auto& [range, own] : led_) ranges_.find(range)->cache().set_keyspace_full(balance_.full());
 }
 
-void KeyspaceEvictor::report_to_peers() {
+void KeyspaceEvictor::send_sizes_and_ranks_if_due() {
   RangeSizesFrame frame{keyspace_, {}};
   for (const auto& [range, own] : led_) {
-    if (own.measured) frame.ranges.emplace_hint(frame.ranges.end(), range, without_freed(own.size, own.freed));
+    if (own.measured) frame.ranges.emplace_hint(frame.ranges.end(), range, size_minus_freed_bytes(own.size, own.freed));
   }
-  const uint64_t bytes = bytes_in(frame), told = bytes_in(told_);
+  const uint64_t bytes = total_reported_range_bytes(frame), told = total_reported_range_bytes(told_);
   const uint64_t change = std::max(bytes, told) - std::min(bytes, told);
   const bool urgent =
       ticked_ || change > limit_.max_bytes / kSizeNewsShare || balance_.lacks_victims() || told_no_victims_;
@@ -208,11 +208,12 @@ void KeyspaceEvictor::report_to_peers() {
   told_no_victims_ = balance_.lacks_victims();
 }
 
-// Lets the writes that wait for the size limit run, if the SizeBalance admits them. With `all` they run in any case.
-void KeyspaceEvictor::resume_writes(bool all) {
-  if (!holds_ || (!all && !balance_.admits())) return;
+// Lets the writes that wait for the size limit run, if the SizeBalance admits them. With `ignore_limit` they run in any
+// case.
+void KeyspaceEvictor::resume_held_writes(bool ignore_limit) {
+  if (!holds_ || (!ignore_limit && !balance_.can_admit_writes())) return;
   holds_ = false;
-  passing_ = all;
+  passing_ = ignore_limit;
   // The range that resumes first uses most of the free space, so the order rotates.
   std::vector<RangeId> order;
   for (const auto& [range, own] : led_) order.push_back(range);
@@ -223,7 +224,7 @@ void KeyspaceEvictor::resume_writes(bool all) {
   passing_ = false;
 }
 
-void KeyspaceEvictor::measure_size(RangeId range, LedRange& own) {
+void KeyspaceEvictor::start_size_measurement_if_due(RangeId range, LedRange& own) {
   Replica& replica = *ranges_.find(range);
   // A new leader measures only once it accepts commands. Before that, it may not have applied its predecessor's
   // evictions.
@@ -231,7 +232,7 @@ void KeyspaceEvictor::measure_size(RangeId range, LedRange& own) {
   const LogIndex applied = replica.applied();
   const bool at_rest = applied >= replica.core().last_index() && !replica.has_unproposed();
   const bool unchanged = own.measured && applied == own.measured_at;
-  if (applied < own.evicted_at || (unchanged && !at_rest)) return wake_after(kAwaitApplied);
+  if (applied < own.evicted_at || (unchanged && !at_rest)) return schedule_eviction_pass_after(kAwaitApplied);
   own.needs_measuring = false;
   if (unchanged) {
     own.written = 0;
@@ -250,13 +251,14 @@ void KeyspaceEvictor::measure_size(RangeId range, LedRange& own) {
           counted->measured_at = {};  // The next tick tries again.
           return;
         }
-        record_size(*counted, *sum, written, freed);
+        record_measured_range_size(*counted, *sum, written, freed);
       })));
 }
 
 // Stores a finished measurement. `written` and `freed` are the parts of the range's counters that `sum` already
 // reflects.
-void KeyspaceEvictor::record_size(LedRange& own, const storage::RowSum& sum, uint64_t written, uint64_t freed) {
+void KeyspaceEvictor::record_measured_range_size(LedRange& own, const storage::RowSum& sum, uint64_t written,
+                                                 uint64_t freed) {
   const auto at_least_zero = [](int64_t number) { return static_cast<uint64_t>(std::max<int64_t>(number, 0)); };
   RangeSize size{own.generation, at_least_zero(sum.bytes), at_least_zero(sum.rows), at_least_zero(sum.expiring),
                  own.size.exhausted};
@@ -265,7 +267,7 @@ void KeyspaceEvictor::record_size(LedRange& own, const storage::RowSum& sum, uin
   own.measured = just_measured_ = true;
   own.written = subtract_or_zero(own.written, written);
   own.freed = subtract_or_zero(own.freed, freed);
-  wake();
+  schedule_eviction_pass();
 }
 
 // ---- eviction ----
@@ -282,7 +284,7 @@ uint64_t KeyspaceEvictor::estimate_victim_count(uint64_t bytes) const {
 }
 
 // Returns how many more ranges may begin an eviction now.
-size_t KeyspaceEvictor::free_eviction_slots(uint64_t excess) const {
+size_t KeyspaceEvictor::available_eviction_slots(uint64_t excess) const {
   if (large_key_bytes_ < kLargeKeyBytesMin) return SIZE_MAX;
   const auto is_evicting = [now = loop_.now()](const auto& entry) {
     return entry.second.evicting && now < entry.second.evicting_since + kHeldForSizeMax;
@@ -292,7 +294,8 @@ size_t KeyspaceEvictor::free_eviction_slots(uint64_t excess) const {
 }
 
 void KeyspaceEvictor::evict_chosen_victims() {
-  if (loop_.now() < paused_until_ || search_.awaits_peer_ranks()) return wake_after(kEvictionPause);
+  if (loop_.now() < paused_until_ || search_.should_wait_for_peer_ranks())
+    return schedule_eviction_pass_after(kEvictionPause);
   std::vector<Victim>& victims = search_.victims();
   if (victims.empty()) return search_.sample_next_page(estimate_victim_count(balance_.own_excess()));
   struct Batch {
@@ -302,7 +305,7 @@ void KeyspaceEvictor::evict_chosen_victims() {
   std::map<RangeId, Batch> batches;
   std::vector<Victim> later, in_use;
   const uint64_t excess = balance_.own_excess(), wanted = estimate_victim_count(excess);
-  const size_t ranges_max = free_eviction_slots(excess);
+  const size_t ranges_max = available_eviction_slots(excess);
   if (ranges_max == 0) return;  // The answer of an eviction wakes this evictor.
   uint64_t chosen = 0;
   std::string key;
@@ -316,7 +319,7 @@ void KeyspaceEvictor::evict_chosen_victims() {
     }
     if (const FeedQueue* feed = replica->backlog().feed; feed != nullptr && feed->throttles_expiry_and_eviction()) {
       later.push_back(std::move(victim));
-      wake_after(kEvictionPause);
+      schedule_eviction_pass_after(kEvictionPause);
       continue;
     }
     const KeyspaceId rows{get_big_u32(victim.meta_key.data())};
@@ -331,7 +334,8 @@ void KeyspaceEvictor::evict_chosen_victims() {
     }
     (void)sharding::user_key_of_meta_row(victim.meta_key, key);
     const ReplicaCache cache = replica->cache();
-    if (tracks_uses(limit_.policy) && uses_.now_ms() - cache.use_of(victim.use_hash).idle_ms != victim.used_ms)
+    if (tracks_uses(limit_.policy) &&
+        uses_.now_ms() - cache.access_stats_by_hash(victim.use_hash).idle_ms != victim.used_ms)
       continue;
     if (!cache.is_evictable_now(key)) {
       in_use.push_back(std::move(victim));
@@ -343,30 +347,31 @@ void KeyspaceEvictor::evict_chosen_victims() {
   const bool stuck = chosen == 0 && later.empty() && !in_use.empty();
   victims.insert(victims.end(), std::make_move_iterator(later.rbegin()), std::make_move_iterator(later.rend()));
   for (const auto& [range, batch] : batches)
-    evict_from(range, batch.rows, batch.keys, (excess / wanted + 1) * batch.keys.size());
+    evict_keys_from_range(range, batch.rows, batch.keys, (excess / wanted + 1) * batch.keys.size());
   if (stuck || chosen > 0) search_.set_avoids_busy_keys(stuck);
-  if (stuck) return unblock_busy_victims(in_use);
-  if (chosen > 0 || victims.empty()) wake();
+  if (stuck) return resume_writes_then_evict_one(in_use);
+  if (chosen > 0 || victims.empty()) schedule_eviction_pass();
 }
 
 // All victims are in use, possibly by the very writes that wait for the size limit, as when one list fills the
 // keyspace. So this lets those writes run, and evicts the first victim that is free afterwards, before another write
 // can take it.
-void KeyspaceEvictor::unblock_busy_victims(const std::vector<Victim>& in_use) {
-  resume_writes(true);
+void KeyspaceEvictor::resume_writes_then_evict_one(const std::vector<Victim>& in_use) {
+  resume_held_writes(true);
   balance_.let_one_write_pass();
   paused_until_ = loop_.now() + kEvictionPause;
-  wake_after(kEvictionPause);
+  schedule_eviction_pass_after(kEvictionPause);
   std::string key;
   for (const Victim& victim : in_use) {
     (void)sharding::user_key_of_meta_row(victim.meta_key, key);
     Replica* replica = ranges_.find(victim.range);
     if (replica != nullptr && replica->cache().is_evictable_now(key))
-      return evict_from(victim.range, {get_big_u32(victim.meta_key.data())}, {key}, balance_.own_excess());
+      return evict_keys_from_range(victim.range, {get_big_u32(victim.meta_key.data())}, {key}, balance_.own_excess());
   }
 }
 
-void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes) {
+void KeyspaceEvictor::evict_keys_from_range(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys,
+                                            uint64_t bytes) {
   Replica* replica = ranges_.find(range);
   if (replica == nullptr || !replica->leads()) return;
   LedRange& own = led_.at(range);
@@ -385,14 +390,15 @@ void KeyspaceEvictor::evict_from(RangeId range, KeyspaceId rows, const std::vect
         std::min(static_cast<double>(evicted.bytes) / static_cast<double>(limit_.max_bytes + 1), 1.0);
     large_key_bytes_ -= static_cast<uint64_t>(static_cast<double>(large_key_bytes_) * replaced / 2);
     large_key_bytes_ = std::max(large_key_bytes_, subtract_or_zero(evicted.bytes, bytes));
-    wake();
+    schedule_eviction_pass();
     LedRange* const done = find_led_range(led_, range, serial);
     Replica* leader = ranges_.find(range);
     if (done == nullptr || leader == nullptr) return;
     done->evicting = false;
     done->freed = subtract_or_zero(done->freed + evicted.bytes, bytes);
     // An eviction that has returned an error may still commit, so wait for the whole log in that case.
-    done->evicted_at = reply.starts_with('-') ? leader->core().last_index() : leader->cache().answered_index();
+    done->evicted_at =
+        reply.starts_with('-') ? leader->core().last_index() : leader->cache().highest_acknowledged_index();
     done->needs_measuring = true;
   };
   const std::string request = EvictionRequest{bytes, is_volatile(limit_.policy)}.encode();

@@ -30,11 +30,11 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
 
   void set_limit(const SizeLimit& limit);
   void stop() { life_.end(); }  // Cancels all pending tasks and callbacks.
-  void tick();
-  void on_peer_report(const RangeSizesFrame& frame);
-  void on_peer_report(NodeId from, const EvictionRanksFrame& frame);
-  void wrote(const Replica& replica, size_t bytes);
-  bool admits_writes(RangeId range);
+  void schedule_periodic_eviction_pass();
+  void record_peer_range_sizes(const RangeSizesFrame& frame);
+  void record_peer_eviction_ranks(NodeId from, const EvictionRanksFrame& frame);
+  void record_written_bytes(const Replica& replica, size_t bytes);
+  bool admit_or_hold_writes(RangeId range);
 
   uint64_t size() const { return balance_.size(); }
   bool full() const { return balance_.full(); }
@@ -46,24 +46,24 @@ class KeyspaceEvictor final : DataPlanePart, VictimSearch::Owner {
   };
 
   // VictimSearch::Owner
-  void wake() override;
-  void wake_after(Duration pause) override;
+  void schedule_eviction_pass() override;
+  void schedule_eviction_pass_after(Duration pause) override;
   void refresh_led_ranges() override;
   void report_soon() override { told_at_ = 0; }
 
   void measure_and_evict();
-  void update_balance();
-  void report_to_peers();
-  void resume_writes(bool all);
+  void update_size_balance();
+  void send_sizes_and_ranks_if_due();
+  void resume_held_writes(bool ignore_limit);
 
-  void measure_size(RangeId range, LedRange& own);
-  void record_size(LedRange& own, const storage::RowSum& sum, uint64_t written, uint64_t freed);
+  void start_size_measurement_if_due(RangeId range, LedRange& own);
+  void record_measured_range_size(LedRange& own, const storage::RowSum& sum, uint64_t written, uint64_t freed);
 
   uint64_t estimate_victim_count(uint64_t bytes) const;
-  size_t free_eviction_slots(uint64_t excess) const;
+  size_t available_eviction_slots(uint64_t excess) const;
   void evict_chosen_victims();
-  void evict_from(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes);
-  void unblock_busy_victims(const std::vector<Victim>& in_use);
+  void evict_keys_from_range(RangeId range, KeyspaceId rows, const std::vector<std::string>& keys, uint64_t bytes);
+  void resume_writes_then_evict_one(const std::vector<Victim>& in_use);
 
   Ranges& ranges_;
   RangeRouter& router_;

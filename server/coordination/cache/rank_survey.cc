@@ -14,9 +14,9 @@ double fraction_ranked_at_least(const NodeRanks& node, uint64_t cutoff) {
 }
 }  // namespace
 
-void RankSurvey::add(std::span<const Victim> sample, uint64_t rows, uint64_t round_rows) {
+void RankSurvey::add_landmarks_from_sample(std::span<const Victim> sample, uint64_t rows, uint64_t rows_per_full_pass) {
   position_ += rows;
-  while (!landmarks_.empty() && landmarks_.front().position + round_rows <= position_) landmarks_.pop_front();
+  while (!landmarks_.empty() && landmarks_.front().position + rows_per_full_pass <= position_) landmarks_.pop_front();
   if (landmarks_.size() < kLandmarksMax / 8) stride_ = landmarks_.empty() ? 1 : std::max<uint64_t>(stride_ / 2, 1);
   for (const Victim& key : sample) {
     if (++keys_ % stride_ != 0) continue;
@@ -36,7 +36,7 @@ void RankSurvey::rerank_landmarks(const std::function<bool(Landmark&)>& rerank) 
   landmarks_.resize(kept);
 }
 
-void RankSurvey::drop_victims(uint64_t rank) {
+void RankSurvey::drop_landmarks_of_victims(uint64_t rank) {
   std::erase_if(landmarks_, [&](const Landmark& one) { return one.position == position_ && one.rank >= rank; });
 }
 

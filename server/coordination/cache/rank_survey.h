@@ -31,12 +31,13 @@ class RankSurvey {
     uint64_t position = 0;  // The value of rows() at the end of the key's sample.
   };
 
-  // Takes landmarks from a sample. `rows` were scanned for it, and a full pass over the ranges has `round_rows` rows.
-  void add(std::span<const Victim> sample, uint64_t rows, uint64_t round_rows);
+  // Takes landmarks from a sample. `rows` were scanned for it, and a full pass over the ranges has `rows_per_full_pass`
+  // rows.
+  void add_landmarks_from_sample(std::span<const Victim> sample, uint64_t rows, uint64_t rows_per_full_pass);
   // `rerank` brings the rank of a landmark up to date. If it returns false, the landmark is dropped.
   void rerank_landmarks(const std::function<bool(Landmark&)>& rerank);
   // Drops the landmarks of the last sample from this rank on, because their keys are going to be evicted.
-  void drop_victims(uint64_t rank);
+  void drop_landmarks_of_victims(uint64_t rank);
 
   uint64_t rows() const { return position_; }  // The number of rows scanned for all samples.
   // Returns the lowest rank of the worst `fraction` of the keys, or 0 if there are no landmarks.

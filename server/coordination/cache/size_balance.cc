@@ -22,7 +22,8 @@ uint64_t evictable_keys(const RangeSize& size, EvictionPolicy policy) {
   return is_volatile(policy) ? std::min(size.expiring, size.keys) : size.keys;
 }
 
-void SizeBalance::update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured) {
+void SizeBalance::recompute_size_and_excess(const SizeLimit& limit, std::span<const Range> ranges,
+                                            uint64_t unmeasured) {
   limit_ = limit.max_bytes == 0 ? kLimitCounted : std::min(limit.max_bytes, kLimitCounted);
   unmeasured_ = unmeasured;
   const uint64_t before = std::exchange(size_, 0);
@@ -63,7 +64,7 @@ void SizeBalance::record_written_bytes(uint64_t bytes) {
 
 void SizeBalance::let_one_write_pass() { credit_ = std::max<int64_t>(credit_, 1); }
 
-bool SizeBalance::admits() const {
+bool SizeBalance::can_admit_writes() const {
   if (lacks_victims_) return unmeasured_ == 0;
   return size_ > limit_with_slack() ? credit_ > 0 : size_ + unmeasured_ <= limit_with_slack();
 }

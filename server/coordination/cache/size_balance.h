@@ -29,10 +29,12 @@ class SizeBalance {
     double own = 1, of_peers = 1;
   };
 
-  void set_cold_fractions(ColdFractions fractions) { fractions_ = fractions; }  // Takes effect at the next update().
+  void set_cold_fractions(ColdFractions fractions) {
+    fractions_ = fractions;
+  }  // Takes effect at the next recompute_size_and_excess().
   // `ranges` has all ranges of the keyspace; one of unknown size is empty. `unmeasured` is what this node's leaders
   // have written and not measured since. A limit of 0 admits everything.
-  void update(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured);
+  void recompute_size_and_excess(const SizeLimit& limit, std::span<const Range> ranges, uint64_t unmeasured);
   void record_written_bytes(uint64_t bytes);
   void evicting(uint64_t bytes) { evicted_since_report_ += bytes; }
   void note_peer_report() { evicted_since_report_ = 0; }  // Another node has reported its sizes.
@@ -49,7 +51,7 @@ class SizeBalance {
   uint64_t own_excess() const { return own_excess_; }  // The bytes that this node has to evict.
   // False: writes have to wait. Without evictable keys they wait only until earlier writes are measured, because those
   // may have freed space.
-  bool admits() const;
+  bool can_admit_writes() const;
   // After this many written bytes, the ranges are measured without waiting for the next tick.
   uint64_t bytes_between_measurements() const;
 

@@ -31,7 +31,7 @@ SizeLimit SizeLimits::effective_limit(KeyspaceId keyspace, SizeLimit limit) cons
   return {import->second.starts_with(kRestoreIdPrefix) ? 0 : limit.max_bytes, EvictionPolicy::kNoEviction};
 }
 
-void SizeLimits::follow_directory() {
+void SizeLimits::sync_limits_with_directory() {
   // A snapshot of the system range empties the directory for a moment.
   if (!node_.directory_loaded || !node_.directory.cluster()) return;
   std::map<KeyspaceId, SizeLimit> limits;
@@ -50,7 +50,7 @@ void SizeLimits::follow_directory() {
     uses_.set_time(loop_.now());
     const bool tracked = std::ranges::any_of(limits_, [](const auto& one) { return tracks_uses(one.second.policy); });
     tracked ? uses_.reserve(0) : uses_.release();
-    for (const auto& [range, replica] : ranges_.all()) apply_limit_to(*replica);
+    for (const auto& [range, replica] : ranges_.all()) apply_policy_and_size_tracking(*replica);
   }
   for (const auto& [id, limit] : limits_) {
     if (limit.max_bytes == 0) continue;
@@ -62,10 +62,10 @@ void SizeLimits::follow_directory() {
   }
 }
 
-void SizeLimits::apply_limit_to(Replica& replica) {
+void SizeLimits::apply_policy_and_size_tracking(Replica& replica) {
   if (!follows_ || replica.range() == kSystemRange) return;
-  const CacheState state = state_of(replica.keyspace());
-  replica.cache().apply_eviction_policy(state, uses_);
+  const CacheState state = cache_state_of(replica.keyspace());
+  replica.cache().set_eviction_policy(state, uses_);
   storage::Tablet& tablet = replica.tablet();
   const bool begins = state.limited && !tablet.weighs().value_or(false);
   tablet.weigh(state.limited);
@@ -73,8 +73,8 @@ void SizeLimits::apply_limit_to(Replica& replica) {
   if (begins) tablet.count([](const Result<storage::RowSum>& /*sum*/) {});
 }
 
-void SizeLimits::tick() {
-  for (const auto& [id, evictor] : evictors_) evictor->tick();
+void SizeLimits::wake_evictors_and_grow_use_table() {
+  for (const auto& [id, evictor] : evictors_) evictor->schedule_periodic_eviction_pass();
   if (uses_.bytes() == 0) return;
   uses_.set_time(loop_.now());
   uint64_t keys = 0;
@@ -85,21 +85,21 @@ void SizeLimits::tick() {
   uses_.reserve(keys);
 }
 
-void SizeLimits::on_frame(NodeId from, std::string_view frame) {
+void SizeLimits::pass_peer_report_to_evictor(NodeId from, std::string_view frame) {
   if (const auto sizes = RangeSizesFrame::decode(frame); sizes && evictors_.contains(sizes->keyspace))
-    evictors_.at(sizes->keyspace)->on_peer_report(*sizes);
+    evictors_.at(sizes->keyspace)->record_peer_range_sizes(*sizes);
   if (const auto ranks = EvictionRanksFrame::decode(frame); ranks && evictors_.contains(ranks->keyspace))
-    evictors_.at(ranks->keyspace)->on_peer_report(from, *ranks);
+    evictors_.at(ranks->keyspace)->record_peer_eviction_ranks(from, *ranks);
 }
 
-bool SizeLimits::admits(const Replica& replica) {
+bool SizeLimits::admit_or_hold_writes(const Replica& replica) {
   const auto evictor = evictors_.find(replica.keyspace());
-  return evictor == evictors_.end() || evictor->second->admits_writes(replica.range());
+  return evictor == evictors_.end() || evictor->second->admit_or_hold_writes(replica.range());
 }
 
-void SizeLimits::wrote(const Replica& replica, size_t bytes) {
+void SizeLimits::record_written_bytes(const Replica& replica, size_t bytes) {
   if (const auto evictor = evictors_.find(replica.keyspace()); evictor != evictors_.end())
-    evictor->second->wrote(replica, bytes);
+    evictor->second->record_written_bytes(replica, bytes);
 }
 
 // A connection that selected a database number without a keyspace holds a placeholder id until its next command with
@@ -117,7 +117,7 @@ SizeLimit SizeLimits::limit_of(KeyspaceId keyspace) const {
   return found != limits_.end() ? found->second : SizeLimit();
 }
 
-CacheState SizeLimits::state_of(KeyspaceId keyspace) const {
+CacheState SizeLimits::cache_state_of(KeyspaceId keyspace) const {
   const SizeLimit limit = limit_of(keyspace);
   const auto evictor = evictors_.find(keyspace);
   const bool evicts = limit.policy != EvictionPolicy::kNoEviction;
@@ -133,7 +133,7 @@ std::optional<uint64_t> SizeLimits::size_of(KeyspaceId keyspace) const {
 std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit) const {
   KeyspaceRecord record = node_.directory.keyspace(resolve_placeholder_keyspace(keyspace));
   record.limit = limit;
-  return size_limit_objection(record, node_.level());
+  return check_size_limit_setting(record, node_.level());
 }
 
 void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {
@@ -145,8 +145,8 @@ void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change
         });
   }
   const Request request{.kind = Request::Kind::kLimitKeyspace, .slot = id.value, .text = change.encode()};
-  system_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
-    follow_directory();  // The next command of the connection may run before the node hears of the change.
+  system_rows_.submit_to_system_leader(request, [this, done = std::move(done)](std::string_view reply) {
+    sync_limits_with_directory();  // The next command of the connection may run before the node hears of the change.
     if (!reply.starts_with(kCannotBe) && !reply.starts_with(kNoSuchThing))
       return done(reply.starts_with('-') ? reply : "+OK\r\n");
     done("-ERR CONFIG SET failed -" + std::string(reply.substr(reply.find(' '))));

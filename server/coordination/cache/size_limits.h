@@ -23,21 +23,22 @@ class SizeLimits final : DataPlanePart, public KeyspaceLimits {
   SizeLimits(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SystemRowStore& system_rows);
   ~SizeLimits() override;
 
-  void follow_directory();
-  void apply_limit_to(Replica& replica);  // Passes the limit to a replica that is new or has installed a snapshot.
-  void tick();
-  void on_frame(NodeId from, std::string_view frame);
+  void sync_limits_with_directory();
+  // Passes the limit to a replica that is new or has installed a snapshot.
+  void apply_policy_and_size_tracking(Replica& replica);
+  void wake_evictors_and_grow_use_table();
+  void pass_peer_report_to_evictor(NodeId from, std::string_view frame);
 
   // These two are for a replica whose keyspace has a limit. False: its writes wait for Replica::resume_held().
-  bool admits(const Replica& replica);
-  void wrote(const Replica& replica, size_t bytes);
+  bool admit_or_hold_writes(const Replica& replica);
+  void record_written_bytes(const Replica& replica, size_t bytes);
 
   KeyUseTable& uses() { return uses_; }  // It is empty unless a keyspace has the policy LRU or LFU.
 
   // KeyspaceLimits
   bool knows_limits() const override { return follows_; }
   SizeLimit limit_of(KeyspaceId keyspace) const override;
-  CacheState state_of(KeyspaceId keyspace) const override;
+  CacheState cache_state_of(KeyspaceId keyspace) const override;
   std::optional<uint64_t> size_of(KeyspaceId keyspace) const override;
   std::string objection_to(KeyspaceId keyspace, const SizeLimit& limit) const override;
   void change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) override;

@@ -37,7 +37,7 @@ VictimSearch::VictimSearch(const DataPlanePart& part, const Parts& parts)
       led_(parts.led),
       life_(parts.life) {}
 
-void VictimSearch::restart() {
+void VictimSearch::clear_victims_and_ranks() {
   victims_.clear();
   walk_ = {};
   ranking_ = {};
@@ -59,10 +59,10 @@ void VictimSearch::record_peer_ranks(NodeId from, const EvictionRanksFrame& fram
 std::string VictimSearch::take_ranks_frame(KeyspaceId keyspace) {
   ranking_.unsent = false;
   if (!uses_rank_survey() || !walk_.is_surveyed() || !balance_.peers_can_evict()) return "";
-  return EvictionRanksFrame{keyspace, static_cast<uint8_t>(limit_.policy), own_ranks()}.encode();
+  return EvictionRanksFrame{keyspace, static_cast<uint8_t>(limit_.policy), compute_local_rank_quantiles()}.encode();
 }
 
-void VictimSearch::plan_survey(bool is_tick) {
+void VictimSearch::decide_if_rank_survey_due(bool is_tick) {
   const bool surveys = uses_rank_survey() && balance_.is_near_limit();
   if (!surveys && ranking_.near_limit_since != kNever) walk_.forget_survey();
   ranking_.near_limit_since = surveys ? std::min(ranking_.near_limit_since, loop_.now()) : kNever;
@@ -79,18 +79,18 @@ bool VictimSearch::uses_rank_survey() const {
 }
 
 // Updates the rank of a sampled key from its latest use. False: this node no longer leads its range.
-bool VictimSearch::rerank(RankSurvey::Landmark& landmark) const {
+bool VictimSearch::refresh_landmark_rank(RankSurvey::Landmark& landmark) const {
   Replica* replica = led_.contains(landmark.range) ? ranges_.find(landmark.range) : nullptr;
   if (replica != nullptr && tracks_uses(limit_.policy))
-    landmark.rank = eviction_rank(limit_.policy, replica->cache().use_of(landmark.use_hash), 0, 0) | 1U;
+    landmark.rank = eviction_rank(limit_.policy, replica->cache().access_stats_by_hash(landmark.use_hash), 0, 0) | 1U;
   return replica != nullptr;
 }
 
 // A node whose worst keys are all in use reports no ranks. Otherwise the others would leave the eviction to a node that
 // cannot evict.
-NodeRanks VictimSearch::own_ranks() {
+NodeRanks VictimSearch::compute_local_rank_quantiles() {
   if (avoids_busy_keys_ || !walk_.is_surveyed()) return {};
-  walk_.survey().rerank_landmarks([this](RankSurvey::Landmark& landmark) { return rerank(landmark); });
+  walk_.survey().rerank_landmarks([this](RankSurvey::Landmark& landmark) { return refresh_landmark_rank(landmark); });
   return {balance_.own_evictable_bytes(), walk_.survey().quantiles()};
 }
 
@@ -98,7 +98,7 @@ void VictimSearch::divide_excess_among_nodes(bool is_tick) {
   if (!std::exchange(ranking_.changed, false) && !is_tick) return;
   const Instant now = loop_.now();
   std::erase_if(ranking_.heard, [now](const auto& heard) { return now >= heard.second.at + kSizeSilentAfter; });
-  const NodeRanks own = uses_rank_survey() && !ranking_.heard.empty() ? own_ranks() : NodeRanks();
+  const NodeRanks own = uses_rank_survey() && !ranking_.heard.empty() ? compute_local_rank_quantiles() : NodeRanks();
   if (own.bytes == 0 || own.ranks.empty()) {
     ranking_.own_fraction = kEvictableFraction;
     return balance_.set_cold_fractions({});
@@ -115,7 +115,7 @@ void VictimSearch::divide_excess_among_nodes(bool is_tick) {
   balance_.set_cold_fractions(fractions);
 }
 
-bool VictimSearch::awaits_peer_ranks() const {
+bool VictimSearch::should_wait_for_peer_ranks() const {
   return ranking_.near_limit_since != kNever && walk_.is_surveyed() && balance_.peers_can_evict() &&
          ranking_.heard.empty() && loop_.now() < ranking_.near_limit_since + kRanksAwaitedMax;
 }
@@ -130,36 +130,36 @@ void VictimSearch::sample_next_page(uint64_t victims_wanted) {
     if (evictable_keys(own.size, limit_.policy) > 0)
       ranges.push_back({range, is_listed(own) ? own.expiring->size() : own.size.keys});
   }
-  const std::optional<VictimWalk::Page> page = walk_.next_page(ranges, victims_wanted);
-  if (!page) return end_sample();
+  const std::optional<VictimWalk::Page> page = walk_.plan_next_page(ranges, victims_wanted);
+  if (!page) return finish_sample_and_pick_victims();
   LedRange& own = led_.at(page->range);
-  if (page->after.empty()) begin_sampling_range(page->range, own);
-  if (!is_listed(own)) return fetch_page(*page, own.serial);
+  if (page->after.empty()) prepare_range_and_expiring_list(page->range, own);
+  if (!is_listed(own)) return fetch_and_sample_page(*page, own.serial);
   ExpiringKeys::Page rows = own.expiring->page_after(page->after, page->rows_max);
   std::string after = rows.size() == page->rows_max ? rows.back().first : "";
   sample_keys_of_page(page->range, own, std::move(rows), std::move(after));
 }
 
-void VictimSearch::end_sample() {
+void VictimSearch::finish_sample_and_pick_victims() {
   ranking_.survey_due = false;
   ranking_.sampled_at_size = balance_.size();
   if (uses_rank_survey() && (!walk_.is_surveyed() || balance_.own_excess() == 0)) {
     const bool was_surveyed = walk_.is_surveyed();
-    walk_.survey_sample();
+    walk_.finish_sample_as_survey_only();
     ranking_.changed = ranking_.unsent = true;
     if (walk_.is_surveyed() && !was_surveyed) owner_.report_soon();  // The other nodes may be waiting for these ranks.
-    return owner_.wake();
+    return owner_.schedule_eviction_pass();
   }
   const bool by_survey = uses_rank_survey() && !avoids_busy_keys_;
   const bool had_keys = walk_.has_sample();
-  victims_ = by_survey
-                 ? walk_.take_among_worst(ranking_.own_fraction, [this](auto& landmark) { return rerank(landmark); })
-                 : walk_.take_worst();
+  victims_ = by_survey ? walk_.take_keys_in_coldest_fraction(
+                             ranking_.own_fraction, [this](auto& landmark) { return refresh_landmark_rank(landmark); })
+                       : walk_.take_coldest_of_sample();
   ranking_.changed = ranking_.changed || by_survey;
-  had_keys ? owner_.wake() : owner_.wake_after(kEvictionPause);
+  had_keys ? owner_.schedule_eviction_pass() : owner_.schedule_eviction_pass_after(kEvictionPause);
 }
 
-void VictimSearch::begin_sampling_range(RangeId range, LedRange& own) {
+void VictimSearch::prepare_range_and_expiring_list(RangeId range, LedRange& own) {
   own.size_at_entry = own.size;
   own.found = false;
   if (own.expiring != nullptr && own.expiring->overflowed()) own.expiring_at_overflow = own.size.expiring;
@@ -173,7 +173,7 @@ void VictimSearch::begin_sampling_range(RangeId range, LedRange& own) {
   ranges_.find(range)->cache().attach_expiring_keys(own.expiring);
 }
 
-void VictimSearch::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
+void VictimSearch::fetch_and_sample_page(const VictimWalk::Page& wanted, uint64_t serial) {
   const storage::RowPage page{.prefix = {},
                               .start_after = wanted.after,
                               .rows_max = wanted.rows_max,
@@ -184,11 +184,11 @@ void VictimSearch::fetch_page(const VictimWalk::Page& wanted, uint64_t serial) {
   auto done = [this, page, range = wanted.range, serial, policy = limit_.policy](Result<storage::FetchResult> result) {
     fetching_ = false;
     owner_.refresh_led_ranges();
-    if (policy != limit_.policy) return owner_.wake();  // The search was restarted during the read.
+    if (policy != limit_.policy) return owner_.schedule_eviction_pass();  // The search was restarted during the read.
     LedRange* const own = find_led_range(led_, range, serial);
     if (own == nullptr || !result) {
       walk_.skip_range();
-      return owner_.wake_after(kEvictionPause);
+      return owner_.schedule_eviction_pass_after(kEvictionPause);
     }
     uint64_t bytes = 0;
     ExpiringKeys::Page rows;
@@ -215,21 +215,21 @@ void VictimSearch::sample_keys_of_page(RangeId range, LedRange& own, ExpiringKey
   for (size_t at = 0; at < rows.size(); ++at) {
     const size_t ahead = at + kUsesPrefetchedAhead;
     if (tracked && ahead < rows.size() && sharding::user_key_of_meta_row(rows[ahead].first, key))
-      cache.prefetch_use(key);
+      cache.prefetch_access_stats(key);
     auto& [row_key, expire_ms] = rows[at];
     if (!sharding::user_key_of_meta_row(row_key, key)) continue;
     ++passed;
     if (expire_ms == 0 && is_volatile(limit_.policy)) continue;
-    if (fills_list) own.expiring->set(row_key, expire_ms);
-    const uint64_t use_hash = tracked ? cache.use_hash(key) : 0;
-    const KeyUse use = tracked ? cache.use_of(use_hash) : KeyUse();
+    if (fills_list) own.expiring->set_or_clear_expiry(row_key, expire_ms);
+    const uint64_t use_hash = tracked ? cache.access_table_hash(key) : 0;
+    const KeyUse use = tracked ? cache.access_stats_by_hash(use_hash) : KeyUse();
     const bool avoided = avoids_busy_keys_ && !cache.is_evictable_now(key);
     const uint64_t rank = avoided ? 0 : eviction_rank(limit_.policy, use, expire_ms, random.next()) | 1U;
     keys.push_back({rank, range, std::move(row_key), uses_.now_ms() - use.idle_ms, use_hash});
   }
   own.found = own.found || !keys.empty();
   walk_.add_page_to_sample(std::move(keys), passed, std::move(after));
-  owner_.wake();
+  owner_.schedule_eviction_pass();
   if (!last) return;
   if (fills_list) own.expiring->mark_filled();
   // Remember that the whole range has no evictable key. The tablet's count of expiring keys cannot show this, because

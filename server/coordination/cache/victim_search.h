@@ -27,8 +27,8 @@ class VictimSearch : DataPlanePart {
   class Owner {
    public:
     virtual ~Owner() = default;
-    virtual void wake() = 0;  // Schedules the next step of eviction as a separate task.
-    virtual void wake_after(Duration pause) = 0;
+    virtual void schedule_eviction_pass() = 0;  // Schedules the next step of eviction as a separate task.
+    virtual void schedule_eviction_pass_after(Duration pause) = 0;
     virtual void refresh_led_ranges() = 0;  // Brings the LedRanges up to date with the leaderships of this node.
     virtual void report_soon() = 0;         // Makes the next step send sizes and ranks to the other nodes.
   };
@@ -45,7 +45,7 @@ class VictimSearch : DataPlanePart {
 
   VictimSearch(const DataPlanePart& part, const Parts& parts);
 
-  void restart();  // Forgets all victims and ranks. Call it when the eviction policy has changed.
+  void clear_victims_and_ranks();  // Forgets all victims and ranks. Call it when the eviction policy has changed.
   // Reads the next page of the current sample. If the sample is complete, chooses its victims instead.
   void sample_next_page(uint64_t victims_wanted);
   std::vector<Victim>& victims() { return victims_; }  // The caller takes them from the back, where the worst key is.
@@ -54,7 +54,7 @@ class VictimSearch : DataPlanePart {
 
   // Decides whether to take a sample only to learn the distribution of ranks (a survey). Near the size limit, a node
   // with nothing to evict still does so, or its ranks would never change.
-  void plan_survey(bool is_tick);
+  void decide_if_rank_survey_due(bool is_tick);
   bool needs_survey() const { return ranking_.survey_due; }
 
   void record_peer_ranks(NodeId from, const EvictionRanksFrame& frame);
@@ -63,7 +63,7 @@ class VictimSearch : DataPlanePart {
   std::string take_ranks_frame(KeyspaceId keyspace);
   // Tells the SizeBalance how to divide the excess among the nodes. Between ticks it acts only if ranks have changed.
   void divide_excess_among_nodes(bool is_tick);
-  bool awaits_peer_ranks() const;  // True: eviction should wait briefly for the first ranks of another node.
+  bool should_wait_for_peer_ranks() const;  // True: eviction should wait briefly for the first ranks of another node.
 
  private:
   struct HeardRanks {
@@ -82,11 +82,11 @@ class VictimSearch : DataPlanePart {
   };
 
   bool uses_rank_survey() const;
-  bool rerank(RankSurvey::Landmark& landmark) const;
-  NodeRanks own_ranks();
-  void end_sample();
-  void begin_sampling_range(RangeId range, LedRange& own);
-  void fetch_page(const VictimWalk::Page& wanted, uint64_t serial);
+  bool refresh_landmark_rank(RankSurvey::Landmark& landmark) const;
+  NodeRanks compute_local_rank_quantiles();
+  void finish_sample_and_pick_victims();
+  void prepare_range_and_expiring_list(RangeId range, LedRange& own);
+  void fetch_and_sample_page(const VictimWalk::Page& wanted, uint64_t serial);
   void sample_keys_of_page(RangeId range, LedRange& own, ExpiringKeys::Page rows, std::string after);
 
   Owner& owner_;

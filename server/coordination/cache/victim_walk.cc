@@ -8,7 +8,7 @@ namespace {
 constexpr uint64_t kSampleRowsMin = 512, kSampleRowsMax = 16'384, kWalkPageRowsMax = 4096;
 }  // namespace
 
-std::optional<VictimWalk::Page> VictimWalk::next_page(std::span<const Range> ranges, uint64_t victims) {
+std::optional<VictimWalk::Page> VictimWalk::plan_next_page(std::span<const Range> ranges, uint64_t victims) {
   round_rows_ = 0;
   for (const Range& range : ranges) round_rows_ += range.rows;
   const uint64_t wanted = std::clamp(2 * kSampledPerVictim * victims, kSampleRowsMin, kSampleRowsMax);
@@ -37,25 +37,25 @@ void VictimWalk::skip_range() {
   after_.clear();
 }
 
-std::vector<Victim> VictimWalk::end_sample() {
+std::vector<Victim> VictimWalk::take_sample_and_reset() {
   rows_ = ends_ = 0;
   return std::exchange(sample_, {});
 }
 
-void VictimWalk::add_to_survey() {
+void VictimWalk::add_sample_to_survey() {
   const uint64_t rows = whole_round_ ? std::max(rows_, round_rows_) : rows_;
-  survey_.add(sample_, rows, round_rows_);
+  survey_.add_landmarks_from_sample(sample_, rows, round_rows_);
   surveyed_ = surveyed_ || survey_.rows() >= std::min(round_rows_, kFirstSurveyRows);
 }
 
-std::vector<Victim> VictimWalk::take_worst() {
+std::vector<Victim> VictimWalk::take_coldest_of_sample() {
   barren_rows_ = 0;
   keep_best_victims(sample_);
-  return end_sample();
+  return take_sample_and_reset();
 }
 
-std::vector<Victim> VictimWalk::take_among_worst(double fraction,
-                                                 const std::function<bool(RankSurvey::Landmark&)>& rerank) {
+std::vector<Victim> VictimWalk::take_keys_in_coldest_fraction(
+    double fraction, const std::function<bool(RankSurvey::Landmark&)>& rerank) {
   // Rank the sample again too. Its idle times were read earlier than those of the landmarks, so its keys would
   // otherwise look more recently used.
   for (Victim& key : sample_) {
@@ -63,15 +63,15 @@ std::vector<Victim> VictimWalk::take_among_worst(double fraction,
     if (rerank(current)) key.rank = current.rank;
   }
   survey_.rerank_landmarks(rerank);
-  add_to_survey();
+  add_sample_to_survey();
   const uint64_t cutoff = survey_.rank_cutoff_for(fraction);
   barren_rows_ += rows_;
   const bool barren = std::ranges::none_of(sample_, [cutoff](const Victim& key) { return key.rank >= cutoff; });
-  if (barren && barren_rows_ >= std::min(2 * round_rows_, kBarrenRowsMax)) return take_worst();
+  if (barren && barren_rows_ >= std::min(2 * round_rows_, kBarrenRowsMax)) return take_coldest_of_sample();
   if (!barren) barren_rows_ = 0;
-  survey_.drop_victims(cutoff);
+  survey_.drop_landmarks_of_victims(cutoff);
   drop_below_rank(sample_, cutoff);
-  return end_sample();
+  return take_sample_and_reset();
 }
 
 void VictimWalk::forget_survey() {
@@ -79,9 +79,9 @@ void VictimWalk::forget_survey() {
   survey_ = {};
 }
 
-void VictimWalk::survey_sample() {
-  add_to_survey();
-  end_sample();
+void VictimWalk::finish_sample_as_survey_only() {
+  add_sample_to_survey();
+  take_sample_and_reset();
 }
 
 }  // namespace cairn::server

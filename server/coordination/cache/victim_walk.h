@@ -34,17 +34,18 @@ class VictimWalk {
 
   // Returns the next page to read for a sample that should yield about `victims` keys. None: the sample is complete.
   // `ranges` lists the ranges with evictable keys, ordered by id.
-  std::optional<Page> next_page(std::span<const Range> ranges, uint64_t victims);
+  std::optional<Page> plan_next_page(std::span<const Range> ranges, uint64_t victims);
   // Takes the keys of that page which the policy may evict. It had `rows` rows, and `after` is its last one, or empty
   // at the end of the range.
   void add_page_to_sample(std::vector<Victim> keys, uint64_t rows, std::string after);
   void skip_range();  // The page could not be read.
 
   // Call one of the next three functions when a sample is complete. Victims are sorted, with the worst key last.
-  std::vector<Victim> take_worst();  // Returns the worst keys of the sample, ignoring the survey.
+  std::vector<Victim> take_coldest_of_sample();  // Returns the worst keys of the sample, ignoring the survey.
   // Returns the keys of the sample that are among the worst `fraction` of all keys here. Requires: is_surveyed().
-  std::vector<Victim> take_among_worst(double fraction, const std::function<bool(RankSurvey::Landmark&)>& rerank);
-  void survey_sample();  // Adds the sample to the survey, and chooses no victims.
+  std::vector<Victim> take_keys_in_coldest_fraction(double fraction,
+                                                    const std::function<bool(RankSurvey::Landmark&)>& rerank);
+  void finish_sample_as_survey_only();  // Adds the sample to the survey, and chooses no victims.
 
   bool has_sample() const { return !sample_.empty(); }
   bool is_surveyed() const { return surveyed_; }
@@ -52,8 +53,8 @@ class VictimWalk {
   RankSurvey& survey() { return survey_; }
 
  private:
-  void add_to_survey();
-  std::vector<Victim> end_sample();
+  void add_sample_to_survey();
+  std::vector<Victim> take_sample_and_reset();
 
   RangeId range_;
   std::string after_;

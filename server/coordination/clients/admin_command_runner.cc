@@ -25,7 +25,7 @@ Error invalid_command_error(size_t at, std::string_view why) {
   return {ErrorCode::kInvalidArgument, fmt::format("command {} {}", at + 1, why)};
 }
 
-Result<LineWords> words_of_line(size_t at, const std::string& line) {
+Result<LineWords> split_admin_command_line(size_t at, const std::string& line) {
   const ParserLimits limits;
   if (line.size() >= limits.inline_bytes_max)
     return invalid_command_error(at, fmt::format("is not shorter than {} bytes", limits.inline_bytes_max));
@@ -41,7 +41,7 @@ Result<LineWords> words_of_line(size_t at, const std::string& line) {
 }
 
 // Returns how long the command may block, where 0 means forever, or nothing if it does not block.
-std::optional<uint64_t> blocking_ms(const CommandSpec& spec, Argv argv) {
+std::optional<uint64_t> blocking_timeout_ms(const CommandSpec& spec, Argv argv) {
   if (spec.session == SessionCommand::kWait) {
     CopyRequest request;
     return request.parse(argv).empty() ? std::optional(request.timeout_ms) : std::nullopt;
@@ -50,14 +50,14 @@ std::optional<uint64_t> blocking_ms(const CommandSpec& spec, Argv argv) {
   return wait ? std::optional(wait->timeout_ms) : std::nullopt;
 }
 
-bool needs_connection(const Invocation& command) {
+bool needs_persistent_connection(const Invocation& command) {
   const bool of_client = command.spec->session == SessionCommand::kClient && command.subcommand != nullptr;
   return (command.flags() & kListens) != 0 || command.spec->session == SessionCommand::kSubscription ||
          (of_client && (command.subcommand->name == "REPLY" || command.subcommand->name == "TRACKING"));
 }
 
 // Refuses commands that cannot work in a session that ends with the request. Other errors are left to the session.
-Result<void> check_admin_commands(const std::vector<LineWords>& commands) {
+Result<void> check_runnable_in_one_request(const std::vector<LineWords>& commands) {
   constexpr uint64_t kBlockingMsMax = AdminCommandRequest::kBlockingMax / kMillisecond;
   uint64_t blocked_ms = 0;
   std::optional<size_t> multi;
@@ -66,14 +66,14 @@ Result<void> check_admin_commands(const std::vector<LineWords>& commands) {
     const Invocation command = without_prefixes(look_up(argv));
     if (!command.known() || !command.has_arity()) continue;
     const SessionCommand own = command.spec->session;
-    if (needs_connection(command))
+    if (needs_persistent_connection(command))
       return invalid_command_error(
           at, "needs a connection that stays open, and this one ends with the request; use redis-cli");
     if (own == SessionCommand::kSelect && at + 1 == commands.size())
       return invalid_command_error(at, "selects a keyspace for no command: the session ends with the request");
     if (own == SessionCommand::kMulti) multi = at;
     if (own == SessionCommand::kExec || own == SessionCommand::kDiscard || own == SessionCommand::kReset) multi.reset();
-    const auto ms = multi ? std::nullopt : blocking_ms(*command.spec, command.argv);
+    const auto ms = multi ? std::nullopt : blocking_timeout_ms(*command.spec, command.argv);
     if (ms && (*ms == 0 || *ms > kBlockingMsMax - blocked_ms))
       return invalid_command_error(
           at, fmt::format("may block too long: a request has {} ms for all timeouts", kBlockingMsMax));
@@ -90,10 +90,10 @@ Result<std::vector<LineWords>> parse_admin_commands(const std::vector<std::strin
                  fmt::format("a request has 1 to {} commands", AdminCommandRequest::kCommandsMax)};
   std::vector<LineWords> commands;
   for (const std::string& line : lines) {
-    CAIRN_TRY(LineWords words, words_of_line(commands.size(), line));
+    CAIRN_TRY(LineWords words, split_admin_command_line(commands.size(), line));
     commands.push_back(std::move(words));
   }
-  CAIRN_TRY_VOID(check_admin_commands(commands));
+  CAIRN_TRY_VOID(check_runnable_in_one_request(commands));
   return commands;
 }
 
@@ -129,8 +129,8 @@ AdminCommandRunner::~AdminCommandRunner() {
   for (const auto& [id, read] : reads_) router_.hub().remove(id);
 }
 
-void AdminCommandRunner::read(uint32_t database, const std::vector<LineWords>& commands, size_t kept_max,
-                              ReadDone done) {
+void AdminCommandRunner::run_read_pipeline(uint32_t database, const std::vector<LineWords>& commands,
+                                           size_t reply_bytes_max, ReadDone done) {
   if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "the node is shutting down"});
   if (reads_.size() >= kSessionsMax)
     return done(Error{ErrorCode::kUnavailable, fmt::format("{} such requests run already", kSessionsMax)});
@@ -141,7 +141,7 @@ void AdminCommandRunner::read(uint32_t database, const std::vector<LineWords>& c
   read.session.grant_all_rights();
   read.done = std::move(done);
   read.deadline = loop_.run_after(AdminCommandRequest::kTimeMax, [this, id] {
-    finish_read(id, Error{ErrorCode::kUnavailable, "the ranges have not answered in time"});
+    finish_read_pipeline(id, Error{ErrorCode::kUnavailable, "the ranges have not answered in time"});
   });
   std::string input;
   append_command(input, {}, LineWords{"SELECT", std::to_string(database)});
@@ -149,22 +149,22 @@ void AdminCommandRunner::read(uint32_t database, const std::vector<LineWords>& c
   append_command(input, {}, LineWords{"CLIENT", "NO-TOUCH", "ON"});
   for (const LineWords& command : commands) append_command(input, {}, command);
   const auto take_replies = [this, id](std::string replies, bool answered) {
-    if (!answered) return finish_read(id, Error{ErrorCode::kUnavailable, "the session was closed"});
+    if (!answered) return finish_read_pipeline(id, Error{ErrorCode::kUnavailable, "the session was closed"});
     if (!replies.starts_with('+'))
-      return finish_read(id, Error{ErrorCode::kUnavailable, std::string(first_line_of(replies))});
+      return finish_read_pipeline(id, Error{ErrorCode::kUnavailable, std::string(first_line_of(replies))});
     replies.erase(0, replies.find('\n', replies.find('\n') + 1) + 1);  // These are the replies of SELECT and CLIENT.
-    finish_read(id, std::move(replies));
+    finish_read_pipeline(id, std::move(replies));
   };
-  read.session.run(input, take_replies, std::max(kept_max, kShortReplyBytes));
+  read.session.run_commands(input, take_replies, std::max(reply_bytes_max, kShortReplyBytes));
 }
 
-void AdminCommandRunner::finish_read(uint64_t id, Result<std::string> replies) {
+void AdminCommandRunner::finish_read_pipeline(uint64_t id, Result<std::string> replies) {
   const std::unique_ptr<Read> read = std::move(reads_.extract(id).mapped());
   loop_.cancel(read->deadline);
   read->done(std::move(replies));
 }
 
-void AdminCommandRunner::run(const AdminCommandRequest& request, Done done) {
+void AdminCommandRunner::run_commands_in_new_session(const AdminCommandRequest& request, Done done) {
   const auto commands = parse_admin_commands(request.lines);
   if (!commands) return done(commands.error());
   if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "the node is shutting down"});
@@ -209,7 +209,7 @@ void AdminCommandRunner::run_next_command(uint64_t id) {
     const bool over = run.next == run.commands.size() || (run.in_setup() && reply.bytes.starts_with('-'));
     over || router_.hub().find(id)->wants_close() ? finish_run(id) : run_next_command(id);
   };
-  run.session.run(command, take_reply, std::max(run.room, kShortReplyBytes));
+  run.session.run_commands(command, take_reply, std::max(run.room, kShortReplyBytes));
 }
 
 void AdminCommandRunner::finish_run(uint64_t id) {

@@ -53,18 +53,20 @@ class AdminCommandRunner {
   AdminCommandRunner& operator=(const AdminCommandRunner&) = delete;
   ~AdminCommandRunner();
 
-  void run(const AdminCommandRequest& request, Done done);  // `done` runs once, maybe inside this call
+  // `done` runs once, maybe inside this call
+  void run_commands_in_new_session(const AdminCommandRequest& request, Done done);
 
   // Sends reading commands as one pipeline, with all rights: the caller has judged them by its user's rules. `done`
-  // runs once, with about the first `kept_max` bytes of the replies in RESP2. The limits of time and of sessions hold
-  // as for run().
+  // runs once, with about the first `reply_bytes_max` bytes of the replies in RESP2. The limits of time and of sessions
+  // hold as for run_commands_in_new_session().
   using ReadDone = std::function<void(Result<std::string>)>;
-  void read(uint32_t database, const std::vector<std::vector<std::string>>& commands, size_t kept_max, ReadDone done);
+  void run_read_pipeline(uint32_t database, const std::vector<std::vector<std::string>>& commands,
+                         size_t reply_bytes_max, ReadDone done);
 
  private:
   struct Run;
   struct Read;
-  void finish_read(uint64_t id, Result<std::string> replies);
+  void finish_read_pipeline(uint64_t id, Result<std::string> replies);
   void run_next_command(uint64_t id);
   void finish_run(uint64_t id);
 

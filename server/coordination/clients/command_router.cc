@@ -21,7 +21,7 @@ namespace cairn::server {
 namespace {
 // Chooses the keyspace again by the current prefix rules, which this node may not have known when the command arrived.
 // If they assign its keys to different keyspaces, it stays unchanged and the leader refuses it.
-CommandCall apply_prefix_rules(CommandCall call, const KeyspaceChoices& choices) {
+CommandCall reroute_by_prefix_rules(CommandCall call, const KeyspaceChoices& choices) {
   if (choices.rules.empty() || call.spec->place == CommandPlace::kHome) return call;
   std::optional<KeyspaceId> taker;
   bool together = true;
@@ -32,7 +32,7 @@ CommandCall apply_prefix_rules(CommandCall call, const KeyspaceChoices& choices)
     taker = own;
   });
   if (taker && taker != call.place.keyspace && together &&
-      consistency_refusal(consensus::protocol_of(*taker), call.target.consistency).empty())
+      unsupported_consistency_error(consensus::protocol_of(*taker), call.target.consistency).empty())
     call.place = {*taker, call.place.slot, call.place.database};
   return call;
 }
@@ -79,7 +79,7 @@ bool CommandRouter::runs_across_ranges() const {
   return level() >= kCrossRangeLevel && !hub_.settings.cross_range_parts;
 }
 bool CommandRouter::has_sole_range(KeyspaceId keyspace) const {
-  return range_router_.has_sole_range(keyspace) && level() >= kSoleRangeLevel;
+  return range_router_.is_single_range_keyspace(keyspace) && level() >= kSoleRangeLevel;
 }
 RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }
@@ -109,7 +109,7 @@ bool CommandRouter::advertised_here(KeyPlace place, ListenerKind kind, std::stri
 void CommandRouter::remove_session(uint64_t id) {
   hub_.remove(id);
   unblock(id, Unblock::kClosed);
-  range_router_.session_closed(id);
+  range_router_.cancel_commands_of_session(id);
   large_commands_.release(id);
 }
 
@@ -121,7 +121,7 @@ void CommandRouter::client_closed(uint64_t session) {
 // After a stall, the commands continue only after the expired timers. One of those detects the clients that have
 // disconnected meanwhile.
 bool CommandRouter::await_blocks(uint64_t session) {
-  return prefetcher_.await_blocks([this, session, began = loop_.now()] {
+  return prefetcher_.start_queued_block_reads([this, session, began = loop_.now()] {
     const auto go_on = [this, session] {
       Session* found = hub_.find(session);
       if (found == nullptr) return;
@@ -138,33 +138,34 @@ bool CommandRouter::leads_here(KeyPlace place) const {
   return replica != nullptr && replica->leads() && !replica->convergent();
 }
 
-CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call, Way way, RespWriter& reply) {
+CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call, Way route, RespWriter& reply) {
   const KeyspaceId keyspace = call.place.keyspace;
   const auto refuse = [&reply](std::string_view error) {
     reply.error(error);
     return Admission::kRefused;
   };
   if (call.target.consistency != Consistency::kDefault) {
-    const std::string_view refusal = consistency_refusal(consensus::protocol_of(keyspace), call.target.consistency);
+    const std::string_view refusal =
+        unsupported_consistency_error(consensus::protocol_of(keyspace), call.target.consistency);
     if (!refusal.empty()) return refuse(refusal);
   }
   if (is_vacant(keyspace)) return Admission::kGoesOn;
-  if (!is_default(keyspace) && range_router_.deleted(keyspace)) {
+  if (!is_default(keyspace) && range_router_.is_keyspace_deleted(keyspace)) {
     reply.raw(kKeyspaceDeleted);
     return Admission::kRefused;
   }
-  if (way == Way::kConvergent) {
+  if (route == Way::kConvergent) {
     if (const std::string refusal = range_router_.convergent_admission_error(call); !refusal.empty())
       return refuse(refusal);
   }
   // A transaction across ranges never queues here. It begins only when all earlier commands are answered, and each of
   // its steps waits for its own range.
-  bool queues = way != Way::kAcrossRanges && range_router_.forwarding().unrouted(call.target.id);
-  if (way == Way::kAllRanges) queues = queues || !range_router_.ranges_known(keyspace);
-  if (way == Way::kBlocking || way == Way::kConvergent) queues = queues || !range_router_.range_at(call);
+  bool queues = route != Way::kAcrossRanges && range_router_.forwarding().unrouted(call.target.id);
+  if (route == Way::kAllRanges) queues = queues || !range_router_.has_complete_range_map(keyspace);
+  if (route == Way::kBlocking || route == Way::kConvergent) queues = queues || !range_router_.range_at(call);
   // A command that bypasses the RangeRouter may write to any range, so the session's later follower reads have to
   // assume that it did.
-  if (queues || (way != Way::kOneRange && way != Way::kConvergent))
+  if (queues || (route != Way::kOneRange && route != Way::kConvergent))
     range_router_.follower_reads().passed_by(call.target.id);
   if (!queues) return Admission::kGoesOn;
   range_router_.forwarding().add_unrouted(call.target.id, call);
@@ -190,25 +191,25 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   if (const Admission admission = admit_queue_or_refuse(call, way, reply); admission != Admission::kGoesOn)
     return answered(admission == Admission::kRefused);
   if (is_vacant(place.keyspace)) {
-    read_empty_database(call, loop_, level(), reply);
+    run_read_on_empty_database(call, loop_, level(), reply);
     return answered(true);
   }
-  if (way == Way::kOneRange) return range_router_.execute(call, reply);
-  if (way == Way::kConvergent) return range_router_.execute_convergent(call, reply);
+  if (way == Way::kOneRange) return range_router_.route_client_command(call, reply);
+  if (way == Way::kConvergent) return range_router_.route_convergent_command(call, reply);
   if (!waits) return answered(transactions_.execute(call, reply));
   start_blocking_command(call);
   return false;
 }
 
-bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
-  const CommandCall call = apply_prefix_rules(waited, hub_.keyspaces);
-  if (range_router_.deleted(call.place.keyspace)) {
+bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant deadline) {
+  const CommandCall call = reroute_by_prefix_rules(waited, hub_.keyspaces);
+  if (range_router_.is_keyspace_deleted(call.place.keyspace)) {
     range_router_.deliver(call.target, kKeyspaceDeleted);
     return true;
   }
   if (call.spec->place == CommandPlace::kEverywhere || call.spec->place == CommandPlace::kWalk) {
-    if (!range_router_.ranges_known(call.place.keyspace)) return false;
-    run_everywhere(call, deadline);
+    if (!range_router_.has_complete_range_map(call.place.keyspace)) return false;
+    dispatch_all_ranges_command(call, deadline);
     return true;
   }
   const std::optional<RangeId> range = range_router_.range_at(call);
@@ -217,7 +218,7 @@ bool CommandRouter::resume(const CommandCall& waited, Instant deadline) {
   // After a split, the call goes back to its session. In a forwarding queue it could be overtaken by later commands for
   // other ranges.
   range_router_.has_split(call.place) ? range_router_.deliver(call.target, sent_back_reply(call))
-                                      : range_router_.route(call.target.id, *range, call, deadline);
+                                      : range_router_.run_locally_or_forward(call.target.id, *range, call, deadline);
   return true;
 }
 
@@ -228,20 +229,20 @@ bool CommandRouter::start_blocking_command(const CommandCall& call) {
   if (!wait) return false;
   if (call.place.slot == kAcrossRanges) {
     const Instant deadline = deadline_in(wait->timeout_ms, loop_.now());
-    blocked_.add(std::make_shared<BlockedAcross>(blocked_, transactions_, call, deadline));
+    blocked_.add_and_start_first_attempt(std::make_shared<BlockedAcross>(blocked_, transactions_, call, deadline));
   } else {
-    blocked_.add(std::make_shared<BlockedInRange>(blocked_, blocked_in_range_, call, *wait));
+    blocked_.add_and_start_first_attempt(std::make_shared<BlockedInRange>(blocked_, blocked_in_range_, call, *wait));
   }
   return true;
 }
 
-bool CommandRouter::acks_before_commit(const WrittenSlots& written) const {
+bool CommandRouter::can_be_acked_before_commit(const WrittenSlots& written) const {
   const auto weak = [&](KeyspaceId id) { return is_weak(node_.gate(id).mode); };
   return written.early() || weak({}) || std::ranges::any_of(written.others(), weak);
 }
 
 int64_t CommandRouter::certain_followers(const WrittenSlots& written) const {
-  if (acks_before_commit(written)) return 0;
+  if (can_be_acked_before_commit(written)) return 0;
   size_t fewest = node_.directory.nodes().size();
   for (const auto& [range, bounds] : node_.directory.ranges()) {
     if (range.value != 0) fewest = std::min(fewest, bounds.members.size());
@@ -263,9 +264,9 @@ bool CommandRouter::await_copies(const CopyRequest& request, const WrittenSlots&
     for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) add(keyspace, span);
   }
   CopyRequest wanted = request;
-  wanted.early = acks_before_commit(written);
+  wanted.early = can_be_acked_before_commit(written);
   if (!ranges.empty())
-    blocked_.add(
+    blocked_.add_and_start_first_attempt(
         std::make_shared<ReplicationWait>(blocked_, target_of({where.session, where.sequence}), wanted, ranges));
   return !ranges.empty();
 }

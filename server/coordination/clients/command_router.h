@@ -32,15 +32,15 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   uint64_t new_session_id() { return host_.new_session_id(); }
 
   // Takes up a command that has waited for this node to learn its ranges. False: it has to wait longer.
-  bool resume(const CommandCall& waited, Instant deadline);
+  bool retry_unrouted_command(const CommandCall& waited, Instant deadline);
   void tick(Instant now) {
     large_commands_.tick(now);
-    indexes_.close_unused_cursors();
+    indexes_.close_orphaned_or_idle_cursors();
   }
   void stop() { blocked_.stop(); }
   // Runs a command that walks over keys (CommandPlace::kWalk), such as SCAN. Requires: its arguments are valid. `done`
   // gets its reply in a later iteration of the event loop.
-  void walk(KeyPlace place, Argv argv, ReplyDone done);
+  void run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done);
   TimeSeriesCommandRunner& series() { return series_; }
   FlushGuard& flush_guard() { return flush_guard_; }
 
@@ -49,11 +49,11 @@ class CommandRouter final : DataPlanePart, public CommandSink {
     prefetcher_.prefetch_key_rows(keyspace, keys, slots, on_followers);
   }
   void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) override {
-    prefetcher_.expect_members(place, key, members, on_followers);
+    prefetcher_.prefetch_member_rows(place, key, members, on_followers);
   }
-  bool reads_ahead() const override { return prefetcher_.reads_ahead(); }
+  bool reads_ahead() const override { return prefetcher_.should_read_ahead(); }
   void read_ahead(KeyPlace place, std::string_view key, bool on_followers) override {
-    prefetcher_.read_ahead(place, key, on_followers);
+    prefetcher_.queue_key_for_read_ahead(place, key, on_followers);
   }
   bool await_blocks(uint64_t session) override;
   bool execute(const CommandSpec& spec, Argv argv, KeyPlace place, ReplySlot where, int proto,
@@ -92,35 +92,36 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   enum class Admission : uint8_t {
     kGoesOn,
     kRefused,  // The reply has the error.
-    kQueued,   // The command waits until this node knows its ranges, and then comes to resume().
+    kQueued,   // The command waits until this node knows its ranges, and then comes to retry_unrouted_command().
   };
   // Every command of a client passes this function, whichever way it takes afterwards. A duty that concerns the order
   // or the consistency of a connection belongs here.
-  Admission admit_queue_or_refuse(CommandCall& call, Way way, RespWriter& reply);
+  Admission admit_queue_or_refuse(CommandCall& call, Way route, RespWriter& reply);
 
   static ReplyTarget target_of(ReplySlot where) {
     const ReplyAddress address{ReplyAddress::Kind::kSession, {}, where.session, where.sequence};
     return {address, where.consistency, false, where.no_touch, where.trace, 0, where.follows_map};
   }
-  bool acks_before_commit(const WrittenSlots& written) const;
-  bool start_blocking_command(
-      const CommandCall& call);  // Starts a blocking command. False: the command does not block.
+  bool can_be_acked_before_commit(const WrittenSlots& written) const;
+  // Starts a blocking command. False: the command does not block.
+  bool start_blocking_command(const CommandCall& call);
 
   // command_router_everywhere.cc
-  void run_everywhere(const CommandCall& call, Instant deadline);
+  void dispatch_all_ranges_command(const CommandCall& call, Instant deadline);
   void run_key_scan(const CommandCall& call, ReplyDone done);
-  std::vector<KeyspaceId> keyspaces_of(const CommandCall& call) const;
+  std::vector<KeyspaceId> affected_keyspaces(const CommandCall& call) const;
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.
-  void flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces, std::function<void(bool)> done);
+  void probe_if_flush_deletes_data(const CommandCall& flush, std::vector<KeyspaceId> keyspaces,
+                                   std::function<void(bool)> done);
   void flush_after_backup(const CommandCall& call);
-  void run_in_each_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                            uint64_t import = 0);
-  void run_in_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
-                            uint64_t import);
+  void flush_or_count_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                                uint64_t import = 0);
+  void flush_or_count_next_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
+                                    uint64_t import);
   // Whether SCAN, KEYS, RANDOMKEY or DBSIZE covers only the slots that are advertised for this node. That is so for
   // cluster clients, which add up the answers of all nodes.
   bool covers_only_own_slots(const CommandCall& call) const;
-  void request(const Request& request, Done done);
+  void submit_cluster_change_request(const Request& request, Done done);
 
   DataPlaneHost& host_;
   Ranges& ranges_;

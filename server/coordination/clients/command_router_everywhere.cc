@@ -29,7 +29,7 @@
 
 namespace cairn::server {
 namespace {
-std::string flush_with_feed_error() {
+std::string flush_with_feed_level_error() {
   return error_reply(needs_level("emptying a keyspace with a feed", kFeedGapsLevel));
 }
 
@@ -56,14 +56,14 @@ RangeBroadcast::Part key_count_request(const sharding::RangeMap::Span& span, boo
 using KeyCountDone = std::function<void(uint64_t)>;
 
 // `done` gets `found` plus the number of these keys that hold a stream.
-void count_streams(RangeRouter& router, KeyspaceId keyspace, std::set<std::string> keys, uint64_t found,
-                   const KeyCountDone& done) {
+void count_keys_holding_streams(RangeRouter& router, KeyspaceId keyspace, std::set<std::string> keys, uint64_t found,
+                                const KeyCountDone& done) {
   if (keys.empty()) return done(found);
   const std::string key = std::move(keys.extract(keys.begin()).value());
   const std::array<std::string_view, 2> argv{"TYPE", key};
   router.ask({find_command("TYPE"), argv, {keyspace, sharding::key_slot(key)}, 2, {}},
              [=, &router](std::string_view type) {
-               count_streams(router, keyspace, keys, found + (type == "+stream\r\n" ? 1 : 0), done);
+               count_keys_holding_streams(router, keyspace, keys, found + (type == "+stream\r\n" ? 1 : 0), done);
              });
 }
 
@@ -83,15 +83,16 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
   if (admission == Admission::kQueued) return;
   if (admission == Admission::kGoesOn) {
     if (!is_vacant(place.keyspace) || is_series_search(spec) || (spec.flags & kOfIndexes) != 0)
-      return run_everywhere(call, kNever);
-    bytes = reply_without_keys(spec, proto);
+      return dispatch_all_ranges_command(call, kNever);
+    bytes = reply_for_empty_database(spec, proto);
   }
   loop_.run_later([this, target = call.target, bytes = std::move(bytes)] { range_router_.deliver(target, bytes); });
 }
 
 // The fast path of SCAN: this node leads the cursor's range, and the next page is in memory.
 bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, RespWriter& reply) {
-  if (!range_router_.ranges_known(place.keyspace) || range_router_.forwarding().unrouted(session)) return false;
+  if (!range_router_.has_complete_range_map(place.keyspace) || range_router_.forwarding().unrouted(session))
+    return false;
   uint64_t cursor = 0;
   (void)parse_scan_cursor(argv[1], cursor);
   place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
@@ -129,12 +130,12 @@ void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
       ->start(call.argv, std::move(slots));
 }
 
-void CommandRouter::walk(KeyPlace place, Argv argv, ReplyDone done) {
+void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {
   run_key_scan({find_command(argv[0]), argv, place, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}}, std::move(done));
 }
 
-void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
-  if (is_series_search(*call.spec)) return series_.execute(call);
+void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant deadline) {
+  if (is_series_search(*call.spec)) return series_.execute_multi_series_command(call);
   if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
   if (call.spec->place == CommandPlace::kWalk)
     return run_key_scan(call,
@@ -143,13 +144,14 @@ void CommandRouter::run_everywhere(const CommandCall& call, Instant deadline) {
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
   // A leader of an older build would refuse its part, after the other ranges have been emptied.
-  if (flushes && level() < kFeedGapsLevel && has_feed_among(keyspaces_of(call), hub_))
-    return loop_.run_later([this, target = call.target] { range_router_.deliver(target, flush_with_feed_error()); });
+  if (flushes && level() < kFeedGapsLevel && has_feed_among(affected_keyspaces(call), hub_))
+    return loop_.run_later(
+        [this, target = call.target] { range_router_.deliver(target, flush_with_feed_level_error()); });
   if (flushes && import == 0 && flush_guard_.may_require_backup()) return flush_after_backup(bare);
-  run_in_each_keyspace(bare, keyspaces_of(call), deadline, false, import);
+  flush_or_count_keyspaces(bare, affected_keyspaces(call), deadline, false, import);
 }
 
-std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) const {
+std::vector<KeyspaceId> CommandRouter::affected_keyspaces(const CommandCall& call) const {
   std::vector<KeyspaceId> keyspaces{call.place.keyspace};
   if (call.spec->form == CommandForm::kAllKeyspaces) {
     for (const auto& [number, keyspace] : hub_.keyspaces.by_number) keyspaces.push_back(keyspace);
@@ -159,15 +161,15 @@ std::vector<KeyspaceId> CommandRouter::keyspaces_of(const CommandCall& call) con
 
 // Finds out whether a flush would delete anything. The counts are ordered after the connection's earlier writes, as the
 // flush would be. A keyspace that cannot be counted is assumed to have keys.
-void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<KeyspaceId> keyspaces,
-                                      std::function<void(bool)> done) {
+void CommandRouter::probe_if_flush_deletes_data(const CommandCall& flush, std::vector<KeyspaceId> keyspaces,
+                                                std::function<void(bool)> done) {
   if (keyspaces.empty()) return done(false);
   const KeyspaceId keyspace = keyspaces.back();
   keyspaces.pop_back();
   const bool takes_all = flush.spec->form == CommandForm::kAllKeyspaces;
   // A count asks only one replica of a convergent range, which may lack keys that the flush would find.
   if (consensus::is_convergent(keyspace) ||
-      ((takes_all || flush.place.database == 0) && indexes_.has_client_indexes(keyspace)))
+      ((takes_all || flush.place.database == 0) && indexes_.has_user_defined_indexes(keyspace)))
     return done(true);
   const bool of_one_database = !takes_all && is_default(keyspace) && has_databases(*this);
   const auto count_keys = [=, this](const KeyCountDone& counted) {
@@ -185,7 +187,7 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
     broadcast_to_ranges(loop_, ranges_, range_router_, std::move(all));
   };
   const auto go_on = [=, this, done = std::move(done)](bool is_empty) {
-    is_empty ? flush_removes_any(flush, keyspaces, done) : done(true);
+    is_empty ? probe_if_flush_deletes_data(flush, keyspaces, done) : done(true);
   };
   // The streams of change feeds do not count, because a feed recreates its stream right after a FLUSHALL. Otherwise a
   // second FLUSHALL would take an almost empty backup, which would hide the useful one. The keys are counted again once
@@ -197,40 +199,41 @@ void CommandRouter::flush_removes_any(const CommandCall& flush, std::vector<Keys
   }
   count_keys([=, this](uint64_t keys) {
     if (keys == 0 || keys > streams.size()) return go_on(keys == 0);
-    count_streams(range_router_, keyspace, streams, 0,
-                  [=](uint64_t existing) { count_keys([=](uint64_t again) { go_on(again <= existing); }); });
+    count_keys_holding_streams(range_router_, keyspace, streams, 0, [=](uint64_t existing) {
+      count_keys([=](uint64_t again) { go_on(again <= existing); });
+    });
   });
 }
 
 void CommandRouter::flush_after_backup(const CommandCall& call) {
   const auto needs_backup = [this, call](std::function<void(bool)> tell) {
-    std::vector<KeyspaceId> guarded = keyspaces_of(call);
+    std::vector<KeyspaceId> guarded = affected_keyspaces(call);
     std::erase_if(guarded, [this](KeyspaceId id) { return !flush_guard_.requires_backup_of(id); });
-    flush_removes_any(call, std::move(guarded), std::move(tell));
+    probe_if_flush_deletes_data(call, std::move(guarded), std::move(tell));
   };
   const auto is_wanted = [this, id = call.target.id] {
     return hub_.find(id) != nullptr && !range_router_.forwarding().closed(id);
   };
-  flush_guard_.await_backup(
+  flush_guard_.back_up_before_flush_if_needed(
       {std::string(call.spec->name), needs_backup, is_wanted}, [this, call](std::string_view reply) {
         if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
         // An import, a restore or a feed may have begun meanwhile.
-        const std::vector<KeyspaceId> keyspaces = keyspaces_of(call);
+        const std::vector<KeyspaceId> keyspaces = affected_keyspaces(call);
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
         if (level() < kFeedGapsLevel && has_feed_among(keyspaces, hub_))
-          return range_router_.deliver(call.target, flush_with_feed_error());
-        run_in_each_keyspace(call, keyspaces, kNever, false);
+          return range_router_.deliver(call.target, flush_with_feed_level_error());
+        flush_or_count_keyspaces(call, keyspaces, kNever, false);
       });
 }
 
 // DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys or indexes are
 // gone already. `import` is the number of the import or restore whose flush this is, or 0.
-void CommandRouter::run_in_each_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
-                                         bool flushed, uint64_t import) {
+void CommandRouter::flush_or_count_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
+                                             bool flushed, uint64_t import) {
   const KeyspaceId keyspace = keyspaces.back();
   if (call.spec->evaluate == nullptr || !has_merge_under_way(node_.directory, keyspace))
-    return run_in_last_keyspace(call, std::move(keyspaces), deadline, flushed, import);
+    return flush_or_count_next_keyspace(call, std::move(keyspaces), deadline, flushed, import);
   // A flush fails if two ranges merge after it has emptied only one of them. So it first waits for the known merges.
   const auto is_given_up = [this, target = call.target, grace_end = loop_.now() + kClosedClientGrace] {
     const bool closed = target.kind == ReplyTarget::Kind::kSession && range_router_.forwarding().closed(target.id);
@@ -239,30 +242,30 @@ void CommandRouter::run_in_each_keyspace(CommandCall call, std::vector<KeyspaceI
   const auto is_over = [=, this] { return is_given_up() || !has_merge_under_way(node_.directory, keyspace); };
   loop_.run_later([=, this] {
     loop_.poll_until(loop_.now() + node_.options.wait_for_leader, is_over, [=, this] {
-      if (!is_given_up()) return run_in_last_keyspace(call, keyspaces, kNever, flushed, import);
+      if (!is_given_up()) return flush_or_count_next_keyspace(call, keyspaces, kNever, flushed, import);
       range_router_.deliver(call.target, error_of_parts(error_reply(kClientClosed), flushed));
     });
   });
 }
 
-void CommandRouter::run_in_last_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
-                                         bool flushed, uint64_t import) {
+void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
+                                                 bool flushed, uint64_t import) {
   const KeyspaceId keyspace = call.place.keyspace = keyspaces.back();
   const bool counts = call.spec->evaluate == nullptr, share = covers_only_own_slots(call);
   // The system range does not check whether an import has locked the keyspace, so this node does before it drops
   // indexes.
   const auto refusal = [=, this] {
     const bool can_be_judged = import != 0 || level() >= kNumberedFlushesLevel;
-    return fence_refusal(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
+    return import_fence_error(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
   };
   // A flush drops the indexes first. Otherwise a global index would lose the entries of keys written during the flush.
-  if (!counts && call.place.database == 0 && indexes_.has_client_indexes(keyspace)) {
+  if (!counts && call.place.database == 0 && indexes_.has_user_defined_indexes(keyspace)) {
     if (const std::string_view error = refusal(); !error.empty())
       return loop_.run_later([this, target = call.target, reply = error_of_parts(error_reply(error), flushed)] {
         range_router_.deliver(target, reply);
       });
-    return indexes_.drop_client_indexes(keyspace, [=, this](std::string_view error) {
-      if (error.empty()) return run_in_each_keyspace(call, keyspaces, kNever, true, import);
+    return indexes_.drop_user_defined_indexes(keyspace, [=, this](std::string_view error) {
+      if (error.empty()) return flush_or_count_keyspaces(call, keyspaces, kNever, true, import);
       range_router_.deliver(call.target, error_of_parts(error, flushed));
     });
   }
@@ -271,7 +274,7 @@ void CommandRouter::run_in_last_keyspace(CommandCall call, std::vector<KeyspaceI
   // FLUSHALL covers keyspaces that may not support the connection's consistency level. These use their default.
   Consistency& consistency = all.call.target.consistency;
   if (consistency == Consistency::kSession ||
-      !consistency_refusal(consensus::protocol_of(keyspace), consistency).empty())
+      !unsupported_consistency_error(consensus::protocol_of(keyspace), consistency).empty())
     consistency = Consistency::kDefault;
   all.part_for = [=, this](const sharding::RangeMap::Span& span) -> RangeBroadcast::Part {
     const KeyPlace first{{}, static_cast<uint16_t>(span.first_slot)};
@@ -284,11 +287,11 @@ void CommandRouter::run_in_last_keyspace(CommandCall call, std::vector<KeyspaceI
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
-    if (!counts && call.place.database == 0 && indexes_.has_client_indexes(keyspace) && refusal().empty())
+    if (!counts && call.place.database == 0 && indexes_.has_user_defined_indexes(keyspace) && refusal().empty())
       // Drop the indexes that were created during the flush.
-      indexes_.drop_client_indexes(keyspace, [](std::string_view /*error*/) {});
+      indexes_.drop_user_defined_indexes(keyspace, [](std::string_view /*error*/) {});
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))
-      return run_in_each_keyspace(call, keyspaces, kNever, some, import);
+      return flush_or_count_keyspaces(call, keyspaces, kNever, some, import);
     if (!error.empty())
       return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
     int64_t sum = 0;
@@ -300,11 +303,11 @@ void CommandRouter::run_in_last_keyspace(CommandCall call, std::vector<KeyspaceI
 
 // ---- requests to the system range ----
 
-void CommandRouter::request(const Request& request, Done done) {
+void CommandRouter::submit_cluster_change_request(const Request& request, Done done) {
   if (level() < kOrdersLevel) {
     return loop_.run_later([done = std::move(done)] { done(error_reply(needs_level("this request", kOrdersLevel))); });
   }
-  system_rows_.request(request, [this, done = std::move(done)](std::string_view reply) {
+  system_rows_.submit_to_system_leader(request, [this, done = std::move(done)](std::string_view reply) {
     const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);
     std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
     if (refused) text.replace(1, text.find(' ') - 1, "ERR");
@@ -313,7 +316,7 @@ void CommandRouter::request(const Request& request, Done done) {
 }
 
 void CommandRouter::decommission(NodeId node, Done done) {
-  request({.kind = Request::Kind::kDecommission, .node = node}, std::move(done));
+  submit_cluster_change_request({.kind = Request::Kind::kDecommission, .node = node}, std::move(done));
 }
 
 // Takes over one range from the node that leads the most.
@@ -328,7 +331,8 @@ void CommandRouter::lead_one_more(Done done) {
     if (best == nullptr || led[row.preferred] > led[best->preferred]) best = &row;
   }
   if (best != nullptr)
-    return request({.kind = Request::Kind::kTransfer, .range = best->id, .node = self}, std::move(done));
+    return submit_cluster_change_request({.kind = Request::Kind::kTransfer, .range = best->id, .node = self},
+                                         std::move(done));
   loop_.run_later([done = std::move(done)] { done("-ERR this node leads every range that it has a copy of\r\n"); });
 }
 

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-void read_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, RespWriter& reply) {
+void run_read_on_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, RespWriter& reply) {
   const sharding::RangeDescriptor no_range;
   ScratchRows rows(level, &no_range, loop.wall_ms(), 0);
   KeyLookups lookups;
@@ -19,7 +19,7 @@ void read_empty_database(const CommandCall& call, const Loop& loop, uint32_t lev
   reply.error("ERR internal error: the command needs a keyspace, and its database has none");
 }
 
-std::string reply_without_keys(const CommandSpec& spec, int proto) {
+std::string reply_for_empty_database(const CommandSpec& spec, int proto) {
   std::string bytes;
   RespWriter reply(bytes, proto);
   switch (spec.form) {

@@ -17,7 +17,7 @@ std::string backup_required_error(const FlushGuard::Flush& flush, std::string_vi
 }
 }  // namespace
 
-const BackupCatalog& FlushGuard::catalog() const {
+const BackupCatalog& FlushGuard::cached_backup_catalog() const {
   const Directory::Shared& row = node_.directory.shared(static_cast<char>(ClusterWideValues::Name::kBackups));
   if (std::exchange(catalog_hash_, row.hash) != row.hash) catalog_ = BackupCatalog::decode(row.bytes);
   return catalog_;
@@ -25,15 +25,16 @@ const BackupCatalog& FlushGuard::catalog() const {
 
 bool FlushGuard::may_require_backup() const {
   const bool has_store = hub_.saves != nullptr && hub_.saves->has_store();
-  return catalog().store_for_pre_flush_backup() != nullptr || (has_store && node_.directory.level() >= kUndoLevel);
+  return cached_backup_catalog().store_for_pre_flush_backup() != nullptr ||
+         (has_store && node_.directory.level() >= kUndoLevel);
 }
 
 bool FlushGuard::requires_backup_of(KeyspaceId keyspace) const {
-  if (catalog().store_for_pre_flush_backup() == nullptr || keyspace == kCursorKeyspace) return false;
+  if (cached_backup_catalog().store_for_pre_flush_backup() == nullptr || keyspace == kCursorKeyspace) return false;
   return !node_.directory.keyspaces().contains(keyspace) || !is_cache(node_.directory.keyspace(keyspace).limit);
 }
 
-void FlushGuard::await_backup(Flush flush, ReplyDone done) {
+void FlushGuard::back_up_before_flush_if_needed(Flush flush, ReplyDone done) {
   if (waiting_ == kWaitingMax) {
     return loop_.run_later([done = std::move(done)] {
       done(error_reply(fmt::format("BUSY nothing was removed: {} flushes wait at this node", kWaitingMax)));
@@ -46,15 +47,15 @@ void FlushGuard::await_backup(Flush flush, ReplyDone done) {
   };
   hub_.shared->refresh_keyspaces([this, flush = std::move(flush), end](std::string_view reply) {
     if (reply.starts_with('-')) return end(reply);
-    if (catalog().store_for_pre_flush_backup() == nullptr) return end(kFlushMayRun);
+    if (cached_backup_catalog().store_for_pre_flush_backup() == nullptr) return end(kFlushMayRun);
     flush.needs_backup([this, flush, end](bool is_needed) {
       if (!is_needed) return end(kFlushMayRun);
-      flush.is_wanted() ? order_backup(flush, end) : end(backup_required_error(flush, kClientHasLeft));
+      flush.is_wanted() ? request_and_await_backup(flush, end) : end(backup_required_error(flush, kClientHasLeft));
     });
   });
 }
 
-void FlushGuard::order_backup(const Flush& flush, const ReplyDone& done) {
+void FlushGuard::request_and_await_backup(const Flush& flush, const ReplyDone& done) {
   const auto serial = std::make_shared<uint64_t>();
   const auto change = [this, serial, what = flush.what](std::string_view present) -> Result<std::string> {
     BackupCatalog next = BackupCatalog::decode(present);
@@ -71,23 +72,24 @@ void FlushGuard::order_backup(const Flush& flush, const ReplyDone& done) {
 void FlushGuard::await_backup_end(uint64_t serial, const Flush& flush, const ReplyDone& done) {
   flush.waits_for(serial);
   const auto has_only_cut = [this, serial] {
-    return CAIRN_PLANTED("flush-after-the-cut") && catalog().job && catalog().job->serial == serial &&
-           catalog().job->cut != 0;
+    return CAIRN_PLANTED("flush-after-the-cut") && cached_backup_catalog().job &&
+           cached_backup_catalog().job->serial == serial && cached_backup_catalog().job->cut != 0;
   };
   // A cluster client may send its flush to all nodes at once, and the later flushes then share the next backup. This
   // flush waits for that backup too. Otherwise the latest backup would contain only some of the keys.
   const auto is_saved_again = [this, serial, what = flush.what] {
-    return catalog().job && catalog().job->serial == serial + 1 && catalog().job->order.before == what &&
-           what.starts_with("FLUSH");
+    return cached_backup_catalog().job && cached_backup_catalog().job->serial == serial + 1 &&
+           cached_backup_catalog().job->order.before == what && what.starts_with("FLUSH");
   };
   const auto heard_at = std::make_shared<Instant>(loop_.now());
   const auto is_over = [=, this] {
-    if (hub_.shared->currency() == ClusterWideValues::Currency::kCurrent) *heard_at = loop_.now();
-    return (catalog().has_ended(serial) && !is_saved_again()) || has_only_cut() || !flush.is_wanted() ||
+    if (hub_.shared->check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent)
+      *heard_at = loop_.now();
+    return (cached_backup_catalog().has_ended(serial) && !is_saved_again()) || has_only_cut() || !flush.is_wanted() ||
            loop_.now() > *heard_at + kSilenceMax;
   };
   loop_.poll_until(kNever, is_over, [=, this] {
-    const BackupCatalog::Ended* ended = catalog().find_ended(serial);
+    const BackupCatalog::Ended* ended = cached_backup_catalog().find_ended_job(serial);
     if (!flush.is_wanted()) return done(backup_required_error(flush, kClientHasLeft));
     if ((ended != nullptr && ended->good) || has_only_cut()) return done(kFlushMayRun);
     done(backup_required_error(flush, ended != nullptr

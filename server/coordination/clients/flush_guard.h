@@ -35,11 +35,11 @@ class FlushGuard : DataPlanePart {
   // Whether a flush of this keyspace waits for a backup, as far as this node knows. Caches are exempt.
   bool requires_backup_of(KeyspaceId keyspace) const;
   // `done` gets +OK when the flush may run, and otherwise an error. It never runs inside this call.
-  void await_backup(Flush flush, ReplyDone done);
+  void back_up_before_flush_if_needed(Flush flush, ReplyDone done);
 
  private:
-  const BackupCatalog& catalog() const;
-  void order_backup(const Flush& flush, const ReplyDone& done);
+  const BackupCatalog& cached_backup_catalog() const;
+  void request_and_await_backup(const Flush& flush, const ReplyDone& done);
   void await_backup_end(uint64_t serial, const Flush& flush, const ReplyDone& done);
 
   SessionHub& hub_;

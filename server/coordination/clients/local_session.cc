@@ -27,15 +27,15 @@ Session& LocalSession::open(SessionOptions options) {
 void LocalSession::grant_all_rights() {
   ClientState client = session_->client();
   client.login = {};
-  client.login.user = std::make_shared<const acl::User>(acl::User::initial_default());
+  client.login.user = std::make_shared<const acl::User>(acl::User::make_initial_default_user());
   client.authenticated = client.of_node = true;
   session_->take_over(std::move(client), {});
 }
 
-void LocalSession::run(std::string_view commands, Done done, size_t kept_max) {
+void LocalSession::run_commands(std::string_view commands, Done done, size_t reply_bytes_max) {
   CAIRN_ASSERT(session_ && !done_);
   done_ = std::move(done);
-  kept_max_ = kept_max;
+  kept_max_ = reply_bytes_max;
   session_->on_input(commands);
   schedule_processing();
 }
@@ -51,7 +51,7 @@ void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void
   client.import = batch.import;
   client.writes = batch.writes;
   session_->take_over(std::move(client), {});
-  run(batch.commands, [this, done = std::move(done)](std::string replies, bool /*answered*/) {
+  run_commands(batch.commands, [this, done = std::move(done)](std::string replies, bool /*answered*/) {
     if (session_->wants_close()) return done(Error{ErrorCode::kUnavailable, "the session of the restore was closed"});
     done(std::move(replies));
   });
@@ -60,10 +60,11 @@ void LocalSession::run_for_restore(const RestoreBatch& batch, std::function<void
 // The work is deferred, because the session reports output while a delivery or another client's command is on the
 // stack.
 void LocalSession::schedule_processing() {
-  if (!std::exchange(turn_scheduled_, true)) router_.hub().run_after(0, life_.guard([this] { process_session(); }));
+  if (!std::exchange(turn_scheduled_, true))
+    router_.hub().run_after(0, life_.guard([this] { resume_and_collect_replies(); }));
 }
 
-void LocalSession::process_session() {
+void LocalSession::resume_and_collect_replies() {
   turn_scheduled_ = false;
   if (!done_) return;
   if (session_->yields()) session_->go_on();

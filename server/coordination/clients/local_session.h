@@ -41,15 +41,15 @@ class LocalSession {
 
   Session& open(SessionOptions options);  // Makes the session, and lists it among the clients of the node.
   void grant_all_rights();                // Makes the open session one of the node itself, which no rule limits.
-  // `done` gets the first `kept_max` bytes of the replies. If the commands have no reply at all, it is called only when
-  // the session is closed. Requires: the session is open.
-  void run(std::string_view commands, Done done, size_t kept_max = SIZE_MAX);
+  // `done` gets the first `reply_bytes_max` bytes of the replies. If the commands have no reply at all, it is called
+  // only when the session is closed. Requires: the session is open.
+  void run_commands(std::string_view commands, Done done, size_t reply_bytes_max = SIZE_MAX);
   // Runs `batch` with all rights, and opens the session if necessary. It is an error if the session has been closed.
   void run_for_restore(const RestoreBatch& batch, std::function<void(Result<std::string> replies)> done);
 
  private:
   void schedule_processing();
-  void process_session();
+  void resume_and_collect_replies();
 
   CommandRouter& router_;
   std::unique_ptr<Session> session_;

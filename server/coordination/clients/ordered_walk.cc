@@ -12,14 +12,15 @@ namespace cairn::server {
 namespace {
 constexpr uint64_t kOrderedItemBytes = 80;  // The memory that a key in the result takes besides its bytes.
 
-bool is_text(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
+bool is_non_null_bulk_string(const ReplyHead& head) { return head.type == '$' && head.number >= 0; }
 }  // namespace
 
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
   parse_walk_arguments(argv);
   all_ = left_;
-  if (cursor_ != 0) return find_position(cursor_, [this](std::string_view position) { on_cursor_position(position); });
+  if (cursor_ != 0)
+    return find_position(cursor_, [this](std::string_view position) { resume_from_cursor_position(position); });
   loop_.run_later([this, self = shared_from_this()] { left_.empty() ? send_final_reply() : ask(); });
 }
 
@@ -45,7 +46,7 @@ void OrderedWalk::parse_walk_arguments(Argv argv) {
       break;
     default:  // CAIRN.RANGE
       (void)parse_key_interval(argv, left_);
-      if (is_compound(place_.keyspace)) tag_ = tag_of_bounds(argv[1], argv[2]);
+      if (is_compound(place_.keyspace)) tag_ = common_hash_tag_of_bounds(argv[1], argv[2]);
   }
 }
 
@@ -56,7 +57,7 @@ void OrderedWalk::send_to_range_of_key(const std::vector<std::string>& words, St
        [this, next](std::string_view reply) { (this->*next)(reply); });
 }
 
-void OrderedWalk::on_cursor_position(std::string_view position) {
+void OrderedWalk::resume_from_cursor_position(std::string_view position) {
   left_.start = position;
   ask();
 }
@@ -78,7 +79,7 @@ void OrderedWalk::ask() {
   // Pages grow with the number of skipped keys. Otherwise a small LIMIT would cost one page for each expired key.
   KeyInterval asked = left_;
   asked.limit = std::max(left_.limit, passed_);
-  send_to_range_of_key(ordered_page_words(place, asked, pattern_, type_), &OrderedWalk::on_page_reply);
+  send_to_range_of_key(make_ordered_page_command(place, asked, pattern_, type_), &OrderedWalk::on_page_reply);
 }
 
 void OrderedWalk::on_page_reply(std::string_view reply) {
@@ -90,7 +91,7 @@ void OrderedWalk::on_page_reply(std::string_view reply) {
   const uint64_t taken = items_.size() - before;
   if (form_ == CommandForm::kKeyInterval) passed_ += seen - std::min(seen, taken);
   left_.limit -= std::min(left_.limit, form_ == CommandForm::kScan ? seen : taken);
-  ended_ = !is_text(next);
+  ended_ = !is_non_null_bulk_string(next);
   if (!ended_ && left_.reverse) left_.end = next.text;
   if (!ended_ && !left_.reverse) left_.start = next.text;
   fetch_long_values();
@@ -101,7 +102,7 @@ bool OrderedWalk::parse_page_items(std::string_view items, uint64_t count) {
     const ReplyHead key = take_head(items), value = left_.values ? take_head(items) : ReplyHead();
     if (key.type == 0 || (left_.values && value.type == 0)) return false;
     Item& item = items_.emplace_back(std::string(key.text));
-    if (left_.values && is_text(value)) item.value = value.text;
+    if (left_.values && is_non_null_bulk_string(value)) item.value = value.text;
     item.long_value = left_.values && value.type == ':';
     has_long_values_ = has_long_values_ || item.long_value;
     bytes_ += kOrderedItemBytes + key.bytes + value.bytes;
@@ -112,7 +113,7 @@ bool OrderedWalk::parse_page_items(std::string_view items, uint64_t count) {
 void OrderedWalk::fetch_long_values() {
   if (bytes_ > kReplyMax) return fail(kListingTooLong);
   const bool gathers = form_ == CommandForm::kKeys || form_ == CommandForm::kKeyInterval;
-  if (gathers && !(has_long_values_ ? hold_reply_without_turn(bytes_) : hold_reply(bytes_))) return;
+  if (gathers && !(has_long_values_ ? reserve_reply_memory_or_fail(bytes_) : hold_reply(bytes_))) return;
   while (complete_ < items_.size() && !items_[complete_].long_value) ++complete_;
   if (complete_ == items_.size()) return continue_or_finish();
   send_to_range_of_key({"GET", items_[complete_].key}, &OrderedWalk::on_long_value_reply);
@@ -122,7 +123,7 @@ void OrderedWalk::fetch_long_values() {
 void OrderedWalk::on_long_value_reply(std::string_view reply) {
   Item& item = items_[complete_++];
   bytes_ += reply.size();
-  if (const ReplyHead value = take_head(reply); is_text(value)) item.value = value.text;
+  if (const ReplyHead value = take_head(reply); is_non_null_bulk_string(value)) item.value = value.text;
   fetch_long_values();
 }
 

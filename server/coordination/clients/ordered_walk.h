@@ -27,7 +27,7 @@ class OrderedWalk final : public RangeWalk {
 
   void parse_walk_arguments(Argv argv);
   void send_to_range_of_key(const std::vector<std::string>& words, Step next);
-  void on_cursor_position(std::string_view position);
+  void resume_from_cursor_position(std::string_view position);
   void ask() override;
   void rewind() override;
   void on_page_reply(std::string_view reply);

@@ -18,20 +18,20 @@ constexpr size_t kHintedBytesMax = 256;
   return replica != nullptr && (on_followers || replica->is_elected()) ? replica : nullptr;
 }
 
-bool RowPrefetcher::reads_ahead() const {
-  if (ahead_ == nullptr && !ranges_.all().empty()) ahead_ = storage::BlockReadAhead::of(ranges_.store());
+bool RowPrefetcher::should_read_ahead() const {
+  if (ahead_ == nullptr && !ranges_.all().empty()) ahead_ = storage::BlockReadAhead::from_store(ranges_.store());
   return ahead_ != nullptr && ahead_->is_worthwhile();
 }
 
-void RowPrefetcher::read_ahead(KeyPlace place, std::string_view key, bool on_followers) {
+void RowPrefetcher::queue_key_for_read_ahead(KeyPlace place, std::string_view key, bool on_followers) {
   const Replica* replica = replica_at(place, on_followers);
   if (replica == nullptr || replica->convergent() || key.size() > kHintedBytesMax) return;
   meta_key_.clear();
   sharding::append_meta_key(meta_key_, place.keyspace, place.slot, key);
-  ahead_->add(replica->range(), meta_key_, hash64(meta_key_));
+  ahead_->start_block_read_for_row(replica->range(), meta_key_, hash64(meta_key_));
 }
 
-bool RowPrefetcher::await_blocks(Task done) { return ahead_->start(std::move(done)); }
+bool RowPrefetcher::start_queued_block_reads(Task done) { return ahead_->close_batch_and_await_reads(std::move(done)); }
 
 void RowPrefetcher::prefetch_key_rows(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots,
                                       bool on_followers) {
@@ -47,7 +47,7 @@ void RowPrefetcher::prefetch_key_rows(KeyspaceId keyspace, Argv keys, std::span<
   for (const auto& [tablet, hash] : hashes_) tablet->expect(hash, storage::Tablet::Hint::kRow);
 }
 
-void RowPrefetcher::expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers) {
+void RowPrefetcher::prefetch_member_rows(KeyPlace place, std::string_view key, Argv members, bool on_followers) {
   Replica* replica = replica_at(place, on_followers);
   if (replica == nullptr || key.size() > kHintedBytesMax) return;
   storage::Tablet* tablet = &replica->tablet();

@@ -27,11 +27,13 @@ class RowPrefetcher {
   RowPrefetcher(const Ranges& ranges, uint64_t members_min) : ranges_(ranges), members_min_(members_min) {}
 
   void prefetch_key_rows(KeyspaceId keyspace, Argv keys, std::span<const uint16_t> slots, bool on_followers);
-  void expect_members(KeyPlace place, std::string_view key, Argv members, bool on_followers);
+  void prefetch_member_rows(KeyPlace place, std::string_view key, Argv members, bool on_followers);
 
-  bool reads_ahead() const;
-  void read_ahead(KeyPlace place, std::string_view key, bool on_followers);  // Requires: reads_ahead().
-  bool await_blocks(Task done);  // False: no block is read, and `done` is dropped. Requires: reads_ahead() has held.
+  bool should_read_ahead() const;
+  // Requires: should_read_ahead().
+  void queue_key_for_read_ahead(KeyPlace place, std::string_view key, bool on_followers);
+  // False: no block is read, and `done` is dropped. Requires: should_read_ahead() has held.
+  bool start_queued_block_reads(Task done);
 
  private:
   Replica* replica_at(KeyPlace place, bool on_followers) const;  // Null: the command runs on another node.

@@ -62,7 +62,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     const KeyspaceId keyspace = call_.place.keyspace = keyspaces_.extract(keyspaces_.begin()).value();
     RangeBroadcast all{call_, kNever, {}, {}};
     all.part_for = [this, keyspace](const sharding::RangeMap::Span& span) {
-      auto [from, to] = bounds_of(keyspace, span);
+      auto [from, to] = row_key_bounds_of_span(keyspace, span);
       return next_part(std::make_shared<Cursor>(Cursor{{std::move(from), std::move(to)}}));
     };
     all.done = [this, self = shared_from_this()](const std::vector<std::string>&, std::string_view error) {
@@ -99,7 +99,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     auto page = decode_bulk<series::KeyPage>(reply);
     if (!page || page->next <= cursor->left.from) return failure(kUnreadablePage);
     cursor->left.from = std::move(page->next);
-    if (!page->keys.empty()) owner_.indexes_.request_label_index(call_.place.keyspace);
+    if (!page->keys.empty()) owner_.indexes_.create_label_index_if_missing(call_.place.keyspace);
     for (std::string& key : page->keys) {
       if (choices_.keyspace_of(selected_, key) == call_.place.keyspace) cursor->keys.push_back(std::move(key));
     }
@@ -182,7 +182,7 @@ class TimeSeriesCommandRunner::Storing : public std::enable_shared_from_this<Sto
       if (!error.empty() && !error_) error_ = error_in(error_of_parts(error, sample_batches_->size() > 1));
       for (const std::string& reply : replies) {
         const auto refusals = decode_bulk<series::Refusals>(reply);
-        if (refusals) refusals_.add(refusals->samples, refusals->why);
+        if (refusals) refusals_.count_refused_samples(refusals->samples, refusals->why);
         if (!refusals) error_ = {ErrorCode::kUnavailable, std::string(kUnreadablePage)};
       }
       go_on();
@@ -220,7 +220,7 @@ class TimeSeriesCommandRunner::Storing : public std::enable_shared_from_this<Sto
   std::optional<Error> error_;
 };
 
-void TimeSeriesCommandRunner::execute(const CommandCall& call) {
+void TimeSeriesCommandRunner::execute_multi_series_command(const CommandCall& call) {
   struct Work {
     series::ReplyShape shape;
     Pages pages;
@@ -229,7 +229,7 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
   };
   const auto work = std::make_shared<Work>();
   series::Search search;
-  std::string refusal = series::parse_search(call.argv, search, work->shape);
+  std::string refusal = series::parse_multi_series_command(call.argv, search, work->shape);
   if (refusal.empty() && work->shape.query.aggregators.size() > 1 && node_.level() < kSeriesOptionsLevel)
     refusal = needs_level(series::kSeveralAggregators, kSeriesOptionsLevel);
   if (refusal.empty() && consensus::is_convergent(call.place.keyspace)) refusal = kNoSeriesThere;
@@ -237,14 +237,15 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
   if (!refusal.empty())
     return loop_.run_later([this, target, refusal] { range_router_.deliver(target, error_reply(refusal)); });
   const auto make_reply = [work, proto = call.proto] {
-    work->reply = series::search_reply(work->shape, std::exchange(work->pages, {}), proto);
+    work->reply = series::build_multi_series_reply(work->shape, std::exchange(work->pages, {}), proto);
   };
   const auto deliver = [this, work, target] { range_router_.deliver(target, work->reply); };
   const auto ended = [=, this](Pages pages, MemoryReservation memory, std::string_view error) {
     if (!error.empty()) return range_router_.deliver(target, error);
     work->pages = std::move(pages);
     work->memory = std::move(memory);
-    if (work->memory.bytes() > kCopiesOfPages * kBytesOnLoopMax) return loop_.run_long_command(make_reply, deliver);
+    if (work->memory.bytes() > kCopiesOfPages * kBytesOnLoopMax)
+      return loop_.run_command_in_background(make_reply, deliver);
     make_reply();
     deliver();
   };
@@ -254,10 +255,11 @@ void TimeSeriesCommandRunner::execute(const CommandCall& call) {
 
 // A remote-write client drops its samples after a permanent error. So a node reports a missing keyspace only if its
 // directory is known to be current.
-void TimeSeriesCommandRunner::open(const std::string& name, Done<KeyspaceId> done) {
+void TimeSeriesCommandRunner::resolve_keyspace_when_current(const std::string& name, Done<KeyspaceId> done) {
   if (hub_.keyspaces.known && node_.directory.keyspace_named(name)) return done(resolve_keyspace(name, true));
   const auto is_current = [this] {
-    return hub_.shared != nullptr && hub_.shared->currency() == ClusterWideValues::Currency::kCurrent &&
+    return hub_.shared != nullptr &&
+           hub_.shared->check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent &&
            hub_.keyspaces.known;
   };
   loop_.poll_until(loop_.now() + kKeyspacesAwaited, is_current,
@@ -273,8 +275,8 @@ Result<KeyspaceId> TimeSeriesCommandRunner::resolve_keyspace(const std::string& 
   return *keyspace;
 }
 
-void TimeSeriesCommandRunner::search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max,
-                                     Done<Pages> done) {
+void TimeSeriesCommandRunner::find_series_and_samples(KeyspaceId keyspace, const series::Search& search,
+                                                      size_t bytes_max, Done<Pages> done) {
   const auto ended = [done = std::move(done)](Pages pages, MemoryReservation /*memory*/, std::string_view reply) {
     if (reply.empty()) return done(std::move(pages));
     Error error = error_in(reply);
@@ -285,14 +287,14 @@ void TimeSeriesCommandRunner::search(KeyspaceId keyspace, const series::Search& 
   std::make_shared<Searching>(*this, call, search, bytes_max, ended)->ask_next_keyspace();
 }
 
-void TimeSeriesCommandRunner::store(KeyspaceId keyspace,
-                                    std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
-                                    Done<series::Refusals> done) {
+void TimeSeriesCommandRunner::store_sample_batches(
+    KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
+    Done<series::Refusals> done) {
   std::make_shared<Storing>(*this, keyspace, std::move(sample_batches), std::move(done))->go_on();
 }
 
-void TimeSeriesCommandRunner::plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms,
-                                   uint64_t width, Done<std::optional<series::Plot>> done) {
+void TimeSeriesCommandRunner::fetch_plot_data(KeyspaceId keyspace, const std::string& key, uint64_t from_ms,
+                                              uint64_t to_ms, uint64_t width, Done<std::optional<series::Plot>> done) {
   const KeyPlace place{hub_.keyspaces.keyspace_of({0, keyspace, 0}, key), sharding::key_slot(key)};
   if (consensus::is_convergent(place.keyspace)) return done(std::optional<series::Plot>());
   const std::string from = std::to_string(from_ms), to = std::to_string(to_ms), columns = std::to_string(width);

@@ -38,19 +38,19 @@ class TimeSeriesCommandRunner : DataPlanePart {
       : DataPlanePart(part), ranges_(ranges), range_router_(range_router), indexes_(indexes), hub_(hub) {}
 
   // The call is one of kSearchCommands. Its reply is delivered in a later iteration of the event loop.
-  void execute(const CommandCall& call);
+  void execute_multi_series_command(const CommandCall& call);
 
-  // Finds the keyspace with this name, for search(), store() and plot(). kNotFound: it certainly does not exist.
-  // kUnsupported: it is convergent.
-  void open(const std::string& name, Done<KeyspaceId> done);
+  // Finds the keyspace with this name, for find_series_and_samples(), store_sample_batches() and fetch_plot_data().
+  // kNotFound: it certainly does not exist. kUnsupported: it is convergent.
+  void resolve_keyspace_when_current(const std::string& name, Done<KeyspaceId> done);
   // Finds the matching series and their samples. Fails with kInvalidArgument if the result would exceed `bytes_max`.
-  void search(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
+  void find_series_and_samples(KeyspaceId keyspace, const series::Search& search, size_t bytes_max, Done<Pages> done);
   // Requires: the batches have different keys, and are sorted by slot. After an error any of them may be stored.
-  void store(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
-             Done<series::Refusals> done);
+  void store_sample_batches(KeyspaceId keyspace, std::shared_ptr<const std::vector<series::SampleBatch>> sample_batches,
+                            Done<series::Refusals> done);
   // `done` gets no plot if the key is not a time series.
-  void plot(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,
-            Done<std::optional<series::Plot>> done);
+  void fetch_plot_data(KeyspaceId keyspace, const std::string& key, uint64_t from_ms, uint64_t to_ms, uint64_t width,
+                       Done<std::optional<series::Plot>> done);
 
  private:
   class Searching;

@@ -21,7 +21,7 @@ constexpr Duration kFirstHold = 200 * kMillisecond;
 constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
 constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
 
-std::string refusal_text(RangeId range, std::string_view reply) {
+std::string describe_range_snapshot_failure(RangeId range, std::string_view reply) {
   const std::string_view what = reply == kKeysTaken   ? "is held by a transaction"
                                 : reply == kLocksLost ? "could not hold its writes"
                                 : reply == kReshaped  ? "has split or merged"
@@ -30,7 +30,7 @@ std::string refusal_text(RangeId range, std::string_view reply) {
 }
 
 // Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
-bool meets_quorums(const CutPart& part, const Directory& directory) {
+bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory) {
   const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
   // For each site: the number of replicas, and how many of them have no snapshot.
   std::map<std::string_view, std::pair<size_t, size_t>> sites;
@@ -109,7 +109,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     const NodeState& node = cuts_.node_;
     if (node.level() != 0 && node.level() < kCutsLevel)
       return plan_.done(Error{ErrorCode::kUnsupported, level_too_low("one moment of the whole cluster", kCutsLevel)});
-    if (node.level() == 0 || !cuts_.router_.ranges_known()) return fail("this node does not know the ranges yet");
+    if (node.level() == 0 || !cuts_.router_.has_complete_range_map())
+      return fail("this node does not know the ranges yet");
     cut_.parts.emplace_back();
     for (const auto& [keyspace, record] : node.directory.keyspaces()) {
       if (consensus::is_convergent(keyspace)) continue;
@@ -126,7 +127,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void drain_range(RangeId range, Instant until) {
     send(kDrainStep, range, {}, std::min(time_left(), kSecond), in_phase([=, this](std::string_view reply) {
            if (reply == kStepDone) return answered();
-           if (reply != kKeysTaken || loop_.now() >= until) return fail(refusal_text(range, reply));
+           if (reply != kKeysTaken || loop_.now() >= until) return fail(describe_range_snapshot_failure(range, reply));
            loop_.run_after(kDrainAgainAfter, in_phase([=, this] { drain_range(range, until); }));
          }));
   }
@@ -141,7 +142,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
       CutPart& part = cut_.parts[i];
       send(kMarkStep, part.range.id, {}, plan_.hold, in_phase([this, i, &part](std::string_view reply) {
              auto answer = MarkAnswer::decode(reply);
-             if (!answer) return fail(refusal_text(part.range.id, reply));
+             if (!answer) return fail(describe_range_snapshot_failure(part.range.id, reply));
              tokens_[i] = std::move(answer->token);
              part = {std::move(answer->range), answer->index, std::move(answer->nodes)};
              answered();
@@ -159,7 +160,9 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
       const RangeId range = cut_.parts[i].range.id;
       send(kUnmarkStep, range, tokens_[i], plan_.hold, in_phase([this, range](std::string_view reply) {
-             reply == kStepDone || CAIRN_PLANTED("cut-not-confirmed") ? answered() : fail(refusal_text(range, reply));
+             reply == kStepDone || CAIRN_PLANTED("cut-not-confirmed")
+                 ? answered()
+                 : fail(describe_range_snapshot_failure(range, reply));
            }));
     }
     answered();
@@ -216,7 +219,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
 
   void finish() {
     for (const CutPart& part : cut_.parts) {
-      if (part.convergent() && !meets_quorums(part, *directory_))
+      if (part.convergent() && !overlaps_every_write_quorum(part, *directory_))
         return fail(fmt::format("too few replicas of range {} answer", part.range.id.value));
     }
     cuts_.keep(cut_.id);
@@ -249,7 +252,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   bool failed_ = false;
 };
 
-void ConsistentCutCoordinator::take(std::function<void(Result<Cut>)> done) {
+void ConsistentCutCoordinator::take_cluster_snapshot(std::function<void(Result<Cut>)> done) {
   Attempt::begin_after(0, *this, {std::move(done), loop_.now() + kCutPatience});
 }
 
@@ -260,7 +263,7 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
   Count(ConsistentCutCoordinator& cuts, Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done)
       : cuts_(cuts),
         cut_(std::move(cut)),
-        page_requests_(cut_.parts.size(), census_request(now_ms)),
+        page_requests_(cut_.parts.size(), make_count_and_digest_request(now_ms)),
         done_(std::move(done)) {}
 
   void begin() {
@@ -309,9 +312,9 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
 
   void merge(size_t part, std::vector<std::string> copies) {
     const auto page = std::make_shared<Result<KeyPage>>();
-    cuts_.loop_.run_long_command(
+    cuts_.loop_.run_command_in_background(
         [page, copies = std::move(copies), range = cut_.parts[part].range, page_request = page_requests_[part]] {
-          *page = merge_key_page(copies, range, page_request);
+          *page = merge_replica_rows_into_page(copies, range, page_request);
         },
         [self = shared_from_this(), part, page] {
           *page ? self->add(part, (*page)->census, (*page)->place) : self->fail(part, page->error().message);
@@ -320,7 +323,7 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
 
   void add(size_t part, const Census& census, const std::string& next_place) {
     if (!done_) return;
-    census_.add(census);
+    census_.merge_from(census);
     page_requests_[part].place = next_place;
     if (!next_place.empty()) return read(part);
     CAIRN_ASSERT(ended_ < begun_);
@@ -343,7 +346,8 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
   Census census_;
 };
 
-void ConsistentCutCoordinator::count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done) {
+void ConsistentCutCoordinator::count_and_digest_snapshot_keys(Cut cut, uint64_t now_ms,
+                                                              std::function<void(Result<Census>)> done) {
   CAIRN_ASSERT(!cut.parts.empty());
   std::make_shared<Count>(*this, std::move(cut), now_ms, std::move(done))->begin();
 }

@@ -35,7 +35,7 @@ class ConsistentCutCoordinator : DataPlanePart {
 
   // Takes a cut, a consistent snapshot of the whole cluster. It tries again for 15 s while ranges split, merge or lack
   // a leader. Then the error says why.
-  void take(std::function<void(Result<Cut>)> done);
+  void take_cluster_snapshot(std::function<void(Result<Cut>)> done);
   // keep() renews the lease of a cut (a cluster-wide snapshot) on all nodes, and release() ends it. Any node may call
   // them. A node drops a cut kCutLease after it has last heard of it, when its disk is full, and when it stops.
   void keep(uint64_t id) { calls_.send_to_all_nodes(CutRequest::Kind::kKeep, id); }
@@ -49,12 +49,12 @@ class ConsistentCutCoordinator : DataPlanePart {
   // Returns the cluster's metadata as of the snapshot `cut`: keyspaces, indexes, users and libraries. Null: this node
   // lacks it. The node that has taken the snapshot always has it.
   std::shared_ptr<const Directory> directory(const Cut& cut) const {
-    return cut_images_.directory(cut.id, cut.parts.front().mark);
+    return cut_images_.directory_at_snapshot(cut.id, cut.parts.front().mark);
   }
 
   // Asks the nodes that hold the snapshot `cut` for a count and a digest of its keys that have not expired by `now_ms`.
   // Requires: the cluster level is at least kFencedRestoresLevel, and `cut.parts` is not empty.
-  void count(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done);
+  void count_and_digest_snapshot_keys(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done);
 
   ConsistentCutRpc& calls() { return calls_; }
 

@@ -13,14 +13,15 @@ namespace cairn::server {
 namespace {
 constexpr Duration kAnswerAwaited = 15 * kSecond;
 
-Result<std::string> read_part(const storage::TabletImage& image, const CutRequest& request) {
+Result<std::string> read_range_snapshot_page(const storage::TabletImage& image, const CutRequest& request) {
   const sharding::RangeDescriptor& range = request.cut.parts.front().range;
-  if (request.kind == CutRequest::Kind::kRows) return read_versioned_rows(*image.rows(), range, request.body);
+  if (request.kind == CutRequest::Kind::kRows)
+    return read_versioned_rows(*image.make_row_reader(), range, request.body);
   auto page_request = ExportPageRequest::decode(request.body);
   if (!page_request) return Error{ErrorCode::kUnsupported, "the request for a page is malformed"};
   // A count keeps the requested time. It is for a keyspace that is being restored, in which no expired key is deleted.
   if (!page_request->counts) page_request->now_ms = std::max(page_request->now_ms, image.position().time_ms);
-  CAIRN_TRY(KeyPage page, read_key_page(*image.rows(), range, *page_request));
+  CAIRN_TRY(KeyPage page, read_key_page(*image.make_row_reader(), range, *page_request));
   if (page_request->counts) page.bytes = page.census.encode();
   return page.encode();
 }
@@ -50,7 +51,7 @@ void ConsistentCutRpc::send_request_frame(NodeId node, uint64_t number, const Cu
   sender_.send(node, std::move(frame), large);
 }
 
-void ConsistentCutRpc::on_frame(NodeId from, std::string_view frame) {
+void ConsistentCutRpc::on_request_or_reply_frame(NodeId from, std::string_view frame) {
   Decoder in(frame);
   const bool asks = expect(in, FrameKind::kCutRequest);
   const uint64_t number = in.u64();
@@ -81,8 +82,9 @@ void ConsistentCutRpc::handle_request(const CutRequest& request, Done done) {
     if (!image) return done(std::move(image).error());
     if (request.kind == CutRequest::Kind::kCopy) return done(std::string());
     const auto result = std::make_shared<Result<std::string>>();
-    loop_.run_long_command([result, request, image = std::move(*image)] { *result = read_part(*image, request); },
-                           [result, done] { done(std::move(*result)); });
+    loop_.run_command_in_background(
+        [result, request, image = std::move(*image)] { *result = read_range_snapshot_page(*image, request); },
+        [result, done] { done(std::move(*result)); });
   };
   const CutPart& part = request.cut.parts.front();
   if (request.kind == CutRequest::Kind::kCopy)

@@ -33,7 +33,7 @@ class ConsistentCutRpc : DataPlanePart {
   void send_to_all_nodes(CutRequest::Kind kind,
                          uint64_t cut);  // Sends kKeep or kRelease to all nodes, this one included.
 
-  void on_frame(NodeId from, std::string_view frame);
+  void on_request_or_reply_frame(NodeId from, std::string_view frame);
   void peer_lost(NodeId peer) { pending_.peer_lost(peer); }
   void tick() { pending_.tick(loop_.now()); }
 

@@ -14,7 +14,7 @@ namespace {
 constexpr Duration kImageAwaited = 5 * kSecond;
 }
 
-void CutImages::on_marker_applied(Replica& replica, uint64_t cut) {
+void CutImages::snapshot_replica_at_marker(Replica& replica, uint64_t cut) {
   if (!CAIRN_PLANTED("late-checkpoint") || replica.range() == kSystemRange)
     return capture_image(replica, cut, replica.applied());
   loop_.run_after(10 * kMillisecond, [this, range = replica.range(), cut, mark = replica.applied()] {
@@ -36,8 +36,8 @@ void CutImages::capture_image(Replica& replica, uint64_t cut, LogIndex mark) {
 void CutImages::capture_convergent_image(uint64_t cut, RangeId convergent, Opened done) {
   const auto ready = [this, convergent] {
     const Replica* replica = ranges_.find(convergent);
-    return replica != nullptr && convergent_.coordinates(convergent) && replica->leads() && replica->applier().idle() &&
-           replica->applier().sound();
+    return replica != nullptr && convergent_.can_coordinate(convergent) && replica->leads() &&
+           replica->applier().idle() && replica->applier().sound();
   };
   loop_.poll_until(loop_.now() + kSecond, ready, [this, cut, convergent, ready, done = std::move(done)] {
     if (ready() && !node_.full.own) capture_image(*ranges_.find(convergent), cut, {});
@@ -49,15 +49,15 @@ void CutImages::renew_lease(uint64_t cut) {
   if (const auto found = held_.find(cut); found != held_.end()) found->second.lease_end = loop_.now() + kCutLease;
 }
 
-void CutImages::tick(bool has_room) {
-  if (!held_.empty() && (!has_room || node_.full.own)) {
+void CutImages::drop_images_if_expired_or_full(bool has_free_space) {
+  if (!held_.empty() && (!has_free_space || node_.full.own)) {
     loop_.note(LogLevel::kWarn, "the disk is full, so this node drops its snapshots for exports and backups");
     held_.clear();
   }
   std::erase_if(held_, [&](const auto& cut) { return loop_.now() >= cut.second.lease_end; });
 }
 
-const CutImages::Part* CutImages::find(uint64_t cut, RangeId range, LogIndex mark) const {
+const CutImages::Part* CutImages::find_range_snapshot(uint64_t cut, RangeId range, LogIndex mark) const {
   const auto held = held_.find(cut);
   if (held == held_.end()) return nullptr;
   const auto part = held->second.parts.find({range, mark});
@@ -66,14 +66,14 @@ const CutImages::Part* CutImages::find(uint64_t cut, RangeId range, LogIndex mar
 
 void CutImages::await_image(uint64_t cut, RangeId range, LogIndex mark, Opened done) {
   const auto settled = [=, this] {
-    const Part* part = find(cut, range, mark);
+    const Part* part = find_range_snapshot(cut, range, mark);
     const Replica* replica = ranges_.find(range);
     return part != nullptr ? part->image.has_value()
                            : replica == nullptr || node_.full.own || replica->applied() >= mark;
   };
   loop_.run_later([=, this, done = std::move(done)] {
     loop_.poll_until(loop_.now() + kImageAwaited, settled, [=, this] {
-      const Part* part = find(cut, range, mark);
+      const Part* part = find_range_snapshot(cut, range, mark);
       if (part != nullptr && part->image) return done(*part->image);
       if (part == nullptr && node_.full.own)
         return done(Error{ErrorCode::kNotFound, fmt::format("the disk of node {} is full", node_.identity.node.value)});
@@ -84,8 +84,8 @@ void CutImages::await_image(uint64_t cut, RangeId range, LogIndex mark, Opened d
   });
 }
 
-std::shared_ptr<const Directory> CutImages::directory(uint64_t cut, LogIndex mark) const {
-  const Part* part = find(cut, kSystemRange, mark);
+std::shared_ptr<const Directory> CutImages::directory_at_snapshot(uint64_t cut, LogIndex mark) const {
+  const Part* part = find_range_snapshot(cut, kSystemRange, mark);
   return part != nullptr ? part->directory : nullptr;
 }
 

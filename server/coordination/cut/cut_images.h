@@ -34,17 +34,18 @@ class CutImages : DataPlanePart {
       : DataPlanePart(part), ranges_(ranges), convergent_(convergent) {}
 
   // Snapshots the replica's rows. It has just applied the log entry that marks the cluster-wide snapshot `cut`.
-  void on_marker_applied(Replica& replica, uint64_t cut);
+  void snapshot_replica_at_marker(Replica& replica, uint64_t cut);
   // Snapshots this node's replica of a convergent range as it is now, and keeps the result under the log index 0.
   void capture_convergent_image(uint64_t cut, RangeId convergent, Opened done);
-  void renew_lease(
-      uint64_t cut);  // Renews the lease of the cluster-wide snapshot `cut`, so that its data is not dropped.
+  // Renews the lease of the cluster-wide snapshot `cut`, so that its data is not dropped.
+  void renew_lease(uint64_t cut);
   void release(uint64_t cut) { held_.erase(cut); }
-  void tick(bool has_room);  // Drops the snapshots whose lease is over, and all snapshots if the disk is full.
+  // Drops the snapshots whose lease is over, and all snapshots if the disk is full.
+  void drop_images_if_expired_or_full(bool has_free_space);
 
   // ConsistentCutCoordinator::open() and ConsistentCutCoordinator::directory() describe these two functions.
   void await_image(uint64_t cut, RangeId range, LogIndex mark, Opened done);
-  std::shared_ptr<const Directory> directory(uint64_t cut, LogIndex mark) const;
+  std::shared_ptr<const Directory> directory_at_snapshot(uint64_t cut, LogIndex mark) const;
 
  private:
   struct Part {
@@ -58,7 +59,7 @@ class CutImages : DataPlanePart {
     std::map<std::pair<RangeId, LogIndex>, std::shared_ptr<Part>> parts;
   };
   void capture_image(Replica& replica, uint64_t cut, LogIndex mark);
-  const Part* find(uint64_t cut, RangeId range, LogIndex mark) const;
+  const Part* find_range_snapshot(uint64_t cut, RangeId range, LogIndex mark) const;
 
   const Ranges& ranges_;
   ConvergentRanges& convergent_;

@@ -18,7 +18,7 @@ std::string count_with_example(uint64_t count, std::string_view one, std::string
 }
 }  // namespace
 
-void ExportPrecheck::add(const sharding::RangeDescriptor& range, const KeyPage& page) {
+void ExportPrecheck::tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page) {
   keys_ += page.keys;
   if (page.keys > 0) highest_number_ = std::max<uint64_t>(highest_number_, range.number);
   for (const KeyPage::Odd& key : page.odd) {
@@ -27,12 +27,12 @@ void ExportPrecheck::add(const sharding::RangeDescriptor& range, const KeyPage& 
   }
 }
 
-uint64_t ExportPrecheck::keys_left_out() const {
+uint64_t ExportPrecheck::count_unexportable_keys() const {
   const auto count = [&](OddKind kind) { return odd_.contains(kind) ? odd_.at(kind).count : 0; };
   return count(OddKind::kSeries) + count(OddKind::kBloomFilter) + (dialect_.documents ? 0 : count(OddKind::kDocument));
 }
 
-ExportPrecheck::Losses ExportPrecheck::losses(const Directory& directory) const {
+ExportPrecheck::Losses ExportPrecheck::describe_unexportable_data(const Directory& directory) const {
   Losses lost;
   for (const auto& [kind, tally] : odd_) {
     if (kind == OddKind::kSeries)
@@ -60,7 +60,7 @@ ExportPrecheck::Losses ExportPrecheck::losses(const Directory& directory) const 
   return lost;
 }
 
-std::vector<std::string> ExportPrecheck::notes(const Directory& directory) const {
+std::vector<std::string> ExportPrecheck::notes_for_loading_file(const Directory& directory) const {
   std::vector<std::string> lines;
   for (const auto& [id, keyspace] : directory.keyspaces()) {
     if (consensus::is_convergent(id)) {
@@ -82,7 +82,7 @@ std::vector<std::string> ExportPrecheck::notes(const Directory& directory) const
 
 std::string ExportPrecheck::rdb_file_header(const Directory& directory, uint64_t wall_ms,
                                             std::span<const std::string> remarks) const {
-  std::string out = dialect_.head(odd_.contains(OddKind::kExpiringFields));
+  std::string out = dialect_.rdb_magic_and_version(odd_.contains(OddKind::kExpiringFields));
   const auto note = [&](std::string_view name, std::string_view text) {
     rdb::put_string(out += static_cast<char>(rdb::kNoteRecord), name);
     rdb::put_string(out, text);

@@ -17,18 +17,18 @@ class ExportPrecheck {
  public:
   explicit ExportPrecheck(const rdb::Dialect& dialect) : dialect_(dialect) {}
 
-  void add(const sharding::RangeDescriptor& range, const KeyPage& page);
+  void tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page);
   uint64_t keys() const { return keys_; }
-  uint64_t keys_left_out() const;
+  uint64_t count_unexportable_keys() const;
 
   // One printable line for each kind of data that the file would lose.
   struct Losses {
     std::vector<std::string> unwritten;    // Cairn writes these into no file, though some servers can hold them.
     std::vector<std::string> unsupported;  // The server of this dialect cannot hold these.
   };
-  Losses losses(const Directory& directory) const;
+  Losses describe_unexportable_data(const Directory& directory) const;
   // Returns one printable line for each thing that whoever loads the file should know.
-  std::vector<std::string> notes(const Directory& directory) const;
+  std::vector<std::string> notes_for_loading_file(const Directory& directory) const;
   // Returns the bytes of the file that stand in front of its keys. Redis logs `remarks` when it loads the file.
   std::string rdb_file_header(const Directory& directory, uint64_t wall_ms, std::span<const std::string> remarks) const;
 

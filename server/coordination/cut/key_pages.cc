@@ -32,8 +32,9 @@ Error unreadable_key_error(const sharding::RangeDescriptor& range, std::string_v
           fmt::format("the rows of key {} in range {} cannot be read", sharding::quoted(key), range.id.value)};
 }
 
-Result<void> skip_unreadable(KeyPage& page, const sharding::RangeDescriptor& range,
-                             const ExportPageRequest& page_request, uint64_t database, const std::string& key) {
+Result<void> skip_unreadable_key_or_fail(KeyPage& page, const sharding::RangeDescriptor& range,
+                                         const ExportPageRequest& page_request, uint64_t database,
+                                         const std::string& key) {
   if (!page_request.skips_unreadable) return unreadable_key_error(range, key);
   page.odd.push_back({Odd::Kind::kUnreadable, database, key});
   page.census.add_unreadable(database, key);
@@ -66,8 +67,8 @@ std::string collect_page_rows(storage::PinnedRows& rows, const storage::RowPage&
 
 // Writes the RDB record that selects a database only when a key follows, because Redis rejects a database number beyond
 // its configuration.
-std::string& select_database(KeyPage& page, std::optional<uint64_t>& named, uint64_t database) {
-  if (std::exchange(named, database) != database)
+std::string& append_rdb_select_if_needed(KeyPage& page, std::optional<uint64_t>& selected_database, uint64_t database) {
+  if (std::exchange(selected_database, database) != database)
     rdb::put_length(page.bytes += static_cast<char>(rdb::kDatabaseRecord), database);
   return page.bytes;
 }
@@ -112,7 +113,7 @@ class PageReader {
     if (row_.empty()) ++database_;
     if (database_ < databases) page_.place = place();
     page_.inside_key = is_inside() && trial_ != Trial::kRunning;
-    if (!page_request_.counts) page_.checksum = rdb::checksum(page_.bytes, page_request_.checksum);
+    if (!page_request_.counts) page_.checksum = rdb::compute_crc64(page_.bytes, page_request_.checksum);
     return std::move(page_);
   }
 
@@ -178,24 +179,24 @@ class PageReader {
       return false;
     }
     if (has_record && !record_.empty())
-      (begun ? page_.bytes : select_database(page_, named_, number_of(ctx_))) += record_;
-    if (page_request_.counts) key_checksum_ = rdb::checksum(record_, key_checksum_);
+      (begun ? page_.bytes : append_rdb_select_if_needed(page_, named_, selected_database_number(ctx_))) += record_;
+    if (page_request_.counts) key_checksum_ = rdb::compute_crc64(record_, key_checksum_);
     if (!complete) return false;
     // A hash whose fields have all expired has no record.
     if (page_request_.counts && (begun || !record_.empty())) {
       const KeyClass key_class = is_series             ? KeyClass::kSeries
                                  : meta.expire_ms != 0 ? KeyClass::kExpiring
                                                        : KeyClass::kLasting;
-      page_.census.add_key({number_of(ctx_), key_class}, key_checksum_);
+      page_.census.add_key({selected_database_number(ctx_), key_class}, key_checksum_);
     }
-    if (is_series) page_.odd.push_back({Odd::Kind::kSeries, number_of(ctx_), name});
+    if (is_series) page_.odd.push_back({Odd::Kind::kSeries, selected_database_number(ctx_), name});
     ++page_.keys;
     leave_key();
     return true;
   }
 
   Result<bool> skip_key(const std::string& name) {
-    CAIRN_TRY_VOID(skip_unreadable(page_, range_, page_request_, number_of(ctx_), name));
+    CAIRN_TRY_VOID(skip_unreadable_key_or_fail(page_, range_, page_request_, selected_database_number(ctx_), name));
     leave_key();
     return true;
   }
@@ -209,12 +210,16 @@ class PageReader {
   // Makes the next part of the key's record, if the request needs it. False: more parts follow.
   bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
     if (meta.type() == ValueType::kSeries) return !page_request_.counts || make_series_record(call, name, meta);
-    if (!page_request_.survey) return !is_in_file(meta.type()) || rdb::dump_value(call, name, form_, inside_, record_);
-    if (meta.type() == ValueType::kJson) page_.odd.push_back({Odd::Kind::kDocument, number_of(ctx_), name});
-    if (meta.type() == ValueType::kBloom) page_.odd.push_back({Odd::Kind::kBloomFilter, number_of(ctx_), name});
+    if (!page_request_.survey)
+      return !is_in_file(meta.type()) || rdb::append_next_dump_part(call, name, form_, inside_, record_);
+    if (meta.type() == ValueType::kJson)
+      page_.odd.push_back({Odd::Kind::kDocument, selected_database_number(ctx_), name});
+    if (meta.type() == ValueType::kBloom)
+      page_.odd.push_back({Odd::Kind::kBloomFilter, selected_database_number(ctx_), name});
     if (KeyAccess key(ctx_, name); meta.first_due.ms != 0 && call.record_read_result(key.peek())) {
-      const auto ahead = FieldExpiries(ctx_, key).look_ahead();
-      if (ahead && ahead->next_ms != 0) page_.odd.push_back({Odd::Kind::kExpiringFields, number_of(ctx_), name});
+      const auto ahead = FieldExpiries(ctx_, key).count_expired_and_find_next();
+      if (ahead && ahead->next_ms != 0)
+        page_.odd.push_back({Odd::Kind::kExpiringFields, selected_database_number(ctx_), name});
     }
     return true;
   }
@@ -227,8 +232,8 @@ class PageReader {
       return true;
     }
     if (!is_inside()) {
-      rdb::put_record_head(record_, rdb::Type::kSeries, name, meta.expire_ms);
-      series::dump_head(series.head().options, series.settings(), record_);
+      rdb::put_expiry_type_and_key(record_, rdb::Type::kSeries, name, meta.expire_ms);
+      series::dump_options_and_labels(series.head().options, series.settings(), record_);
     }
     const std::optional<uint64_t> next_ms = series::dump_blocks(series, inside_.ms, page_request_.bytes, record_);
     inside_ = {.stage = rdb::DumpPlace::Stage::kItems, .ms = next_ms.value_or(0)};
@@ -259,7 +264,7 @@ std::string run_on_versioned_row(std::string_view command, std::string_view key,
   std::string bytes;
   RespWriter reply(bytes, 2);
   const std::string_view argv[] = {command, key};
-  (void)run_on_key(*find_command(command), argv, row, {.now_ms = now_ms}, reply);
+  (void)run_command_on_versioned_row(*find_command(command), argv, row, {.now_ms = now_ms}, reply);
   return bytes;
 }
 
@@ -267,7 +272,7 @@ std::string run_on_versioned_row(std::string_view command, std::string_view key,
 bool keep_newest_sibling(consensus::Versioned& state) {
   const auto is_text = [](const consensus::Part& part) { return part.kind == consensus::Part::Kind::kText; };
   const auto newest = std::find_if(state.parts.rbegin(), state.parts.rend(), is_text);
-  if (newest == state.parts.rend() || type_of(state) != ValueType::kString) return false;
+  if (newest == state.parts.rend() || redis_value_type_of(state) != ValueType::kString) return false;
   const std::string text = newest->value;
   return std::erase_if(state.parts, [&](const consensus::Part& part) { return is_text(part) && part.value != text; }) >
          0;
@@ -279,7 +284,7 @@ std::optional<std::string> rdb_record_of_versioned_row(std::string_view key, std
   std::string record;
   consensus::Stamp stamp;
   if (std::string_view text; decode_simple_string_row(row, stamp, text)) {
-    rdb::put_record_head(record, rdb::Type::kString, key, 0);
+    rdb::put_expiry_type_and_key(record, rdb::Type::kString, key, 0);
     rdb::put_string(record, text);
     return record;
   }
@@ -294,24 +299,25 @@ std::optional<std::string> rdb_record_of_versioned_row(std::string_view key, std
   payload = take_head(payload).text;
   if (payload.size() <= rdb::kFooterBytes) return record;
   const auto expire_ms = static_cast<uint64_t>(std::max<int64_t>(take_head(number).number, 0));
-  rdb::put_record_head(record, static_cast<rdb::Type>(payload[0]), key, expire_ms);
+  rdb::put_expiry_type_and_key(record, static_cast<rdb::Type>(payload[0]), key, expire_ms);
   return record += payload.substr(1, payload.size() - 1 - rdb::kFooterBytes);
 }
 }  // namespace
 
 Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
                               const ExportPageRequest& page_request) {
-  const rdb::Dialect* dialect = rdb::find_dialect(page_request.dialect);
+  const rdb::Dialect* dialect = rdb::find_rdb_dialect(page_request.dialect);
   if (dialect == nullptr) return Error{ErrorCode::kUnsupported, "a node writes no file for " + page_request.dialect};
   return PageReader(rows, range, page_request, *dialect).read();
 }
 
 Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
-                                        std::string_view place) {
+                                        std::string_view start_position) {
   PageRows found;
   std::string out;
-  put_bytes(out, collect_page_rows(rows, meta_rows_page_request(range, range.keyspace_id, place, kVersionedPageBytes),
-                                   found));
+  put_bytes(out,
+            collect_page_rows(
+                rows, meta_rows_page_request(range, range.keyspace_id, start_position, kVersionedPageBytes), found));
   if (rows.error()) return *rows.error();
   for (const auto& [key, value] : found) {
     put_bytes(out, key);
@@ -320,8 +326,9 @@ Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const shardin
   return out;
 }
 
-Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, const sharding::RangeDescriptor& range,
-                               const ExportPageRequest& page_request) {
+Result<KeyPage> merge_replica_rows_into_page(std::span<const std::string> versioned_rows,
+                                             const sharding::RangeDescriptor& range,
+                                             const ExportPageRequest& page_request) {
   KeyPage page;
   std::map<std::string_view, std::string> merged;
   std::set<std::string_view> malformed;
@@ -346,31 +353,33 @@ Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, cons
     const auto record = malformed.contains(key)
                             ? std::nullopt
                             : rdb_record_of_versioned_row(name, std::move(row), page_request.now_ms, siblings);
-    if (!record) CAIRN_TRY_VOID(skip_unreadable(page, range, page_request, range.number, name));
+    if (!record) CAIRN_TRY_VOID(skip_unreadable_key_or_fail(page, range, page_request, range.number, name));
     if (!record || record->empty()) continue;
     ++page.keys;
     const bool expires = record->starts_with(static_cast<char>(rdb::kExpiryRecord));
     if (page_request.counts)
-      page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting}, rdb::checksum(*record));
+      page.census.add_key({range.number, expires ? KeyClass::kExpiring : KeyClass::kLasting},
+                          rdb::compute_crc64(*record));
     if (siblings) page.odd.push_back({Odd::Kind::kSiblings, range.number, name});
-    if (!page_request.survey && !page_request.only_counts) select_database(page, named, range.number) += *record;
+    if (!page_request.survey && !page_request.only_counts)
+      append_rdb_select_if_needed(page, named, range.number) += *record;
   }
-  if (!page_request.counts) page.checksum = rdb::checksum(page.bytes, page_request.checksum);
+  if (!page_request.counts) page.checksum = rdb::compute_crc64(page.bytes, page_request.checksum);
   return page;
 }
 
-Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
+Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> replicas, const sharding::RangeDescriptor& range,
                                 const ExportPageRequest& page_request) {
-  if (!consensus::is_convergent(range.keyspace_id)) return read_key_page(*copies.front(), range, page_request);
+  if (!consensus::is_convergent(range.keyspace_id)) return read_key_page(*replicas.front(), range, page_request);
   std::vector<std::string> rows;
-  for (storage::PinnedRows* copy : copies) {
+  for (storage::PinnedRows* copy : replicas) {
     CAIRN_TRY(rows.emplace_back(), read_versioned_rows(*copy, range, page_request.place));
   }
-  return merge_key_page(rows, range, page_request);
+  return merge_replica_rows_into_page(rows, range, page_request);
 }
 
 // The dialect is part of the format of backups, because digests depend on it.
-ExportPageRequest census_request(uint64_t now_ms) {
+ExportPageRequest make_count_and_digest_request(uint64_t now_ms) {
   constexpr uint64_t kCensusPageBytes = 1U << 20;
   return {.dialect = "redis-7.4",
           .now_ms = now_ms,

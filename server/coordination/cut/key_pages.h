@@ -71,17 +71,18 @@ struct KeyPage {
 Result<KeyPage> read_key_page(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
                               const ExportPageRequest& page_request);
 
-// Reads the rows of one replica of a convergent range from `place` on. merge_key_page() makes one page of the results
-// of all replicas.
+// Reads the rows of one replica of a convergent range from `start_position` on. merge_replica_rows_into_page() makes
+// one page of the results of all replicas.
 Result<std::string> read_versioned_rows(storage::PinnedRows& rows, const sharding::RangeDescriptor& range,
-                                        std::string_view place);
-Result<KeyPage> merge_key_page(std::span<const std::string> versioned_rows, const sharding::RangeDescriptor& range,
-                               const ExportPageRequest& page_request);
+                                        std::string_view start_position);
+Result<KeyPage> merge_replica_rows_into_page(std::span<const std::string> versioned_rows,
+                                             const sharding::RangeDescriptor& range,
+                                             const ExportPageRequest& page_request);
 
 // Makes one page of a range whose rows are all on this node: one copy, or all copies of a convergent range.
-Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> copies, const sharding::RangeDescriptor& range,
+Result<KeyPage> read_local_page(std::span<storage::PinnedRows* const> replicas, const sharding::RangeDescriptor& range,
                                 const ExportPageRequest& page_request);
 // Returns the request for the first page of a pass that only counts and digests keys. It skips unreadable keys.
-ExportPageRequest census_request(uint64_t now_ms);
+ExportPageRequest make_count_and_digest_request(uint64_t now_ms);
 
 }  // namespace cairn::server

@@ -30,11 +30,11 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
         session_(client.id),
         choices_(client.file),
         done_(std::move(done)),
-        dialect_(framed() ? *choices_.dialect : *rdb::find_dialect({})),
+        dialect_(framed() ? *choices_.dialect : *rdb::find_rdb_dialect({})),
         page_request_{std::string(dialect_.name), true, 0, all.node_.options.export_page_bytes} {}
 
   void begin() {
-    all_.cuts_.take([weak = weak_from_this(), &cuts = all_.cuts_](Result<Cut> cut) {
+    all_.cuts_.take_cluster_snapshot([weak = weak_from_this(), &cuts = all_.cuts_](Result<Cut> cut) {
       const auto self = weak.lock();
       if (!self) return cut ? cuts.release(cut->id) : void();
       if (!cut) return self->fail("CLUSTERDOWN " + cut.error().message);
@@ -52,7 +52,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     if (session == nullptr || session->client().closing) return fail("ERR the connection is closed");
     if (!unsent_.empty() && session->output().empty() && session->outstanding_commands() == 1) {
       const SharedBytes bytes(std::exchange(unsent_, {}));
-      session->pushes().send(bytes.view(), false, &bytes);
+      session->pushes().send_or_disconnect_on_overflow(bytes.view(), false, &bytes);
       sent_at_ = loop_.now();
     }
     if (complete_ && unreadable_keys_ != 0 && !framed()) {
@@ -90,7 +90,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
 
  private:
   bool framed() const { return choices_.dialect != nullptr; }
-  uint64_t written_keys() const { return keys_ - survey_.keys_left_out(); }
+  uint64_t written_keys() const { return keys_ - survey_.count_unexportable_keys(); }
 
   auto while_running(auto callback) {
     return [weak = weak_from_this(), callback](auto... arguments) {
@@ -133,9 +133,11 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
 
   void merge(std::vector<std::string> copies) {
     const auto page = std::make_shared<Result<KeyPage>>();
-    loop_.run_long_command([page, copies = std::move(copies), range = cut_.parts[part_].range,
-                            page_request = page_request_] { *page = merge_key_page(copies, range, page_request); },
-                           while_running([this, page] { *page ? add(**page) : fail_part(page->error().message); }));
+    loop_.run_command_in_background(
+        [page, copies = std::move(copies), range = cut_.parts[part_].range, page_request = page_request_] {
+          *page = merge_replica_rows_into_page(copies, range, page_request);
+        },
+        while_running([this, page] { *page ? add(**page) : fail_part(page->error().message); }));
   }
 
   void fail_part(std::string_view why) {
@@ -146,7 +148,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     CAIRN_ASSERT_MSG(reading_, "an export reads one page at a time");
     reading_ = false;
     if (page_request_.survey) {
-      survey_.add(cut_.parts[part_].range, page);
+      survey_.tally_key_page(cut_.parts[part_].range, page);
     } else {
       keys_ += page.keys;
       page_request_.checksum = page.checksum;
@@ -162,7 +164,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
 
   void name_unreadable(const KeyPage::Odd& key) {
     const std::string text =
-        fmt::format("the key {} cannot be read, and is left out", key_text(key.database, key.name));
+        fmt::format("the key {} cannot be read, and is left out", describe_key_in_database(key.database, key.name));
     loop_.note(LogLevel::kWarn, "export: " + text);
     if (framed()) unsent_ += "+missing " + text + "\r\n";
     ++unreadable_keys_;
@@ -177,14 +179,14 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   void add_progress() { unsent_ += fmt::format(":{}\r\n", 1000 * keys_ / std::max<uint64_t>(survey_.keys(), 1)); }
 
   void begin_file() {
-    const auto [unwritten, unsupported] = survey_.losses(*directory_);
+    const auto [unwritten, unsupported] = survey_.describe_unexportable_data(*directory_);
     std::string causes;
     if (!unwritten.empty())
       causes = fmt::format("Cairn does not write into an RDB file: {}. ", fmt::join(unwritten, "; "));
     if (!unsupported.empty())
       causes += fmt::format("{} cannot hold {}. ", framed() ? dialect_.name : "Redis", fmt::join(unsupported, "; "));
     if (!causes.empty() && !choices_.lossy) return fail("ERR " + causes + "`cairnd export --lossy` leaves that out");
-    std::vector<std::string> remarks = survey_.notes(*directory_);
+    std::vector<std::string> remarks = survey_.notes_for_loading_file(*directory_);
     for (const std::string& loss : unwritten) remarks.push_back("left out: " + loss);
     for (const std::string& loss : unsupported) remarks.push_back("left out: " + loss);
     for (const std::string& remark : remarks) {
@@ -196,14 +198,14 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     const std::string head = survey_.rdb_file_header(*directory_, cut_.wall_ms, remarks);
     add_bytes(head);
     page_request_.survey = false;
-    page_request_.checksum = rdb::checksum(head);
+    page_request_.checksum = rdb::compute_crc64(head);
     part_ = 1;
     advance();
   }
 
   void end_file() {
     std::string tail(1, static_cast<char>(rdb::kEndRecord));
-    put_u64(tail, rdb::checksum(tail, page_request_.checksum));
+    put_u64(tail, rdb::compute_crc64(tail, page_request_.checksum));
     add_bytes(tail);
     complete_ = true;
     advance();
@@ -238,7 +240,7 @@ RdbExports::RdbExports(const DataPlanePart& part, ConsistentCutCoordinator& cuts
   hub.exporter = this;
 }
 
-void RdbExports::begin(uint64_t session, ReplyDone done) {
+void RdbExports::start_export(uint64_t session, ReplyDone done) {
   const Session* asking = hub_.find(session);
   if (asking == nullptr) return done("-ERR SYNC needs a connection of its own\r\n");
   if (running_.size() >= kExportsMax) return done("-BUSY this node sends 4 files already\r\n");
@@ -253,11 +255,11 @@ void RdbExports::output_sent(uint64_t session) {
 }
 
 // This function and the next iterate over a copy, because an export removes itself from the map when it ends.
-void RdbExports::tick() {
+void RdbExports::tick_running_exports() {
   for (const auto& [session, running] : std::map(running_)) running->tick();
 }
 
-void RdbExports::stop() {
+void RdbExports::fail_all_for_shutdown() {
   for (const auto& [session, running] : std::map(running_)) running->fail("CLUSTERDOWN the node is shutting down");
 }
 

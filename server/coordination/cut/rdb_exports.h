@@ -18,10 +18,10 @@ class RdbExports final : DataPlanePart, public Exporter {
  public:
   RdbExports(const DataPlanePart& part, ConsistentCutCoordinator& cuts, SessionHub& hub);
 
-  void begin(uint64_t session, ReplyDone done) override;
+  void start_export(uint64_t session, ReplyDone done) override;
   void output_sent(uint64_t session) override;
-  void tick();
-  void stop();
+  void tick_running_exports();
+  void fail_all_for_shutdown();
 
  private:
   class Export;

@@ -23,7 +23,7 @@ constexpr size_t kTroubleBytesMax = 200;
 
 // Returns how long to collect events before the next step. Each step costs two log entries, so a busy range collects
 // for longer. After a very large page the pause is short, because writes may be waiting for the publisher.
-Duration pause_after(const feeds::Page& page) {
+Duration batching_delay_after_page(const feeds::Page& page) {
   constexpr size_t kBusyRows = 4, kBusyBytes = 512, kVeryLargeBytes = 48U << 10U;
   constexpr Duration kGatherWhenBusy = 30 * kMillisecond, kGatherWhenAwaited = 2 * kMillisecond;
   if (!page.is_last) return 0;
@@ -32,7 +32,9 @@ Duration pause_after(const feeds::Page& page) {
   return page.rows.size() >= kBusyRows || bytes >= kBusyBytes ? kGatherWhenBusy : kGatherEvents;
 }
 
-std::string_view page_in(std::string_view reply) { return reply.starts_with('$') ? take_head(reply).text : ""; }
+std::string_view feed_page_bytes_from_reply(std::string_view reply) {
+  return reply.starts_with('$') ? take_head(reply).text : "";
+}
 }  // namespace
 
 FeedQueue* FeedPublisher::queue_of(RangeId range) {
@@ -41,8 +43,8 @@ FeedQueue* FeedPublisher::queue_of(RangeId range) {
 }
 
 // Steps use QUORUM whatever the durability of the two keyspaces, so that their effects survive the loss of this node.
-void FeedPublisher::send_step(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<std::string>& words,
-                              ReplyDone done) {
+void FeedPublisher::send_feed_command_at_quorum(const CommandSpec& spec, KeyspaceId keyspace,
+                                                const std::vector<std::string>& words, ReplyDone done) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   const CommandCall call{&spec, argv, {keyspace, sharding::key_slot(argv[1])}, 2, {{}, Consistency::kQuorum}};
   auto later = [this, done = std::move(done)](std::string_view reply) {
@@ -52,48 +54,51 @@ void FeedPublisher::send_step(const CommandSpec& spec, KeyspaceId keyspace, cons
                     loop_.now() + kLeaderAwaited);
 }
 
-bool FeedPublisher::record_outcome(RangeId range, bool of_maintenance, std::string_view reply) {
+bool FeedPublisher::record_or_clear_feed_error(RangeId range, bool of_maintenance, std::string_view reply) {
   const bool failed = reply.starts_with('-');
   if (FeedQueue* queue = queue_of(range))
     queue->record_or_clear_error(of_maintenance, failed ? take_head(reply).text.substr(0, kTroubleBytesMax) : "");
   return !failed;
 }
 
-feeds::Delivery FeedPublisher::delivery_settings_of(RangeId range, FeedQueue& queue) {
+feeds::Delivery FeedPublisher::refresh_and_get_delivery_settings(RangeId range, FeedQueue& queue) {
   const Feed& feed = queue.feed();
   queue.is_everywhere =
       queue.is_everywhere || all_ranges_use_feed(node_.directory, ranges_.find(range)->keyspace(), feed.id);
   return {feed.id, feed.keep_ms, queue.is_everywhere};
 }
 
-void FeedPublisher::publish(RangeId range, Done done) {
+void FeedPublisher::publish_next_page(RangeId range, Done done) {
   FeedQueue* queue = queue_of(range);
   const bool is_prepared = queue != nullptr && queue->sync_stored_state();
   if (!is_prepared || !queue->feed().is_on())
     return loop_.run_later([=] { done(is_prepared ? std::nullopt : std::optional(kGatherEvents)); });
-  queue->set_range_count(ranges_.map().spans(ranges_.find(range)->keyspace()).size());
+  queue->split_backlog_limit_among(ranges_.map().spans(ranges_.find(range)->keyspace()).size());
   const FeedQueue::Turn turn = queue->next_publish_position();
   if (!queue->next_page.empty()) return append_page_to_stream(range, turn, std::exchange(queue->next_page, {}), done);
   read_page(range, turn, turn.after, [this, range, turn, done = std::move(done)](std::string_view reply) {
-    on_page_read(range, turn, reply, done);
+    publish_page_from_reply(range, turn, reply, done);
   });
 }  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the loop owns the task
 
 void FeedPublisher::read_page(RangeId range, const FeedQueue::Turn& turn, uint64_t after, ReplyDone done) {
-  send_step(feeds::kTakeCommand, ranges_.find(range)->keyspace(),
-            feeds::take_page_command_words(turn.feed, turn.queue, after, turn.undeleted), std::move(done));
+  send_feed_command_at_quorum(feeds::kTakeCommand, ranges_.find(range)->keyspace(),
+                              feeds::make_take_queue_page_command(turn.feed, turn.queue, after, turn.undeleted),
+                              std::move(done));
 }
 
-void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std::string_view reply, const Done& done) {
-  const std::string_view bytes = page_in(reply);
+void FeedPublisher::publish_page_from_reply(RangeId range, const FeedQueue::Turn& turn, std::string_view reply,
+                                            const Done& done) {
+  const std::string_view bytes = feed_page_bytes_from_reply(reply);
   const auto page = feeds::Page::decode(bytes);
   if (!page) {
-    (void)record_outcome(range, false, reply.starts_with('-') ? reply : "-ERR a row of the queue is malformed\r\n");
+    (void)record_or_clear_feed_error(range, false,
+                                     reply.starts_with('-') ? reply : "-ERR a row of the queue is malformed\r\n");
     return done(kAfterFailedStep);
   }
   FeedQueue* queue = queue_of(range);
   if (queue == nullptr || queue->feed().id != turn.feed) return done(kGatherEvents);
-  const bool has_more = queue->record_page_read(turn, *page);
+  const bool has_more = queue->retire_queue_if_drained(turn, *page);
   if (!page->rows.empty()) {
     FeedQueue::Turn rest = turn;
     rest.undeleted.clear();
@@ -107,7 +112,7 @@ void FeedPublisher::on_page_read(RangeId range, const FeedQueue::Turn& turn, std
 void FeedPublisher::append_page_to_stream(RangeId range, const FeedQueue::Turn& turn, std::string page,
                                           const Done& done) {
   FeedQueue& queue = *queue_of(range);
-  feeds::Delivery delivery = delivery_settings_of(range, queue);
+  feeds::Delivery delivery = refresh_and_get_delivery_settings(range, queue);
   delivery.queue = turn.queue;
   const Feed& feed = queue.feed();
   const KeyspaceId keyspace = feed.keyspace;
@@ -120,60 +125,64 @@ void FeedPublisher::append_page_to_stream(RangeId range, const FeedQueue::Turn& 
   const feeds::Page appended = *feeds::Page::decode(pages->appended);
   const auto both = std::make_shared<WaitGroup>([this, range, turn, done, pages, appended](bool is_in_stream) {
     if (!is_in_stream) return done(kAfterFailedStep);
-    if (FeedQueue* present = queue_of(range)) present->on_page_published(turn, appended, std::move(pages->following));
-    done(pause_after(appended));
+    if (FeedQueue* present = queue_of(range))
+      present->advance_past_published_page(turn, appended, std::move(pages->following));
+    done(batching_delay_after_page(appended));
   });
   if (!appended.is_last) {
     both->begin();
     read_page(range, turn, appended.rows.back().number, [pages, both](std::string_view reply) {
-      pages->following = page_in(reply);  // After an error the next step takes that page itself.
+      pages->following = feed_page_bytes_from_reply(reply);  // After an error the next step takes that page itself.
       both->end(true);
     });
   }
-  send_step(feeds::kAppendCommand, keyspace, words,
-            [this, range, both](std::string_view reply) { both->end(record_outcome(range, false, reply)); });
+  send_feed_command_at_quorum(feeds::kAppendCommand, keyspace, words, [this, range, both](std::string_view reply) {
+    both->end(record_or_clear_feed_error(range, false, reply));
+  });
 }
 
-void FeedPublisher::maintain_stream(RangeId range, Done done) {
+void FeedPublisher::end_old_feeds_and_trim_stream(RangeId range, Done done) {
   FeedQueue* queue = queue_of(range);
-  if (queue == nullptr || !queue->maintains_stream()) return loop_.run_later([done] { done(std::nullopt); });
+  if (queue == nullptr || !queue->is_stream_maintainer()) return loop_.run_later([done] { done(std::nullopt); });
   const std::string list(queue->feed().ended);
   std::vector<EndedFeed> untold = EndedFeed::decode_all(list);
   std::erase_if(untold, [&](const EndedFeed& feed) {
-    return queue->told_ends.contains(feed.id) || range_router_.deleted(feed.keyspace);
+    return queue->told_ends.contains(feed.id) || range_router_.is_keyspace_deleted(feed.keyspace);
   });
   const auto all = std::make_shared<WaitGroup>(
       [this, range, done = std::move(done)](bool are_told) { create_or_trim_stream(range, !are_told, done); });
   for (const EndedFeed& feed : untold) {
     all->begin();
-    send_step(feeds::kEndCommand, feed.keyspace,
-              {std::string(feeds::kEndCommand.name), std::string(feed.stream), feeds::Delivery{feed.id}.encode(), ""},
-              [this, range, all, id = feed.id](std::string_view reply) {
-                // If a prefix rule has taken over the stream's key, the stream did not exist, so it needs no final
-                // entry.
-                const bool is_told = !reply.starts_with('-') || reply == error_reply(kFenced);
-                if (FeedQueue* present = queue_of(range); present != nullptr && is_told) present->told_ends.insert(id);
-                all->end(is_told);
-              });
+    send_feed_command_at_quorum(
+        feeds::kEndCommand, feed.keyspace,
+        {std::string(feeds::kEndCommand.name), std::string(feed.stream), feeds::Delivery{feed.id}.encode(), ""},
+        [this, range, all, id = feed.id](std::string_view reply) {
+          // If a prefix rule has taken over the stream's key, the stream did not exist, so it needs no final
+          // entry.
+          const bool is_told = !reply.starts_with('-') || reply == error_reply(kFenced);
+          if (FeedQueue* present = queue_of(range); present != nullptr && is_told) present->told_ends.insert(id);
+          all->end(is_told);
+        });
   }
   all->end(true);
 }
 // NOLINTEND(clang-analyzer-cplusplus.NewDeleteLeaks)
 
-void FeedPublisher::create_or_trim_stream(RangeId range, bool has_untold_ends, Done done) {
+void FeedPublisher::create_or_trim_stream(RangeId range, bool has_unannounced_ends, Done done) {
   FeedQueue* queue = queue_of(range);
   if (queue == nullptr || !queue->feed().is_on()) {
-    const bool goes_on = has_untold_ends || queue == nullptr;
+    const bool goes_on = has_unannounced_ends || queue == nullptr;
     return loop_.run_later([done, goes_on] { done(goes_on ? std::optional(kAfterFailedStep) : std::nullopt); });
   }
-  const feeds::Delivery delivery = delivery_settings_of(range, *queue);
+  const feeds::Delivery delivery = refresh_and_get_delivery_settings(range, *queue);
   const Feed& feed = queue->feed();
-  send_step(feeds::kTendCommand, feed.keyspace,
-            {std::string(feeds::kTendCommand.name), std::string(feed.stream), delivery.encode(), ""},
-            [this, range, done = std::move(done), has_begun = delivery.is_everywhere](std::string_view reply) {
-              const bool is_well = record_outcome(range, true, reply);
-              done(reply == ":1\r\n" ? 0 : is_well && !has_begun ? kTendAtFirstEvery : kTendEvery);
-            });
+  send_feed_command_at_quorum(
+      feeds::kTendCommand, feed.keyspace,
+      {std::string(feeds::kTendCommand.name), std::string(feed.stream), delivery.encode(), ""},
+      [this, range, done = std::move(done), has_begun = delivery.is_everywhere](std::string_view reply) {
+        const bool is_well = record_or_clear_feed_error(range, true, reply);
+        done(reply == ":1\r\n" ? 0 : is_well && !has_begun ? kTendAtFirstEvery : kTendEvery);
+      });
 }  // NOLINT(clang-analyzer-cplusplus.NewDeleteLeaks): the loop owns the task
 
 }  // namespace cairn::server

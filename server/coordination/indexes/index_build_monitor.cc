@@ -13,7 +13,7 @@ constexpr uint8_t kPercentStep = 10;
 constexpr Duration kRestOfLook = 4;
 }  // namespace
 
-void IndexBuildMonitor::tick() {
+void IndexBuildMonitor::poll_unfinished_index_builds() {
   std::erase_if(next_look_, [&](const auto& look) { return look.second <= loop_.now(); });
   if (node_.directory.all_indexes().empty()) return;
   if (const Replica* system = ranges_.find(kSystemRange); system == nullptr || !system->leads()) return;
@@ -21,13 +21,13 @@ void IndexBuildMonitor::tick() {
     for (const IndexRecord::Index& index : known.record.indexes) {
       if (index.percent == IndexRecord::kBuilt || !index.failure.empty()) continue;
       if (next_look_.try_emplace({keyspace, index.definition.id}, kNever).second)
-        poll_progress(keyspace, index.definition, index.percent);
+        poll_and_store_build_progress(keyspace, index.definition, index.percent);
     }
   }
 }
 
-void IndexBuildMonitor::poll_progress(KeyspaceId keyspace, const search::Definition& definition,
-                                      uint8_t known_percent) {
+void IndexBuildMonitor::poll_and_store_build_progress(KeyspaceId keyspace, const search::Definition& definition,
+                                                      uint8_t known_percent) {
   const uint32_t index = definition.id;
   const auto rest = [this, keyspace, index, began = loop_.now()](std::string_view /*reply*/) {
     next_look_[{keyspace, index}] = loop_.now() + std::min((loop_.now() - began) * kRestOfLook, 2 * kSecond);
@@ -37,11 +37,11 @@ void IndexBuildMonitor::poll_progress(KeyspaceId keyspace, const search::Definit
     const uint64_t percent =
         all.slots_built == sharding::kSlots ? IndexRecord::kBuilt : passed / kPercentStep * kPercentStep;
     if (!error.empty() || percent <= known_percent) return rest(error);
-    system_rows_.request(
+    system_rows_.submit_to_system_leader(
         {.kind = Request::Kind::kTellOfIndex, .node = {percent}, .slot = keyspace.value, .serial = index}, rest);
   };
   const CommandCall call{nullptr, {}, {keyspace, 0}, 2, {{ReplyTarget::Kind::kCallback, {}, 0, 0}}};
-  ask_index_status({loop_, ranges_, range_router_}, call, definition, false, tell);
+  gather_index_status_from_ranges({loop_, ranges_, range_router_}, call, definition, false, tell);
 }
 
 }  // namespace cairn::server

@@ -12,10 +12,10 @@ class IndexBuildMonitor : DataPlanePart {
  public:
   IndexBuildMonitor(const DataPlanePart& part, Ranges& ranges, RangeRouter& range_router, SystemRowStore& system_rows)
       : DataPlanePart(part), ranges_(ranges), range_router_(range_router), system_rows_(system_rows) {}
-  void tick();
+  void poll_unfinished_index_builds();
 
  private:
-  void poll_progress(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent);
+  void poll_and_store_build_progress(KeyspaceId keyspace, const search::Definition& definition, uint8_t known_percent);
 
   Ranges& ranges_;
   RangeRouter& range_router_;

@@ -27,12 +27,12 @@ constexpr Duration kStepTimeMax = kSecond;  // A step waits this long for a lead
 constexpr uint64_t kOwnLine = uint64_t{1} << 62;
 }  // namespace
 
-void IndexMaintenance::wake(RangeId range, bool all) {
-  if (all) add_task({range, kPass});
+void IndexMaintenance::schedule_index_updates(RangeId range, bool with_full_pass) {
+  if (with_full_pass) add_task({range, kPass});
   add_task({range, kDrain});
 }
 
-void IndexMaintenance::wake_feed(RangeId range, bool maintains_stream) {
+void IndexMaintenance::schedule_feed_publishing(RangeId range, bool maintains_stream) {
   add_task({range, kPublishFeed});
   if (maintains_stream) add_task({range, kMaintainStream});
 }
@@ -47,12 +47,12 @@ void IndexMaintenance::add_task(Name name) {
 void IndexMaintenance::enqueue_after_pause(Name name, Duration pause) {
   Task task = [this, name] {
     queued_.at(name.second).push_back(name);
-    run_queued();
+    start_queued_task_steps();
   };
   pause == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(pause, std::move(task)));
 }
 
-void IndexMaintenance::run_queued() {
+void IndexMaintenance::start_queued_task_steps() {
   for (size_t kind = 0; kind < queued_.size(); ++kind) {
     while (!queued_.at(kind).empty() && running_.at(kind) < kStepsAtOnce.at(kind)) {
       const Name name = queued_.at(kind).front();
@@ -71,9 +71,10 @@ void IndexMaintenance::run_task_step(Name name) {
   if (name.second >= kPublishFeed) {
     chores_.at(name).again = false;
     auto done = [this, name](std::optional<Duration> pause) {
-      pause ? end_step(name, *pause) : continue_or_finish_task(name, {});
+      pause ? end_step_and_requeue(name, *pause) : continue_or_finish_task(name, {});
     };
-    return name.second == kMaintainStream ? feeds_.maintain_stream(name.first, done) : feeds_.publish(name.first, done);
+    return name.second == kMaintainStream ? feeds_.end_old_feeds_and_trim_stream(name.first, done)
+                                          : feeds_.publish_next_page(name.first, done);
   }
   counters_.indexes.steps.add_owned();
   Chore& chore = chores_.at(name);
@@ -92,14 +93,14 @@ void IndexMaintenance::run_task_step(Name name) {
                          {{}, Consistency::kQuorum}};
   auto done = [this, name, began = loop_.now()](std::string_view reply) {
     Task next = [this, name, reply = std::string(reply)] { on_step_reply(name, reply); };
-    const Duration rest = name.second == kPass ? pause_after_pass_step(loop_.now() - began) : 0;
+    const Duration rest = name.second == kPass ? count_step_and_choose_pause(loop_.now() - began) : 0;
     rest == 0 ? loop_.run_later(std::move(next)) : void(loop_.run_after(rest, std::move(next)));
   };
   range_router_.ask(call, name.first, std::move(done), loop_.now() + kStepTimeMax);
 }
 
 // Counts a step of a pass, and returns the pause that follows it.
-Duration IndexMaintenance::pause_after_pass_step(Duration step_time) {
+Duration IndexMaintenance::count_step_and_choose_pause(Duration step_time) {
   const bool is_long = ++pass_steps_ > kStepsOfBriefPasses;
   return other_commands_ran_recently() ? std::min(step_time * (is_long ? kRestOfLongPass : kRestOfPass), kRestMax) : 0;
 }
@@ -114,7 +115,7 @@ bool IndexMaintenance::other_commands_ran_recently() {
 void IndexMaintenance::on_step_reply(Name name, std::string_view reply) {
   auto done = decode_bulk<indexing::MaintenanceStep>(reply);
   const Replica* replica = ranges_.find(name.first);
-  if (!done || replica == nullptr) return end_step(name, kAfterTrouble);
+  if (!done || replica == nullptr) return end_step_and_requeue(name, kAfterTrouble);
   if (!done->keys.empty())
     return publish_index_terms(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
   chores_.at(name).published.clear();
@@ -145,36 +146,36 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
     }
     if (take_head(reply).type == '*') {
       const auto index = static_cast<uint64_t>(take_head(reply).number);
-      system_rows_.request({.kind = Request::Kind::kTellOfIndex,
-                            .slot = keyspace.value,
-                            .serial = index,
-                            .text = std::string(take_head(reply).text)},
-                           [](std::string_view /*reply*/) {});
+      system_rows_.submit_to_system_leader({.kind = Request::Kind::kTellOfIndex,
+                                            .slot = keyspace.value,
+                                            .serial = index,
+                                            .text = std::string(take_head(reply).text)},
+                                           [](std::string_view /*reply*/) {});
     } else if (reply.starts_with("-ERR") && std::exchange(chores_.at(name).trouble, reply) != reply) {
       loop_.note(LogLevel::kWarn, "range " + std::to_string(name.first.value) +
                                       " cannot publish terms of its indexes: " + std::string(take_head(reply).text));
     }
-    end_step(name, kAfterTrouble);
+    end_step_and_requeue(name, kAfterTrouble);
   };
-  transactions_.submit({.command = command, .done = std::move(done), .alone = true});
+  transactions_.enqueue_for_session({.command = command, .done = std::move(done), .alone = true});
 }
 
 void IndexMaintenance::continue_or_finish_task(Name name, std::string next, Duration pause) {
   Chore& chore = chores_.at(name);
   chore.position = std::move(next);
-  if (!chore.position.empty()) return end_step(name, pause);
+  if (!chore.position.empty()) return end_step_and_requeue(name, pause);
   if (name.second == kPass) add_task({name.first, kDrain});  // Publish the terms that the pass has left in the outbox.
-  if (chore.again) return end_step(name, kGatherFor);
+  if (chore.again) return end_step_and_requeue(name, kGatherFor);
   chores_.erase(name);
   --running_.at(name.second);
-  loop_.run_later([this] { run_queued(); });
+  loop_.run_later([this] { start_queued_task_steps(); });
 }
 
-void IndexMaintenance::end_step(Name name, Duration pause) {
+void IndexMaintenance::end_step_and_requeue(Name name, Duration pause) {
   CAIRN_ASSERT_MSG(running_.at(name.second) > 0, "each step ends once");
   --running_.at(name.second);
   enqueue_after_pause(name, pause);
-  if (pause != 0) loop_.run_later([this] { run_queued(); });
+  if (pause != 0) loop_.run_later([this] { start_queued_task_steps(); });
 }
 
 }  // namespace cairn::server

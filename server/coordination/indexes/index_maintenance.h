@@ -25,10 +25,10 @@ class IndexMaintenance : DataPlanePart {
         system_rows_(system_rows),
         transactions_(transactions) {}
 
-  // Schedules the publishing of the range's pending index updates (its outbox). With `all` it also schedules a pass
-  // that indexes the range's rows. It calls no replica.
-  void wake(RangeId range, bool all);
-  void wake_feed(RangeId range, bool maintains_stream);  // See ReplicaHost::publish_feed().
+  // Schedules the publishing of the range's pending index updates (its outbox). With `with_full_pass` it also schedules
+  // a pass that indexes the range's rows. It calls no replica.
+  void schedule_index_updates(RangeId range, bool with_full_pass);
+  void schedule_feed_publishing(RangeId range, bool maintains_stream);  // See ReplicaHost::schedule_feed_publishing().
 
  private:
   enum Kind : uint8_t { kDrain, kPass, kPublishFeed, kMaintainStream, kKinds };
@@ -44,14 +44,14 @@ class IndexMaintenance : DataPlanePart {
 
   void add_task(Name name);
   void enqueue_after_pause(Name name, Duration pause);
-  void run_queued();
+  void start_queued_task_steps();
   void run_task_step(Name name);
-  Duration pause_after_pass_step(Duration step_time);
+  Duration count_step_and_choose_pause(Duration step_time);
   bool other_commands_ran_recently();
   void on_step_reply(Name name, std::string_view reply);
   void publish_index_terms(Name name, KeyspaceId keyspace, std::vector<std::string> keys, std::string next);
   void continue_or_finish_task(Name name, std::string next, Duration pause = 0);
-  void end_step(Name name, Duration pause);
+  void end_step_and_requeue(Name name, Duration pause);
 
   Ranges& ranges_;
   RangeRouter& range_router_;

@@ -10,7 +10,7 @@
 namespace cairn::server {
 
 // The exact terms that every hit has. A global index finds its documents by any one of them; the unique ones are first.
-std::vector<std::string> required_terms(const search::SearchRequest& question);
+std::vector<std::string> required_terms_for_routing(const search::SearchRequest& question);
 
 // The query's callbacks keep it alive. Thread safety: on the range loop.
 class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
@@ -40,20 +40,20 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
   };
   using Keys = std::shared_ptr<const std::vector<std::string>>;  // The keys are sorted by slot.
 
-  void look_up_next_term();
+  void route_query_by_next_term();
   void query_candidate_keys(std::vector<std::string> keys);
   void query_all_ranges();
   const CommandSpec& page_command() const;
-  void broadcast_query(const CommandSpec& spec,
-                       std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
-  RangeBroadcast::Part page_request(const std::string& from, const std::string& to);
-  RangeBroadcast::Part page_request(const Keys& keys, size_t first, size_t end);
+  void broadcast_page_requests(const CommandSpec& spec,
+                               std::function<RangeBroadcast::Part(const sharding::RangeMap::Span&)> part_for);
+  RangeBroadcast::Part page_request_for_interval(const std::string& from, const std::string& to);
+  RangeBroadcast::Part page_request_for_keys(const Keys& keys, size_t first, size_t end);
   // Adds one page to the result. Returns an error reply, or nothing.
-  std::string add_page(std::string_view reply, std::string& next, uint64_t& keys);
+  std::string merge_page_into_result(std::string_view reply, std::string& next, uint64_t& keys);
   void fetch_top_ranked_documents();
   void run_next_pass_or_reply();
-  std::string with_profile(const std::string& reply) const;
-  void end(std::string_view reply);
+  std::string wrap_reply_with_profile(const std::string& reply) const;
+  void finish_with_reply(std::string_view reply);
 
   const IndexAsker asker_;
   const CommandCall call_;  // The client's call, without its arguments.

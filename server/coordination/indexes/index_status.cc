@@ -15,11 +15,11 @@ struct StatusChain {
     if (from >= to) return {};
     return {&indexing::kIndexStatusCommand,
             {index, from, to, counting_word},
-            static_cast<uint16_t>(indexing::slot_at(from)),
+            static_cast<uint16_t>(indexing::slot_of_key_position(from)),
             [self = *this, from, to](std::string_view reply) -> RangeBroadcast::Part {
               const auto page = decode_bulk<indexing::StatusPage>(reply);
               if (!page || page->next <= from) return {.error = std::string(kUnreadableIndexPage)};
-              self.all->add(*page);
+              self.all->merge_from(*page);
               return self.part(page->next, to);
             }};
   }
@@ -30,7 +30,8 @@ struct StatusChain {
 RangeBroadcast::Part first_page_request_of(
     const sharding::RangeMap::Span& span,
     const std::function<RangeBroadcast::Part(std::string from, std::string to)>& page) {
-  return page(indexing::position_of_slot(span.first_slot), indexing::position_of_slot(span.last_slot + 1));
+  return page(indexing::first_key_position_in_slot(span.first_slot),
+              indexing::first_key_position_in_slot(span.last_slot + 1));
 }
 
 RangeBroadcast make_index_broadcast(const CommandSpec& page, const CommandCall& call) {
@@ -39,10 +40,10 @@ RangeBroadcast make_index_broadcast(const CommandSpec& page, const CommandCall& 
   return all;
 }
 
-void ask_index_status(const IndexAsker& asker, const CommandCall& call, const search::Definition& index, bool counts,
-                      IndexStatusDone done) {
+void gather_index_status_from_ranges(const IndexAsker& asker, const CommandCall& call, const search::Definition& index,
+                                     bool counts_documents, IndexStatusDone done) {
   const StatusChain chain{std::make_shared<indexing::StatusPage>(), std::to_string(index.id),
-                          counts ? indexing::count_documents_argument(index) : ""};
+                          counts_documents ? indexing::count_documents_argument(index) : ""};
   RangeBroadcast all = make_index_broadcast(indexing::kIndexStatusCommand, call);
   all.part_for = [chain](const sharding::RangeMap::Span& span) {
     return first_page_request_of(span,

@@ -16,11 +16,11 @@ struct IndexAsker {
 inline constexpr std::string_view kUnreadableIndexPage =
     "-ERR internal error: the answer of a range could not be read\r\n";
 
-// The callback of ask_index_status() runs in a later iteration of the event loop. `error` is a whole RESP reply, or
-// empty.
+// The callback of gather_index_status_from_ranges() runs in a later iteration of the event loop. `error` is a whole
+// RESP reply, or empty.
 using IndexStatusDone = std::function<void(const indexing::StatusPage& all, std::string_view error)>;
-void ask_index_status(const IndexAsker& asker, const CommandCall& call, const search::Definition& index, bool counts,
-                      IndexStatusDone done);
+void gather_index_status_from_ranges(const IndexAsker& asker, const CommandCall& call, const search::Definition& index,
+                                     bool counts_documents, IndexStatusDone done);
 
 // Returns the first of the paged requests that go through the slots of one range. `page` builds the request for the
 // rows between two positions.

@@ -31,16 +31,16 @@ bool can_route_by_terms(const IndexRecord::Index& index) {
 }
 
 // Returns the arguments of the query. FT.PROFILE and FT.EXPLAIN wrap another command, which this extracts.
-Result<std::vector<std::string_view>> query_arguments(const CommandSpec& spec, Argv argv) {
+Result<std::vector<std::string_view>> unwrap_profile_or_explain_query(const CommandSpec& spec, Argv argv) {
   std::vector<std::string_view> words(argv.begin(), argv.end());
   words[0] = spec.name.starts_with("FT.EXPLAIN") ? "FT.SEARCH" : spec.name;
   if (spec.name != "FT.PROFILE") return words;
   search::Failure failure;
   search::ArgumentReader in(argv.subspan(2), failure);
-  const bool searches = in.take("SEARCH");
-  if (!searches && !in.take("AGGREGATE")) in.reject();
-  in.take("LIMITED");
-  if (!in.take("QUERY")) in.reject();
+  const bool searches = in.try_consume("SEARCH");
+  if (!searches && !in.try_consume("AGGREGATE")) in.reject_next_argument();
+  in.try_consume("LIMITED");
+  if (!in.try_consume("QUERY")) in.reject_next_argument();
   if (!in.more()) failure.fail("ERR FT.PROFILE needs a query behind QUERY");
   if (failure.failed()) return failure.error();
   words[0] = searches ? "FT.SEARCH" : "FT.AGGREGATE";
@@ -54,17 +54,19 @@ SearchCursors::Owner owner_of_cursors(const CommandCall& call, const IndexRecord
 
 // The system range keeps no receipts, so a lost reply leaves the outcome unknown. Dropping an index can safely be
 // retried, because index ids are never reused.
-void ask_system_range(SystemRowStore& shared, const Loop& loop, const Request& request, Instant deadline,
-                      ReplyDone done) {
-  shared.request(request, [&shared, &loop, request, deadline, done = std::move(done)](std::string_view reply) {
+void send_index_request_retrying_drop(SystemRowStore& shared, const Loop& loop, const Request& request,
+                                      Instant deadline, ReplyDone done) {
+  shared.submit_to_system_leader(request, [&shared, &loop, request, deadline,
+                                           done = std::move(done)](std::string_view reply) {
     if (request.kind != Request::Kind::kDropIndex || outcome_of(reply) != Outcome::kUnknown || loop.now() >= deadline)
       return done(reply);
     const auto settle = [&shared, done, doubt = std::string(reply)](std::string_view second) {
       second.starts_with(kNoSuchThing) ? shared.await_visible_on_all_nodes(done)
                                        : done(second.starts_with('-') ? doubt : second);
     };
-    loop.run_later(
-        [&shared, &loop, request, deadline, settle] { ask_system_range(shared, loop, request, deadline, settle); });
+    loop.run_later([&shared, &loop, request, deadline, settle] {
+      send_index_request_retrying_drop(shared, loop, request, deadline, settle);
+    });
   });
 }
 }  // namespace
@@ -81,25 +83,25 @@ const IndexRecord& SearchCommandRunner::index_record_of(KeyPlace place) const {
   return place.database == 0 ? node_.directory.indexes(place.keyspace).record : none;
 }
 
-void SearchCommandRunner::close_unused_cursors() {
+void SearchCommandRunner::close_orphaned_or_idle_cursors() {
   // A snapshot of the system range empties the directory for a moment.
   if (cursors_.size() == 0 || !node_.directory_loaded || !node_.directory.cluster()) return;
-  cursors_.close_orphans([this](const SearchCursors::Owner& owner) {
+  cursors_.close_cursors_of_dropped_indexes([this](const SearchCursors::Owner& owner) {
     const Index* index = node_.directory.indexes(owner.keyspace).record.find(owner.index);
     return index != nullptr && index->lasting_id() == owner.index_id;
   });
   const MemoryBudget& budget = *node_.memory;
   const bool worth_closing = budget.used(MemoryConsumer::kQueries) > budget.total() / 16;
-  if (worth_closing && (budget.left() == 0 || budget.has_waiting_turns())) cursors_.close_abandoned();
+  if (worth_closing && (budget.left() == 0 || budget.has_waiting_turns())) cursors_.close_oldest_abandoned();
 }
 
-// An index is reported as unknown only after this node has caught up with the system range (`is_current`).
-void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
+// An index is reported as unknown only after this node has caught up with the system range (`is_metadata_current`).
+void SearchCommandRunner::execute(const CommandCall& call, bool is_metadata_current) {
   const std::string_view name = call.spec->name;
   if (name == "FT.CREATE") return create_index(call);
-  const std::string_view named = acl::index_named_by(name, call.argv);
+  const std::string_view named = acl::search_index_name_argument(name, call.argv);
   const Index* index = named.empty() ? nullptr : index_record_of(call.place).find_by_name_or_alias(named);
-  if (!is_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
+  if (!is_metadata_current && (index == nullptr || !index->failure.empty() || name.starts_with("FT.DROP"))) {
     return system_rows_.refresh_keyspaces([this, command = OwnedCommand(call)](std::string_view reply) {
       std::vector<std::string_view> argv;
       reply.starts_with('-') ? asker_.router.deliver(command.target(), reply) : execute(command.call(argv), true);
@@ -110,7 +112,7 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_current) {
   if (name.starts_with("FT.DROP")) return drop_index(call, *index);
   if (name == "FT.ALTER" || name.starts_with("FT.ALIAS")) return alter_index(call, *index);
   if (name == "FT.CURSOR") return read_or_delete_cursor(call, *index);
-  if (name == "FT.INFO") return answer_info(call, *index);
+  if (name == "FT.INFO") return answer_ft_info(call, *index);
   if (!index->failure.empty())
     return deliver_error_later(call,
                                "ERR the index has failed, because " + index->failure + "; drop it, and make it again");
@@ -123,7 +125,7 @@ void SearchCommandRunner::create_index(const CommandCall& call) {
   Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return deliver_error_later(call, index.error().message);
-  if (const Result<void> fits = drop_options_above_level(*index, node_.level()); !fits)
+  if (const Result<void> fits = drop_or_reject_newer_options(*index, node_.level()); !fits)
     return deliver_error_later(call, fits.error().message);
   if (call.place.database != 0) return deliver_error_later(call, "ERR Cannot create index on db != 0");
   submit_index_change({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
@@ -171,16 +173,16 @@ void SearchCommandRunner::alter_index(const CommandCall& call, const Index& inde
 void SearchCommandRunner::read_or_delete_cursor(const CommandCall& call, const Index& index) {
   search::Failure failure;
   search::ArgumentReader in(call.argv.subspan(1), failure);
-  const bool reads = in.take("READ");
-  if (!reads && !in.take("DEL")) in.reject();
-  in.word();
-  const uint64_t id = in.count();
+  const bool reads = in.try_consume("READ");
+  if (!reads && !in.try_consume("DEL")) in.reject_next_argument();
+  in.read_word();
+  const uint64_t id = in.read_count();
   // A COUNT of 0 keeps that of WITHCURSOR.
-  const uint64_t rows = reads && in.take("COUNT") ? in.count() : 0;
-  if (in.more()) in.reject();
+  const uint64_t rows = reads && in.try_consume("COUNT") ? in.read_count() : 0;
+  if (in.more()) in.reject_next_argument();
   if (failure.failed()) return deliver_error_later(call, failure.error().message);
   const SearchCursors::Owner owner = owner_of_cursors(call, index);
-  if (reads) return cursors_.read(owner, id, rows, call.proto, reply_callback(call));
+  if (reads) return cursors_.read_next_rows(owner, id, rows, call.proto, reply_callback(call));
   cursors_.remove(owner, id) ? deliver_reply_later(call, "+OK\r\n")
                              : deliver_error_later(call, "Cursor does not exist");
 }
@@ -194,16 +196,17 @@ void SearchCommandRunner::list_indexes(const CommandCall& call) {
   deliver_reply_later(call, std::move(bytes));
 }
 
-void SearchCommandRunner::answer_info(const CommandCall& call, const Index& index) {
+void SearchCommandRunner::answer_ft_info(const CommandCall& call, const Index& index) {
   const bool is_undone = index.failure.empty() && !index.failure_of_change.empty();
   const search::IndexFigures known{
       .building = false,
       .broken = is_undone ? "FT.ALTER is undone, because " + index.failure_of_change : index.failure,
       .aliases = index.aliases,
-      .cursors_of_index = cursors_.count(owner_of_cursors(call, index)),
+      .cursors_of_index = cursors_.count_owned_by(owner_of_cursors(call, index)),
       .cursors_of_node = cursors_.size(),
       .cursors_max = SearchCursors::kCursorsMax};
-  if (!index.failure.empty()) return deliver_reply_later(call, search::info_reply(index.definition, known, call.proto));
+  if (!index.failure.empty())
+    return deliver_reply_later(call, search::build_ft_info_reply(index.definition, known, call.proto));
   const auto tell = [index, known, proto = call.proto, deliver = reply_callback(call)](const indexing::StatusPage& all,
                                                                                        std::string_view error) {
     if (!error.empty()) return deliver(error);
@@ -220,20 +223,21 @@ void SearchCommandRunner::answer_info(const CommandCall& call, const Index& inde
     figures.share_built = share;
     figures.building = !built;
     figures.lag_ms = all.lag_ms;
-    deliver(search::info_reply(index.definition, figures, proto));
+    deliver(search::build_ft_info_reply(index.definition, figures, proto));
   };
-  ask_index_status(asker_, call, index.definition, true, tell);
+  gather_index_status_from_ranges(asker_, call, index.definition, true, tell);
 }
 
 void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
-  const auto parsed = search::SearchRequest::parse(index.definition, *query_arguments(*call.spec, call.argv));
+  const auto parsed =
+      search::SearchRequest::parse(index.definition, *unwrap_profile_or_explain_query(*call.spec, call.argv));
   if (!parsed) return deliver_error_later(call, parsed.error().message);
   const search::SearchRequest& question = **parsed;
   const size_t ranges = asker_.ranges.map().spans(call.place.keyspace).size();
   std::string text = question.explain(), bytes;
   if (question.keys()) {
     text += "It asks the ranges of its keys.\n";
-  } else if (can_route_by_terms(index) && !question.by_scan() && !required_terms(question).empty()) {
+  } else if (can_route_by_terms(index) && !question.by_scan() && !required_terms_for_routing(question).empty()) {
     text += "It asks the range of a term, and then those of its documents.\n";
   } else {
     text += fmt::format("It asks all {} ranges.\n", ranges);
@@ -251,7 +255,7 @@ void SearchCommandRunner::explain(const CommandCall& call, const Index& index) {
 
 void SearchCommandRunner::start_query(const CommandCall& call, const Index& index) {
   counters_.indexes.queries.add_owned();
-  const auto words = query_arguments(*call.spec, call.argv);
+  const auto words = unwrap_profile_or_explain_query(*call.spec, call.argv);
   if (!words) return deliver_error_later(call, words.error().message);
   auto question = search::SearchRequest::parse(index.definition, *words);
   if (!question) return deliver_error_later(call, question.error().message);
@@ -265,26 +269,26 @@ void SearchCommandRunner::start_query(const CommandCall& call, const Index& inde
       return deliver_error_later(call, needs_level("WITHCURSOR", kDocumentIndexesLevel));
     plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
                          std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
-      cursors_.open({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
+      cursors_.open_and_send_first_rows({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
     };
   }
   plan.may_rank_first = node_.level() >= kRankedPagesLevel;
   plan.memory = node_.memory.get();
-  plan.make_room = [this] { return cursors_.close_abandoned(); };
+  plan.make_room = [this] { return cursors_.close_oldest_abandoned(); };
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), reply_callback(call))->start();
 }
 
-bool SearchCommandRunner::has_client_indexes(KeyspaceId keyspace) const {
+bool SearchCommandRunner::has_user_defined_indexes(KeyspaceId keyspace) const {
   return std::ranges::any_of(node_.directory.indexes(keyspace).record.indexes, is_user_defined_index);
 }
 
-void SearchCommandRunner::drop_client_indexes(KeyspaceId keyspace, ReplyDone done) {
+void SearchCommandRunner::drop_user_defined_indexes(KeyspaceId keyspace, ReplyDone done) {
   submit_index_change({.kind = Request::Kind::kDropIndex, .slot = keyspace.value},
                       [done = std::move(done)](std::string_view reply) { done(reply.starts_with('-') ? reply : ""); });
 }
 
 // A keyspace with numbered databases gets no label index, because an index would prevent SWAPDB.
-void SearchCommandRunner::request_label_index(KeyspaceId keyspace) {
+void SearchCommandRunner::create_label_index_if_missing(KeyspaceId keyspace) {
   if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole()))
     return;
   if (node_.directory.indexes(keyspace).record.find("") != nullptr || !labels_asked_.insert(keyspace).second) return;
@@ -299,21 +303,21 @@ void SearchCommandRunner::request_label_index(KeyspaceId keyspace) {
 void SearchCommandRunner::submit_index_change(const Request& request, ReplyDone done, bool awaits_ranges) {
   const KeyspaceId keyspace{static_cast<uint32_t>(request.slot)};
   awaits_ranges = awaits_ranges || (is_default(keyspace) && node_.directory.whole());
-  ask_system_range(system_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
-                   [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
-                     std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
-                     if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
-                     if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
-                     const auto all_follow = [this, keyspace,
-                                              version = node_.directory.indexes(keyspace).record.version] {
-                       return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
-                         const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
-                         return row.index_version >= version && !row.order.fences;
-                       });
-                     };
-                     loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
-                                      [this, done, text] { loop_.run_later([done, text] { done(text); }); });
-                   });
+  send_index_request_retrying_drop(
+      system_rows_, loop_, request, loop_.now() + node_.options.wait_for_leader,
+      [this, keyspace, awaits_ranges, done = std::move(done)](std::string_view reply) {
+        std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);
+        if (reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe)) text.erase(1, text.find(' '));
+        if (!awaits_ranges || reply.starts_with('-')) return loop_.run_later([done, text] { done(text); });
+        const auto all_follow = [this, keyspace, version = node_.directory.indexes(keyspace).record.version] {
+          return std::ranges::all_of(node_.directory.range_map().spans(keyspace), [&](const auto& span) {
+            const sharding::RangeDescriptor& row = *node_.directory.find_range(span.range);
+            return row.index_version >= version && !row.order.fences;
+          });
+        };
+        loop_.poll_until(loop_.now() + node_.options.wait_for_leader, all_follow,
+                         [this, done, text] { loop_.run_later([done, text] { done(text); }); });
+      });
 }
 
 ReplyDone SearchCommandRunner::reply_callback(const CommandCall& call) {

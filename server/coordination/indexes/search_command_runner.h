@@ -20,24 +20,24 @@ class SearchCommandRunner : DataPlanePart {
 
   void execute(const CommandCall& call) { execute(call, false); }
   // FLUSHDB and FLUSHALL use these two to drop the indexes that clients have made. `done` gets an error, or nothing.
-  bool has_client_indexes(KeyspaceId keyspace) const;
-  void drop_client_indexes(KeyspaceId keyspace, ReplyDone done);
+  bool has_user_defined_indexes(KeyspaceId keyspace) const;
+  void drop_user_defined_indexes(KeyspaceId keyspace, ReplyDone done);
   // Closes the cursors whose index is gone, and an abandoned one if memory is short. Call it at each tick.
-  void close_unused_cursors();
+  void close_orphaned_or_idle_cursors();
   // Asks the cluster to create an index of the labels of time series, because a search has filtered by labels.
-  void request_label_index(KeyspaceId keyspace);
+  void create_label_index_if_missing(KeyspaceId keyspace);
 
  private:
   using Index = IndexRecord::Index;
 
-  void execute(const CommandCall& call, bool is_current);
+  void execute(const CommandCall& call, bool is_metadata_current);
   const IndexRecord& index_record_of(KeyPlace place) const;
   void create_index(const CommandCall& call);
   void drop_index(const CommandCall& call, const Index& index);
   void alter_index(const CommandCall& call, const Index& index);
   void read_or_delete_cursor(const CommandCall& call, const Index& index);
   void list_indexes(const CommandCall& call);
-  void answer_info(const CommandCall& call, const Index& index);
+  void answer_ft_info(const CommandCall& call, const Index& index);
   void explain(const CommandCall& call, const Index& index);
   void start_query(const CommandCall& call, const Index& index);
   // Sends a request to the leader of the system range. `done` gets a reply for the client.
@@ -49,7 +49,8 @@ class SearchCommandRunner : DataPlanePart {
   const IndexAsker asker_;
   SystemRowStore& system_rows_;
   SearchCursors cursors_;
-  std::set<KeyspaceId> labels_asked_;  // The keyspaces for which request_label_index() has asked in the last seconds.
+  // The keyspaces for which create_label_index_if_missing() has asked in the last seconds.
+  std::set<KeyspaceId> labels_asked_;
 };
 
 }  // namespace cairn::server

@@ -39,16 +39,16 @@ class SearchCursors {
 
   SearchCursors(const Loop& loop, MemoryBudget& memory) : loop_(loop), memory_(memory) {}
 
-  void open(Cursor cursor, int proto, ReplyDone done);  // Answers with the first rows.
+  void open_and_send_first_rows(Cursor cursor, int proto, ReplyDone done);  // Answers with the first rows.
   // Answers with the next rows. A `count` of 0 stands for that of WITHCURSOR.
-  void read(const Owner& owner, uint64_t id, uint64_t count, int proto, ReplyDone done);
+  void read_next_rows(const Owner& owner, uint64_t id, uint64_t count, int proto, ReplyDone done);
   bool remove(const Owner& owner, uint64_t id);  // False: there is no such cursor.
 
-  bool close_abandoned();  // Closes the abandoned cursor that has been idle longest. False: there is none.
-  void close_orphans(const std::function<bool(const Owner&)>& index_exists);
+  bool close_oldest_abandoned();  // Closes the abandoned cursor that has been idle longest. False: there is none.
+  void close_cursors_of_dropped_indexes(const std::function<bool(const Owner&)>& index_exists);
 
   size_t size() const { return cursors_.size(); }
-  size_t count(const Owner& owner) const;
+  size_t count_owned_by(const Owner& owner) const;
 
  private:
   bool has(const Owner& owner, uint64_t id) const;

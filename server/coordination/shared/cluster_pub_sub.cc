@@ -22,14 +22,14 @@ constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;
 
 NodeId ClusterPubSub::self() const { return node_.identity.node; }
 
-uint32_t ClusterPubSub::level() const { return node_.level(); }
+uint32_t ClusterPubSub::cluster_level() const { return node_.level(); }
 
-void ClusterPubSub::listen(Topic topic, std::string_view name, uint64_t listeners) {
-  audience_->set(self(), topic, name, listeners);
-  tell({}, {Notice::Kind::kListeners, std::string(name), {}, 0, listeners, static_cast<uint16_t>(topic)});
+void ClusterPubSub::announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) {
+  audience_->set_subscriber_count(self(), topic, name, listeners);
+  queue_notice({}, {Notice::Kind::kListeners, std::string(name), {}, 0, listeners, static_cast<uint16_t>(topic)});
 }
 
-void ClusterPubSub::tell(NodeId node, const Notice& notice) {
+void ClusterPubSub::queue_notice(NodeId node, const Notice& notice) {
   if (node.value != 0) {
     Peer& peer = peers_[node];
     notice.encode(peer.pending);
@@ -37,13 +37,13 @@ void ClusterPubSub::tell(NodeId node, const Notice& notice) {
     return;
   }
   for (const auto& [id, record] : node_.directory.nodes()) {
-    if (id != self()) tell(id, notice);
+    if (id != self()) queue_notice(id, notice);
   }
 }
 
-void ClusterPubSub::tell_before_reply(NodeId node, const Notice& notice) {
+void ClusterPubSub::queue_notice_before_reply(NodeId node, const Notice& notice) {
   peers_[node].precede_replies = true;
-  tell(node, notice);
+  queue_notice(node, notice);
 }
 
 void ClusterPubSub::flush_notices_before_reply(NodeId node) {
@@ -52,11 +52,11 @@ void ClusterPubSub::flush_notices_before_reply(NodeId node) {
 }
 
 uint64_t ClusterPubSub::bytes_queued_for(NodeId node) const {
-  const NodeId hop = relay_.hop_for_notices(node);
+  const NodeId hop = relay_.first_hop_for_notices(node);
   return hop.value == 0 ? 0 : sender_.queued(hop, Channel::kData);
 }
 
-bool ClusterPubSub::congested() const {
+bool ClusterPubSub::is_any_peer_congested() const {
   return std::ranges::any_of(peers_, [&](const auto& peer) { return bytes_queued_for(peer.first) > kCongestedFrom; });
 }
 
@@ -69,34 +69,34 @@ void ClusterPubSub::send_pending_notices(NodeId node, Peer& peer) {
   frame += std::exchange(peer.pending, {});
   peer.sent_at = loop_.now();
   peer.precede_replies = false;
-  const NodeId hop = relay_.hop_for_notices(node);
+  const NodeId hop = relay_.first_hop_for_notices(node);
   if (hop.value != 0 && bytes_queued_for(node) <= kDroppedFrom) relay_.send({node, hop}, std::move(frame));
 }
 
-void ClusterPubSub::end_turn() {
+void ClusterPubSub::flush_pending_notices() {
   hub_.listeners.deliver_posted_notices();
   for (auto& [node, peer] : peers_) {
     if (!peer.pending.empty()) send_pending_notices(node, peer);
   }
 }
 
-void ClusterPubSub::tick(Instant now) {
-  key_counter_.tick();
+void ClusterPubSub::run_periodic_tasks(Instant now) {
+  key_counter_.recount_split_or_merged_ranges();
   // Only client-side caching needs frequent heartbeats. Without it, they merely reveal earlier lost frames.
   const uint32_t rest_rounds = node_.rest_rounds();
   const bool may_rest = rest_rounds > 1 && !audience_->any(Topic::kChanges);
   for (auto& [node, peer] : peers_) {
     // A stream to an unreachable node is not quiesced, so that the node later sees a gap and sends its subscriptions
     // again.
-    if (may_rest && relay_.hop_for_notices(node).value == 0) peer.news_at = now;
+    if (may_rest && relay_.first_hop_for_notices(node).value == 0) peer.news_at = now;
     const bool rests = may_rest && now >= peer.news_at + kStreamRestsAfter;
     if (now >= peer.sent_at + (rests ? rest_rounds * kSecond : kNoticeBeat)) send_pending_notices(node, peer);
-    if (may_rest && relay_.hop_for_notices(node).value != 0) peer.heard_at = now;
+    if (may_rest && relay_.first_hop_for_notices(node).value != 0) peer.heard_at = now;
     if (peer.received == 0 || now < peer.heard_at + kNoticeSilence) continue;
     if (!std::exchange(peer.silent, true)) deliver_to_local_clients({.kind = Notice::Kind::kAllChanged});
     // A node that is silent but reachable is only busy, so its subscriptions are kept.
-    if (relay_.hop_for_notices(node).value != 0) continue;
-    audience_->forget(node);
+    if (relay_.first_hop_for_notices(node).value != 0) continue;
+    audience_->remove_node(node);
     peer.heard_at = kNever - kNoticeSilence;
   }
   if (now < seen_since_ + kSendersRemembered) return;
@@ -104,7 +104,7 @@ void ClusterPubSub::tick(Instant now) {
   seen_before_ = std::exchange(seen_, {});
 }
 
-void ClusterPubSub::on_peer_connected(NodeId node) {
+void ClusterPubSub::resend_subscriptions_on_connect(NodeId node) {
   if (!peers_.empty() || audience_->any(Topic::kChannel) || audience_->any(Topic::kPattern) ||
       audience_->any(Topic::kShardChannel) || audience_->any(Topic::kChanges) || audience_->any(Topic::kCommands)) {
     send_subscriptions(node);
@@ -112,23 +112,23 @@ void ClusterPubSub::on_peer_connected(NodeId node) {
 }
 
 void ClusterPubSub::send_subscriptions(NodeId node) {
-  tell(node, {.kind = Notice::Kind::kListenersAnew});
+  queue_notice(node, {.kind = Notice::Kind::kListenersAnew});
   for (uint16_t topic = 0; topic < kTopics; ++topic) {
     for (const auto& [name, counts] : audience_->names(static_cast<Topic>(topic))) {
       if (const auto own = counts.find(self()); own != counts.end())
-        tell(node, {Notice::Kind::kListeners, name, {}, 0, own->second, topic});
+        queue_notice(node, {Notice::Kind::kListeners, name, {}, 0, own->second, topic});
     }
   }
 }
 
-void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
+void ClusterPubSub::on_notices_frame(const PeerIdentity& from, std::string_view frame) {
   Decoder in(frame.substr(1));
   const uint64_t number = in.varint();
   Peer& peer = peers_[from.node];
   if (!in.ok() || from.incarnation < peer.life) return;
   const bool restarted = std::exchange(peer.life, from.incarnation) != from.incarnation && peer.received > 0;
   if (restarted) {
-    audience_->forget(from.node);
+    audience_->remove_node(from.node);
     peer.received = 0;
   }
   if (number <= peer.received) return;  // A later frame has already arrived over a faster route.
@@ -138,7 +138,7 @@ void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
     if (gap) counters_.notice_gaps.add_owned();
     peer.changed = {};
     deliver_to_local_clients({.kind = Notice::Kind::kAllChanged});
-    tell(from.node, {.kind = Notice::Kind::kAskListeners});
+    queue_notice(from.node, {.kind = Notice::Kind::kAskListeners});
     send_subscriptions(from.node);
   }
   while (!in.at_end()) {
@@ -150,34 +150,36 @@ void ClusterPubSub::on_frame(const PeerIdentity& from, std::string_view frame) {
 
 void ClusterPubSub::dispatch_peer_notice(NodeId from, Notice notice) {
   switch (notice.kind) {
-    case Notice::Kind::kListeners: return on_subscription(from, notice);
-    case Notice::Kind::kListenersAnew: return audience_->forget(from);
+    case Notice::Kind::kListeners: return record_peer_subscriber_count(from, notice);
+    case Notice::Kind::kListenersAnew: return audience_->remove_node(from);
     case Notice::Kind::kAskListeners: return send_subscriptions(from);
     case Notice::Kind::kConfirm:
       if (notice.slot != Notice::kNoSlot)
-        return tell(from,
-                    {.kind = Notice::Kind::kConfirmed, .data = answer_peer_question(notice), .number = notice.number});
-      return system_rows_.when_applied(LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
-        if (applied) tell(from, {.kind = Notice::Kind::kConfirmed, .number = number});
-      });
-    case Notice::Kind::kConfirmed: return on_confirmation(notice.number, from, std::move(notice.data));
+        return queue_notice(from, {.kind = Notice::Kind::kConfirmed,
+                                   .data = answer_key_count_or_client_query(notice),
+                                   .number = notice.number});
+      return system_rows_.await_system_index_applied(
+          LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
+            if (applied) queue_notice(from, {.kind = Notice::Kind::kConfirmed, .number = number});
+          });
+    case Notice::Kind::kConfirmed: return record_peer_answer_or_timeout(notice.number, from, std::move(notice.data));
     case Notice::Kind::kScript: (void)hub_.scripts.load(notice.data); return;  // The sender has validated the script.
-    case Notice::Kind::kChanged: return on_key_change(from, std::move(notice));
+    case Notice::Kind::kChanged: return batch_peer_key_invalidation(from, std::move(notice));
     case Notice::Kind::kScriptsFlushed: return hub_.scripts.clear();
     default: return deliver_to_local_clients(std::move(notice));
   }
 }
 
-void ClusterPubSub::on_subscription(NodeId from, const Notice& notice) {
+void ClusterPubSub::record_peer_subscriber_count(NodeId from, const Notice& notice) {
   if (notice.slot >= kTopics) return;
   const auto topic = static_cast<Topic>(notice.slot);
   // A node that starts tracking keys has missed earlier invalidations, so invalidate everything there.
-  if (topic == Topic::kChanges && audience_->count(topic, {}, from) == 0)
-    tell(from, {.kind = Notice::Kind::kAllChanged});
-  audience_->set(from, topic, notice.name, notice.number);
+  if (topic == Topic::kChanges && audience_->count_subscribers(topic, {}, from) == 0)
+    queue_notice(from, {.kind = Notice::Kind::kAllChanged});
+  audience_->set_subscriber_count(from, topic, notice.name, notice.number);
 }
 
-std::set<NodeId> ClusterPubSub::nodes_within_reach() const {
+std::set<NodeId> ClusterPubSub::reachable_peers() const {
   std::set<NodeId> nodes;
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self() && relay_.hop_to(id).value != 0) nodes.insert(id);
@@ -186,8 +188,8 @@ std::set<NodeId> ClusterPubSub::nodes_within_reach() const {
 }
 
 void ClusterPubSub::await_peer_acks(Task done) {
-  ask_to_confirm(nodes_within_reach(), {}, kConfirmLimit,
-                 [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
+  send_request_and_await_peers(reachable_peers(), {}, kConfirmLimit,
+                               [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
 
 void ClusterPubSub::await_applied_on_peers(LogIndex index, Duration limit, Task done) {
@@ -195,28 +197,29 @@ void ClusterPubSub::await_applied_on_peers(LogIndex index, Duration limit, Task 
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self()) nodes.insert(id);
   }
-  ask_to_confirm(std::move(nodes), {.sender = index.value}, limit,
-                 [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
+  send_request_and_await_peers(std::move(nodes), {.sender = index.value}, limit,
+                               [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
 
 void ClusterPubSub::ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) {
-  ask_to_confirm(nodes_within_reach(), {.data = std::move(words), .slot = std::to_underlying(Question::kClients)},
-                 limit, std::move(done));
+  send_request_and_await_peers(reachable_peers(),
+                               {.data = std::move(words), .slot = std::to_underlying(Question::kClients)}, limit,
+                               std::move(done));
 }
 
 void ClusterPubSub::count_keys(std::function<void(KeyCounts)> done) {
-  ask_to_confirm(nodes_within_reach(), {.slot = std::to_underlying(Question::kKeyCounts)}, kConfirmLimit,
-                 [this, done = std::move(done)](PeerAnswers answers) {
-                   answers.texts.push_back(key_counter_.encode_local_counts());
-                   done(key_counter_.sum_node_reports(answers.texts));
-                 });
+  send_request_and_await_peers(reachable_peers(), {.slot = std::to_underlying(Question::kKeyCounts)}, kConfirmLimit,
+                               [this, done = std::move(done)](PeerAnswers answers) {
+                                 answers.texts.push_back(key_counter_.encode_local_counts());
+                                 done(key_counter_.sum_node_reports(answers.texts));
+                               });
 }
 
 KeyCounts ClusterPubSub::count_keys_here() const {
   return key_counter_.sum_node_reports(std::array{key_counter_.encode_local_counts()});
 }
 
-std::string ClusterPubSub::answer_peer_question(const Notice& request) {
+std::string ClusterPubSub::answer_key_count_or_client_query(const Notice& request) {
   switch (static_cast<Question>(request.slot)) {
     case Question::kKeyCounts: return key_counter_.encode_local_counts();
     case Question::kClients: return answer_for_peer(hub_, request.data, loop_.now());
@@ -225,19 +228,20 @@ std::string ClusterPubSub::answer_peer_question(const Notice& request) {
 }
 
 // The request is sent at once, so that it arrives before the connection's next commands.
-void ClusterPubSub::ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done) {
+void ClusterPubSub::send_request_and_await_peers(std::set<NodeId> nodes, Notice request, Duration limit,
+                                                 Answered done) {
   if (nodes.empty()) return done({});
   request.kind = Notice::Kind::kConfirm;
   request.number = (node_.identity.incarnation.value << kSessionBits) + ++last_number_;
   for (const NodeId node : nodes) {
-    tell(node, request);
+    queue_notice(node, request);
     if (Peer& peer = peers_[node]; !peer.pending.empty()) send_pending_notices(node, peer);
   }
   confirmations_[request.number] = {std::move(nodes), std::move(done)};
-  loop_.run_after(limit, [this, number = request.number] { on_confirmation(number, {}); });
+  loop_.run_after(limit, [this, number = request.number] { record_peer_answer_or_timeout(number, {}); });
 }
 
-void ClusterPubSub::on_confirmation(uint64_t number, NodeId by, std::string answer) {
+void ClusterPubSub::record_peer_answer_or_timeout(uint64_t number, NodeId by, std::string answer) {
   const auto found = confirmations_.find(number);
   if (found == confirmations_.end()) return;
   if (found->second.missing.erase(by) != 0) found->second.answers[by] = std::move(answer);

@@ -30,17 +30,17 @@ class ClusterPubSub final : DataPlanePart, public Peers {
 
   // Peers
   NodeId self() const override;
-  uint32_t level() const override;
+  uint32_t cluster_level() const override;
   const SubscriberCounts& audience() const override { return *audience_; }
-  void listen(Topic topic, std::string_view name, uint64_t listeners) override;
-  void tell(NodeId node, const Notice& notice) override;
+  void announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) override;
+  void queue_notice(NodeId node, const Notice& notice) override;
   void flush_notices_before_reply(NodeId node) override;
   void await_peer_acks(Task done) override;
   void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) override;
   void count_keys(std::function<void(KeyCounts)> done) override;
   KeyCounts count_keys_here() const override;
-  void stamp(Notice& message, uint64_t session) override;
-  void kill_scripts(ReplyDone done) override;
+  void assign_sender_and_sequence(Notice& message, uint64_t session) override;
+  void kill_scripts_on_all_ranges(ReplyDone done) override;
 
   const std::shared_ptr<SubscriberCounts>& shared_audience() const { return audience_; }
   // `done` runs when every member has applied the system range up to `index`, or after `limit`.
@@ -48,17 +48,17 @@ class ClusterPubSub final : DataPlanePart, public Peers {
 
   // Sends the published messages and key changes of a range that is led here to the clients that listen for them.
   // `client_node` is where the command came from, or 0 for this node. It calls no replica.
-  void send(RangeId range, NodeId client_node, Notices notices);
-  bool congested() const;  // Whether some node takes messages more slowly than they come.
+  void distribute_notices(RangeId range, NodeId client_node, Notices notices);
+  bool is_any_peer_congested() const;  // Whether some node takes messages more slowly than they come.
 
-  void on_frame(const PeerIdentity& from, std::string_view frame);
-  void on_peer_connected(NodeId node);  // The node is reachable again or has restarted.
-  void tick(Instant now);
+  void on_notices_frame(const PeerIdentity& from, std::string_view frame);
+  void resend_subscriptions_on_connect(NodeId node);  // The node is reachable again or has restarted.
+  void run_periodic_tasks(Instant now);
   // Sends each waiting published message to the range that has the slot of its channel. Call it at the end of an
   // iteration of the event loop. It may give work to local replicas.
-  void send_to_home_ranges();
-  void
-  end_turn();  // Sends the queued messages and key changes to the other nodes. Call it after send_to_home_ranges().
+  void forward_messages_for_ordering();
+  void flush_pending_notices();  // Sends the queued messages and key changes to the other nodes. Call it after
+                                 // forward_messages_for_ordering().
 
  private:
   struct Peer {
@@ -96,17 +96,18 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   uint64_t bytes_queued_for(NodeId node) const;
   void send_subscriptions(NodeId node);
   void dispatch_peer_notice(NodeId from, Notice notice);
-  void on_subscription(NodeId from, const Notice& notice);
-  std::set<NodeId> nodes_within_reach() const;
-  void ask_to_confirm(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
-  std::string answer_peer_question(const Notice& request);
-  void on_confirmation(uint64_t number, NodeId by, std::string answer = {});  // `by` is 0 if the time is over.
+  void record_peer_subscriber_count(NodeId from, const Notice& notice);
+  std::set<NodeId> reachable_peers() const;
+  void send_request_and_await_peers(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
+  std::string answer_key_count_or_client_query(const Notice& request);
+  // `by` is 0 if the time is over.
+  void record_peer_answer_or_timeout(uint64_t number, NodeId by, std::string answer = {});
 
   // cluster_pub_sub_delivery.cc
-  void send_message(RangeId range, Notice message);
+  void route_published_message(RangeId range, Notice message);
   void send_key_invalidations(NodeId client_node, Notices notices);
-  void tell_before_reply(NodeId node, const Notice& notice);
-  void on_key_change(NodeId from, Notice notice);
+  void queue_notice_before_reply(NodeId node, const Notice& notice);
+  void batch_peer_key_invalidation(NodeId from, Notice notice);
   void deliver_to_local_clients(Notice notice);
   bool check_and_record_duplicate(const Notice& message);
 

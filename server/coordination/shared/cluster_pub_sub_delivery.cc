@@ -21,7 +21,7 @@ constexpr size_t kHomewardBytesMax = 64u << 20;
 constexpr size_t kChangedKeysMax = 1u << 20;
 
 // This returns the keys in the order of their first notices, and whether any other key may have changed too.
-std::pair<std::vector<std::string_view>, bool> distinct_keys(const Notices& notices) {
+std::pair<std::vector<std::string_view>, bool> distinct_changed_keys(const Notices& notices) {
   std::vector<std::string_view> keys;
   std::unordered_set<std::string_view> seen;
   bool all = false;
@@ -38,22 +38,22 @@ std::pair<std::vector<std::string_view>, bool> distinct_keys(const Notices& noti
 
 // Gives a message a sender id and a sequence number. Messages of one connection through one home slot stay in order, so
 // every node sees their numbers rise.
-void ClusterPubSub::stamp(Notice& message, uint64_t session) {
-  const uint64_t parts[] = {self().value, node_.identity.incarnation.value, session, home_slot(message)};
+void ClusterPubSub::assign_sender_and_sequence(Notice& message, uint64_t session) {
+  const uint64_t parts[] = {self().value, node_.identity.incarnation.value, session, message_ordering_slot(message)};
   message.sender = hash64({reinterpret_cast<const char*>(parts), sizeof parts}) | 1;
   message.number = ++last_number_;
 }
 
-void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
+void ClusterPubSub::distribute_notices(RangeId range, NodeId client_node, Notices notices) {
   if (client_node.value == 0) client_node = self();
   Notices changes;
   for (Notice& notice : notices) {
     switch (notice.kind) {
       case Notice::Kind::kMessage:
-      case Notice::Kind::kShardMessage: send_message(range, std::move(notice)); break;
+      case Notice::Kind::kShardMessage: route_published_message(range, std::move(notice)); break;
       case Notice::Kind::kCommand:
-        if (audience_->count(Topic::kCommands, {}, client_node) == 0) break;
-        client_node == self() ? deliver_to_local_clients(std::move(notice)) : tell(client_node, notice);
+        if (audience_->count_subscribers(Topic::kCommands, {}, client_node) == 0) break;
+        client_node == self() ? deliver_to_local_clients(std::move(notice)) : queue_notice(client_node, notice);
         break;
       case Notice::Kind::kLogLine: {
         constexpr LogLevel kLevels[] = {LogLevel::kDebug, LogLevel::kDebug, LogLevel::kInfo, LogLevel::kWarn};
@@ -63,8 +63,8 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
         break;
       }
       case Notice::Kind::kScriptCalls:
-        client_node == self() || level() < kJoinedNoticesLevel ? deliver_to_local_clients(std::move(notice))
-                                                               : tell_before_reply(client_node, notice);
+        client_node == self() || cluster_level() < kJoinedNoticesLevel ? deliver_to_local_clients(std::move(notice))
+                                                                       : queue_notice_before_reply(client_node, notice);
         break;
       case Notice::Kind::kFeedEvent:
       case Notice::Kind::kFeedGap: break;  // The queue of a feed takes these with the effects of their command.
@@ -74,27 +74,27 @@ void ClusterPubSub::send(RangeId range, NodeId client_node, Notices notices) {
   if (!changes.empty()) send_key_invalidations(client_node, std::move(changes));
 }
 
-void ClusterPubSub::send_message(RangeId range, Notice message) {
-  const RangeId home = ranges_.map().locate({{}, home_slot(message)}).value_or(range);
+void ClusterPubSub::route_published_message(RangeId range, Notice message) {
+  const RangeId home = ranges_.map().locate({{}, message_ordering_slot(message)}).value_or(range);
   // True: the message was already routed to this range, which had its home slot then.
   const bool was_sent_here = message.sender != 0;
   if (home != range && !was_sent_here) {
     if (homeward_bytes_ + message.bytes() > kHomewardBytesMax) return counters_.messages_dropped.add_owned();
-    stamp(message, 0);
-    std::string& pending = homeward_[home_slot(message)].pending;
+    assign_sender_and_sequence(message, 0);
+    std::string& pending = homeward_[message_ordering_slot(message)].pending;
     homeward_bytes_ -= pending.size();
     message.encode(pending);
     homeward_bytes_ += pending.size();
     return;
   }
   counters_.messages.add_owned();
-  audience_->nodes_of(message.kind, message.name, receivers_);
+  audience_->find_nodes_with_receivers(message.kind, message.name, receivers_);
   bool here = false;
-  for (const NodeId node : receivers_) node == self() ? void(here = true) : tell(node, message);
+  for (const NodeId node : receivers_) node == self() ? void(here = true) : queue_notice(node, message);
   if (here) deliver_to_local_clients(std::move(message));
 }
 
-void ClusterPubSub::send_to_home_ranges() {
+void ClusterPubSub::forward_messages_for_ordering() {
   std::erase_if(homeward_, [](const auto& way) { return !way.second.under_way && way.second.pending.empty(); });
   for (auto& [slot, way] : homeward_) {
     if (way.under_way || way.pending.empty()) continue;
@@ -117,17 +117,17 @@ void ClusterPubSub::send_to_home_ranges() {
 void ClusterPubSub::send_key_invalidations(NodeId client_node, Notices notices) {
   const auto& tracked = audience_->names(Topic::kChanges);
   if (tracked.empty()) return;
-  const auto& [keys, all] = distinct_keys(notices);
+  const auto& [keys, all] = distinct_changed_keys(notices);
   const uint64_t writer = full_session_id(client_node, std::ranges::max_element(notices, {}, &Notice::sender)->sender);
-  const uint16_t more = level() >= kJoinedNoticesLevel ? Notice::kMoreKeys : Notice::kNoSlot;
+  const uint16_t more = cluster_level() >= kJoinedNoticesLevel ? Notice::kMoreKeys : Notice::kNoSlot;
   for (const auto& [node, listeners] : tracked.begin()->second) {
     const uint64_t sender = node.value == writer >> kSessionBits ? writer : 0;
     if (all) {
       const Notice notice{.kind = Notice::Kind::kAllChanged};
-      node == self() ? deliver_to_local_clients(notice) : tell_before_reply(node, notice);
+      node == self() ? deliver_to_local_clients(notice) : queue_notice_before_reply(node, notice);
     }
     if (node == self()) {
-      if (!keys.empty()) hub_.listeners.post(ClientTracking::Change{{keys.begin(), keys.end()}, sender});
+      if (!keys.empty()) hub_.listeners.queue_for_delivery(ClientTracking::Change{{keys.begin(), keys.end()}, sender});
       continue;
     }
     for (size_t i = 0; i < keys.size(); ++i) {
@@ -135,16 +135,16 @@ void ClusterPubSub::send_key_invalidations(NodeId client_node, Notices notices) 
                           .name = std::string(keys[i]),
                           .sender = sender,
                           .slot = i + 1 < keys.size() ? more : Notice::kNoSlot};
-      sender != 0 ? tell_before_reply(node, notice) : tell(node, notice);
+      sender != 0 ? queue_notice_before_reply(node, notice) : queue_notice(node, notice);
     }
   }
 }
 
-void ClusterPubSub::on_key_change(NodeId from, Notice notice) {
+void ClusterPubSub::batch_peer_key_invalidation(NodeId from, Notice notice) {
   std::vector<std::string>& keys = peers_[from].changed;
   keys.push_back(std::move(notice.name));
   if (notice.slot != Notice::kMoreKeys || keys.size() == kChangedKeysMax)
-    hub_.listeners.post(ClientTracking::Change{std::exchange(keys, {}), notice.sender});
+    hub_.listeners.queue_for_delivery(ClientTracking::Change{std::exchange(keys, {}), notice.sender});
 }
 
 bool ClusterPubSub::check_and_record_duplicate(const Notice& message) {
@@ -169,7 +169,7 @@ void ClusterPubSub::deliver_to_local_clients(Notice notice) {
           notice.slot < sharding::kSlots ? node_.directory.range_map().span_at({}, notice.slot) : nullptr;
       const bool foreign = span != nullptr && node_.directory.other_owner({{}, static_cast<uint16_t>(span->first_slot)},
                                                                           self()) != nullptr;
-      if (!check_and_record_duplicate(notice)) listeners.post(std::move(notice), foreign);
+      if (!check_and_record_duplicate(notice)) listeners.queue_for_delivery(std::move(notice), foreign);
       return;
     }
     case Notice::Kind::kCommand:
@@ -183,12 +183,12 @@ void ClusterPubSub::deliver_to_local_clients(Notice notice) {
     case Notice::Kind::kRedirectedKey:
     case Notice::Kind::kRedirectedKeys:
     case Notice::Kind::kRedirectedAll:
-    case Notice::Kind::kRedirectBroken: return listeners.post(std::move(notice));
+    case Notice::Kind::kRedirectBroken: return listeners.queue_for_delivery(std::move(notice));
     default: return;  // Ignore the kinds that a newer version has added.
   }
 }
 
-void ClusterPubSub::kill_scripts(ReplyDone done) {
+void ClusterPubSub::kill_scripts_on_all_ranges(ReplyDone done) {
   struct Tally {
     size_t left = 1;
     int64_t killed = 0;
@@ -203,7 +203,7 @@ void ClusterPubSub::kill_scripts(ReplyDone done) {
   };
   tally->left += node_.directory.ranges().size();
   for (const auto& [range, bounds] : node_.directory.ranges())
-    range_router_.ask_leader(kKillScriptsCommand, range, count);
+    range_router_.send_command_to_leader(kKillScriptsCommand, range, count);
   count({});
 }
 

@@ -20,10 +20,10 @@ ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& sh
     : DataPlanePart(part), shared_(shared), hub_(hub) {
   hub.users.store = this;
   hub.users.starts = node_.options.asks_for_users;
-  shared.followed = [this] { follow_directory(); };
+  shared.followed = [this] { reload_users_from_directory(); };
 }
 
-void ClusterUserStore::follow_directory() {
+void ClusterUserStore::reload_users_from_directory() {
   if (!std::exchange(knows_directory_, true)) {
     stale_ = false;
     unanswered_ = 0;
@@ -37,25 +37,25 @@ void ClusterUserStore::follow_directory() {
   acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
-  if (table.revoke_deleted_databases(by_number_)) repair_database_rules();
+  if (table.revoke_deleted_databases(by_number_)) revoke_deleted_database_rules();
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
   loop_.run_later([this] { hub_.follow_users(); });
 }
 
 // Every node attempts this update, and only one of them changes the row.
-void ClusterUserStore::repair_database_rules() {
+void ClusterUserStore::revoke_deleted_database_rules() {
   if (std::exchange(mending_, true)) return;
   const auto done = [this](std::string_view reply) {
     loop_.run_after(reply.starts_with('-') ? kStaleAfter : 0, [this] {
       mending_ = false;
       if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers)).revoke_deleted_databases(by_number_))
-        repair_database_rules();
+        revoke_deleted_database_rules();
     });
   };
-  loop_.run_later([this, done] { edit([](acl::UserTable&) { return Result<void>(); }, done, {}); });
+  loop_.run_later([this, done] { edit_user_table([](acl::UserTable&) { return Result<void>(); }, done, {}); });
 }
 
-void ClusterUserStore::edit(Edit edit, ReplyDone done, const acl::Intent& intent) {
+void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
   if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users", kUsersLevel)));
   const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
@@ -81,15 +81,15 @@ void ClusterUserStore::edit(Edit edit, ReplyDone done, const acl::Intent& intent
 }
 
 bool ClusterUserStore::try_renew_lease() {
-  if (shared_.currency() != ClusterWideValues::Currency::kCurrent) return false;
-  if (behind_) shared_.follow_directory();
+  if (shared_.check_freshness_and_renew_lease() != ClusterWideValues::Currency::kCurrent) return false;
+  if (behind_) shared_.reload_settings_from_directory();
   current_at_ = loop_.now();
   unanswered_ = 0;
   stale_ = hub_.users.starts = false;
   return true;
 }
 
-UserStore::Standing ClusterUserStore::standing() {
+UserStore::Standing ClusterUserStore::user_table_freshness() {
   if (CAIRN_PLANTED("users-without-lease")) return Standing::kCurrent;
   if (try_renew_lease()) {
     used_at_ = current_at_;
@@ -97,24 +97,24 @@ UserStore::Standing ClusterUserStore::standing() {
     used_at_ = loop_.now();
   }
   if (current_at_ == 0) current_at_ = used_at_;
-  if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { tick(); });
+  if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (has_lease()) return Standing::kCurrent;
   if (!stale_) return Standing::kAsking;
-  return outdated() ? Standing::kOutdated : Standing::kStale;
+  return is_user_table_outdated() ? Standing::kOutdated : Standing::kStale;
 }
 
 // A node that has never had the directory waits as long as a command waits for a leader.
-void ClusterUserStore::tick() {
+void ClusterUserStore::renew_lease_or_mark_stale() {
   ticking_ = hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor);
   if (!ticking_) return;
-  loop_.run_after(kLeaseTick, [this] { tick(); });
+  loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (try_renew_lease() || stale_) return;
   unanswered_ += kLeaseTick;
   stale_ = unanswered_ >= (knows_directory_ ? kStaleAfter : node_.options.wait_for_leader);
   if (stale_) hub_.resume_postponed();
 }
 
-bool ClusterUserStore::outdated() const {
+bool ClusterUserStore::is_user_table_outdated() const {
   const Duration most = hub_.settings.users_staleness_max;
   const auto newer = [&](const auto& peer) {
     return peer.second > hub_.users.table()->version() && node_.directory.nodes().contains(peer.first);
@@ -123,6 +123,8 @@ bool ClusterUserStore::outdated() const {
          (most != 0 && hub_.users.stored() && loop_.now() > current_at_ + most);
 }
 
-UsersFacts ClusterUserStore::facts() const { return {hub_.users.table()->version(), stale_ && hub_.users.stored()}; }
+UsersFacts ClusterUserStore::version_and_staleness() const {
+  return {hub_.users.table()->version(), stale_ && hub_.users.stored()};
+}
 
 }  // namespace cairn::server

@@ -16,19 +16,19 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
  public:
   ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub);
 
-  Standing standing() override;
+  Standing user_table_freshness() override;
   bool has_lease() const override { return shared_.has_lease(); }
-  void edit(Edit edit, ReplyDone done, const acl::Intent& intent) override;
+  void edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) override;
 
-  UsersFacts facts() const;
+  UsersFacts version_and_staleness() const;
 
  private:
-  void follow_directory();
-  void repair_database_rules();
+  void reload_users_from_directory();
+  void revoke_deleted_database_rules();
   bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
                            // current.
-  void tick();
-  bool outdated() const;
+  void renew_lease_or_mark_stale();
+  bool is_user_table_outdated() const;
 
   SystemRowStore& shared_;
   SessionHub& hub_;

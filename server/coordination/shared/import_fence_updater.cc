@@ -10,7 +10,8 @@ namespace cairn::server {
 
 uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
   const uint64_t import = node_.directory.import_of(replica.keyspace());
-  if (const auto rumor = rumored_.find(replica.keyspace()); rumor != rumored_.end() && !has_applied(rumor->second))
+  if (const auto rumor = rumored_.find(replica.keyspace());
+      rumor != rumored_.end() && !has_applied_system_index(rumor->second))
     return kUnconfirmedImport;
   const auto confirmed = confirmed_.find(replica.range());
   const bool is_confirmed = confirmed != confirmed_.end() && confirmed->second == replica.core().term();
@@ -19,7 +20,7 @@ uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
   return import == 0 || is_confirmed || replica.convergent() ? import : kUnconfirmedImport;
 }
 
-bool ImportFenceUpdater::has_applied(LogIndex system_index) const {
+bool ImportFenceUpdater::has_applied_system_index(LogIndex system_index) const {
   const Replica* system = ranges_.find(kSystemRange);
   return system != nullptr && node_.directory_loaded && system->applied() >= system_index;
 }
@@ -28,22 +29,23 @@ void ImportFenceUpdater::update_import_fence(Replica& replica) const {
   replica.set_retention({replica.retention().ms, accepted_import_id(replica), replica.retention().cache});
 }
 
-void ImportFenceUpdater::update_replicas(KeyspaceId keyspace) {
+void ImportFenceUpdater::update_fences_of_keyspace(KeyspaceId keyspace) {
   for (const auto& [range, replica] : ranges_.all()) {
     if (range != kSystemRange && replica->keyspace() == keyspace) update_import_fence(*replica);
   }
 }
 
-void ImportFenceUpdater::on_fence_seen_in_log(Replica& replica, LogIndex system_index) {
-  if (has_applied(system_index) || rumored_[replica.keyspace()] >= system_index) return update_import_fence(replica);
+void ImportFenceUpdater::block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) {
+  if (has_applied_system_index(system_index) || rumored_[replica.keyspace()] >= system_index)
+    return update_import_fence(replica);
   rumored_[replica.keyspace()] = system_index;
-  update_replicas(replica.keyspace());
+  update_fences_of_keyspace(replica.keyspace());
 }
 
-void ImportFenceUpdater::tick() {
+void ImportFenceUpdater::update_fences_once_caught_up() {
   std::erase_if(rumored_, [this](const auto& rumor) {
-    if (has_applied(rumor.second)) update_replicas(rumor.first);
-    return has_applied(rumor.second);
+    if (has_applied_system_index(rumor.second)) update_fences_of_keyspace(rumor.first);
+    return has_applied_system_index(rumor.second);
   });
 }
 

@@ -24,15 +24,16 @@ class ImportFenceUpdater : DataPlanePart {
   // Brings this node's cluster metadata up to date, for local leaders that do not know yet which import is active.
   void confirm_import_for_leaders();
   // The replica's log shows that an import had locked its keyspace as of this index of the system range. If this node
-  // lags behind that index, its replicas of the keyspace refuse writes until tick() finds that it has caught up.
-  void on_fence_seen_in_log(Replica& replica, LogIndex system_index);
-  void tick();
+  // lags behind that index, its replicas of the keyspace refuse writes until update_fences_once_caught_up() finds that
+  // it has caught up.
+  void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index);
+  void update_fences_once_caught_up();
   void forget(RangeId range) { confirmed_.erase(range); }
 
  private:
-  bool has_applied(LogIndex system_index) const;
+  bool has_applied_system_index(LogIndex system_index) const;
   void update_import_fence(Replica& replica) const;
-  void update_replicas(KeyspaceId keyspace);
+  void update_fences_of_keyspace(KeyspaceId keyspace);
 
   Ranges& ranges_;
   SystemRowStore& shared_;

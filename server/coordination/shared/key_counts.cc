@@ -21,12 +21,12 @@ struct ReplicaCount {
 constexpr Duration kCompleteSumKept = 60 * kSecond, kLookEvery = 100 * kMillisecond;
 }  // namespace
 
-void KeyCounter::tick() {
+void KeyCounter::recount_split_or_merged_ranges() {
   if (loop_.now() < next_look_) return;
   // The interval grows with the number of ranges, to keep an idle node's CPU use low.
   next_look_ = loop_.now() + kLookEvery + ranges_.all().size() * kMillisecond;
   std::erase_if(countings_, [this](const auto& one) { return ranges_.find(one.first) == nullptr; });
-  drop_counts_inherited_from_split();
+  drop_inherited_counts_if_recounted();
   for (const auto& [range, replica] : ranges_.all()) {
     if (replica->shape().generation <= 1 || replica->blank()) continue;  // Only splits and merges lose the count.
     const uint64_t generation = replica->shape().generation;
@@ -47,7 +47,7 @@ bool KeyCounter::has_counted(RangeId range, uint64_t generation) const {
 
 // After a split, only the sum of the inherited key counts is right. So all ranges of a keyspace switch to their own
 // counts together.
-void KeyCounter::drop_counts_inherited_from_split() {
+void KeyCounter::drop_inherited_counts_if_recounted() {
   std::set<KeyspaceId> uncounted;
   std::erase_if(ranges_.inherited_keys(), [&](const auto& entry) {
     const Replica* replica = ranges_.find(entry.first);

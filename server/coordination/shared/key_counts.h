@@ -19,7 +19,7 @@ class KeyCounter {
  public:
   KeyCounter(const Loop& loop, const NodeState& node, Ranges& ranges) : loop_(loop), node_(node), ranges_(ranges) {}
 
-  void tick();  // Makes the tablets that a split or merge has created count their keys.
+  void recount_split_or_merged_ranges();  // Makes the tablets that a split or merge has created count their keys.
   std::string encode_local_counts()
       const;  // Returns the counts of all replicas on this node, for sum_node_reports() on any node.
   // Counts each range once, by the replica that has applied most. A range that no report names counts as empty. If a
@@ -33,7 +33,7 @@ class KeyCounter {
   };
 
   bool has_counted(RangeId range, uint64_t generation) const;
-  void drop_counts_inherited_from_split();
+  void drop_inherited_counts_if_recounted();
 
   const Loop& loop_;
   const NodeState& node_;

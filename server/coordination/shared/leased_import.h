@@ -13,7 +13,7 @@ namespace cairn::server {
 inline uint64_t leased_import(KeyspaceId keyspace, SessionHub& hub) {
   const auto followed = hub.keyspaces.imports.find(keyspace);
   if (followed == hub.keyspaces.imports.end()) return 0;
-  const bool is_current = hub.shared->currency() == ClusterWideValues::Currency::kCurrent;
+  const bool is_current = hub.shared->check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent;
   return is_current ? import_number(followed->second) : kUnconfirmedImport;
 }
 

@@ -38,7 +38,7 @@ const FunctionLibraries& SystemRowStore::libraries() {
   return libraries_;
 }
 
-void SystemRowStore::follow_directory() {
+void SystemRowStore::reload_settings_from_directory() {
   pub_sub_.shared_audience()->set_events(parse_event_classes(value(Name::kEventClasses)).value_or(0));
   KeyspaceChoices choices;
   choices.imports = node_.directory.imports();
@@ -76,22 +76,24 @@ void SystemRowStore::follow_directory() {
   followed();
 }
 
-void SystemRowStore::when_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
+void SystemRowStore::await_system_index_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
   const Replica* system = ranges_.find(kSystemRange);
   const bool applied = index.value == 0 || (system != nullptr && node_.directory_loaded && system->applied() >= index);
-  if (applied) follow_directory();
+  if (applied) reload_settings_from_directory();
   if (applied || waited >= kSharedLease) return done(applied);
   loop_.run_after(kAppliedLook, [this, index, done = std::move(done), waited]() mutable {
-    when_applied(index, std::move(done), waited + kAppliedLook);
+    await_system_index_applied(index, std::move(done), waited + kAppliedLook);
   });
 }
 
-void SystemRowStore::catch_up(std::function<void(LogIndex)> done) {
-  range_router_.ask_leader(kReadIndexCommand, kSystemRange, [this, done = std::move(done)](std::string_view reply) {
-    const auto read = decode_bulk<ReadIndex>(reply);
-    if (!read) return done({});
-    when_applied(read->index, [done, index = read->index](bool applied) { done(applied ? index : LogIndex{}); });
-  });
+void SystemRowStore::catch_up_with_system_leader(std::function<void(LogIndex)> done) {
+  range_router_.send_command_to_leader(
+      kReadIndexCommand, kSystemRange, [this, done = std::move(done)](std::string_view reply) {
+        const auto read = decode_bulk<ReadIndex>(reply);
+        if (!read) return done({});
+        await_system_index_applied(read->index,
+                                   [done, index = read->index](bool applied) { done(applied ? index : LogIndex{}); });
+      });
 }
 
 // A lease that was requested before a jump of the clock may have ended during a pause of this machine.
@@ -100,7 +102,7 @@ Instant SystemRowStore::lease_end() const {
 }
 
 // Renews the lease when half of it has passed, so a busy node never waits for it.
-ClusterWideValues::Currency SystemRowStore::currency() {
+ClusterWideValues::Currency SystemRowStore::check_freshness_and_renew_lease() {
   const Instant now = loop_.now(), end = lease_end();
   if (failed_) return now < end ? Currency::kCurrent : Currency::kUnknown;
   // Renew in a separate task. On the leader of the system range the answer may be immediate, and would change values
@@ -110,7 +112,7 @@ ClusterWideValues::Currency SystemRowStore::currency() {
 }
 
 void SystemRowStore::renew_lease() {
-  catch_up([this, asked_at = loop_.now()](LogIndex index) {
+  catch_up_with_system_leader([this, asked_at = loop_.now()](LogIndex index) {
     if (index.value != 0) lease_end_ = asked_at + kSharedLease;
     loop_.run_later([this, index] {
       asking_ = false;
@@ -128,7 +130,7 @@ void SystemRowStore::refresh_keyspaces(ReplyDone done) {
 
 void SystemRowStore::catch_up_for_waiters() {
   CAIRN_ASSERT_MSG(learning_ && !learners_.empty(), "one catch-up at a time serves the callers that wait");
-  catch_up([this, learners = std::exchange(learners_, {})](LogIndex index) {
+  catch_up_with_system_leader([this, learners = std::exchange(learners_, {})](LogIndex index) {
     loop_.run_later([this, learners, index] {
       for (const ReplyDone& done : learners) done(index.value != 0 ? "+OK\r\n" : kSystemUnreachable);
       learning_ = !learners_.empty();
@@ -140,30 +142,32 @@ void SystemRowStore::catch_up_for_waiters() {
 void SystemRowStore::create_keyspace_for_database(uint32_t number, ReplyDone done) {
   std::vector<ReplyDone>& fillers = fillers_[number];
   fillers.push_back(std::move(done));
-  if (fillers.size() == 1) try_create_keyspace(number, loop_.now() + node_.options.wait_for_leader);
+  if (fillers.size() == 1) create_keyspace_with_retries(number, loop_.now() + node_.options.wait_for_leader);
 }
 
 // The request is idempotent, so it is retried even if its outcome is unknown.
-void SystemRowStore::try_create_keyspace(uint32_t number, Instant deadline) {
-  request({.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
-    std::string answer = "+OK\r\n";
-    if (!hub_.keyspaces.by_number.contains(number)) {
-      const bool refused = reply.starts_with(kCannotBe), full = node_.directory.keyspaces().size() > kKeyspacesMax;
-      if (!(refused && full) && loop_.now() < deadline)
-        return void(loop_.run_after(kFillPause, [this, number, deadline] { try_create_keyspace(number, deadline); }));
-      answer = !refused ? std::string(kSystemUnreachable)
-                        : "-ERR database " + std::to_string(number) +
-                              " cannot get a keyspace: " + std::string(reply.substr(kCannotBe.size()));
-    }
-    loop_.run_later([this, number, answer] {
-      const auto fillers = fillers_.extract(number);
-      for (const ReplyDone& done : fillers.mapped()) done(answer);
-    });
-  });
+void SystemRowStore::create_keyspace_with_retries(uint32_t number, Instant deadline) {
+  submit_to_system_leader(
+      {.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
+        std::string answer = "+OK\r\n";
+        if (!hub_.keyspaces.by_number.contains(number)) {
+          const bool refused = reply.starts_with(kCannotBe), full = node_.directory.keyspaces().size() > kKeyspacesMax;
+          if (!(refused && full) && loop_.now() < deadline)
+            return void(loop_.run_after(kFillPause,
+                                        [this, number, deadline] { create_keyspace_with_retries(number, deadline); }));
+          answer = !refused ? std::string(kSystemUnreachable)
+                            : "-ERR database " + std::to_string(number) +
+                                  " cannot get a keyspace: " + std::string(reply.substr(kCannotBe.size()));
+        }
+        loop_.run_later([this, number, answer] {
+          const auto fillers = fillers_.extract(number);
+          for (const ReplyDone& done : fillers.mapped()) done(answer);
+        });
+      });
 }
 
-void SystemRowStore::try_change(Name name, Change change, ReplyDone done, int conflicts) {
-  catch_up([=, this](LogIndex index) {
+void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts) {
+  catch_up_with_system_leader([=, this](LogIndex index) {
     if (index.value == 0) return done(kSystemUnreachable);
     const std::string_view present = value(name);
     const Result<std::string> next = change(present);
@@ -176,25 +180,25 @@ void SystemRowStore::try_change(Name name, Change change, ReplyDone done, int co
       if (reply.starts_with('+')) return await_visible_on_all_nodes(done);
       if (conflicts == kConflictsMax)
         return done("-BUSY too many clients change this at once; nothing was changed\r\n");
-      loop_.run_later([=, this] { try_change(name, change, done, conflicts + 1); });
+      loop_.run_later([=, this] { change_value_retrying_conflicts(name, change, done, conflicts + 1); });
     });
   });
 }
 
-void SystemRowStore::request(const Request& request, ReplyDone done) {
+void SystemRowStore::submit_to_system_leader(const Request& request, ReplyDone done) {
   const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(),
                          done = std::move(done)](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
     if (everywhere)
       return await_visible_on_all_nodes([done, granted = std::string(reply)](std::string_view) { done(granted); });
-    catch_up([done, granted = std::string(reply)](LogIndex) { done(granted); });
+    catch_up_with_system_leader([done, granted = std::string(reply)](LogIndex) { done(granted); });
   };
-  range_router_.ask_leader(kRequestCommand, kSystemRange, answered, request.encode());
+  range_router_.send_command_to_leader(kRequestCommand, kSystemRange, answered, request.encode());
 }
 
 // After a committed change, calls `done` once no node can still use the old values.
 void SystemRowStore::await_visible_on_all_nodes(ReplyDone done) {
-  catch_up([this, done = std::move(done)](LogIndex index) {
+  catch_up_with_system_leader([this, done = std::move(done)](LogIndex index) {
     auto answer = [done] { done("+OK\r\n"); };
     if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));
     pub_sub_.await_applied_on_peers(index, kSharedLeaseOver, answer);

@@ -19,38 +19,38 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
                  SessionHub& hub)
       : DataPlanePart(part), ranges_(ranges), range_router_(range_router), pub_sub_(pub_sub), hub_(hub) {}
 
-  Currency currency() override;
+  Currency check_freshness_and_renew_lease() override;
   std::string_view value(Name name) const override;
   const FunctionLibraries& libraries() override;
   void change(Name name, Change change, ReplyDone done) override {
-    try_change(name, std::move(change), std::move(done), 0);
+    change_value_retrying_conflicts(name, std::move(change), std::move(done), 0);
   }
   void refresh_keyspaces(ReplyDone done) override;
   void create_keyspace_for_database(uint32_t number, ReplyDone done) override;
 
   bool has_lease() const { return loop_.now() < lease_end(); }
   ImportFenceUpdater& import_watch() { return import_watch_; }
-  void follow_directory();
-  // This hook runs at the end of follow_directory(), if the directory is fully loaded.
+  void reload_settings_from_directory();
+  // This hook runs at the end of reload_settings_from_directory(), if the directory is fully loaded.
   std::function<void()> followed = [] {};
   // `done` gets true when this node has applied the system range up to `index`, perhaps in this call. It gets false if
   // that takes more than a second.
-  void when_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
+  void await_system_index_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
 
   // Sends a request to the leader of the system range. `done` gets the reply, and if the request is granted, only once
   // this node has applied the change.
-  void request(const Request& request, ReplyDone done);
+  void submit_to_system_leader(const Request& request, ReplyDone done);
   // `done` runs when all nodes have what the system range has committed so far, or have been silent for a second.
   void await_visible_on_all_nodes(ReplyDone done);
 
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
-  void catch_up(std::function<void(LogIndex)> done);
+  void catch_up_with_system_leader(std::function<void(LogIndex)> done);
   Instant lease_end() const;
   void renew_lease();
-  void try_change(Name name, Change change, ReplyDone done, int conflicts);
+  void change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts);
   void catch_up_for_waiters();
-  void try_create_keyspace(uint32_t number, Instant deadline);
+  void create_keyspace_with_retries(uint32_t number, Instant deadline);
 
   Ranges& ranges_;
   RangeRouter& range_router_;

@@ -31,13 +31,13 @@ void write_step(const MergedStep& step, RespWriter& out) {
 
 }  // namespace
 
-TraceId TraceCollector::begin(uint64_t session) {
-  if (open_.size() >= kOpenTracesMax) tick();
+TraceId TraceCollector::begin_trace(uint64_t session) {
+  if (open_.size() >= kOpenTracesMax) cancel_traces_of_closed_clients();
   if (open_.size() >= kOpenTracesMax) return 0;
   TraceId trace = 0;
   while (trace == 0 || loop_.traces().find(trace) != nullptr) trace = static_cast<TraceId>(loop_.random());
   open_[trace] = {.session = session};
-  loop_.traces().begin(trace);
+  loop_.traces().begin_client_trace(trace);
   return trace;
 }
 
@@ -46,7 +46,8 @@ void TraceCollector::cancel(TraceId trace) {
   loop_.traces().end(trace);
 }
 
-void TraceCollector::finish(TraceId trace, std::string reply, int proto, std::function<void(std::string_view)> done) {
+void TraceCollector::collect_trace_and_reply(TraceId trace, std::string reply, int proto,
+                                             std::function<void(std::string_view)> done) {
   const auto open = open_.find(trace);
   if (open == open_.end() || (reply.starts_with('-') && loop_.traces().find(trace)->steps.size() == 1)) {
     cancel(trace);
@@ -58,7 +59,7 @@ void TraceCollector::finish(TraceId trace, std::string reply, int proto, std::fu
 }
 
 std::set<NodeId> TraceCollector::nodes_to_ask(const Open& open) const {
-  std::set<NodeId> nodes = nodes_named_in(open.parts);
+  std::set<NodeId> nodes = message_peers_in_trace(open.parts);
   std::erase_if(nodes, [&](NodeId node) { return node == node_.identity.node || open.silent.contains(node); });
   return nodes;
 }
@@ -67,11 +68,12 @@ void TraceCollector::request_trace_parts(TraceId trace) {
   const auto open = open_.find(trace);
   if (open == open_.end()) return;
   open->second.parts[node_.identity.node] = {host_.own_part(trace)};
-  host_.ask(trace, nodes_to_ask(open->second),
-            [this, trace, now = loop_.now()](RangeReport found) { on_reports(trace, now, std::move(found)); });
+  host_.ask(trace, nodes_to_ask(open->second), [this, trace, now = loop_.now()](RangeReport found) {
+    store_reports_then_reply_or_poll(trace, now, std::move(found));
+  });
 }
 
-void TraceCollector::on_reports(TraceId trace, Instant asked_at, RangeReport found) {
+void TraceCollector::store_reports_then_reply_or_poll(TraceId trace, Instant asked_at, RangeReport found) {
   if (!open_.contains(trace)) return;
   Open& open = open_.at(trace);
   open.parts[node_.identity.node] = {host_.own_part(trace)};
@@ -96,11 +98,11 @@ void TraceCollector::reply_with_merged_trace(TraceId trace) {
   out.map(4);
   out.bulk("reply");
   out.raw(open.reply);
-  const std::vector<MergedStep> steps = merge_steps(open.parts, node_.identity.node);
+  const std::vector<MergedStep> steps = merge_steps_in_causal_order(open.parts, node_.identity.node);
   out.bulk("steps");
   out.array(steps.size());
   for (const MergedStep& step : steps) write_step(step, out);
-  for (const NodeId node : nodes_named_in(open.parts)) {
+  for (const NodeId node : message_peers_in_trace(open.parts)) {
     if (!open.parts.contains(node)) open.silent.insert(node);
   }
   out.bulk("silent_nodes");
@@ -113,13 +115,13 @@ void TraceCollector::reply_with_merged_trace(TraceId trace) {
   open.done(bytes);
 }
 
-void TraceCollector::tick() {
+void TraceCollector::cancel_traces_of_closed_clients() {
   for (auto next = open_.begin(); next != open_.end();) {
     if (const auto& [trace, open] = *next++; !host_.is_connected(open.session)) cancel(trace);
   }
 }
 
-void TraceCollector::stop() {
+void TraceCollector::reply_with_partial_traces() {
   std::vector<TraceId> answered;
   for (const auto& [trace, open] : open_) {
     if (open.done) answered.push_back(trace);

@@ -26,11 +26,12 @@ class TraceCollector final : public Tracer, DataPlanePart {
   };
   TraceCollector(const DataPlanePart& part, Host host) : DataPlanePart(part), host_(std::move(host)) {}
 
-  TraceId begin(uint64_t session) override;
-  void finish(TraceId trace, std::string reply, int proto, std::function<void(std::string_view)> done) override;
+  TraceId begin_trace(uint64_t session) override;
+  void collect_trace_and_reply(TraceId trace, std::string reply, int proto,
+                               std::function<void(std::string_view)> done) override;
   void cancel(TraceId trace) override;
-  void tick();  // Ends the traces whose clients are gone.
-  void stop();  // Answers at once, with the steps that are known.
+  void cancel_traces_of_closed_clients();  // Ends the traces whose clients are gone.
+  void reply_with_partial_traces();        // Answers at once, with the steps that are known.
 
  private:
   struct Open {
@@ -44,7 +45,7 @@ class TraceCollector final : public Tracer, DataPlanePart {
     std::set<NodeId> silent = {};  // These nodes have not answered, and are not asked again.
   };
   void request_trace_parts(TraceId trace);
-  void on_reports(TraceId trace, Instant asked_at, RangeReport found);
+  void store_reports_then_reply_or_poll(TraceId trace, Instant asked_at, RangeReport found);
   std::set<NodeId> nodes_to_ask(const Open& open) const;
   void reply_with_merged_trace(TraceId trace);
 

@@ -16,7 +16,7 @@ MessageKey message_key(NodeId node, const TracedEvent& event) {
                        : MessageKey(NodeId{event.from}, node, event.message);
 }
 
-MessageEnds message_ends(const TraceParts& parts) {
+MessageEnds pair_send_and_receive_events(const TraceParts& parts) {
   MessageEnds messages;
   for (const auto& [node, part] : parts) {
     for (const TracedEvent& event : part.report.events) {
@@ -32,7 +32,8 @@ MessageEnds message_ends(const TraceParts& parts) {
 int64_t signed_time_difference(Instant from, Instant to) { return static_cast<int64_t>(to - from); }
 
 // Returns for each node what has to be added to its clock to get that of `origin`.
-std::map<NodeId, int64_t> clock_offsets(const TraceParts& parts, const MessageEnds& messages, NodeId origin) {
+std::map<NodeId, int64_t> estimate_node_clock_offsets(const TraceParts& parts, const MessageEnds& messages,
+                                                      NodeId origin) {
   struct Bounds {
     int64_t low = 0, high = 0;
   };
@@ -65,7 +66,7 @@ std::map<NodeId, int64_t> clock_offsets(const TraceParts& parts, const MessageEn
 
 }  // namespace
 
-std::set<NodeId> nodes_named_in(const TraceParts& parts) {
+std::set<NodeId> message_peers_in_trace(const TraceParts& parts) {
   std::set<NodeId> nodes;
   for (const auto& [node, part] : parts) {
     for (const TracedEvent& event : part.report.events) {
@@ -82,14 +83,14 @@ bool is_trace_complete(const TraceParts& parts) {
     return (sending != nullptr || !parts.contains(sender)) && (arrival != nullptr || !parts.contains(receiver));
   };
   return std::ranges::none_of(parts, [](const auto& part) { return part.second.report.under_way; }) &&
-         std::ranges::all_of(message_ends(parts), is_whole);
+         std::ranges::all_of(pair_send_and_receive_events(parts), is_whole);
 }
 
 // Clocks drift, so the offsets alone could still let a message arrive too early. Therefore the next step is always the
 // earliest one among those whose cause has been taken.
-std::vector<MergedStep> merge_steps(const TraceParts& parts, NodeId origin) {
-  const MessageEnds messages = message_ends(parts);
-  const std::map<NodeId, int64_t> offsets = clock_offsets(parts, messages, origin);
+std::vector<MergedStep> merge_steps_in_causal_order(const TraceParts& parts, NodeId origin) {
+  const MessageEnds messages = pair_send_and_receive_events(parts);
+  const std::map<NodeId, int64_t> offsets = estimate_node_clock_offsets(parts, messages, origin);
   const std::vector<TracedEvent>& own = parts.at(origin).report.events;
   const Instant began = own.empty() ? 0 : own.front().at;
   std::map<NodeId, size_t> taken;

@@ -24,7 +24,8 @@ struct MergedStep {
   size_t sent_in = 0;  // For the arrival of a message, the number of the step that has sent it, from 1. Otherwise 0.
 };
 
-std::set<NodeId> nodes_named_in(const TraceParts& parts);  // Returns the nodes at the other end of their messages.
+// Returns the nodes at the other end of their messages.
+std::set<NodeId> message_peers_in_trace(const TraceParts& parts);
 // Whether no node expects further steps, and every message between the nodes of `parts` has both of its ends.
 bool is_trace_complete(const TraceParts& parts);
 
@@ -32,6 +33,6 @@ bool is_trace_complete(const TraceParts& parts);
 // between two clocks from both sides. The middle between the bounds is taken.
 // Invariant: the steps of a node keep their order, no message arrives before it was sent, and times never fall.
 // Requires: `parts` has `origin`.
-std::vector<MergedStep> merge_steps(const TraceParts& parts, NodeId origin);
+std::vector<MergedStep> merge_steps_in_causal_order(const TraceParts& parts, NodeId origin);
 
 }  // namespace cairn::server

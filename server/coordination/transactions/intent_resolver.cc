@@ -14,10 +14,11 @@ namespace {
 constexpr Duration kForgetAfter = 10 * kMillisecond;
 }  // namespace
 
-void IntentResolver::commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
-                            const std::vector<std::string>& others, uint64_t writer, Task done, size_t ranges_at_once) {
+void IntentResolver::propagate_commit_to_participants(const TransactionStepSender& sender, const std::string& id,
+                                                      const std::string& anchor, const std::vector<std::string>& others,
+                                                      uint64_t writer, Task done, size_t ranges_at_once) {
   if (CAIRN_PLANTED("decision-dropped-early")) schedule_decision_cleanup(sender, id, anchor);
-  send_commit_to_ranges(std::make_shared<Commit>(sender, id, anchor, encode_resolution(true, writer), others,
+  send_commit_to_ranges(std::make_shared<Commit>(sender, id, anchor, encode_commit_or_abort(true, writer), others,
                                                  ranges_at_once, std::move(done)));
 }
 
@@ -48,16 +49,17 @@ void IntentResolver::schedule_decision_cleanup(const TransactionStepSender& send
     });
   }
   // The step serves many transactions, so it belongs to the trace of none.
-  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender.traced_as(0), anchor)
+  followed_.try_emplace(sender.range_of(anchor).value_or(kAnyRange), sender.with_trace_id(0), anchor)
       .first->second.ids.push_back(id);
 }
 
-void IntentResolver::end_turn() {
+void IntentResolver::resolve_early_if_node_unhealthy() {
   const uint64_t lock_waits = counters_.replica.lock_waits.get();
-  if (std::exchange(lock_waits_, lock_waits) != lock_waits && !node_.network.ill_nodes().empty()) tick();
+  if (std::exchange(lock_waits_, lock_waits) != lock_waits && !node_.network.ill_nodes().empty())
+    resolve_overdue_transactions();
 }
 
-void IntentResolver::tick() {
+void IntentResolver::resolve_overdue_transactions() {
   std::vector<std::pair<KeyspaceId, TransactionParticipant::Overdue>> overdue;
   for (Replica* replica : ranges_.replicas_to_tick()) {
     TransactionParticipant* participant = replica->participant();
@@ -65,20 +67,20 @@ void IntentResolver::tick() {
     // Drop the locks of a slow coordinator that blocks others. It would hold them for many slow round trips, and then
     // take new ones at once.
     for (const auto& [node, ailment] : node_.network.ill_nodes()) {
-      if (ailment == Ailment::kSlow && node != node_.identity.node && participant->node_blocks_waiting_commands(node))
+      if (ailment == Ailment::kSlow && node != node_.identity.node && participant->has_waiters_blocked_by_node(node))
         participant->drop_origin(node);
     }
-    for (TransactionParticipant::Overdue& item : participant->take_overdue())
+    for (TransactionParticipant::Overdue& item : participant->collect_overdue_transactions())
       overdue.emplace_back(replica->keyspace(), std::move(item));
   }
   for (const auto& [keyspace, item] : overdue) {
     const TransactionStepSender sender(router_, keyspace, node_.gate(keyspace));
     // Even the anchor (the range with the decision record) has to ask, because its decision may not be committed yet.
     const auto told = [this, sender, item = item](std::string_view reply) {
-      if (item.decided && reply == kCommitted) commit(sender, item.id, item.key, item.others);
+      if (item.decided && reply == kCommitted) propagate_commit_to_participants(sender, item.id, item.key, item.others);
       if (item.decided || (reply != kCommitted && reply != kAborted)) return;
       counters_.transactions.settled.add_owned();
-      sender.send_resolve_steps(item.id, {item.key}, encode_resolution(reply == kCommitted), {});
+      sender.send_resolve_steps(item.id, {item.key}, encode_commit_or_abort(reply == kCommitted), {});
     };
     if (item.decided && CAIRN_PLANTED("pending-decision-counts")) {
       told(kCommitted);

@@ -23,12 +23,13 @@ class IntentResolver : DataPlanePart {
   // Tells the other ranges of a transaction that it has committed. `anchor` is a key of the range that stores the
   // decision, and `others` has one key of each other range. `done` runs when all have answered. One iteration of the
   // event loop tells `ranges_at_once` of them.
-  void commit(const TransactionStepSender& sender, const std::string& id, const std::string& anchor,
-              const std::vector<std::string>& others, uint64_t writer = 0, Task done = {},
-              size_t ranges_at_once = SIZE_MAX);
-  void tick();  // Looks in the ranges that this node leads for prepared writes and commit decisions that are overdue.
+  void propagate_commit_to_participants(const TransactionStepSender& sender, const std::string& id,
+                                        const std::string& anchor, const std::vector<std::string>& others,
+                                        uint64_t writer = 0, Task done = {}, size_t ranges_at_once = SIZE_MAX);
+  // Looks in the ranges that this node leads for prepared writes and commit decisions that are overdue.
+  void resolve_overdue_transactions();
   // Does the same at once if a node is unhealthy and a command has begun to wait for a lock, which that node may hold.
-  void end_turn();
+  void resolve_early_if_node_unhealthy();
 
  private:
   // The commit decisions stored in one range that all other participating ranges have applied. One request deletes them
@@ -55,7 +56,7 @@ class IntentResolver : DataPlanePart {
   RangeRouter& router_;
   // The map's key is the range that stores the commit decisions. It cannot split while it has one.
   std::map<RangeId, Followed> followed_;
-  uint64_t lock_waits_ = 0;  // This many commands had met a lock at the last call of end_turn().
+  uint64_t lock_waits_ = 0;  // This many commands had met a lock at the last call of resolve_early_if_node_unhealthy().
 };
 
 }  // namespace cairn::server

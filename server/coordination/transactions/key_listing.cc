@@ -6,7 +6,7 @@ namespace {
 constexpr uint64_t kListedRowOverhead = 64;
 }  // namespace
 
-const RowAnswer::Page* KeyListing::find(std::string_view pattern, std::string_view position) const {
+const RowAnswer::Page* KeyListing::find_page_after(std::string_view pattern, std::string_view position) const {
   const auto pages = pages_.find(pattern);
   if (pages == pages_.end()) return nullptr;
   const auto behind = pages->second.upper_bound(position);

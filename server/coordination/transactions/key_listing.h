@@ -18,7 +18,7 @@ class KeyListing {
 
   // Returns a fetched page that continues after `position`, or null. The page has at least the meta rows whose keys
   // match the pattern.
-  const RowAnswer::Page* find(std::string_view pattern, std::string_view position) const;
+  const RowAnswer::Page* find_page_after(std::string_view pattern, std::string_view position) const;
   void set_wanted_page(std::string_view pattern,
                        std::string_view position);  // Notes the page that is to be fetched next.
   const std::optional<KeysRequest>& wanted() const { return wanted_; }

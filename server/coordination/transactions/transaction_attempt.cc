@@ -65,7 +65,7 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_
       began_(loop.now()),
       renew_at_(began_ + kLockRenewal) {}
 
-TransactionEvaluator& TransactionAttempt::evaluation() {
+TransactionEvaluator& TransactionAttempt::evaluator() {
   CAIRN_ASSERT_MSG(!lent_, "a background thread may be using the evaluation");
   return *evaluation_;
 }
@@ -74,14 +74,14 @@ size_t TransactionAttempt::scanned_range_count() const {
   return static_cast<size_t>(std::ranges::count_if(shares_, &RangeShare::has_listed));
 }
 
-void TransactionAttempt::start(KeyNames further_keys) {
-  further_keys_ = std::move(further_keys);
-  unwanted_ = evaluation().named_keys();
+void TransactionAttempt::start(KeyNames extra_keys_to_lock) {
+  further_keys_ = std::move(extra_keys_to_lock);
+  unwanted_ = evaluator().named_keys();
   unwanted_.insert(unwanted_.end(), further_keys_.begin(), further_keys_.end());
   register_initial_keys();
 }
 
-void TransactionAttempt::abandon() {
+void TransactionAttempt::cancel_for_shutdown() {
   owner_ = {};
   evaluation_->cancel();  // Otherwise shutdown would wait for a script that may never end.
 }
@@ -90,7 +90,7 @@ void TransactionAttempt::abandon() {
 
 void TransactionAttempt::register_initial_keys() {
   for (; !unwanted_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unwanted_.pop_back())
-    evaluation().add_key_to_fetch(unwanted_.back());
+    evaluator().add_key_to_fetch(unwanted_.back());
   if (unwanted_.empty()) return lock_and_fetch_missing();
   if (!end_if_over_limits()) continue_later(&TransactionAttempt::register_initial_keys);
 }
@@ -100,15 +100,15 @@ void TransactionAttempt::register_initial_keys() {
 void TransactionAttempt::lock_and_fetch_missing() {
   if (end_if_over_limits()) return;
   if (unplaced_.empty()) {
-    unplaced_ = evaluation().rows().take_keys_to_fetch();
+    unplaced_ = evaluator().rows().take_keys_to_fetch();
     std::ranges::reverse(unplaced_);
   }
   for (; !unplaced_.empty() && keys_in_turn_ < keys_in_turn_max_; ++keys_in_turn_, unplaced_.pop_back())
     assign_to_range(*unplaced_.back());
   if (!unplaced_.empty()) return continue_later(&TransactionAttempt::lock_and_fetch_missing);
-  evaluation().parts().resize(shares_.size());
-  if (!assign_listing_to_range()) return end(plan_.is_group ? End::kApart : End::kLists);
-  if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate();
+  evaluator().parts().resize(shares_.size());
+  if (!assign_listing_to_range()) return end_and_notify_owner(plan_.is_group ? End::kApart : End::kLists);
+  if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate_commands();
   const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
   const bool one_small_share = shares_.size() == 1 && shares_.front().keys.size() <= keys_in_turn_max_;
   begin_parallel_requests(&TransactionAttempt::lock_and_fetch_missing);
@@ -120,15 +120,15 @@ void TransactionAttempt::lock_and_fetch_missing() {
 }
 
 bool TransactionAttempt::end_if_over_limits() {
-  const TransactionReadCache& rows = evaluation().rows();
+  const TransactionReadCache& rows = evaluator().rows();
   if (rows.keys().size() > kTransactionKeysMax || rows.name_bytes() > kTransactionKeyBytesMax) {
-    end(End::kFailed, kTooManyKeys);
+    end_and_notify_owner(End::kFailed, kTooManyKeys);
   } else if (rows.bytes() > kFetchedBytesMax) {
-    end(End::kFailed, kReadsTooMuch);
+    end_and_notify_owner(End::kFailed, kReadsTooMuch);
   } else if (const uint64_t bytes = rows.bytes() + rows.keys().size() * sizeof(Key); bytes > kUncountedBytesMax) {
-    MemoryBudget& budget = MemoryBudget::or_unlimited(evaluation().facts().options.memory);
+    MemoryBudget& budget = MemoryBudget::or_unlimited(evaluator().facts().options.memory);
     if (!budget.try_reserve(memory_, MemoryConsumer::kTransactions, bytes))
-      end(End::kFailed, error_reply(budget.refuse(MemoryConsumer::kTransactions)));
+      end_and_notify_owner(End::kFailed, error_reply(budget.refuse(MemoryConsumer::kTransactions)));
   }
   return over_;
 }
@@ -148,7 +148,7 @@ void TransactionAttempt::assign_to_range(Key& key) {
 // False: a script lists the keys of a range that is not locked as a whole. The next attempt locks it, in the proper
 // order.
 bool TransactionAttempt::assign_listing_to_range() {
-  const std::optional<KeysRequest>& wanted = evaluation().rows().listing().wanted();
+  const std::optional<KeysRequest>& wanted = evaluator().rows().listing().wanted();
   if (!wanted) return true;
   std::string stand_in = routing_key_for_position(sender_.keyspace(), wanted->start_after);
   const auto share = std::ranges::find(shares_, sender_.range_of(stand_in), &RangeShare::range);
@@ -170,8 +170,8 @@ void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec&
   RangeShare& asked = shares_[share];
   const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
   RowRequest request{mode, plan_.watches, plan_.without_text};
-  request.wants_script_time = plan_.runs_scripts && evaluation().facts().level >= kScriptTimeLevel;
-  if (std::exchange(asked.lists, false)) request.keys = evaluation().rows().listing().wanted();
+  request.wants_script_time = plan_.runs_scripts && evaluator().facts().level >= kScriptTimeLevel;
+  if (std::exchange(asked.lists, false)) request.keys = evaluator().rows().listing().wanted();
   const auto lacking = std::span(asked.lacking).first(key_count);
   std::vector<std::string_view> keys;
   keys.reserve(key_count);
@@ -181,7 +181,7 @@ void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec&
     if (const auto mark = plan_.marks.find(key->name); mark != plan_.marks.end())
       append_words(request.marks, std::array<std::string_view, 2>{mark->first, mark->second});
   }
-  evaluation().rows().add_missing_rows_to_request(lacking, request);
+  evaluator().rows().add_missing_rows_to_request(lacking, request);
   const std::string body = request.encode(), token = asked.token;
   if (token.empty()) asked.asked = loop_.now();
   ++unanswered_;
@@ -197,10 +197,10 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
   RangeShare& asked = shares_[share];
   asked.asked = kNever;
   auto answer = RowAnswer::decode(reply);
-  if (!answer) return record_failure(reply);
+  if (!answer) return record_retry_or_failure(reply);
   // The same lock token for two ranges means that they have merged.
   const auto has_token = [&](const RangeShare& other) { return &other != &asked && other.token == answer->token; };
-  if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) record_failure(kLocksLost);
+  if (asked.token.empty() && std::ranges::any_of(shares_, has_token)) record_retry_or_failure(kLocksLost);
   asked.token = answer->token;
   if (over_) return release_locks();
   for (Key* key : std::span(asked.lacking).first(key_count)) {
@@ -208,16 +208,16 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
     key->versions = answer->version_counter;
     key->moment = answer->moment;
   }
-  evaluation().parts()[share].version_counter = answer->version_counter;
-  if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluation().note_changed_watch();
-  TransactionReadCache& rows = evaluation().rows();
-  if (rows.store_answer(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
+  evaluator().parts()[share].version_counter = answer->version_counter;
+  if (answer->changed && !CAIRN_PLANTED("across-skips-watch")) evaluator().note_changed_watch();
+  TransactionReadCache& rows = evaluator().rows();
+  if (rows.store_fetched_rows(request, *answer) || evaluations_ < kEvaluationsTimedByAbsentKeys) {
     time_.now_ms = std::max(time_.now_ms, answer->now_ms);
     time_.script_us = std::max(time_.script_us, answer->script_time_us);
   }
   // The range has other bounds than this node believes.
   if (request.keys && !(answer->keys && rows.listing().store_page(std::move(*answer->keys))))
-    record_failure(kLocksLost);
+    record_retry_or_failure(kLocksLost);
   const auto end = asked.lacking.begin() + static_cast<ptrdiff_t>(key_count);
   const auto is_complete = [&](const Key* key) { return !rows.has_missing_rows(*key); };
   asked.lacking.erase(std::remove_if(asked.lacking.begin(), end, is_complete), end);
@@ -229,69 +229,70 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
 // one round trip. A group never pauses but guesses and runs again, so that each round trip serves all its members.
 bool TransactionAttempt::try_begin_evaluation() {
   const bool waits = plan_.runs_scripts && !plan_.is_group && !shares_.empty() && loop_.coroutines() != nullptr &&
-                     evaluations_ >= evaluation().facts().options.guessing_runs;
-  if (waits && evaluation().rows().want_first_pages()) return false;
+                     evaluations_ >= evaluator().facts().options.guessing_runs;
+  if (waits && evaluator().rows().mark_first_pages_for_fetch()) return false;
   ++evaluations_;
   if (!waits) return true;
-  evaluation().allow_pausing(*loop_.coroutines());
+  evaluator().create_coroutine_for_next_run(*loop_.coroutines());
   script_began_ = std::min(script_began_, loop_.now());
   return true;
 }
 
-void TransactionAttempt::evaluate() {
+void TransactionAttempt::evaluate_commands() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
-  if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
-  if (!evaluation().is_paused() && !try_begin_evaluation()) return lock_and_fetch_missing();
+  if (plan_.killed && *plan_.killed) return end_and_notify_owner(End::kFailed, kScriptKilled);
+  if (!evaluator().is_paused() && !try_begin_evaluation()) return lock_and_fetch_missing();
   const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
-  evaluation().time_passed(0);
+  evaluator().time_passed(0);
   trace_coordinator_event(loop_, sender_,
                           {.kind = TraceStepKind::kEvaluated, .why = "the command on the rows that it has locked"});
   const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
-  const Evaluated here =
-      evaluation().fits_loop() || is_group_of_scripts ? evaluation().run(time, &loop_) : Evaluated::kTooLong;
+  const Evaluated here = evaluator().fits_loop() || is_group_of_scripts ? evaluator().start_or_resume_run(time, &loop_)
+                                                                        : Evaluated::kTooLong;
   if (here != Evaluated::kTooLong) return on_evaluated(here);
   if (is_group_of_scripts)
-    return ++overruns_ < kOverrunsOfGroupMax ? continue_later(&TransactionAttempt::evaluate) : end(End::kApart);
+    return ++overruns_ < kOverrunsOfGroupMax ? continue_later(&TransactionAttempt::evaluate_commands)
+                                             : end_and_notify_owner(End::kApart);
   if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());
   if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew_lock_leases();
   if (over_) return;
-  if (!plan_.runs_scripts) return run_in_background(time, nullptr);
+  if (!plan_.runs_scripts) return evaluate_in_background(time, nullptr);
   awaits_thread_ = true;
   loop_.await_script_thread([self = shared_from_this(), time, since = loop_.now()](ScriptThread thread) {
     self->awaits_thread_ = false;
     self->script_began_ += self->loop_.now() - since;
-    if (!self->over_ && self->owner_.ended) self->run_in_background(time, std::move(thread));
+    if (!self->over_ && self->owner_.ended) self->evaluate_in_background(time, std::move(thread));
   });
 }
 
-void TransactionAttempt::run_in_background(TransactionEvaluator::Time time, ScriptThread thread) {
+void TransactionAttempt::evaluate_in_background(TransactionEvaluator::Time time, ScriptThread thread) {
   run_began_ = loop_.now();
   lent_ = true;
   const auto result = std::make_shared<Evaluated>();
-  Task work = [evaluation = evaluation_, result, time] { *result = evaluation->run(time, nullptr); };
+  Task work = [evaluation = evaluation_, result, time] { *result = evaluation->start_or_resume_run(time, nullptr); };
   Task done = [self = shared_from_this(), result] {
     self->run_began_ = kNever;
     self->lent_ = false;
     self->keys_in_turn_ = 0;
-    self->over_ ? self->free_rows() : self->on_evaluated(*result);
+    self->over_ ? self->free_large_state_in_background() : self->on_evaluated(*result);
   };
-  thread ? loop_.run_long_script(std::move(thread), std::move(work), std::move(done))
-         : loop_.run_long_command(std::move(work), std::move(done));
+  thread ? loop_.run_on_script_thread(std::move(thread), std::move(work), std::move(done))
+         : loop_.run_command_in_background(std::move(work), std::move(done));
 }
 
 // Locks a dummy key, so that a transaction without keys has a leader too. Messages and SCRIPT KILL need one.
 void TransactionAttempt::lock_dummy_key() {
-  evaluation().rows().find_or_add_key(plan_.id);
+  evaluator().rows().find_or_add_key(plan_.id);
   lock_and_fetch_missing();
 }
 
 void TransactionAttempt::on_evaluated(Evaluated result) {
-  if (plan_.killed && *plan_.killed) return end(End::kFailed, kScriptKilled);
+  if (plan_.killed && *plan_.killed) return end_and_notify_owner(End::kFailed, kScriptKilled);
   if (result == Evaluated::kNeedsRows) return lock_and_fetch_missing();
-  if (result == Evaluated::kTooLong) return end(End::kFailed, kWritesTooMuch);
-  std::vector<TransactionEvaluator::Part>& parts = evaluation().parts();
-  const std::string& messages = evaluation().messages();
+  if (result == Evaluated::kTooLong) return end_and_notify_owner(End::kFailed, kWritesTooMuch);
+  std::vector<TransactionEvaluator::Part>& parts = evaluator().parts();
+  const std::string& messages = evaluator().messages();
   if (parts.empty() && !messages.empty()) return lock_dummy_key();
   const auto size = [](const TransactionEvaluator::Part& part) {
     return part.effects.bytes().size() + part.notices.size();
@@ -299,12 +300,12 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
   const auto largest = std::ranges::max_element(parts, {}, size);
   if (largest != parts.end()) largest->notices += messages;  // This way the messages are sent before the reply.
   if (largest == parts.end() || size(*largest) == 0) return release_and_confirm_locks();
-  if (plan_.mode == LockMode::kShared) return end(End::kWrites);
+  if (plan_.mode == LockMode::kShared) return end_and_notify_owner(End::kWrites);
   const auto fits = [&](const TransactionEvaluator::Part& part) {
-    return RowView::Effects{size(part), part.effects.count()}.within(evaluation().effects_limit_per_range());
+    return RowView::Effects{size(part), part.effects.count()}.within(evaluator().effects_limit_per_range());
   };
-  if (!std::ranges::all_of(parts, fits)) return end(End::kFailed, kWritesTooMuch);
-  if (!owner_.is_wanted || !owner_.is_wanted()) return end(End::kAgain);
+  if (!std::ranges::all_of(parts, fits)) return end_and_notify_owner(End::kFailed, kWritesTooMuch);
+  if (!owner_.is_wanted || !owner_.is_wanted()) return end_and_notify_owner(End::kAgain);
   // The range with the most effects records the decision, because its effects are then logged only once.
   anchor_ = static_cast<size_t>(largest - parts.begin());
   begin_prepare_phase();
@@ -315,10 +316,10 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
 // Releases the locks. If every leader confirms that it still had them, they were all held at one moment.
 void TransactionAttempt::release_and_confirm_locks() {
   begin_parallel_requests(&TransactionAttempt::resolve_intents_and_finish);
-  send_to_ranges(&TransactionAttempt::release_range);
+  send_to_ranges(&TransactionAttempt::release_locks_in_range);
 }
 
-size_t TransactionAttempt::release_range(size_t share) {
+size_t TransactionAttempt::release_locks_in_range(size_t share) {
   RangeShare& released = shares_[share];
   const std::string token = std::exchange(released.token, {});
   const std::vector<std::string> words = optional_step_arguments();
@@ -329,10 +330,10 @@ size_t TransactionAttempt::release_range(size_t share) {
 
 // Returns the optional arguments of a step (StepWord), without the trailing ones that are unset.
 std::vector<std::string> TransactionAttempt::optional_step_arguments() {
-  const indexing::Catalog* indexes = evaluation().facts().indexes.get();
-  const uint64_t time_us = evaluation().facts().level >= kScriptTimeLevel ? evaluation().last_script_time_us() : 0;
-  const std::string& feed = evaluation().facts().keyspace.feed;
-  const uint64_t fence = evaluation().facts().level >= kLiveUndoLevel ? evaluation().facts().retention.import : 0;
+  const indexing::Catalog* indexes = evaluator().facts().indexes.get();
+  const uint64_t time_us = evaluator().facts().level >= kScriptTimeLevel ? evaluator().last_script_time_us() : 0;
+  const std::string& feed = evaluator().facts().keyspace.feed;
+  const uint64_t fence = evaluator().facts().level >= kLiveUndoLevel ? evaluator().facts().retention.import : 0;
   const std::array<uint64_t, 4> values{indexes != nullptr ? indexes->version : 0, time_us, Feed::decode(feed).version,
                                        fence};
   size_t count = values.size();
@@ -361,7 +362,7 @@ size_t TransactionAttempt::prepare_range(size_t share) {
 
 void TransactionAttempt::send_commit_decision() {
   CAIRN_ASSERT(preparing_ && !deciding_ && unanswered_ == 0 && !trouble_);
-  if (!owner_.ended) return end(End::kAgain);
+  if (!owner_.ended) return end_and_notify_owner(End::kAgain);
   deciding_ = true;
   const uint64_t anchor = shares_[anchor_].range.value_or(RangeId()).value;
   trace_coordinator_event(loop_, sender_, {.kind = TraceStepKind::kCommitRound, .second = anchor});
@@ -370,7 +371,7 @@ void TransactionAttempt::send_commit_decision() {
 
 void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   const RangeShare& sent = shares_[share];
-  const TransactionEvaluator::Part part = std::exchange(evaluation().parts()[share], {});
+  const TransactionEvaluator::Part part = std::exchange(evaluator().parts()[share], {});
   const bool decides = share == anchor_;
   std::string keys, other_keys;
   append_words(keys, Argv(sent.keys).first(decides ? 1 : sent.keys.size()));
@@ -382,7 +383,7 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
           .encode();
   const std::vector<std::string> words = optional_step_arguments();
   const std::vector<std::string_view> views(words.begin(), words.end());
-  const bool takes_room = plan_.takes_room || evaluation().cache.took_room;
+  const bool takes_room = plan_.takes_room || evaluator().cache.took_room;
   sender_.send(takes_room ? kShareStep : kShareDeletingStep, sent.first_key, {plan_.id, sent.token, body, views},
                std::move(done));
 }
@@ -395,16 +396,16 @@ void TransactionAttempt::on_decision_reply(std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   if (!is_indeterminate(outcome)) {
     deciding_ = false;
-    record_failure(reply);
-    return end(trouble_.value_or(End::kAgain), std::string(error_));
+    record_retry_or_failure(reply);
+    return end_and_notify_owner(trouble_.value_or(End::kAgain), std::string(error_));
   }
   auto told = [self = shared_from_this(), outcome, error = std::string(reply)](std::string_view decision) {
     if (decision == kCommitted && outcome == Outcome::kUnknown && !self->sender_.needs_all_copies())
       return self->resolve_intents_and_finish();
     if (decision == kCommitted || decision == kAborted)
       self->sender_.send_resolve_steps(self->plan_.id, self->non_anchor_range_keys(),
-                                       encode_resolution(decision == kCommitted), {});
-    self->end(End::kUnknown, error);
+                                       encode_commit_or_abort(decision == kCommitted), {});
+    self->end_and_notify_owner(End::kUnknown, error);
   };
   sender_.send(kAskAnchorStep, shares_[anchor_].first_key, {plan_.id, {}, {}, {}}, std::move(told),
                loop_.now() + kAskAnchorFor);
@@ -412,14 +413,16 @@ void TransactionAttempt::on_decision_reply(std::string_view reply) {
 
 void TransactionAttempt::resolve_intents_and_finish() {
   CAIRN_ASSERT_MSG(preparing_ == deciding_, "an attempt with intents succeeds without a decision");
-  if (!deciding_ || shares_.size() == 1) return end(End::kDone);
-  Task resolved = plan_.awaits_all ? Task([self = shared_from_this()] { self->end(End::kDone); }) : Task();
+  if (!deciding_ || shares_.size() == 1) return end_and_notify_owner(End::kDone);
+  Task resolved =
+      plan_.awaits_all ? Task([self = shared_from_this()] { self->end_and_notify_owner(End::kDone); }) : Task();
   size_t keys = 0;
   for (const RangeShare& share : shares_) keys += share.keys.size();
   const size_t ranges_at_once = std::max<size_t>(shares_.size() * keys_in_turn_max_ / keys, 1);
-  intent_resolver_.commit(sender_, plan_.id, shares_[anchor_].first_key, non_anchor_range_keys(), plan_.writer,
-                          std::move(resolved), ranges_at_once);
-  if (!plan_.awaits_all) end(End::kDone);
+  intent_resolver_.propagate_commit_to_participants(sender_, plan_.id, shares_[anchor_].first_key,
+                                                    non_anchor_range_keys(), plan_.writer, std::move(resolved),
+                                                    ranges_at_once);
+  if (!plan_.awaits_all) end_and_notify_owner(End::kDone);
 }
 
 std::vector<std::string> TransactionAttempt::non_anchor_range_keys() const {
@@ -435,7 +438,7 @@ void TransactionAttempt::release_locks() {
   for (RangeShare& share : shares_) {
     const std::string token = std::exchange(share.token, {});
     if (token.empty()) continue;
-    const std::string body = preparing_ ? encode_resolution(false) : "";
+    const std::string body = preparing_ ? encode_commit_or_abort(false) : "";
     // The reply shows whether SCRIPT KILL has hit the script. It arrives before that leader grants locks to the next
     // attempt.
     ReplyDone note_kill;
@@ -446,31 +449,31 @@ void TransactionAttempt::release_locks() {
   }
 }
 
-void TransactionAttempt::end(End how, std::string_view error) {
+void TransactionAttempt::end_and_notify_owner(End outcome, std::string_view error) {
   if (std::exchange(over_, true)) return;
-  CAIRN_ASSERT(!deciding_ || how == End::kDone || how == End::kUnknown);
+  CAIRN_ASSERT(!deciding_ || outcome == End::kDone || outcome == End::kUnknown);
   const auto self = shared_from_this();
   error_ = error;
   evaluation_->cancel();
   if (!deciding_) release_locks();
   if (const Owner owner = std::exchange(owner_, {}); owner.ended)
-    owner.ended(how == End::kFailed && plan_.is_group ? End::kApart : how);
-  free_rows();
+    owner.ended(outcome == End::kFailed && plan_.is_group ? End::kApart : outcome);
+  free_large_state_in_background();
 }
 
 // Frees a large evaluation in the background, since it may have millions of rows and a paused script. The evaluation
 // cannot be used afterwards.
-void TransactionAttempt::free_rows() {
+void TransactionAttempt::free_large_state_in_background() {
   if (lent_) return;
-  const TransactionReadCache& rows = evaluation().rows();
+  const TransactionReadCache& rows = evaluator().rows();
   const bool clears = unanswered_ == 0 && (rows.bytes() > kFreedOnLoopMax || rows.keys().size() > kKeysInTurnMax);
-  if (!clears && !evaluation().is_paused()) return;
+  if (!clears && !evaluator().is_paused()) return;
   lent_ = true;
   auto free = [evaluation = evaluation_, clears] {
-    evaluation->end_paused_run();
+    evaluation->abort_paused_run();
     if (clears) evaluation->rows().clear();
   };
-  loop_.run_long_command(std::move(free), [] {});
+  loop_.run_command_in_background(std::move(free), [] {});
 }
 
 // ---- rounds of steps ----
@@ -497,7 +500,7 @@ void TransactionAttempt::send_to_ranges(Send send, size_t first) {
 ReplyDone TransactionAttempt::make_step_reply_callback() {
   ++unanswered_;
   return [self = shared_from_this()](std::string_view reply) {
-    if (reply != kStepDone) self->record_failure(reply);
+    if (reply != kStepDone) self->record_retry_or_failure(reply);
     self->continue_if_last_reply();
   };
 }
@@ -505,7 +508,7 @@ ReplyDone TransactionAttempt::make_step_reply_callback() {
 void TransactionAttempt::continue_if_last_reply() {
   CAIRN_ASSERT(unanswered_ > 0);
   if (--unanswered_ > 0 || over_) return;
-  if (trouble_) return end(*trouble_, std::string(error_));
+  if (trouble_) return end_and_notify_owner(*trouble_, std::string(error_));
   if (++rounds_ % kRoundsInOneTurn != 0 && keys_in_turn_ < keys_in_turn_max_) return (this->*next_)();
   continue_later(next_);
 }
@@ -518,7 +521,7 @@ void TransactionAttempt::continue_later(Next next) {
   keys_in_turn_ >= keys_in_turn_max_ ? run_next_slice(loop_, std::move(task)) : loop_.run_later(std::move(task));
 }
 
-void TransactionAttempt::record_failure(std::string_view reply) {
+void TransactionAttempt::record_retry_or_failure(std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   if (over_ || trouble_ == End::kFailed) return;
   if (reply == kKeysTaken || reply == kLocksLost || outcome == Outcome::kRangeChanged || outcome == Outcome::kUnknown) {
@@ -531,20 +534,20 @@ void TransactionAttempt::record_failure(std::string_view reply) {
 
 // ---- time ----
 
-void TransactionAttempt::tick() {
+void TransactionAttempt::renew_locks_and_check_timeouts() {
   const Instant now = loop_.now();
   if (over_) return;
   if (run_began_ != kNever) evaluation_->time_passed(now - run_began_);
   if (plan_.runs_scripts && !preparing_ && !awaits_thread_ && script_began_ != kNever &&
       now >= script_began_ + kScriptTimeMax)
-    return end(End::kFailed, kScriptTimedOut);
+    return end_and_notify_owner(End::kFailed, kScriptTimedOut);
   const Instant asked =
       shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
   const Duration silence = now - std::min(now, asked);
-  if (silence >= kSilenceMax && plan_.is_group) return end(End::kApart);
+  if (silence >= kSilenceMax && plan_.is_group) return end_and_notify_owner(End::kApart);
   if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax) &&
       std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); })) {
-    record_failure(kLocksLost);
+    record_retry_or_failure(kLocksLost);
     return release_locks();
   }
   if (now >= renew_at_) renew_lock_leases();
@@ -563,9 +566,9 @@ void TransactionAttempt::renew_lock_leases() {
                    RangeShare& renewed = self->shares_[share];
                    renewed.renewing = false;
                    if (reply == kStepDone && renewed.asked != kNever) renewed.asked = self->loop_.now();
-                   if (reply == kScriptKilled && !self->preparing_) self->end(End::kFailed, reply);
-                   if (reply == kLocksLost && (self->lent_ || self->awaits_thread_ || self->evaluation().is_paused()))
-                     self->end(End::kAgain);
+                   if (reply == kScriptKilled && !self->preparing_) self->end_and_notify_owner(End::kFailed, reply);
+                   if (reply == kLocksLost && (self->lent_ || self->awaits_thread_ || self->evaluator().is_paused()))
+                     self->end_and_notify_owner(End::kAgain);
                  });
   }
 }

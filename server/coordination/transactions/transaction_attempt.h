@@ -56,19 +56,20 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   };
   struct Owner {
     std::function<bool()> is_wanted;  // The attempt asks this before it prepares. False makes it give up.
-    std::function<void(End)> ended;   // Called once, perhaps inside start(), and never after abandon().
+    std::function<void(End)> ended;   // Called once, perhaps inside start(), and never after cancel_for_shutdown().
   };
 
   TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender, Plan plan,
                      std::shared_ptr<TransactionEvaluator> evaluation, Owner owner);
 
-  void start(KeyNames further_keys);  // The attempt locks `further_keys` besides the keys that its commands name.
-  void tick();                        // Renews the locks, and enforces the time limits.
-  void abandon();                     // The node stops: cancels the evaluation, and tells the owner nothing more.
+  // The attempt locks `extra_keys_to_lock` besides the keys that its commands name.
+  void start(KeyNames extra_keys_to_lock);
+  void renew_locks_and_check_timeouts();  // Renews the locks, and enforces the time limits.
+  void cancel_for_shutdown();             // The node stops: cancels the evaluation, and tells the owner nothing more.
 
   // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any
   // other end, a cancelled run may still continue in the background.
-  TransactionEvaluator& evaluation();
+  TransactionEvaluator& evaluator();
   // After the attempt has ended, returns the keys that the next attempt should lock besides those that the commands
   // name: the ones given to start(), and the ones discovered while the commands ran.
   KeyNames take_further_keys() { return std::move(further_keys_); }
@@ -109,8 +110,8 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void request_locks_and_rows(size_t share, const CommandSpec& spec, size_t key_count);
   void on_rows_reply(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
   bool try_begin_evaluation();
-  void evaluate();
-  void run_in_background(TransactionEvaluator::Time time, ScriptThread thread);
+  void evaluate_commands();
+  void evaluate_in_background(TransactionEvaluator::Time time, ScriptThread thread);
   void lock_dummy_key();
   void on_evaluated(TransactionEvaluator::Result result);
   void release_and_confirm_locks();
@@ -118,7 +119,7 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void send_commit_decision();
   void on_decision_reply(std::string_view reply);
   void resolve_intents_and_finish();
-  size_t release_range(size_t share);
+  size_t release_locks_in_range(size_t share);
   size_t prepare_range(size_t share);
   void send_prepare(size_t share, ReplyDone done);
   std::vector<std::string> optional_step_arguments();
@@ -134,10 +135,10 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void continue_if_last_reply();
   void continue_later(Next next);
   ReplyDone make_step_reply_callback();
-  void record_failure(std::string_view reply);
+  void record_retry_or_failure(std::string_view reply);
   void release_locks();
-  void end(End how, std::string_view error = {});
-  void free_rows();
+  void end_and_notify_owner(End outcome, std::string_view error = {});
+  void free_large_state_in_background();
 
   const Loop& loop_;
   IntentResolver& intent_resolver_;

@@ -65,16 +65,16 @@ std::string_view watch_marks_of(const OwnedCommand& command, std::vector<std::st
 }
 
 // Identifies the script if the group consists of a single script call.
-std::optional<uint64_t> script_of(const std::vector<TransactionCoordinator::Member>& members) {
+std::optional<uint64_t> sole_script_identity(const std::vector<TransactionCoordinator::Member>& members) {
   const CommandSpec& spec = *members.front().command.spec();
   if (members.size() > 1 || is_exec(spec) || (spec.flags & kRunsScripts) == 0) return std::nullopt;
   std::vector<std::string_view> argv;
-  return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::identity);
+  return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::program_identity_hash);
 }
 
 // Whether the command may share a transaction with others. It may not if it has watches or its own consistency, because
 // those would apply to the whole group, or if it is traced.
-bool fits_into_group(const TransactionCoordinator::Member& member) {
+bool can_share_transaction(const TransactionCoordinator::Member& member) {
   std::vector<std::string_view> argv;
   return !member.alone && member.command.size() <= kBytesInGroupMax && watch_marks_of(member.command, argv).empty() &&
          member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault &&
@@ -87,10 +87,11 @@ bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply)
   const bool only_reads = (call.spec->flags & kWrite) == 0;
   if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
       try_read_without_locks(call, reply)) {
-    count_toward_range_load(call);
+    add_load_to_first_key_range(call);
     return true;
   }
-  submit({.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
+  enqueue_for_session(
+      {.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
   return false;
 }
 
@@ -104,7 +105,7 @@ bool TransactionCoordinator::try_read_without_locks(const CommandCall& call, Res
   std::string row_key;
   for (size_t i = 0; i < keys.size(); ++i) {
     const KeyPlace place{call.place.keyspace, sharding::key_slot(keys[i])};
-    Replica* replica = is_ordered(place.keyspace) ? ranges_.at(place, keys[i]) : ranges_.at(place);
+    Replica* replica = is_ordered(place.keyspace) ? ranges_.find_replica_for_key(place, keys[i]) : ranges_.at(place);
     if (replica == nullptr || !replica->leads()) return false;
     places.at(i) = {replica, place.slot};
     row_key.clear();
@@ -133,31 +134,32 @@ bool TransactionCoordinator::try_read_without_locks(const CommandCall& call, Res
   return true;
 }
 
-TransactionStepSender TransactionCoordinator::sender_for(KeyspaceId keyspace, Consistency level) const {
+TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace, Consistency level) const {
   return {router_, keyspace, node_.gate(keyspace), level};
 }
 
 // ---- groups ----
 
-bool TransactionCoordinator::may_batch_across_connections(const Member& member) const {
-  return !member.only_reads && fits_into_group(member) && !hub_.listeners.tracking.tracks(member.command.target().id);
+bool TransactionCoordinator::can_batch_across_connections(const Member& member) const {
+  return !member.only_reads && can_share_transaction(member) &&
+         !hub_.listeners.tracking.tracks(member.command.target().id);
 }
 
-void TransactionCoordinator::submit(Member member) {
+void TransactionCoordinator::enqueue_for_session(Member member) {
   if (stopped_) return reply_and_start_next(member, kShuttingDown);
   const uint64_t session = member.command.target().id;
   std::vector<std::string_view> argv;
-  count_toward_range_load(member.command.call(argv));
+  add_load_to_first_key_range(member.command.call(argv));
   lines_[session].waiting.push_back(std::move(member));
   start_next_of_session(session);
 }
 
 // A transaction counts as one command of the range of its first key.
-void TransactionCoordinator::count_toward_range_load(const CommandCall& call) {
+void TransactionCoordinator::add_load_to_first_key_range(const CommandCall& call) {
   if ((call.spec->flags & kUpkeep) != 0) return;
   std::string_view first;
   for_each_key(*call.spec, call.argv, [&](std::string_view key) { first = first.empty() ? key : first; });
-  const std::optional<RangeId> range = sender_for(call.place.keyspace).range_of(first);
+  const std::optional<RangeId> range = make_step_sender(call.place.keyspace).range_of(first);
   if (!range) return;
   TransactionTally& counted = tallies_[*range];
   if (counted.count++ == 0) counted.key = first.substr(0, LoadSample::kPrefixBytes);
@@ -172,8 +174,8 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
   size_t bytes = 0;
   const auto follows = [&](const Member& next) {
     const Member& first = members.front();
-    return members.size() < kGroupMax && bytes < kBytesInGroupMax && fits_into_group(first) && fits_into_group(next) &&
-           next.command.place().keyspace == first.command.place().keyspace;
+    return members.size() < kGroupMax && bytes < kBytesInGroupMax && can_share_transaction(first) &&
+           can_share_transaction(next) && next.command.place().keyspace == first.command.place().keyspace;
   };
   for (; !waiting.empty() && (members.empty() || follows(waiting.front())); waiting.pop_front()) {
     bytes += waiting.front().command.size();
@@ -185,7 +187,7 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
 
 void TransactionCoordinator::start_or_join_group(std::vector<Member> members) {
   Member& member = members.front();
-  const bool joins = members.size() == 1 && may_batch_across_connections(member);
+  const bool joins = members.size() == 1 && can_batch_across_connections(member);
   Group* leading = nullptr;
   if (joins && !claims_.empty()) {
     for_each_key(member.command, [&](std::string_view key) {
@@ -198,7 +200,7 @@ void TransactionCoordinator::start_or_join_group(std::vector<Member> members) {
     member.held_up = loop_.now();
     // Claim the keys of a command with many of them, so that later commands on those keys join this group and do not
     // conflict with it.
-    if (has_many_keys(member.command)) claim_keys(*leading, member.command);
+    if (has_many_keys(member.command)) claim_keys_for_batching(*leading, member.command);
     const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
     return (gathers ? leading->members : leading->followers).push_back(std::move(member));
   }
@@ -208,11 +210,11 @@ void TransactionCoordinator::start_or_join_group(std::vector<Member> members) {
 TransactionCoordinator::Group& TransactionCoordinator::add_group(std::vector<Member> members, bool claims) {
   const uint64_t number = ++last_number_;
   Group& group = groups_[number] = {.number = number, .members = std::move(members), .began = loop_.now()};
-  for (size_t i = 0; claims && i < group.members.size(); ++i) claim_keys(group, group.members[i].command);
+  for (size_t i = 0; claims && i < group.members.size(); ++i) claim_keys_for_batching(group, group.members[i].command);
   return group;
 }
 
-void TransactionCoordinator::claim_keys(Group& group, const OwnedCommand& command) {
+void TransactionCoordinator::claim_keys_for_batching(Group& group, const OwnedCommand& command) {
   size_t left = kClaimsMax;
   for_each_key(command, [&](std::string_view key) {
     if (left == 0) return;
@@ -237,7 +239,7 @@ void TransactionCoordinator::start_transactions_queued_behind(Group& group) {
 
 // ---- attempts ----
 
-bool TransactionCoordinator::client_still_waits(const Member& member) const {
+bool TransactionCoordinator::is_client_still_waiting(const Member& member) const {
   const ReplyTarget& target = member.command.target();
   // A client that has closed its sending side may have given up and may write the keys again. So its transaction stops
   // waiting for a leader or for locks, though it still waits for slow replies.
@@ -259,7 +261,7 @@ void TransactionCoordinator::start_attempt(uint64_t number) {
   CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
   ++group.attempts;
   const auto gone =
-      std::ranges::stable_partition(group.members, [&](const Member& m) { return client_still_waits(m); });
+      std::ranges::stable_partition(group.members, [&](const Member& m) { return is_client_still_waiting(m); });
   std::vector<Member> unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
   group.members.erase(gone.begin(), gone.end());
   if (group.members.empty()) {
@@ -269,20 +271,22 @@ void TransactionCoordinator::start_attempt(uint64_t number) {
     std::vector<OwnedCommand> commands;
     for (const Member& member : group.members) commands.push_back(member.command);
     const KeyspaceId keyspace = commands.front().place().keyspace;
-    const auto script = listing_scripts_.empty() ? std::nullopt : script_of(group.members);
+    const auto script = listing_scripts_.empty() ? std::nullopt : sole_script_identity(group.members);
     if (script && listing_scripts_.contains(*script))
       group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
     if (group.listings > kRangesListedSinglyMax) add_lock_key_per_range(group, keyspace);
     const TraceId trace = commands.front().target().trace;
-    const TransactionStepSender sender = sender_for(keyspace, commands.front().target().consistency).traced_as(trace);
+    const TransactionStepSender sender =
+        make_step_sender(keyspace, commands.front().target().consistency).with_trace_id(trace);
     if (trace != 0) loop_.traces().add(trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
     const auto all_wanted = [this, number] {
-      return std::ranges::all_of(groups_.at(number).members, [&](const Member& m) { return client_still_waits(m); });
+      return std::ranges::all_of(groups_.at(number).members,
+                                 [&](const Member& m) { return is_client_still_waiting(m); });
     };
     const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
-        loop_, intent_resolver_, sender, plan_for(group),
-        std::make_shared<TransactionEvaluator>(std::move(commands), evaluation_facts_for(keyspace)),
-        TransactionAttempt::Owner{all_wanted, [this, number](End how) { on_attempt_ended(number, how); }});
+        loop_, intent_resolver_, sender, make_attempt_plan(group),
+        std::make_shared<TransactionEvaluator>(std::move(commands), evaluator_settings_for(keyspace)),
+        TransactionAttempt::Owner{all_wanted, [this, number](End how) { reply_or_retry_after_attempt(number, how); }});
     attempt->start(std::exchange(group.further_keys, {}));
   }
   for (Member& member : unwanted) reply_and_start_next(member, error_reply(kClientClosed));
@@ -295,7 +299,7 @@ void TransactionCoordinator::add_lock_key_per_range(Group& group, KeyspaceId key
   }
 }
 
-TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
+TransactionAttempt::Plan TransactionCoordinator::make_attempt_plan(Group& group) {
   TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = group.members.size() > 1};
   for (const uint64_t part :
        {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
@@ -329,13 +333,13 @@ TransactionAttempt::Plan TransactionCoordinator::plan_for(Group& group) {
   return plan;
 }
 
-TransactionEvaluator::Facts TransactionCoordinator::evaluation_facts_for(KeyspaceId keyspace) const {
+TransactionEvaluator::Facts TransactionCoordinator::evaluator_settings_for(KeyspaceId keyspace) const {
   const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
   TransactionEvaluator::Facts facts{
       {},
       audience_,
       node_.level(),
-      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->state_of(keyspace)},
+      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->cache_state_of(keyspace)},
       node_.options.replica,
       loop_.random() | 1};
   facts.keyspace.keyspace_id = keyspace;
@@ -350,32 +354,34 @@ TransactionEvaluator::Facts TransactionCoordinator::evaluation_facts_for(Keyspac
   return facts;
 }
 
-void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
+void TransactionCoordinator::reply_or_retry_after_attempt(uint64_t number, End outcome) {
   const std::shared_ptr<TransactionAttempt> attempt = groups_.at(number).attempt;
   // Repeat a WATCH that has deleted an expired key, or its own deletion would count as a change.
-  if (how == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
-    how = End::kAgain;
-  const bool again = how == End::kAgain || how == End::kCollision || how == End::kLists || how == End::kWrites;
-  if (again && loop_.now() < groups_.at(number).began + kAttemptsFor) return try_again(groups_.at(number), how);
+  if (outcome == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
+    outcome = End::kAgain;
+  const bool again =
+      outcome == End::kAgain || outcome == End::kCollision || outcome == End::kLists || outcome == End::kWrites;
+  if (again && loop_.now() < groups_.at(number).began + kAttemptsFor)
+    return schedule_retry(groups_.at(number), outcome);
   Group group = std::move(groups_.extract(number).mapped());
   start_transactions_queued_behind(group);
-  if (how == End::kApart) return run_individually(std::move(group.members));
+  if (outcome == End::kApart) return requeue_to_run_individually(std::move(group.members));
   TransactionMetrics& metrics = counters_.transactions;
-  if (how == End::kDone) {
-    CAIRN_ASSERT(attempt->evaluation().replies().size() == group.members.size());
+  if (outcome == End::kDone) {
+    CAIRN_ASSERT(attempt->evaluator().replies().size() == group.members.size());
     (attempt->wrote() ? metrics.committed : metrics.read).add_owned(group.members.size());
     if (attempt->wrote()) metrics.groups.add_owned();
-    counters_.replica.lookups.add(attempt->evaluation().lookups());
-    for (const std::string& calls : attempt->evaluation().script_calls()) {
+    counters_.replica.lookups.add(attempt->evaluator().lookups());
+    for (const std::string& calls : attempt->evaluator().script_calls()) {
       hub_.script_has_run(calls);
     }
     remember_script_time_and_listings(group, *attempt);
   }
   for (size_t i = 0; i < group.members.size(); ++i) {
     Member& member = group.members[i];
-    if (how == End::kDone) {
+    if (outcome == End::kDone) {
       metrics.duration.record_owned(loop_.now() - member.began);
-      reply_and_start_next(member, attempt->evaluation().replies()[i], &attempt->evaluation().rows());
+      reply_and_start_next(member, attempt->evaluator().replies()[i], &attempt->evaluator().rows());
     } else {
       metrics.failed.add_owned();
       reply_and_start_next(member, again ? kNeverLocked : attempt->error());
@@ -384,33 +390,33 @@ void TransactionCoordinator::on_attempt_ended(uint64_t number, End how) {
 }
 
 void TransactionCoordinator::remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt) {
-  if (const uint64_t time_us = attempt.evaluation().last_script_time_us(); time_us != 0) {
+  if (const uint64_t time_us = attempt.evaluator().last_script_time_us(); time_us != 0) {
     const bool far_ahead = script_time_us_ / 1000 > time_us / 1000 + RangeClock::kFarAheadMs;
     script_time_us_ = far_ahead ? time_us : std::max(script_time_us_, time_us);
   }
-  const std::optional<uint64_t> script = group.listings > 0 ? script_of(group.members) : std::nullopt;
+  const std::optional<uint64_t> script = group.listings > 0 ? sole_script_identity(group.members) : std::nullopt;
   if (!script) return;
   if (listing_scripts_.size() == kListingScriptsMax) listing_scripts_.clear();
   listing_scripts_.erase(*script);
   if (attempt.scanned_range_count() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
 }
 
-void TransactionCoordinator::try_again(Group& group, End how) {
+void TransactionCoordinator::schedule_retry(Group& group, End outcome) {
   counters_.transactions.retries.add_owned();
   group.further_keys = group.attempt->take_further_keys();
   group.attempt.reset();
   for (Member& member : group.members) member.held_up = std::min(member.held_up, loop_.now());
-  group.writes = group.writes || how == End::kWrites;
-  group.collisions += how == End::kCollision ? 1 : 0;
+  group.writes = group.writes || outcome == End::kWrites;
+  group.collisions += outcome == End::kCollision ? 1 : 0;
   // An attempt that has locked all ranges can lack one only if the ranges have changed.
-  if (how == End::kLists && group.listings++ > kRangesListedSinglyMax) how = End::kAgain;
+  if (outcome == End::kLists && group.listings++ > kRangesListedSinglyMax) outcome = End::kAgain;
   // After the first conflict, the group queues for its locks. Further failures come from ranges that are draining or
   // have just changed, so it backs off.
-  const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && how == End::kAgain;
+  const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && outcome == End::kAgain;
   start_attempt_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
 }
 
-void TransactionCoordinator::run_individually(std::vector<Member> members) {
+void TransactionCoordinator::requeue_to_run_individually(std::vector<Member> members) {
   for (Member& member : std::views::reverse(members)) {
     const uint64_t session = member.command.target().id;
     Line& line = lines_.at(session);
@@ -429,23 +435,23 @@ void TransactionCoordinator::reply_and_start_next(Member& member, std::string_vi
   member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
 }
 
-void TransactionCoordinator::tick() {
-  intent_resolver_.tick();
+void TransactionCoordinator::run_periodic_tasks() {
+  intent_resolver_.resolve_overdue_transactions();
   std::vector<std::shared_ptr<TransactionAttempt>> attempts;
   for (auto& [number, group] : groups_) {
     if (loop_.now() >= group.began + kFollowsFor) start_transactions_queued_behind(group);
     if (group.attempt) attempts.push_back(group.attempt);
   }
-  for (const auto& attempt : attempts) attempt->tick();
+  for (const auto& attempt : attempts) attempt->renew_locks_and_check_timeouts();
 }
 
-void TransactionCoordinator::stop() {
+void TransactionCoordinator::fail_all_for_shutdown() {
   stopped_ = true;
   claims_.clear();
   auto lines = std::exchange(lines_, {});
   auto groups = std::exchange(groups_, {});
   for (auto& [number, group] : groups) {
-    if (group.attempt) group.attempt->abandon();
+    if (group.attempt) group.attempt->cancel_for_shutdown();
   }
   for (auto& [number, group] : groups) {
     const bool unknown = group.attempt && group.attempt->wrote();

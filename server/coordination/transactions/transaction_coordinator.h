@@ -40,15 +40,15 @@ class TransactionCoordinator : DataPlanePart {
 
   // Runs a command as a transaction. True: the reply was appended. False: it is delivered later.
   bool execute(const CommandCall& call, RespWriter& reply);
-  void submit(Member member);  // The member may be answered inside this call.
-  TransactionStepSender sender_for(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
+  void enqueue_for_session(Member member);  // The member may be answered inside this call.
+  TransactionStepSender make_step_sender(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
 
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
-  void end_turn() { intent_resolver_.end_turn(); }
-  void tick();
-  void stop();
+  void end_turn() { intent_resolver_.resolve_early_if_node_unhealthy(); }
+  void run_periodic_tasks();
+  void fail_all_for_shutdown();
 
  private:
   using End = TransactionAttempt::End;
@@ -76,25 +76,25 @@ class TransactionCoordinator : DataPlanePart {
     std::list<Member> waiting = {};
   };
 
-  void count_toward_range_load(const CommandCall& call);
+  void add_load_to_first_key_range(const CommandCall& call);
   void start_next_of_session(uint64_t session);
   void start_or_join_group(std::vector<Member> members);
   bool try_read_without_locks(const CommandCall& call, RespWriter& reply);
   // Whether the transaction may commit in one batch with transactions of other connections.
-  bool may_batch_across_connections(const Member& member) const;
-  bool client_still_waits(const Member& member) const;
+  bool can_batch_across_connections(const Member& member) const;
+  bool is_client_still_waiting(const Member& member) const;
   Group& add_group(std::vector<Member> members, bool claims);
-  void claim_keys(Group& group, const OwnedCommand& command);
+  void claim_keys_for_batching(Group& group, const OwnedCommand& command);
   void start_attempt_later(const Group& group, Duration delay);
   void start_attempt(uint64_t number);
   void add_lock_key_per_range(Group& group, KeyspaceId keyspace) const;
   void remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt);
-  TransactionAttempt::Plan plan_for(Group& group);
-  TransactionEvaluator::Facts evaluation_facts_for(KeyspaceId keyspace) const;
-  void on_attempt_ended(uint64_t number, End how);
-  void try_again(Group& group, End how);
+  TransactionAttempt::Plan make_attempt_plan(Group& group);
+  TransactionEvaluator::Facts evaluator_settings_for(KeyspaceId keyspace) const;
+  void reply_or_retry_after_attempt(uint64_t number, End outcome);
+  void schedule_retry(Group& group, End outcome);
   void start_transactions_queued_behind(Group& group);
-  void run_individually(std::vector<Member> members);
+  void requeue_to_run_individually(std::vector<Member> members);
   void reply_and_start_next(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
 
   Ranges& ranges_;
@@ -108,8 +108,8 @@ class TransactionCoordinator : DataPlanePart {
   std::map<KeyName, uint64_t> claims_;
   uint64_t last_number_ = 0;  // Batches of transactions and their attempts draw their numbers from this counter.
   TransactionTallies tallies_;
-  // The ScriptCall::identity() of each script whose last run has listed many ranges. Such a script locks all ranges
-  // from its first attempt on.
+  // The ScriptCall::program_identity_hash() of each script whose last run has listed many ranges. Such a script locks
+  // all ranges from its first attempt on.
   std::unordered_set<uint64_t> listing_scripts_;
   uint64_t script_time_us_ = 0;  // The last TIME that a script of this node has seen.
   bool stopped_ = false;

@@ -40,7 +40,7 @@ bool is_key_event(const Notice& notice) {
   return notice.kind == Notice::Kind::kMessage && notice.slot != Notice::kNoSlot;
 }
 
-bool renames_across_ranges(const Notices& notices, TransactionReadCache& rows) {
+bool has_cross_range_rename(const Notices& notices, TransactionReadCache& rows) {
   std::optional<size_t> source;
   return std::ranges::any_of(notices, [&](const Notice& notice) {
     if (!is_key_event(notice)) return false;
@@ -67,7 +67,8 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
       refusals_(commands_.size()) {
-  if (catalog != nullptr && catalog->has(search::Scope::kGlobal)) index_updater_.emplace(static_cast<RowView&>(*this));
+  if (catalog != nullptr && catalog->has_index_with_scope(search::Scope::kGlobal))
+    index_updater_.emplace(static_cast<RowView&>(*this));
 }
 
 // Returns the limit for the effects in one range.
@@ -87,32 +88,32 @@ void TransactionEvaluator::add_key_to_fetch(std::string_view key) {
   const auto writes = [](const OwnedCommand& command) { return (command.spec()->flags & kWrite) != 0; };
   if (!index_updater_ || std::ranges::none_of(commands_, writes)) return;
   for (const search::Definition& index : catalog->indexes) {
-    if (index.scope == search::Scope::kGlobal && index.covers(key))
-      (void)rows_.get(indexing::record_key(prefix, indexing::Part::kPublished, index.id));
+    if (index.scope == search::Scope::kGlobal && index.has_prefix_matching(key))
+      (void)rows_.get_or_mark_for_fetch(indexing::term_record_row_key(prefix, indexing::Part::kPublished, index.id));
   }
 }
 
-void TransactionEvaluator::allow_pausing(Coroutines& coroutines) {
+void TransactionEvaluator::create_coroutine_for_next_run(Coroutines& coroutines) {
   CAIRN_ASSERT(!is_paused());
   coroutine_ = coroutines.make([this] {
-    result_ = run_to_end();
+    result_ = run_and_distribute_effects();
     if (result_ == Result::kNeedsRows) guessing_.adapt_wait_limit(rows_.misses(), read_time_);
   });
 }
 
-WorkBudget TransactionEvaluator::budget() const {
+WorkBudget TransactionEvaluator::make_work_budget() const {
   if (loop_ == nullptr) return {};
   return WorkBudget(facts_.options.work_here_max * std::min(commands_.size(), kBudgetsOfGroup));
 }
 
-TransactionEvaluator::Result TransactionEvaluator::run(Time time, const Loop* loop) {
+TransactionEvaluator::Result TransactionEvaluator::start_or_resume_run(Time time, const Loop* loop) {
   given_ = time;
   loop_ = loop;
-  work = budget();
+  work = make_work_budget();
   script_until_ = kNever;
   checks_ = 0;
   if (!coroutine_) {
-    result_ = run_to_end();
+    result_ = run_and_distribute_effects();
   } else if (coroutine_->resume()) {
     coroutine_.reset();
   }
@@ -121,7 +122,7 @@ TransactionEvaluator::Result TransactionEvaluator::run(Time time, const Loop* lo
 }
 
 // Resumes a paused script without a work budget, which makes it unwind at once.
-void TransactionEvaluator::end_paused_run() {
+void TransactionEvaluator::abort_paused_run() {
   cancel();
   if (!coroutine_) return;
   loop_ = nullptr;
@@ -132,37 +133,37 @@ void TransactionEvaluator::end_paused_run() {
   coroutine_.reset();
 }
 
-void TransactionEvaluator::pause(Result reason) {
+void TransactionEvaluator::suspend_coroutine(Result reason) {
   result_ = reason;
   coroutine_->suspend();
 }
 
 bool TransactionEvaluator::await_missing_rows() {
-  if (rows_.misses() == 0 || !guessing_.may_wait() || !await_fetch()) return false;
+  if (rows_.misses() == 0 || !guessing_.may_wait() || !suspend_until_rows_fetched()) return false;
   ++guessing_.run.waits;
   return true;
 }
 
 // Pauses the script while the attempt locks and fetches the missing rows. False: the run cannot pause, or has been
 // ended.
-bool TransactionEvaluator::await_fetch() {
+bool TransactionEvaluator::suspend_until_rows_fetched() {
   if (!coroutine_ || cancelled_ || outdated_ || work.exceeded()) return false;
-  pause(Result::kNeedsRows);
+  suspend_coroutine(Result::kNeedsRows);
   if (cancelled_) return false;
   for (Part& part : parts_) part.last_version = std::max(part.last_version, part.version_counter);
   outdated_ = rows_.has_newly_expired_key(expiry_stops_at_ms, now_ms());
   return true;
 }
 
-TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
+TransactionEvaluator::Result TransactionEvaluator::run_and_distribute_effects() {
   events = audience->events();
-  if (!range->feed.empty()) events |= classes_for_feed(*range);
+  if (!range->feed.empty()) events |= event_classes_needed_by_feed(*range);
   Result result = Result::kDone;
   for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
     running = std::ranges::count(refusals_, Refusal::kNone);
     result = run_commands();
   }
-  if (result == Result::kDone) distribute_effects();
+  if (result == Result::kDone) split_effects_by_range();
   own_.reset();
   return result;
 }
@@ -171,7 +172,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_to_end() {
 TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   own_.emplace(UINT64_MAX);
   random_.emplace(facts_.seed);
-  rows_.begin_evaluation();
+  rows_.reset_read_and_expiry_tracking();
   notices.clear();
   lookups_ = {};
   script_us_ = 0;
@@ -181,7 +182,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   for (Part& part : parts_) part.last_version = part.version_counter;
   std::vector<std::string_view> argv;
   for (size_t i = 0; i < commands_.size(); ++i) {
-    if (refusals_[i] == Refusal::kByIndex) remember_refusal(i);
+    if (refusals_[i] == Refusal::kByIndex) store_refusal_under_token(i);
     if (refusals_[i] != Refusal::kNone) continue;
     const CommandCall call = commands_[i].call(argv);
     const size_t cost_of_argument = (call.spec->flags & kRunsScripts) != 0 ? 1 : kCostOfKeyHere;
@@ -194,7 +195,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
     release_large_scratch();
     const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
-    if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->finish_across_ranges(reply, 0);
+    if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->add_terms_to_global_indexes(reply, 0);
     if (index_updater_) index_updater_->forget();
     end_command();
     if (cancelled_) return Result::kTooLong;
@@ -209,7 +210,7 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
 
 // Stores a UNIQUE violation as the reply of the idempotency token, because a retry could otherwise succeed later. The
 // token's row is the only effect.
-void TransactionEvaluator::remember_refusal(size_t command) {
+void TransactionEvaluator::store_refusal_under_token(size_t command) {
   std::vector<std::string_view> argv;
   const CommandCall call = commands_[command].call(argv);
   const std::optional<Token> token = is_exec(*call.spec) ? token_of_exec(call.argv) : std::nullopt;
@@ -223,7 +224,7 @@ void TransactionEvaluator::remember_refusal(size_t command) {
 // Divides effects and events among the ranges. An event is normally sent by the range of its key, in order with that
 // key's other events. But subscribers pair the two events of a RENAME by their order, so then all events are sent
 // together.
-void TransactionEvaluator::distribute_effects() {
+void TransactionEvaluator::split_effects_by_range() {
   CAIRN_ASSERT_MSG(!must_run_again(), "a run that has guessed would give effects");
   messages_.clear();
   script_calls_.clear();
@@ -231,9 +232,9 @@ void TransactionEvaluator::distribute_effects() {
   own_->drain_into(effects, {});
   storage::BatchReader reader(effects.bytes());
   for (storage::Op op{}; reader.next(op);) {
-    if (Part* part = part_of(op.key)) part->effects.add(op);
+    if (Part* part = range_part_for_row(op.key)) part->effects.add(op);
   }
-  const bool events_together = renames_across_ranges(notices, rows_);
+  const bool events_together = has_cross_range_rename(notices, rows_);
   for (Notice& notice : notices) {
     if (notice.kind == Notice::Kind::kScriptCalls) {
       script_calls_.push_back(std::move(notice.data));
@@ -250,28 +251,28 @@ void TransactionEvaluator::distribute_effects() {
   }
 }
 
-TransactionReadCache::Key* TransactionEvaluator::key_of(std::string_view row_key) {
-  TransactionReadCache::Key* key = rows_.key_of(row_key);
+TransactionReadCache::Key* TransactionEvaluator::find_or_fetch_key_of_row(std::string_view row_key) {
+  TransactionReadCache::Key* key = rows_.find_or_add_key_of_row(row_key);
   (void)await_missing_rows();
   return key;
 }
 
-TransactionEvaluator::Part* TransactionEvaluator::part_of(std::string_view row_key) {
-  const TransactionReadCache::Key* key = key_of(row_key);
+TransactionEvaluator::Part* TransactionEvaluator::range_part_for_row(std::string_view row_key) {
+  const TransactionReadCache::Key* key = find_or_fetch_key_of_row(row_key);
   return key != nullptr && key->locked ? &parts_[key->share] : nullptr;
 }
 
 RowResult TransactionEvaluator::get(std::string_view row_key) {
-  if (const Overlay::Row* own = own_->find(row_key))
+  if (const Overlay::Row* own = own_->find_latest_write(row_key))
     return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
-  RowResult row = rows_.get(row_key);
-  while (await_missing_rows()) row = rows_.get(row_key);
+  RowResult row = rows_.get_or_mark_for_fetch(row_key);
+  while (await_missing_rows()) row = rows_.get_or_mark_for_fetch(row_key);
   return row;
 }
 
 RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
   uint64_t batch = 0;
-  return PendingRows(own_->sorted(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
+  return PendingRows(own_->sorted_rows(), page, work).merge(visit, end, batch, [&](const RowVisit& merged) {
     // If the page itself is missing, no row was visited. Otherwise the visitor has missed some other row.
     for (;;) {
       end = {};
@@ -280,7 +281,7 @@ RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit
         visited = true;
         return merged(key, value);
       };
-      const RowState state = rows_.page(page, std::ref(see), end);
+      const RowState state = rows_.visit_page_or_mark_for_fetch(page, std::ref(see), end);
       if (visited || !await_missing_rows()) return state;
     }
   });
@@ -291,10 +292,10 @@ RowState TransactionEvaluator::page(const storage::RowPage& page, const RowVisit
 RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::string_view pattern,
                                             const RowVisit& visit, PageEnd& end) {
   const RowAnswer::Page* fetched = nullptr;
-  while ((fetched = rows_.listing().find(pattern, page.start_after)) == nullptr) {
+  while ((fetched = rows_.listing().find_page_after(pattern, page.start_after)) == nullptr) {
     if (must_run_again()) return RowState::kNeedsRows;
     rows_.listing().set_wanted_page(pattern, page.start_after);
-    if (!await_fetch()) return RowState::kNeedsRows;
+    if (!suspend_until_rows_fetched()) return RowState::kNeedsRows;
   }
   const auto first = std::ranges::upper_bound(fetched->rows, page.start_after, {}, &PageRows::value_type::first);
   const auto rest = std::span(first, fetched->rows.end());
@@ -304,7 +305,7 @@ RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::s
   storage::RowPage stretch = page;
   stretch.bound = end.reached + '\0';
   uint64_t batch = 0;
-  return PendingRows(own_->sorted(), stretch, work).merge(visit, {true, {}}, batch, [&](const RowVisit& merged) {
+  return PendingRows(own_->sorted_rows(), stretch, work).merge(visit, {true, {}}, batch, [&](const RowVisit& merged) {
     (void)std::ranges::all_of(shown, [&](const auto& row) { return merged(row.first, row.second); });
     return RowState::kFound;
   });
@@ -313,25 +314,25 @@ RowState TransactionEvaluator::page_of_keys(const storage::RowPage& page, std::s
 // Whether a range stores mark rows is known only once the key is locked, so this may have to wait like a read.
 bool TransactionEvaluator::has_marks(std::string_view key_prefix) const {
   // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast)
-  const TransactionReadCache::Key* key = const_cast<TransactionEvaluator*>(this)->key_of(key_prefix);
+  const TransactionReadCache::Key* key = const_cast<TransactionEvaluator*>(this)->find_or_fetch_key_of_row(key_prefix);
   return key != nullptr && key->versions >= kMarkedVersions;
 }
 
-bool TransactionEvaluator::track_and_check_write(std::string_view row_key, bool is_prefix) {
-  if (index_updater_) index_updater_->note_written_row(row_key, is_prefix);
-  return key_of(row_key) != nullptr;
+bool TransactionEvaluator::track_write_and_check_key_known(std::string_view row_key, bool is_prefix) {
+  if (index_updater_) index_updater_->track_key_of_written_row(row_key, is_prefix);
+  return find_or_fetch_key_of_row(row_key) != nullptr;
 }
 
 void TransactionEvaluator::put(std::string_view row_key, std::string_view value) {
-  if (track_and_check_write(row_key)) own_->put(row_key, value);
+  if (track_write_and_check_key_known(row_key)) own_->put(row_key, value);
 }
 
 void TransactionEvaluator::remove(std::string_view row_key) {
-  if (track_and_check_write(row_key)) own_->remove(row_key);
+  if (track_write_and_check_key_known(row_key)) own_->remove(row_key);
 }
 
 void TransactionEvaluator::remove_prefix(std::string_view prefix) {
-  if (track_and_check_write(prefix, true)) own_->remove_prefix(prefix);
+  if (track_write_and_check_key_known(prefix, true)) own_->remove_prefix(prefix);
 }
 
 ChunksWritten TransactionEvaluator::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
@@ -343,23 +344,23 @@ ChunksWritten TransactionEvaluator::write_chunks(std::string_view key_prefix, ui
 
 // Another key of the range may get the same version meanwhile, which does no harm.
 uint64_t TransactionEvaluator::next_version(std::string_view key_prefix) {
-  Part* part = part_of(key_prefix);
+  Part* part = range_part_for_row(key_prefix);
   return part != nullptr ? ++part->last_version : ++guessing_.run.guesses;
 }
 
 void TransactionEvaluator::skip_versions(std::string_view key_prefix, uint64_t last) {
-  if (Part* part = part_of(key_prefix)) part->last_version = std::max(part->last_version, last);
+  if (Part* part = range_part_for_row(key_prefix)) part->last_version = std::max(part->last_version, last);
 }
 
 void TransactionEvaluator::end_command() {
   ++guessing_.run.commands;
   used_keys_.clear();
   drop_kept();
-  own_->release_overwritten();
+  own_->free_superseded_writes();
 }
 
 RowView::Moment TransactionEvaluator::watch(std::string_view key_prefix) {
-  const TransactionReadCache::Key* key = key_of(key_prefix);
+  const TransactionReadCache::Key* key = find_or_fetch_key_of_row(key_prefix);
   return key != nullptr ? key->moment : Moment();
 }
 
@@ -385,8 +386,9 @@ bool TransactionEvaluator::script_may_go_on() {
   const Instant now = loop_->now();
   script_until_ = std::min(script_until_, now + kScriptTimeHere);
   if (!coroutine_ || work.exceeded()) return now < script_until_;
-  work = budget();
-  if (now >= script_until_ || ++checks_ * kWorkOfCheck > facts_.options.work_here_max) pause(Result::kTooLong);
+  work = make_work_budget();
+  if (now >= script_until_ || ++checks_ * kWorkOfCheck > facts_.options.work_here_max)
+    suspend_coroutine(Result::kTooLong);
   return !cancelled_;
 }
 

@@ -54,7 +54,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   };
 
   TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts);
-  ~TransactionEvaluator() override { end_paused_run(); }
+  ~TransactionEvaluator() override { abort_paused_run(); }
 
   const Facts& facts() const { return facts_; }
   std::vector<std::string_view> named_keys() const;  // The views are valid as long as this object.
@@ -67,13 +67,13 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   void note_changed_watch() { watch_changed_ = true; }
 
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().
-  void allow_pausing(Coroutines& coroutines);
+  void create_coroutine_for_next_run(Coroutines& coroutines);
   // Begins a run, or continues with the paused one. With a `loop` the caller is on that loop, and the run returns
   // kTooLong above its budget. With null the caller is a background thread.
-  Result run(Time time, const Loop* loop);
+  Result start_or_resume_run(Time time, const Loop* loop);
   bool is_paused() const { return coroutine_ != nullptr; }
   bool fits_loop() const { return fits_loop_; }  // False: a run has had to begin again in the background.
-  void end_paused_run();                         // Cancels the evaluation, and gives its coroutine back.
+  void abort_paused_run();                       // Cancels the evaluation, and gives its coroutine back.
   void cancel() { cancelled_ = true; }
   void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
@@ -91,19 +91,19 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   // effects.
   enum class Refusal : uint8_t { kNone, kByCommand, kByIndex };
 
-  Result run_to_end();
+  Result run_and_distribute_effects();
   Result run_commands();
-  void remember_refusal(size_t command);
-  void distribute_effects();
+  void store_refusal_under_token(size_t command);
+  void split_effects_by_range();
   bool must_run_again() const { return rows_.misses() > 0 || outdated_; }
-  WorkBudget budget() const;
-  void pause(Result reason);
+  WorkBudget make_work_budget() const;
+  void suspend_coroutine(Result reason);
   bool await_missing_rows();  // True: rows were missing, and have come.
-  bool await_fetch();
-  // Calls TransactionReadCache::key_of(), and waits for the key if the run may wait.
-  TransactionReadCache::Key* key_of(std::string_view row_key);
-  Part* part_of(std::string_view row_key);  // Null: the key of the row is not locked yet.
-  bool track_and_check_write(std::string_view row_key, bool is_prefix = false);
+  bool suspend_until_rows_fetched();
+  // Calls TransactionReadCache::find_or_add_key_of_row(), and waits for the key if the run may wait.
+  TransactionReadCache::Key* find_or_fetch_key_of_row(std::string_view row_key);
+  Part* range_part_for_row(std::string_view row_key);  // Null: the key of the row is not locked yet.
+  bool track_write_and_check_key_known(std::string_view row_key, bool is_prefix = false);
 
   RowResult get(std::string_view row_key) override;
   RowState page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) override;
@@ -150,7 +150,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   // This member and all below it belong to the current run.
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
-  Time given_;                     // The time that the last call of run() was given.
+  Time given_;                     // The time that the last call of start_or_resume_run() was given.
   uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
   bool outdated_ = false;          // A key that the run has waited for expired after the run had begun.
   bool read_time_ = false;

@@ -36,16 +36,16 @@ bool is_known_absent(const Key& key, std::string_view row_key) {
   return !version.empty() && (!key.has_more_rows || get_big_u64(&version[key.prefix.size() + 1]) > key.versions);
 }
 
-RowResult result_of(const std::optional<std::string>& row) {
+RowResult to_row_result(const std::optional<std::string>& row) {
   return row ? RowResult{RowState::kFound, *row} : RowResult{};
 }
 
-auto first_from(const PageRows& rows, std::string_view row_key) {
+auto first_row_at_or_after(const PageRows& rows, std::string_view row_key) {
   return std::ranges::lower_bound(rows, row_key, {}, [](const auto& row) { return std::string_view(row.first); });
 }
 
 // The place between two rows at which the page begins.
-auto start_of(const PageRows& rows, const storage::RowPage& page) {
+auto find_page_start(const PageRows& rows, const storage::RowPage& page) {
   return std::ranges::partition_point(rows, [&](const auto& row) {
     const std::string& key = row.first;
     if (!key.starts_with(page.prefix)) return key < page.prefix;
@@ -55,18 +55,18 @@ auto start_of(const PageRows& rows, const storage::RowPage& page) {
 }
 
 template <class See>
-void scan(const PageRows& rows, const storage::RowPage& page, See see) {
-  auto at = start_of(rows, page);
+void visit_cached_page_rows(const PageRows& rows, const storage::RowPage& page, See visit) {
+  auto at = find_page_start(rows, page);
   for (uint64_t count = 0, bytes = 0; at != (page.reverse ? rows.begin() : rows.end()) && !page.full(count, bytes);) {
     const auto& [key, value] = *(page.reverse ? --at : at++);
-    if (!page.reaches(key) || !see(key, page.cut(value))) return;
+    if (!page.reaches(key) || !visit(key, page.cut(value))) return;
     ++count;
     bytes += key.size() + page.cut(value).size();
   }
 }
 
 // A scan whose pages at least double in size needs few round trips anyway. Reading ahead would fetch its rows twice.
-bool only_continues_growing_walk(const Key& key) {
+bool needs_only_next_doubled_page(const Key& key) {
   if (!key.wanted_rows.empty() || key.wanted_pages.size() != 1) return false;
   const storage::RowPage& next = key.wanted_pages.begin()->second.whole;
   return std::ranges::any_of(key.pages, [&](const auto& known) {
@@ -98,18 +98,18 @@ storage::RowPage TransactionReadCache::clamp_page_limits(storage::RowPage page) 
   return page;
 }
 
-bool TransactionReadCache::reads_ahead(const Key& key) const {
+bool TransactionReadCache::should_read_ahead(const Key& key) const {
   return key.all_bytes < key.wanted_bytes && bytes_ < kReadAheadMax;
 }
 
 bool TransactionReadCache::has_missing_rows(const Key& key) const {
   if (!key.has_meta) return true;
-  return !key.all.end.complete && (!key.wanted_rows.empty() || !key.wanted_pages.empty() || reads_ahead(key));
+  return !key.all.end.complete && (!key.wanted_rows.empty() || !key.wanted_pages.empty() || should_read_ahead(key));
 }
 
 // If two pages need the same request next, only the first is kept. The next evaluation asks for the other again.
-void TransactionReadCache::want_page(Key& key, WantedPage page) const {
-  std::string piece = encode_page(clamp_page_limits(page.rest));
+void TransactionReadCache::mark_page_for_fetch(Key& key, WantedPage page) const {
+  std::string piece = encode_row_page_request(clamp_page_limits(page.rest));
   key.wanted_pages.try_emplace(std::move(piece), std::move(page));
 }
 
@@ -126,13 +126,13 @@ Key& TransactionReadCache::find_or_add_key(std::string_view name) {
 }
 
 // Finds the key that a row belongs to. That is unambiguous, because no encoded key is a prefix of another.
-Key* TransactionReadCache::find(std::string_view row_key) {
+Key* TransactionReadCache::find_key_of_row(std::string_view row_key) {
   auto at = keys_.upper_bound(row_key);
   return at != keys_.begin() && row_key.starts_with((--at)->first) ? &at->second : nullptr;
 }
 
-Key* TransactionReadCache::key_of(std::string_view row_key) {
-  if (Key* key = find(row_key)) return key;
+Key* TransactionReadCache::find_or_add_key_of_row(std::string_view row_key) {
+  if (Key* key = find_key_of_row(row_key)) return key;
   std::string name;
   const std::string_view prefix = sharding::key_prefix_of(row_key);
   if (prefix.empty() || !sharding::user_key_of_meta_row(std::string(prefix) + kMeta, name)) return nullptr;
@@ -143,49 +143,50 @@ void TransactionReadCache::mark_key_for_fetch(Key& key) {
   if (!std::exchange(key.listed, true)) missed_.push_back(&key);
 }
 
-void TransactionReadCache::begin_evaluation() {
+void TransactionReadCache::reset_read_and_expiry_tracking() {
   for (auto& [prefix, key] : keys_) key.seen_bytes = 0;
   new_due_ms_.clear();
 }
 
-RowResult TransactionReadCache::get(std::string_view row_key) {
-  Key* key = key_of(row_key);
+RowResult TransactionReadCache::get_or_mark_for_fetch(std::string_view row_key) {
+  Key* key = find_or_add_key_of_row(row_key);
   // Index rows are requested together with the lock, because the meta row does not say whether they exist.
   if (key != nullptr && !key->has_meta && sharding::is_index_row(row_key)) key->wanted_rows.emplace(row_key);
   if (key == nullptr || !key->has_meta) return {};
-  if (is_row_of_kind(*key, row_key, kMeta)) return result_of(key->meta);
+  if (is_row_of_kind(*key, row_key, kMeta)) return to_row_result(key->meta);
   if (is_row_of_kind(*key, row_key, kMark)) return {key->has_more_rows ? RowState::kFound : RowState::kAbsent, {}};
   // The meta row says nothing about idempotency tokens.
   if (is_known_absent(*key, row_key) && !sharding::is_token_row(row_key)) return {};
   if (key->all.end.complete) {
-    const auto row = first_from(key->all.rows, row_key);
+    const auto row = first_row_at_or_after(key->all.rows, row_key);
     return row != key->all.rows.end() && row->first == row_key ? RowResult{RowState::kFound, row->second} : RowResult{};
   }
   key->seen_bytes += kBytesOfLook;
-  if (const auto row = key->rows.find(row_key); row != key->rows.end()) return result_of(row->second);
+  if (const auto row = key->rows.find(row_key); row != key->rows.end()) return to_row_result(row->second);
   key->wanted_rows.emplace(row_key);
   mark_key_for_fetch(*key);
   return {RowState::kNeedsRows, {}};
 }
 
-RowState TransactionReadCache::page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end) {
-  Key* key = key_of(page.prefix);
-  if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix)) want_page(*key, {page, page});
+RowState TransactionReadCache::visit_page_or_mark_for_fetch(const storage::RowPage& page, const RowVisit& visit,
+                                                            RowView::PageEnd& end) {
+  Key* key = find_or_add_key_of_row(page.prefix);
+  if (key != nullptr && !key->has_meta && sharding::is_index_row(page.prefix)) mark_page_for_fetch(*key, {page, page});
   if (key == nullptr || !key->has_meta || is_known_absent(*key, page.prefix)) {
     end.complete = true;
     return RowState::kFound;
   }
   if (key->all.end.complete) {
     visit_to_end(page, visit, end, [&](auto see) {
-      scan(key->all.rows, page, see);
+      visit_cached_page_rows(key->all.rows, page, see);
       return true;
     });
     return RowState::kFound;
   }
   key->seen_bytes += kBytesOfLook;
-  const auto known = key->pages.find(encode_page(page));
+  const auto known = key->pages.find(encode_row_page_request(page));
   if (known == key->pages.end()) {
-    want_page(*key, {page, page});
+    mark_page_for_fetch(*key, {page, page});
     mark_key_for_fetch(*key);
     return RowState::kNeedsRows;
   }
@@ -201,7 +202,7 @@ std::vector<Key*> TransactionReadCache::take_keys_to_fetch() {
   for (Key* key : missed_) {
     key->listed = false;
     const bool came_back = !key->rows.empty() || !key->pages.empty();
-    if (came_back && key->seen_bytes >= read_ahead_from_ && !only_continues_growing_walk(*key))
+    if (came_back && key->seen_bytes >= read_ahead_from_ && !needs_only_next_doubled_page(*key))
       key->wanted_bytes = key->all_bytes + 2 * std::exchange(key->seen_bytes, 0);
   }
   if (missed_.size() == keys_.size()) {
@@ -213,7 +214,7 @@ std::vector<Key*> TransactionReadCache::take_keys_to_fetch() {
 }
 
 // Requests the first page of each key in advance. Chunked strings are too large to be read speculatively.
-bool TransactionReadCache::want_first_pages() {
+bool TransactionReadCache::mark_first_pages_for_fetch() {
   std::vector<Key*> unread;
   for (auto& [prefix, key] : keys_) {
     MetaRow meta;
@@ -224,7 +225,7 @@ bool TransactionReadCache::want_first_pages() {
   for (Key* key : unread) {
     key->wanted_bytes =
         std::clamp<uint64_t>(kAllFirstPagesBytes / unread.size(), 1, std::min(kFirstPageBytes, read_ahead_from_));
-    if (reads_ahead(*key)) mark_key_for_fetch(*key);
+    if (should_read_ahead(*key)) mark_key_for_fetch(*key);
   }
   return !missed_.empty();
 }
@@ -246,19 +247,19 @@ void TransactionReadCache::add_missing_rows_to_request(std::span<Key* const> key
     for (auto page = key->wanted_pages.begin();
          page != key->wanted_pages.end() && request.pages.size() < pages_at_once_; ++page)
       request.pages.push_back(clamp_page_limits(page->second.rest));
-    if (!reads_ahead(*key) || request.pages.size() >= pages_at_once_) continue;
+    if (!should_read_ahead(*key) || request.pages.size() >= pages_at_once_) continue;
     request.pages.push_back(clamp_page_limits({.prefix = std::string(key->prefix),
                                                .start_after = key->all.end.reached,
                                                .bytes_max = key->wanted_bytes - key->all_bytes}));
   }
 }
 
-bool TransactionReadCache::store_answer(const RowRequest& request, RowAnswer& answer) {
+bool TransactionReadCache::store_fetched_rows(const RowRequest& request, RowAnswer& answer) {
   bool found_key = false;
   for (size_t i = 0; i < std::min(request.rows.size(), answer.rows.size()); ++i) {
     const std::string& row_key = request.rows[i];
     std::optional<std::string>& row = answer.rows[i];
-    Key& key = *find(row_key);
+    Key& key = *find_key_of_row(row_key);
     bytes_ += row_key.size() + (row ? row->size() : 0);
     if (is_row_of_kind(key, row_key, kMeta)) {
       MetaRow meta;
@@ -284,11 +285,11 @@ void TransactionReadCache::clear() {
 }
 
 void TransactionReadCache::store_fetched_page(const storage::RowPage& asked, RowAnswer::Page page) {
-  Key& key = *find(asked.prefix);
+  Key& key = *find_key_of_row(asked.prefix);
   uint64_t bytes = 0;
   for (const auto& [row_key, value] : page.rows) bytes += row_key.size() + value.size();
   bytes_ += bytes;
-  auto wanted = key.wanted_pages.extract(encode_page(asked));
+  auto wanted = key.wanted_pages.extract(encode_row_page_request(asked));
   if (!wanted) {
     key.all_bytes += bytes;
     std::ranges::move(page.rows, std::back_inserter(key.all.rows));
@@ -304,14 +305,14 @@ void TransactionReadCache::store_fetched_page(const storage::RowPage& asked, Row
   const size_t count = page.rows.size();
   std::ranges::move(page.rows, std::back_inserter(rows));
   if (!cut_short) {
-    key.pages.try_emplace(encode_page(whole), std::move(rows), std::move(page.end));
+    key.pages.try_emplace(encode_row_page_request(whole), std::move(rows), std::move(page.end));
     return;
   }
   rest.start_after = std::move(page.end.reached);
   rest.start_included = false;
   rest.rows_max -= count;
   rest.bytes_max -= bytes;
-  want_page(key, std::move(wanted.mapped()));
+  mark_page_for_fetch(key, std::move(wanted.mapped()));
 }
 
 }  // namespace cairn::server

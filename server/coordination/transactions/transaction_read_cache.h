@@ -43,7 +43,7 @@ class TransactionReadCache {
     bool has_meta = false, has_more_rows = false;
     std::optional<std::string> meta = {};
     std::map<std::string, std::optional<std::string>, std::less<>> rows = {};
-    std::map<std::string, RowAnswer::Page, std::less<>> pages = {};  // The map's key is encode_page().
+    std::map<std::string, RowAnswer::Page, std::less<>> pages = {};  // The map's key is encode_row_page_request().
     // The rows of the key that were read ahead, from its first row on. Reads use them only once they are complete.
     RowAnswer::Page all = {};
     uint64_t all_bytes = 0;
@@ -51,7 +51,7 @@ class TransactionReadCache {
 
     bool listed = false;  // The key is in missed_, the list of keys for which rows have to be fetched.
     std::set<std::string> wanted_rows = {};
-    // The pages still to be fetched. The map's key is encode_page() of the next request for each.
+    // The pages still to be fetched. The map's key is encode_row_page_request() of the next request for each.
     std::map<std::string, WantedPage> wanted_pages = {};
     uint64_t wanted_bytes = 0;  // This many bytes are to be read ahead into `all`.
   };
@@ -71,39 +71,39 @@ class TransactionReadCache {
   size_t name_bytes() const { return name_bytes_; }
   uint64_t bytes() const { return bytes_ + listing_.bytes(); }
   KeyListing& listing() { return listing_; }
-  Key& find_or_add_key(
-      std::string_view name);  // Adds the key to the transaction if it is new, and counts it as missed then.
+  // Adds the key to the transaction if it is new, and counts it as missed then.
+  Key& find_or_add_key(std::string_view name);
   // Returns the key that the row belongs to, and calls find_or_add_key() for it. Null: the row belongs to no key.
-  Key* key_of(std::string_view row_key);
+  Key* find_or_add_key_of_row(std::string_view row_key);
 
   // During an evaluation, a key that is not locked yet seems absent. So one evaluation can name many such keys, but its
   // result does not count.
-  void begin_evaluation();
-  RowResult get(std::string_view row_key);
-  RowState page(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
+  void reset_read_and_expiry_tracking();
+  RowResult get_or_mark_for_fetch(std::string_view row_key);
+  RowState visit_page_or_mark_for_fetch(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
   size_t misses() const { return missed_.size() + (listing_.wanted() ? 1 : 0); }
   std::vector<Key*>
   take_keys_to_fetch();  // Returns the keys of which something was missed, in the order of their rows.
   // Asks once for the first rows of each collection that has rows besides its meta row. False: nothing is left to
   // fetch.
-  bool want_first_pages();
+  bool mark_first_pages_for_fetch();
   bool has_missing_rows(const Key& key) const;
-  // True: a key whose meta row has come since the last call, or since begin_evaluation(), expires in (`after_ms`,
-  // `until_ms`].
+  // True: a key whose meta row has come since the last call, or since reset_read_and_expiry_tracking(), expires in
+  // (`after_ms`, `until_ms`].
   bool has_newly_expired_key(uint64_t after_ms, uint64_t until_ms);
 
   // Adds to the request what these keys lack. What exceeds the limits of one request is left to the next one.
   void add_missing_rows_to_request(std::span<Key* const> keys, RowRequest& request) const;
   // Stores a leader's answer to the request. True: it has brought the meta row of a key that exists.
-  bool store_answer(const RowRequest& request, RowAnswer& answer);
+  bool store_fetched_rows(const RowRequest& request, RowAnswer& answer);
   void clear();  // Frees all keys and rows.
 
  private:
-  Key* find(std::string_view row_key);
+  Key* find_key_of_row(std::string_view row_key);
   void mark_key_for_fetch(Key& key);
   storage::RowPage clamp_page_limits(storage::RowPage page) const;
-  bool reads_ahead(const Key& key) const;
-  void want_page(Key& key, WantedPage page) const;
+  bool should_read_ahead(const Key& key) const;
+  void mark_page_for_fetch(Key& key, WantedPage page) const;
   void store_fetched_page(const storage::RowPage& asked, RowAnswer::Page page);
 
   const KeyspaceId keyspace_;

@@ -11,18 +11,18 @@ TransactionStepSender::TransactionStepSender(RangeRouter& router, KeyspaceId key
                                              Consistency level)
     : router_(&router),
       keyspace_(keyspace),
-      prepare_level_(is_weak(gate.mode_for(level, true)) ? Consistency::kQuorum : level),
+      prepare_level_(is_weak(gate.required_durability(level, true)) ? Consistency::kQuorum : level),
       other_level_(gate.mode == Durability::kQuorum ? Consistency::kDefault : Consistency::kQuorum),
-      needs_all_copies_(gate.mode_for(level, true) == Durability::kAll) {}
+      needs_all_copies_(gate.required_durability(level, true) == Durability::kAll) {}
 
-TransactionStepSender TransactionStepSender::traced_as(TraceId trace) const {
+TransactionStepSender TransactionStepSender::with_trace_id(TraceId trace) const {
   TransactionStepSender copy = *this;
   copy.trace_ = trace;
   return copy;
 }
 
 std::optional<RangeId> TransactionStepSender::range_of(std::string_view key) const {
-  return router_->range_at({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
+  return router_->find_range_for_key({keyspace_, sharding::key_slot(key)}, is_ordered(keyspace_) ? key : "");
 }
 
 void TransactionStepSender::send(const CommandSpec& spec, std::string_view key, const TransactionStep& step,

@@ -19,7 +19,7 @@ class TransactionStepSender {
   // True: a prepare step is answered only when every replica has it.
   bool needs_all_copies() const { return needs_all_copies_; }
   // Returns a copy whose steps belong to that trace, or to none if it is 0.
-  TransactionStepSender traced_as(TraceId trace) const;
+  TransactionStepSender with_trace_id(TraceId trace) const;
   std::optional<RangeId> range_of(std::string_view key) const;
 
   // Sends the step to the leader of the range of `key`. `done` may run inside this call.

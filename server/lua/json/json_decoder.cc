@@ -64,8 +64,8 @@ class JsonDecoder {
   }
 
   [[noreturn]] void refuse(const char* expected) {
-    raise_text(state_, std::string("Expected ") + expected + " but found " + std::string(token_name()) +
-                           " at character " + std::to_string(token_.at + 1));
+    raise_error_with_location(state_, std::string("Expected ") + expected + " but found " + std::string(token_name()) +
+                                          " at character " + std::to_string(token_.at + 1));
   }
 
   bool take_word(std::string_view word, Kind kind) {
@@ -174,8 +174,8 @@ class JsonDecoder {
 
   void push_table(int depth) {
     if (depth > std::min(settings_.decode_depth_max, kNestingMax) || !lua_checkstack(state_, 3)) {
-      raise_text(state_, "Found too many nested data structures (" + std::to_string(depth) + ") at character " +
-                             std::to_string(at_));
+      raise_error_with_location(state_, "Found too many nested data structures (" + std::to_string(depth) +
+                                            ") at character " + std::to_string(at_));
     }
     spend_on_level(depth);
     const bool is_object = token_.kind == '{';
@@ -214,7 +214,7 @@ class JsonDecoder {
 
 void decode_json(lua_State* state, const JsonSettings& settings, std::string_view text) {
   if (text.size() >= 2 && text.substr(0, 2).contains('\0')) {
-    raise_text(state, "JSON parser does not support UTF-16 or UTF-32");
+    raise_error_with_location(state, "JSON parser does not support UTF-16 or UTF-32");
   }
   JsonDecoder(state, settings, text).push_document();
 }

@@ -16,7 +16,7 @@ class JsonEncoder {
   void write_value(int depth) {
     spend(kStepsPerElement);
     switch (lua_type(state_, -1)) {
-      case LUA_TSTRING: return write_string(text_at(state_, -1));
+      case LUA_TSTRING: return write_string(string_at_stack_index(state_, -1));
       case LUA_TNUMBER: return write_number(lua_tonumber(state_, -1));
       case LUA_TTABLE: return write_table(depth + 1);
       case LUA_TBOOLEAN: out_ += lua_toboolean(state_, -1) ? "true" : "false"; return;
@@ -28,7 +28,7 @@ class JsonEncoder {
 
  private:
   [[noreturn]] void refuse(int type, const char* reason) {
-    raise_text(state_, std::string("Cannot serialise ") + lua_typename(state_, type) + ": " + reason);
+    raise_error_with_location(state_, std::string("Cannot serialise ") + lua_typename(state_, type) + ": " + reason);
   }
 
   void write_string(std::string_view text) {
@@ -82,7 +82,7 @@ class JsonEncoder {
 
   void write_table(int depth) {
     if (depth > std::min(settings_.encode_depth_max, kNestingMax) || !lua_checkstack(state_, 4)) {
-      raise_text(state_, "Cannot serialise, excessive nesting (" + std::to_string(depth) + ")");
+      raise_error_with_location(state_, "Cannot serialise, excessive nesting (" + std::to_string(depth) + ")");
     }
     spend_on_level(depth);
     const int table = lua_gettop(state_);
@@ -105,7 +105,7 @@ class JsonEncoder {
       spend(2 * kStepsPerElement);
       if (out_.size() > start) out_ += ',';
       if (lua_type(state_, -2) == LUA_TSTRING) {
-        write_string(text_at(state_, -2));
+        write_string(string_at_stack_index(state_, -2));
       } else if (lua_type(state_, -2) == LUA_TNUMBER) {
         out_ += '"';
         write_number(lua_tonumber(state_, -2));

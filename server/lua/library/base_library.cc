@@ -14,12 +14,12 @@ int unwrap_read_only_argument(lua_State* state) {
 }
 
 int check_rawset_target_writable(lua_State* state) {
-  if (lua_gettop(state) >= 3) check_writable(state, 1);
+  if (lua_gettop(state) >= 3) raise_if_read_only(state, 1);
   return 0;
 }
 
 int check_setmetatable_target_writable(lua_State* state) {
-  if (lua_istable(state, 2) || lua_isnil(state, 2)) check_writable(state, 1);
+  if (lua_istable(state, 2) || lua_isnil(state, 2)) raise_if_read_only(state, 1);
   return 0;
 }
 
@@ -66,7 +66,7 @@ int base_unpack(lua_State* state) {
   if (first > last) return 0;
   const int64_t count = last - first + 1;
   if (count > LUAI_MAXCSTACK || !lua_checkstack(state, static_cast<int>(count))) {
-    raise_text(state, "too many results to unpack");
+    raise_error_with_location(state, "too many results to unpack");
   }
   spend(4 * static_cast<uint64_t>(count));
   for (int64_t i = first; i <= last; ++i) lua_rawgeti(state, 1, static_cast<int>(i));
@@ -74,14 +74,14 @@ int base_unpack(lua_State* state) {
 }
 
 int push_compiled_chunk_or_error(lua_State* state, std::string_view text, const char* chunk_name) {
-  if (compile(state, text, chunk_name)) return 1;
+  if (compile_and_push_chunk(state, text, chunk_name)) return 1;
   lua_pushnil(state);
   lua_insert(state, -2);
   return 2;
 }
 
 int base_loadstring(lua_State* state) {
-  const std::string_view text = check_text(state, 1);
+  const std::string_view text = string_argument_or_raise(state, 1);
   const char* name = luaL_optstring(state, 2, text.data());
   spend_on_copy(lua_objlen(state, 2));
   return push_compiled_chunk_or_error(state, text, name);
@@ -89,7 +89,7 @@ int base_loadstring(lua_State* state) {
 
 // All pieces are read first, because no code of the script may run while the collector is stopped. Lua's `load` returns
 // the errors of the reader, so the reading is protected by the upvalue, which is pcall.
-int read_pieces(lua_State* state) {
+int read_source_from_load_reader(lua_State* state) {
   Text text;
   while (true) {
     spend(2 * kStepsPerCall);
@@ -99,9 +99,9 @@ int read_pieces(lua_State* state) {
       luaL_where(state, 3);  // Level 3 is the script, below the frames of pcall and load.
       push_text(state, "reader function must return a string");
       lua_concat(state, 2);
-      raise_top(state);
+      raise_stack_top_as_error(state);
     }
-    const std::string_view piece = text_at(state, -1);
+    const std::string_view piece = string_at_stack_index(state, -1);
     if (piece.empty()) break;
     text.append(piece);
     lua_pop(state, 1);
@@ -115,10 +115,10 @@ int base_load(lua_State* state) {
   luaL_checktype(state, 1, LUA_TFUNCTION);
   spend_on_copy(lua_objlen(state, 2));
   lua_pushvalue(state, lua_upvalueindex(1));
-  lua_pushcfunction(state, read_pieces);
+  lua_pushcfunction(state, read_source_from_load_reader);
   lua_pushvalue(state, 1);
   lua_call(state, 2, 2);
-  if (lua_toboolean(state, -2)) return push_compiled_chunk_or_error(state, text_at(state, -1), name);
+  if (lua_toboolean(state, -2)) return push_compiled_chunk_or_error(state, string_at_stack_index(state, -1), name);
   lua_pushnil(state);
   lua_insert(state, -2);
   return 2;
@@ -148,25 +148,25 @@ int base_collectgarbage(lua_State* state) {
 
 void push_base_library(lua_State* state) {
   lua_newtable(state);
-  wrap_stock_lua_functions(state, "_G",
-                           {{.name = "assert"},
-                            {.name = "error"},
-                            {.name = "gcinfo"},
-                            {.name = "getmetatable", .steps = 15, .prepare = unwrap_read_only_argument},
-                            {.name = "rawequal"},
-                            {.name = "rawget", .prepare = unwrap_read_only_argument},
-                            {.name = "rawset", .prepare = check_rawset_target_writable},
-                            {.name = "select"},
-                            {.name = "setmetatable", .steps = 25, .prepare = check_setmetatable_target_writable},
-                            {.name = "tonumber", .steps = 30, .steps_per_byte = 2},
-                            {.name = "tostring", .steps = 40, .prepare = charge_for_number_tostring},
-                            {.name = "type", .steps = 5}});
-  set_functions(state, {{"collectgarbage", base_collectgarbage},
-                        {"loadstring", base_loadstring},
-                        {"next", base_next},
-                        {"unpack", base_unpack}});
+  add_metered_stock_functions(state, "_G",
+                              {{.name = "assert"},
+                               {.name = "error"},
+                               {.name = "gcinfo"},
+                               {.name = "getmetatable", .steps = 15, .prepare = unwrap_read_only_argument},
+                               {.name = "rawequal"},
+                               {.name = "rawget", .prepare = unwrap_read_only_argument},
+                               {.name = "rawset", .prepare = check_rawset_target_writable},
+                               {.name = "select"},
+                               {.name = "setmetatable", .steps = 25, .prepare = check_setmetatable_target_writable},
+                               {.name = "tonumber", .steps = 30, .steps_per_byte = 2},
+                               {.name = "tostring", .steps = 40, .prepare = charge_for_number_tostring},
+                               {.name = "type", .steps = 5}});
+  add_functions_to_top_table(state, {{"collectgarbage", base_collectgarbage},
+                                     {"loadstring", base_loadstring},
+                                     {"next", base_next},
+                                     {"unpack", base_unpack}});
   set_text_field(state, "_VERSION", LUA_VERSION);
-  add_protected_calls(state);
+  add_pcall_and_xpcall(state);
 
   lua_getfield(state, -1, "pcall");
   lua_pushcclosure(state, base_load, 1);

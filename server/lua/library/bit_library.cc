@@ -13,32 +13,34 @@ uint32_t argument_as_uint32(lua_State* state, int argument) {
   return static_cast<uint32_t>(std::bit_cast<uint64_t>(luaL_checknumber(state, argument) + 0x1.8p52));
 }
 
-int return_bits(lua_State* state, uint32_t bits) {
+int push_int32_result(lua_State* state, uint32_t bits) {
   lua_pushnumber(state, static_cast<int32_t>(bits));
   return 1;
 }
 
 template <class Operation>
-int fold_bits(lua_State* state) {
+int reduce_arguments_bitwise(lua_State* state) {
   uint32_t bits = argument_as_uint32(state, 1);
   for (int i = lua_gettop(state); i > 1; --i) bits = Operation()(bits, argument_as_uint32(state, i));
-  return return_bits(state, bits);
+  return push_int32_result(state, bits);
 }
 
 template <auto kShift>
 int shift_bits(lua_State* state) {
   const uint32_t bits = argument_as_uint32(state, 1);
-  return return_bits(state, kShift(bits, static_cast<int>(argument_as_uint32(state, 2) & 31)));
+  return push_int32_result(state, kShift(bits, static_cast<int>(argument_as_uint32(state, 2) & 31)));
 }
 uint32_t shifted_left(uint32_t bits, int by) { return bits << by; }
 uint32_t shifted_right(uint32_t bits, int by) { return bits >> by; }
-uint32_t shifted_with_sign(uint32_t bits, int by) { return static_cast<uint32_t>(static_cast<int32_t>(bits) >> by); }
+uint32_t shifted_right_arithmetic(uint32_t bits, int by) {
+  return static_cast<uint32_t>(static_cast<int32_t>(bits) >> by);
+}
 uint32_t rotated_left(uint32_t bits, int by) { return std::rotl(bits, by); }
 uint32_t rotated_right(uint32_t bits, int by) { return std::rotr(bits, by); }
 
-int bit_tobit(lua_State* state) { return return_bits(state, argument_as_uint32(state, 1)); }
-int bit_bnot(lua_State* state) { return return_bits(state, ~argument_as_uint32(state, 1)); }
-int bit_bswap(lua_State* state) { return return_bits(state, std::byteswap(argument_as_uint32(state, 1))); }
+int bit_tobit(lua_State* state) { return push_int32_result(state, argument_as_uint32(state, 1)); }
+int bit_bnot(lua_State* state) { return push_int32_result(state, ~argument_as_uint32(state, 1)); }
+int bit_bswap(lua_State* state) { return push_int32_result(state, std::byteswap(argument_as_uint32(state, 1))); }
 
 // A negative width asks for capitals.
 int bit_tohex(lua_State* state) {
@@ -54,18 +56,18 @@ int bit_tohex(lua_State* state) {
 
 void push_bit_library(lua_State* state) {
   lua_newtable(state);
-  set_functions(state, {{"arshift", shift_bits<shifted_with_sign>},
-                        {"band", fold_bits<std::bit_and<>>},
-                        {"bnot", bit_bnot},
-                        {"bor", fold_bits<std::bit_or<>>},
-                        {"bswap", bit_bswap},
-                        {"bxor", fold_bits<std::bit_xor<>>},
-                        {"lshift", shift_bits<shifted_left>},
-                        {"rol", shift_bits<rotated_left>},
-                        {"ror", shift_bits<rotated_right>},
-                        {"rshift", shift_bits<shifted_right>},
-                        {"tobit", bit_tobit},
-                        {"tohex", bit_tohex}});
+  add_functions_to_top_table(state, {{"arshift", shift_bits<shifted_right_arithmetic>},
+                                     {"band", reduce_arguments_bitwise<std::bit_and<>>},
+                                     {"bnot", bit_bnot},
+                                     {"bor", reduce_arguments_bitwise<std::bit_or<>>},
+                                     {"bswap", bit_bswap},
+                                     {"bxor", reduce_arguments_bitwise<std::bit_xor<>>},
+                                     {"lshift", shift_bits<shifted_left>},
+                                     {"rol", shift_bits<rotated_left>},
+                                     {"ror", shift_bits<rotated_right>},
+                                     {"rshift", shift_bits<shifted_right>},
+                                     {"tobit", bit_tobit},
+                                     {"tohex", bit_tohex}});
 }
 
 }  // namespace cairn::server::lua

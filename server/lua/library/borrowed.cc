@@ -10,7 +10,7 @@ struct Loan {
 };
 
 // The function runs in this frame of Lua, so its error messages have the name by which the script called it.
-int call_stock_lua_function(lua_State* state) {
+int charge_and_call_stock_function(lua_State* state) {
   const auto& [terms, function] = *static_cast<const Loan*>(lua_touserdata(state, lua_upvalueindex(1)));
   const int arguments = lua_gettop(state);
   uint64_t steps = kStepsPerCall + terms.steps + terms.steps_per_argument * static_cast<uint64_t>(arguments);
@@ -26,14 +26,14 @@ int call_stock_lua_function(lua_State* state) {
 }
 }  // namespace
 
-void wrap_stock_lua_functions(lua_State* state, const char* library, std::initializer_list<Borrowed> functions) {
+void add_metered_stock_functions(lua_State* state, const char* library, std::initializer_list<Borrowed> functions) {
   lua_getglobal(state, library);
   for (const Borrowed& terms : functions) {
     lua_getfield(state, -1, terms.name);
     const lua_CFunction function = lua_tocfunction(state, -1);
     lua_pop(state, 1);
     new (lua_newuserdata(state, sizeof(Loan))) Loan{terms, function};
-    lua_pushcclosure(state, call_stock_lua_function, 1);
+    lua_pushcclosure(state, charge_and_call_stock_function, 1);
     lua_setfield(state, -3, terms.name);
   }
   lua_pop(state, 1);

@@ -21,11 +21,11 @@ int json_encode(lua_State* state) {
 
 int json_decode(lua_State* state) {
   if (lua_gettop(state) != 1) raise_bad_argument(state, 1, "expected 1 argument");
-  decode_json(state, json_settings(state), check_text(state, 1));
+  decode_json(state, json_settings(state), string_argument_or_raise(state, 1));
   return 1;
 }
 
-JsonSettings& settings_to_change(lua_State* state, int arguments) {
+JsonSettings& check_arity_and_get_settings(lua_State* state, int arguments) {
   if (lua_gettop(state) > arguments) raise_bad_argument(state, arguments + 1, "found too many arguments");
   lua_settop(state, arguments);
   return json_settings(state);
@@ -55,18 +55,18 @@ void update_and_push_boolean_setting(lua_State* state, int& setting, bool may_be
 
 template <int JsonSettings::*kSetting, int kHigh>
 int get_or_set_integer_setting(lua_State* state) {
-  update_and_push_integer_setting(state, 1, settings_to_change(state, 1).*kSetting, 1, kHigh);
+  update_and_push_integer_setting(state, 1, check_arity_and_get_settings(state, 1).*kSetting, 1, kHigh);
   return 1;
 }
 
 template <int JsonSettings::*kSetting, bool kMayBeNull = false>
 int get_or_set_boolean_setting(lua_State* state) {
-  update_and_push_boolean_setting(state, settings_to_change(state, 1).*kSetting, kMayBeNull);
+  update_and_push_boolean_setting(state, check_arity_and_get_settings(state, 1).*kSetting, kMayBeNull);
   return 1;
 }
 
-int sparse_array_settings(lua_State* state) {
-  JsonSettings& settings = settings_to_change(state, 3);
+int get_or_set_sparse_array_settings(lua_State* state) {
+  JsonSettings& settings = check_arity_and_get_settings(state, 3);
   update_and_push_boolean_setting(state, settings.sparse_as_object);
   update_and_push_integer_setting(state, 2, settings.sparse_ratio, 0, INT_MAX);
   update_and_push_integer_setting(state, 3, settings.sparse_safe, 0, INT_MAX);
@@ -86,7 +86,7 @@ void make_json_library(lua_State* state) {
       {"encode_keep_buffer", get_or_set_boolean_setting<&JsonSettings::keep_buffer>},
       {"encode_max_depth", get_or_set_integer_setting<&JsonSettings::encode_depth_max, INT_MAX>},
       {"encode_number_precision", get_or_set_integer_setting<&JsonSettings::precision, 14>},
-      {"encode_sparse_array", sparse_array_settings},
+      {"encode_sparse_array", get_or_set_sparse_array_settings},
       {"new", json_new}};
   lua_newtable(state);
   for (const luaL_Reg& function : kFunctions) {

@@ -23,7 +23,7 @@ enum class Scope : uint8_t { kScript, kFunction, kLoading };  // kLoading: the t
 void push_redis_library(lua_State* state, Scope scope);
 
 // Each of these adds functions to the table at the top of the Lua stack.
-void add_protected_calls(lua_State* state);
+void add_pcall_and_xpcall(lua_State* state);
 void add_pattern_functions(lua_State* state);
 void add_register_function(lua_State* state);
 
@@ -42,6 +42,6 @@ struct Borrowed {
 };
 // Copies `functions` from Lua's standard table `library` to the table at the top of the stack. They must have no
 // upvalues.
-void wrap_stock_lua_functions(lua_State* state, const char* library, std::initializer_list<Borrowed> functions);
+void add_metered_stock_functions(lua_State* state, const char* library, std::initializer_list<Borrowed> functions);
 
 }  // namespace cairn::server::lua

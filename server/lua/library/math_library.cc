@@ -7,10 +7,11 @@
 namespace cairn::server::lua {
 namespace {
 // The generator is POSIX's lrand48, so that a seed gives the numbers that it gives in Redis.
-uint64_t rand48_state(uint32_t seed) { return uint64_t{seed} << 16 | 0x330E; }
+uint64_t rand48_state_from_seed(uint32_t seed) { return uint64_t{seed} << 16 | 0x330E; }
 
 double next_random_fraction() {
-  uint64_t value = run_state.random ? *run_state.random : rand48_state(static_cast<uint32_t>(meter.host->random()));
+  uint64_t value =
+      run_state.random ? *run_state.random : rand48_state_from_seed(static_cast<uint32_t>(meter.host->random()));
   value = (value * 0x5DEECE66D + 0xB) & ((uint64_t{1} << 48) - 1);
   run_state.random = value;
   return static_cast<double>((value >> 17) % INT32_MAX) / INT32_MAX;
@@ -20,7 +21,7 @@ int math_random(lua_State* state) {
   spend(2 * kStepsPerCall);
   const double fraction = next_random_fraction();
   const int arguments = lua_gettop(state);
-  if (arguments > 2) raise_text(state, "wrong number of arguments");
+  if (arguments > 2) raise_error_with_location(state, "wrong number of arguments");
   if (arguments == 0) {
     lua_pushnumber(state, fraction);
     return 1;
@@ -34,7 +35,7 @@ int math_random(lua_State* state) {
 
 int math_randomseed(lua_State* state) {
   spend(kStepsPerCall);
-  run_state.random = rand48_state(static_cast<uint32_t>(luaL_checkinteger(state, 1)));
+  run_state.random = rand48_state_from_seed(static_cast<uint32_t>(luaL_checkinteger(state, 1)));
   return 0;
 }
 
@@ -51,16 +52,17 @@ int charge_for_fmod(lua_State* state) {
 void push_math_library(lua_State* state) {
   lua_newtable(state);
   for (const char* name : {"abs", "ceil", "deg", "floor", "frexp", "ldexp", "max", "min", "modf", "rad", "sqrt"}) {
-    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .steps_per_argument = 3}});
+    add_metered_stock_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .steps_per_argument = 3}});
   }
   for (const char* name :
        {"acos", "asin", "atan", "atan2", "cos", "cosh", "exp", "log", "log10", "pow", "sin", "sinh", "tan", "tanh"}) {
-    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
+    add_metered_stock_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps = 20, .steps_per_byte = 2}});
   }
   for (const char* name : {"fmod", "mod"}) {
-    wrap_stock_lua_functions(state, LUA_MATHLIBNAME, {{.name = name, .steps_per_byte = 2, .prepare = charge_for_fmod}});
+    add_metered_stock_functions(state, LUA_MATHLIBNAME,
+                                {{.name = name, .steps_per_byte = 2, .prepare = charge_for_fmod}});
   }
-  set_functions(state, {{"random", math_random}, {"randomseed", math_randomseed}});
+  add_functions_to_top_table(state, {{"random", math_random}, {"randomseed", math_randomseed}});
   lua_pushnumber(state, std::numbers::pi);
   lua_setfield(state, -2, "pi");
   lua_pushnumber(state, HUGE_VAL);

@@ -28,28 +28,28 @@ enum Tag : uint8_t {
   kNegativeTag = 0xE0,
 };
 
-void put_tagged(Text& out, uint64_t tag, uint64_t value = 0, int bytes = 0) {
+void put_tag_and_big_endian_value(Text& out, uint64_t tag, uint64_t value = 0, int bytes = 0) {
   out += static_cast<char>(tag);
   while (bytes-- > 0) out += static_cast<char>(value >> 8 * bytes);
 }
 
 // Writes `value` in the narrowest width of its type that can hold `bits`.
-void put_narrowest(Text& out, uint64_t tag, int bytes, uint64_t value, uint64_t bits) {
+void put_in_narrowest_width(Text& out, uint64_t tag, int bytes, uint64_t value, uint64_t bits) {
   for (; 8 * static_cast<uint64_t>(bytes) < bits; bytes *= 2) ++tag;
-  put_tagged(out, tag, value, bytes);
+  put_tag_and_big_endian_value(out, tag, value, bytes);
 }
 
 void pack_number(Text& out, double number) {
   const int64_t whole = truncated(number);
   const auto bits = static_cast<uint64_t>(whole);
   if (static_cast<double>(whole) == number) {
-    if (whole >= -32 && whole < 128) return put_tagged(out, bits);
-    if (whole >= 0) return put_narrowest(out, kUnsigned8Tag, 1, bits, std::bit_width(bits));
-    return put_narrowest(out, kSigned8Tag, 1, bits, std::bit_width(~bits) + 1);
+    if (whole >= -32 && whole < 128) return put_tag_and_big_endian_value(out, bits);
+    if (whole >= 0) return put_in_narrowest_width(out, kUnsigned8Tag, 1, bits, std::bit_width(bits));
+    return put_in_narrowest_width(out, kSigned8Tag, 1, bits, std::bit_width(~bits) + 1);
   }
   const auto narrow = static_cast<float>(number);
-  if (narrow == number) return put_tagged(out, kFloatTag, std::bit_cast<uint32_t>(narrow), 4);
-  put_tagged(out, kDoubleTag, std::bit_cast<uint64_t>(number), 8);
+  if (narrow == number) return put_tag_and_big_endian_value(out, kFloatTag, std::bit_cast<uint32_t>(narrow), 4);
+  put_tag_and_big_endian_value(out, kDoubleTag, std::bit_cast<uint64_t>(number), 8);
 }
 
 void pack_value(lua_State* state, Text& out, int depth);
@@ -69,9 +69,9 @@ void pack_table(lua_State* state, Text& out, int depth) {
   }
   const bool is_array = only_indexes && highest == static_cast<double>(count);
   if (count < 16) {
-    put_tagged(out, (is_array ? kFixArrayTag : kFixMapTag) | count);
+    put_tag_and_big_endian_value(out, (is_array ? kFixArrayTag : kFixMapTag) | count);
   } else {
-    put_narrowest(out, is_array ? kArray16Tag : kMap16Tag, 2, count, std::bit_width(count));
+    put_in_narrowest_width(out, is_array ? kArray16Tag : kMap16Tag, 2, count, std::bit_width(count));
   }
   if (is_array) {
     for (uint64_t i = 1; i <= count; ++i) {
@@ -89,9 +89,9 @@ void pack_table(lua_State* state, Text& out, int depth) {
 
 void pack_string(Text& out, std::string_view text) {
   if (text.size() < 32) {
-    put_tagged(out, kFixStringTag | text.size());
+    put_tag_and_big_endian_value(out, kFixStringTag | text.size());
   } else {
-    put_narrowest(out, kString8Tag, 1, text.size(), std::bit_width(text.size()));
+    put_in_narrowest_width(out, kString8Tag, 1, text.size(), std::bit_width(text.size()));
   }
   out += text;
 }
@@ -100,11 +100,13 @@ void pack_string(Text& out, std::string_view text) {
 void pack_value(lua_State* state, Text& out, int depth) {
   spend(kStepsPerElement);
   switch (lua_type(state, -1)) {
-    case LUA_TSTRING: pack_string(out, text_at(state, -1)); break;
+    case LUA_TSTRING: pack_string(out, string_at_stack_index(state, -1)); break;
     case LUA_TNUMBER: pack_number(out, lua_tonumber(state, -1)); break;
-    case LUA_TBOOLEAN: put_tagged(out, lua_toboolean(state, -1) ? kTrueTag : kFalseTag); break;
-    case LUA_TTABLE: depth < kPackedDepthMax ? pack_table(state, out, depth) : put_tagged(out, kNilTag); break;
-    default: put_tagged(out, kNilTag);
+    case LUA_TBOOLEAN: put_tag_and_big_endian_value(out, lua_toboolean(state, -1) ? kTrueTag : kFalseTag); break;
+    case LUA_TTABLE:
+      depth < kPackedDepthMax ? pack_table(state, out, depth) : put_tag_and_big_endian_value(out, kNilTag);
+      break;
+    default: put_tag_and_big_endian_value(out, kNilTag);
   }
   lua_pop(state, 1);
 }
@@ -132,7 +134,8 @@ class Unpacker {
     spend(kStepsPerElement);
     const uint64_t tag = take_unsigned(1);
     if (depth > kNestingMax || !lua_checkstack(state_, 3)) {
-      raise_text(state_, "stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)");
+      raise_error_with_location(
+          state_, "stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)");
     }
     const auto is_among = [tag](Tag first, uint64_t count) { return tag - first < count; };
     if (tag < kFixMapTag || tag >= kNegativeTag) return lua_pushnumber(state_, static_cast<int8_t>(tag));
@@ -153,13 +156,13 @@ class Unpacker {
       case kTrueTag: return lua_pushboolean(state_, tag == kTrueTag);
       case kFloatTag: return lua_pushnumber(state_, std::bit_cast<float>(static_cast<uint32_t>(take_unsigned(4))));
       case kDoubleTag: return lua_pushnumber(state_, std::bit_cast<double>(take_unsigned(8)));
-      default: raise_text(state_, "Bad data format in input.");
+      default: raise_error_with_location(state_, "Bad data format in input.");
     }
   }
 
  private:
   std::string_view take(uint64_t bytes) {
-    if (bytes > rest_.size()) raise_text(state_, "Missing bytes in input.");
+    if (bytes > rest_.size()) raise_error_with_location(state_, "Missing bytes in input.");
     const std::string_view taken = rest_.substr(0, bytes);
     rest_.remove_prefix(bytes);
     return taken;
@@ -193,7 +196,7 @@ class Unpacker {
 };
 
 // Without a limit and an offset it returns all values. Otherwise the next offset comes first, or -1 at the end.
-int unpack_some(lua_State* state, std::string_view bytes, int limit, int offset) {
+int unpack_msgpack_values(lua_State* state, std::string_view bytes, int limit, int offset) {
   spend(kStepsPerCall);
   const auto length = static_cast<int>(bytes.size());
   if (offset < 0 || limit < 0) {
@@ -211,25 +214,25 @@ int unpack_some(lua_State* state, std::string_view bytes, int limit, int offset)
   return count + 1;
 }
 
-int msgpack_unpack(lua_State* state) { return unpack_some(state, check_text(state, 1), 0, 0); }
+int msgpack_unpack(lua_State* state) { return unpack_msgpack_values(state, string_argument_or_raise(state, 1), 0, 0); }
 
 int msgpack_unpack_one(lua_State* state) {
   const int offset = luaL_optint(state, 2, 0);
-  return unpack_some(state, check_text(state, 1), 1, offset);
+  return unpack_msgpack_values(state, string_argument_or_raise(state, 1), 1, offset);
 }
 
 int msgpack_unpack_limit(lua_State* state) {
   const int limit = luaL_checkint(state, 2), offset = luaL_optint(state, 3, 0);
-  return unpack_some(state, check_text(state, 1), limit, offset);
+  return unpack_msgpack_values(state, string_argument_or_raise(state, 1), limit, offset);
 }
 }  // namespace
 
 void push_msgpack_library(lua_State* state) {
   lua_newtable(state);
-  set_functions(state, {{"pack", msgpack_pack},
-                        {"unpack", msgpack_unpack},
-                        {"unpack_limit", msgpack_unpack_limit},
-                        {"unpack_one", msgpack_unpack_one}});
+  add_functions_to_top_table(state, {{"pack", msgpack_pack},
+                                     {"unpack", msgpack_unpack},
+                                     {"unpack_limit", msgpack_unpack_limit},
+                                     {"unpack_one", msgpack_unpack_one}});
   set_text_field(state, "_NAME", "cmsgpack");
   set_text_field(state, "_VERSION", "lua-cmsgpack 0.4.0");
 }

@@ -15,7 +15,7 @@ int os_clock(lua_State* state) {
 
 void push_os_library(lua_State* state) {
   lua_newtable(state);
-  set_functions(state, {{"clock", os_clock}});
+  add_functions_to_top_table(state, {{"clock", os_clock}});
 }
 
 }  // namespace cairn::server::lua

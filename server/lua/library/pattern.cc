@@ -48,7 +48,7 @@ bool bracket_set_matches(std::string_view set, char c) {
 
 std::optional<size_t> Matcher::match_at(size_t start) {
   count_ = 0;
-  const size_t end = match(start, 0);
+  const size_t end = match_remaining_pattern(start, 0);
   if (end == kNoMatch) return std::nullopt;
   whole_ = subject_.substr(start, end - start);
   return end;
@@ -56,9 +56,9 @@ std::optional<size_t> Matcher::match_at(size_t start) {
 
 void Matcher::push_capture(size_t number) {
   if (number == 0 && count_ == 0) return push_text(state_, whole_);
-  if (number >= count_) fail("invalid capture index");
+  if (number >= count_) raise_pattern_error("invalid capture index");
   const auto [start, length] = captures_[number];
-  if (length == kOpen) fail("unfinished capture");
+  if (length == kOpen) raise_pattern_error("unfinished capture");
   if (length == kPosition) return lua_pushinteger(state_, static_cast<lua_Integer>(start + 1));
   push_text(state_, subject_.substr(start, length));
 }
@@ -70,60 +70,62 @@ int Matcher::push_captures() {
   return static_cast<int>(count);
 }
 
-void Matcher::fail(std::string_view message) const {
+void Matcher::raise_pattern_error(std::string_view message) const {
   spend(800 * static_cast<uint64_t>(depth_));  // Charges for unwinding the C++ stack.
-  raise_text(state_, message);
+  raise_error_with_location(state_, message);
 }
 
-size_t Matcher::match(size_t at, size_t item) {
-  while (at != kNoMatch && item < pattern_.size()) {
+size_t Matcher::match_remaining_pattern(size_t subject_pos, size_t pattern_pos) {
+  while (subject_pos != kNoMatch && pattern_pos < pattern_.size()) {
     spend(3);
-    const char first = pattern_[item], second = pattern_at(item + 1);
-    if (first == '(') return open_capture(at, item + 1);
-    if (first == ')') return close_capture(at, item + 1);
-    if (first == '$' && item + 1 == pattern_.size()) return at == subject_.size() ? at : kNoMatch;
+    const char first = pattern_[pattern_pos], second = pattern_at(pattern_pos + 1);
+    if (first == '(') return open_capture_and_match(subject_pos, pattern_pos + 1);
+    if (first == ')') return close_capture_and_match(subject_pos, pattern_pos + 1);
+    if (first == '$' && pattern_pos + 1 == pattern_.size())
+      return subject_pos == subject_.size() ? subject_pos : kNoMatch;
     if (first == '%' && second == 'b') {
-      at = skip_balanced(at, item + 2);
-      item += 4;
+      subject_pos = match_balanced_pair(subject_pos, pattern_pos + 2);
+      pattern_pos += 4;
     } else if (first == '%' && is_digit(second)) {
-      at = match_back_reference(at, second);
-      item += 2;
+      subject_pos = match_back_reference(subject_pos, second);
+      pattern_pos += 2;
     } else if (first == '%' && second == 'f') {
-      item += 2;
-      if (pattern_at(item) != '[') fail("missing '[' after '%f' in pattern");
-      const size_t end = end_of_class(item);
-      if (class_has(at > 0 ? subject_[at - 1] : '\0', item, end)) return kNoMatch;
-      if (!class_has(at < subject_.size() ? subject_[at] : '\0', item, end)) return kNoMatch;
-      item = end;
+      pattern_pos += 2;
+      if (pattern_at(pattern_pos) != '[') raise_pattern_error("missing '[' after '%f' in pattern");
+      const size_t end = find_character_class_end(pattern_pos);
+      if (is_in_character_class(subject_pos > 0 ? subject_[subject_pos - 1] : '\0', pattern_pos, end)) return kNoMatch;
+      if (!is_in_character_class(subject_pos < subject_.size() ? subject_[subject_pos] : '\0', pattern_pos, end))
+        return kNoMatch;
+      pattern_pos = end;
     } else {
-      const size_t end = end_of_class(item);
+      const size_t end = find_character_class_end(pattern_pos);
       const char repetition = pattern_at(end);
-      if (repetition == '*') return match_longest(at, item, end);
-      if (repetition == '-') return match_shortest(at, item, end);
-      const bool matches = matches_one(at, item, end);
-      if (repetition == '+') return matches ? match_longest(at + 1, item, end) : kNoMatch;
+      if (repetition == '*') return match_longest(subject_pos, pattern_pos, end);
+      if (repetition == '-') return match_shortest(subject_pos, pattern_pos, end);
+      const bool matches = matches_one(subject_pos, pattern_pos, end);
+      if (repetition == '+') return matches ? match_longest(subject_pos + 1, pattern_pos, end) : kNoMatch;
       if (repetition == '?') {
-        if (const size_t with = matches ? match_with_depth_limit(at + 1, end + 1) : kNoMatch; with != kNoMatch)
+        if (const size_t with = matches ? match_with_depth_limit(subject_pos + 1, end + 1) : kNoMatch; with != kNoMatch)
           return with;
-        item = end + 1;
+        pattern_pos = end + 1;
       } else {
-        at = matches ? at + 1 : kNoMatch;
-        item = end;
+        subject_pos = matches ? subject_pos + 1 : kNoMatch;
+        pattern_pos = end;
       }
     }
   }
-  return at;
+  return subject_pos;
 }
 
 size_t Matcher::match_with_depth_limit(size_t at, size_t item) {
-  if (++depth_ > kBacktrackingDepthMax) fail("pattern too complex");
-  const size_t end = match(at, item);
+  if (++depth_ > kBacktrackingDepthMax) raise_pattern_error("pattern too complex");
+  const size_t end = match_remaining_pattern(at, item);
   --depth_;
   return end;
 }
 
-size_t Matcher::open_capture(size_t at, size_t item) {
-  if (count_ == captures_.size()) fail("too many captures");
+size_t Matcher::open_capture_and_match(size_t at, size_t item) {
+  if (count_ == captures_.size()) raise_pattern_error("too many captures");
   const bool position = pattern_at(item) == ')';
   captures_[count_++] = {at, position ? kPosition : kOpen};
   const size_t end = match_with_depth_limit(at, item + position);
@@ -131,7 +133,7 @@ size_t Matcher::open_capture(size_t at, size_t item) {
   return end;
 }
 
-size_t Matcher::close_capture(size_t at, size_t item) {
+size_t Matcher::close_capture_and_match(size_t at, size_t item) {
   for (size_t i = count_; i-- > 0;) {
     if (captures_[i].length != kOpen) continue;
     captures_[i].length = at - captures_[i].start;
@@ -139,7 +141,7 @@ size_t Matcher::close_capture(size_t at, size_t item) {
     if (end == kNoMatch) captures_[i].length = kOpen;
     return end;
   }
-  fail("invalid pattern capture");
+  raise_pattern_error("invalid pattern capture");
 }
 
 size_t Matcher::match_longest(size_t at, size_t item, size_t item_end) {
@@ -158,8 +160,8 @@ size_t Matcher::match_shortest(size_t at, size_t item, size_t item_end) {
   }
 }
 
-size_t Matcher::skip_balanced(size_t at, size_t item) {
-  if (item + 2 > pattern_.size()) fail("unbalanced pattern");
+size_t Matcher::match_balanced_pair(size_t at, size_t item) {
+  if (item + 2 > pattern_.size()) raise_pattern_error("unbalanced pattern");
   const char opener = pattern_[item], closer = pattern_[item + 1];
   if (at == subject_.size() || subject_[at] != opener) return kNoMatch;
   for (size_t open = 1; ++at < subject_.size();) {
@@ -175,16 +177,16 @@ size_t Matcher::skip_balanced(size_t at, size_t item) {
 
 size_t Matcher::match_back_reference(size_t at, char digit) {
   const auto number = static_cast<size_t>(digit - '1');
-  if (number >= count_ || captures_[number].length == kOpen) fail("invalid capture index");
+  if (number >= count_ || captures_[number].length == kOpen) raise_pattern_error("invalid capture index");
   const auto [start, length] = captures_[number];
   if (length == kPosition) return kNoMatch;
   spend_on_copy(length);
   return subject_.substr(at).starts_with(subject_.substr(start, length)) ? at + length : kNoMatch;
 }
 
-size_t Matcher::end_of_class(size_t item) {
+size_t Matcher::find_character_class_end(size_t item) {
   if (pattern_[item] == '%') {
-    if (item + 1 == pattern_.size()) fail("malformed pattern (ends with '%')");
+    if (item + 1 == pattern_.size()) raise_pattern_error("malformed pattern (ends with '%')");
     return item + 2;
   }
   if (pattern_[item] != '[') return item + 1;
@@ -195,10 +197,10 @@ size_t Matcher::end_of_class(size_t item) {
     spend(i - item);
     return i + 1;
   }
-  fail("malformed pattern (missing ']')");
+  raise_pattern_error("malformed pattern (missing ']')");
 }
 
-bool Matcher::class_has(char c, size_t item, size_t item_end) const {
+bool Matcher::is_in_character_class(char c, size_t item, size_t item_end) const {
   spend(item_end - item);
   switch (pattern_[item]) {
     case '.': return true;

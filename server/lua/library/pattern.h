@@ -33,24 +33,25 @@ class Matcher {
     size_t length;
   };
 
-  [[noreturn]] void fail(std::string_view message) const;
+  [[noreturn]] void raise_pattern_error(std::string_view message) const;
 
-  // `at` is a place in the subject, `item` one in the pattern. They return the end of the match, or kNoMatch.
-  size_t match(size_t at, size_t item);
+  // `subject_pos` is a place in the subject, `pattern_pos` one in the pattern. They return the end of the match, or
+  // kNoMatch.
+  size_t match_remaining_pattern(size_t subject_pos, size_t pattern_pos);
   size_t match_with_depth_limit(size_t at, size_t item);
-  size_t open_capture(size_t at, size_t item);
-  size_t close_capture(size_t at, size_t item);
+  size_t open_capture_and_match(size_t at, size_t item);
+  size_t close_capture_and_match(size_t at, size_t item);
   size_t match_longest(size_t at, size_t item, size_t item_end);
   size_t match_shortest(size_t at, size_t item, size_t item_end);
   // Each of these matches one pattern item, and returns where that match ends in the subject.
-  size_t skip_balanced(size_t at, size_t item);
+  size_t match_balanced_pair(size_t at, size_t item);
   size_t match_back_reference(size_t at, char digit);
 
   char pattern_at(size_t item) const { return item < pattern_.size() ? pattern_[item] : '\0'; }
-  size_t end_of_class(size_t item);
-  bool class_has(char c, size_t item, size_t item_end) const;
+  size_t find_character_class_end(size_t item);
+  bool is_in_character_class(char c, size_t item, size_t item_end) const;
   bool matches_one(size_t at, size_t item, size_t item_end) const {
-    return at < subject_.size() && class_has(subject_[at], item, item_end);
+    return at < subject_.size() && is_in_character_class(subject_[at], item, item_end);
   }
 
   lua_State* state_;

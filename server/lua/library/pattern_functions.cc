@@ -8,18 +8,18 @@
 namespace cairn::server::lua {
 namespace {
 // In Lua 5.1 a pattern ends at its first NUL.
-std::string_view as_pattern(std::string_view text) {
+std::string_view charge_and_cut_pattern_at_nul(std::string_view text) {
   spend(2 * kStepsPerCall + text.size() / 2);
   return until_nul(text);
 }
 
-bool take_anchor(std::string_view& pattern) {
+bool strip_caret_anchor(std::string_view& pattern) {
   const bool anchored = pattern.starts_with('^');
   pattern.remove_prefix(anchored);
   return anchored;
 }
 
-size_t find_plain(std::string_view subject, std::string_view wanted, size_t from) {
+size_t find_literal_substring(std::string_view subject, std::string_view wanted, size_t from) {
   if (wanted.empty()) return from;
   while (subject.size() - from >= wanted.size()) {
     const size_t at = std::min(subject.find(wanted[0], from), subject.size());
@@ -31,28 +31,28 @@ size_t find_plain(std::string_view subject, std::string_view wanted, size_t from
   return std::string_view::npos;
 }
 
-int push_range(lua_State* state, size_t start, size_t end) {
+int push_match_start_and_end(lua_State* state, size_t start, size_t end) {
   lua_pushinteger(state, static_cast<lua_Integer>(start + 1));
   lua_pushinteger(state, static_cast<lua_Integer>(end));
   return 2;
 }
 
 int find_or_match_pattern(lua_State* state, bool with_range) {
-  const std::string_view subject = check_text(state, 1), wanted = check_text(state, 2);
+  const std::string_view subject = string_argument_or_raise(state, 1), wanted = string_argument_or_raise(state, 2);
   const auto length = static_cast<lua_Integer>(subject.size());
   const lua_Integer position = luaL_optinteger(state, 3, 1);
   auto start = static_cast<size_t>(std::clamp<lua_Integer>(position < 0 ? position + length : position - 1, 0, length));
-  std::string_view pattern = as_pattern(wanted);
+  std::string_view pattern = charge_and_cut_pattern_at_nul(wanted);
   if (with_range && (lua_toboolean(state, 4) || pattern.find_first_of("^$*+?.([%-") == std::string_view::npos)) {
-    const size_t at = find_plain(subject, wanted, start);
-    if (at != std::string_view::npos) return push_range(state, at, at + wanted.size());
+    const size_t at = find_literal_substring(subject, wanted, start);
+    if (at != std::string_view::npos) return push_match_start_and_end(state, at, at + wanted.size());
   } else {
-    const size_t last_start = take_anchor(pattern) ? start : subject.size();
+    const size_t last_start = strip_caret_anchor(pattern) ? start : subject.size();
     for (Matcher matcher(state, subject, pattern); start <= last_start; ++start) {
       const auto end = matcher.match_at(start);
       if (!end) continue;
       if (!with_range) return matcher.push_captures();
-      push_range(state, start, *end);
+      push_match_start_and_end(state, start, *end);
       return 2 + (matcher.has_captures() ? matcher.push_captures() : 0);
     }
   }
@@ -65,8 +65,8 @@ int string_match(lua_State* state) { return find_or_match_pattern(state, false);
 
 // The upvalues are the subject, the pattern and where to continue.
 int gmatch_iterator(lua_State* state) {
-  const std::string_view subject = text_at(state, lua_upvalueindex(1));
-  Matcher matcher(state, subject, as_pattern(text_at(state, lua_upvalueindex(2))));
+  const std::string_view subject = string_at_stack_index(state, lua_upvalueindex(1));
+  Matcher matcher(state, subject, charge_and_cut_pattern_at_nul(string_at_stack_index(state, lua_upvalueindex(2))));
   for (auto start = static_cast<size_t>(lua_tointeger(state, lua_upvalueindex(3))); start <= subject.size(); ++start) {
     const auto end = matcher.match_at(start);
     if (!end) continue;
@@ -79,16 +79,16 @@ int gmatch_iterator(lua_State* state) {
 
 int string_gmatch(lua_State* state) {
   spend(kStepsPerCall);
-  check_text(state, 1);
-  check_text(state, 2);
+  string_argument_or_raise(state, 1);
+  string_argument_or_raise(state, 2);
   lua_settop(state, 2);
   lua_pushinteger(state, 0);
   lua_pushcclosure(state, gmatch_iterator, 3);
   return 1;
 }
 
-void expand_template(lua_State* state, Matcher& matcher, std::string_view matched, Text& out) {
-  const std::string_view text = text_at(state, 3);
+void expand_gsub_replacement(lua_State* state, Matcher& matcher, std::string_view matched, Text& out) {
+  const std::string_view text = string_at_stack_index(state, 3);
   for (size_t i = 0; i < text.size(); ++i) {
     spend(2);
     const bool escaped = text[i] == '%';
@@ -100,7 +100,7 @@ void expand_template(lua_State* state, Matcher& matcher, std::string_view matche
       out.append(matched);
     } else {
       matcher.push_capture(static_cast<size_t>(c - '1'));
-      out.append(text_at(state, -1));
+      out.append(string_at_stack_index(state, -1));
       lua_pop(state, 1);
     }
   }
@@ -108,7 +108,7 @@ void expand_template(lua_State* state, Matcher& matcher, std::string_view matche
 
 void append_replacement(lua_State* state, Matcher& matcher, std::string_view matched, Text& out) {
   spend(kStepsPerElement);
-  if (lua_isstring(state, 3)) return expand_template(state, matcher, matched, out);
+  if (lua_isstring(state, 3)) return expand_gsub_replacement(state, matcher, matched, out);
   spend(2 * kStepsPerCall);
   if (lua_istable(state, 3)) {
     matcher.push_capture(0);
@@ -121,18 +121,18 @@ void append_replacement(lua_State* state, Matcher& matcher, std::string_view mat
   if (replaces && !lua_isstring(state, -1)) {
     luaL_error(state, "invalid replacement value (a %s)", luaL_typename(state, -1));
   }
-  out.append(replaces ? text_at(state, -1) : matched);
+  out.append(replaces ? string_at_stack_index(state, -1) : matched);
   lua_pop(state, 1);
 }
 
 int string_gsub(lua_State* state) {
-  const std::string_view subject = check_text(state, 1);
-  std::string_view pattern = as_pattern(check_text(state, 2));
+  const std::string_view subject = string_argument_or_raise(state, 1);
+  std::string_view pattern = charge_and_cut_pattern_at_nul(string_argument_or_raise(state, 2));
   const int count_max = luaL_optint(state, 4, subject.size() + 1);
   if (!lua_isstring(state, 3) && !lua_istable(state, 3) && !lua_isfunction(state, 3)) {
     raise_bad_argument(state, 3, "string/function/table expected");
   }
-  const bool anchored = take_anchor(pattern);
+  const bool anchored = strip_caret_anchor(pattern);
   Matcher matcher(state, subject, pattern);
   Text out;
   size_t copied = 0;
@@ -155,11 +155,11 @@ int string_gsub(lua_State* state) {
 }  // namespace
 
 void add_pattern_functions(lua_State* state) {
-  set_functions(state, {{"find", string_find},
-                        {"gfind", string_gmatch},
-                        {"gmatch", string_gmatch},
-                        {"gsub", string_gsub},
-                        {"match", string_match}});
+  add_functions_to_top_table(state, {{"find", string_find},
+                                     {"gfind", string_gmatch},
+                                     {"gmatch", string_gmatch},
+                                     {"gsub", string_gsub},
+                                     {"match", string_match}});
 }
 
 }  // namespace cairn::server::lua

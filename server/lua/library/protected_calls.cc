@@ -29,7 +29,7 @@ int metered_error_handler(lua_State* state) {
 bool call_protected(lua_State* state) {
   spend(3 * kStepsPerCall + static_cast<uint64_t>(lua_gettop(state)));
   const int status = lua_pcall(state, lua_gettop(state) - 2, LUA_MULTRET, 1);
-  propagate_halt(status);
+  rethrow_halt_after_pcall(status);
   luaL_checkstack(state, 2, "too many results");
   lua_pushboolean(state, status == 0);
   lua_replace(state, 1);
@@ -67,26 +67,27 @@ std::string_view coroutine_status(lua_State* state, lua_State* coroutine) {
   return lua_gettop(coroutine) > 0 ? "suspended" : "dead";
 }
 
-// Hands the values from `first` on to the coroutine. What it gives back takes their place: results, or one error.
-bool resume_with(lua_State* state, lua_State* coroutine, int first) {
-  const int arguments = lua_gettop(state) - first + 1;
+// Hands the values from `first_argument` on to the coroutine. What it gives back takes their place: results, or one
+// error.
+bool resume_coroutine_with_arguments(lua_State* state, lua_State* coroutine, int first_argument) {
+  const int arguments = lua_gettop(state) - first_argument + 1;
   spend(kStepsPerResume + static_cast<uint64_t>(arguments));
   if (const std::string_view status = coroutine_status(state, coroutine); status != "suspended") {
-    lua_settop(state, first - 1);
+    lua_settop(state, first_argument - 1);
     push_text(state, "cannot resume " + std::string(status) + " coroutine");
     return false;
   }
-  if (!lua_checkstack(coroutine, arguments)) raise_text(state, "too many arguments to resume");
+  if (!lua_checkstack(coroutine, arguments)) raise_error_with_location(state, "too many arguments to resume");
   lua_xmove(state, coroutine, arguments);
   lua_setlevel(state, coroutine);
   install_instruction_count_hook(coroutine);
   const int status = lua_resume(coroutine, arguments);
   install_instruction_count_hook(state);
   if (status < 0) lua_pop(coroutine, 1);  // After a C++ exception, the top slot is a leftover and no error value.
-  propagate_halt(status);
+  rethrow_halt_after_pcall(status);
   const bool succeeded = status == 0 || status == LUA_YIELD;
   const int results = succeeded ? lua_gettop(coroutine) : 1;
-  if (!lua_checkstack(state, results + 1)) raise_text(state, "too many results to resume");
+  if (!lua_checkstack(state, results + 1)) raise_error_with_location(state, "too many results to resume");
   lua_xmove(coroutine, state, results);
   if (!succeeded) charge_for_error_unwinding(coroutine);
   return succeeded;
@@ -95,19 +96,19 @@ bool resume_with(lua_State* state, lua_State* coroutine, int first) {
 int coroutine_resume(lua_State* state) {
   lua_State* coroutine = lua_tothread(state, 1);
   if (!coroutine) raise_bad_argument(state, 1, "coroutine expected");
-  lua_pushboolean(state, resume_with(state, coroutine, 2));
+  lua_pushboolean(state, resume_coroutine_with_arguments(state, coroutine, 2));
   lua_replace(state, 1);
   return lua_gettop(state);
 }
 
-int resume_wrapped(lua_State* state) {
-  if (resume_with(state, lua_tothread(state, lua_upvalueindex(1)), 1)) return lua_gettop(state);
+int resume_wrapped_coroutine(lua_State* state) {
+  if (resume_coroutine_with_arguments(state, lua_tothread(state, lua_upvalueindex(1)), 1)) return lua_gettop(state);
   if (lua_isstring(state, -1)) {
     luaL_where(state, 1);
     lua_insert(state, -2);
     lua_concat(state, 2);
   }
-  raise_top(state);
+  raise_stack_top_as_error(state);
 }
 
 int coroutine_create(lua_State* state) {
@@ -121,21 +122,22 @@ int coroutine_create(lua_State* state) {
 
 int coroutine_wrap(lua_State* state) {
   coroutine_create(state);
-  lua_pushcclosure(state, resume_wrapped, 1);
+  lua_pushcclosure(state, resume_wrapped_coroutine, 1);
   return 1;
 }
 }  // namespace
 
-void add_protected_calls(lua_State* state) {
+void add_pcall_and_xpcall(lua_State* state) {
   lua_pushcfunction(state, metered_error_handler);
   pop_to_slot(state, kUnwindingHandlerSlot);
-  set_functions(state, {{"pcall", base_pcall}, {"xpcall", base_xpcall}});
+  add_functions_to_top_table(state, {{"pcall", base_pcall}, {"xpcall", base_xpcall}});
 }
 
 void push_coroutine_library(lua_State* state) {
   lua_newtable(state);
-  wrap_stock_lua_functions(state, LUA_COLIBNAME, {{.name = "running"}, {.name = "status"}, {.name = "yield"}});
-  set_functions(state, {{"create", coroutine_create}, {"resume", coroutine_resume}, {"wrap", coroutine_wrap}});
+  add_metered_stock_functions(state, LUA_COLIBNAME, {{.name = "running"}, {.name = "status"}, {.name = "yield"}});
+  add_functions_to_top_table(state,
+                             {{"create", coroutine_create}, {"resume", coroutine_resume}, {"wrap", coroutine_wrap}});
 }
 
 int build_error_table_with_location(lua_State* state) {

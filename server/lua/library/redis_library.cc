@@ -24,7 +24,7 @@ void push_redis_error(lua_State* state, std::string_view message) {
 }
 
 // Converts the Lua arguments to the words of a command. Returns an error text, which is empty on success.
-std::string_view read_command(lua_State* state, std::vector<std::string_view>& argv) {
+std::string_view lua_arguments_to_argv(lua_State* state, std::vector<std::string_view>& argv) {
   const int count = lua_gettop(state);
   spend(kStepsPerCommand + 4 * static_cast<uint64_t>(count));
   if (count == 0) return "Please specify at least one argument for this redis lib call";
@@ -35,7 +35,7 @@ std::string_view read_command(lua_State* state, std::vector<std::string_view>& a
       lua_replace(state, i);
     }
     if (!lua_isstring(state, i)) return "Lua redis lib command arguments must be strings or integers";
-    spend_on_copy(argv.emplace_back(text_at(state, i)).size());
+    spend_on_copy(argv.emplace_back(string_at_stack_index(state, i)).size());
   }
   return {};
 }
@@ -43,7 +43,7 @@ std::string_view read_command(lua_State* state, std::vector<std::string_view>& a
 // Runs the command and pushes its reply. Returns false if that is an error.
 bool run_command_and_push_reply(lua_State* state) {
   auto& [argv, reply] = command_buffers;
-  if (const std::string_view error = read_command(state, argv); !error.empty()) {
+  if (const std::string_view error = lua_arguments_to_argv(state, argv); !error.empty()) {
     push_redis_error(state, error);
     return false;
   }
@@ -51,14 +51,14 @@ bool run_command_and_push_reply(lua_State* state) {
     std::string& reply;
     ~Release() { reply.capacity() > kKeptReplyBytesMax ? std::string().swap(reply) : reply.clear(); }
   } const release{reply};
-  if (!meter.host->call(argv, run_state.proto, reply)) halt(Halt::kByHost);
+  if (!meter.host->call(argv, run_state.proto, reply)) throw_script_halt(Halt::kByHost);
   lua_settop(state, 0);
   push_reply(state, reply);
   return reply[0] != '-' && reply[0] != '!';
 }
 
 int redis_call(lua_State* state) {
-  if (!run_command_and_push_reply(state)) raise_top(state);
+  if (!run_command_and_push_reply(state)) raise_stack_top_as_error(state);
   return 1;
 }
 
@@ -68,7 +68,7 @@ int redis_pcall(lua_State* state) {
 }
 
 int redis_acl_check_cmd(lua_State* state) {
-  if (const std::string_view error = read_command(state, command_buffers.argv); !error.empty()) {
+  if (const std::string_view error = lua_arguments_to_argv(state, command_buffers.argv); !error.empty()) {
     raise_redis_error(state, error);
   }
   if (const std::string error = meter.host->check_command(command_buffers.argv); !error.empty()) {
@@ -80,7 +80,7 @@ int redis_acl_check_cmd(lua_State* state) {
 
 int redis_sha1hex(lua_State* state) {
   if (lua_gettop(state) != 1) raise_redis_error(state, "wrong number of arguments");
-  const std::string_view text = text_at(state, 1);
+  const std::string_view text = string_at_stack_index(state, 1);
   spend(300 + text.size() / 2);
   push_text(state, sha1_hex(text));
   return 1;
@@ -96,7 +96,7 @@ bool expect_single_string_argument(lua_State* state) {
 
 int redis_error_reply(lua_State* state) {
   if (!expect_single_string_argument(state)) return 1;
-  const std::string_view line = text_at(state, 1);
+  const std::string_view line = string_at_stack_index(state, 1);
   push_error_table(state, line.substr(line.starts_with('-')));
   return 1;
 }
@@ -118,7 +118,7 @@ int redis_log(lua_State* state) {
   Text line;
   for (int i = 2; i <= lua_gettop(state); ++i) {
     spend(kStepsPerElement);
-    if (lua_isstring(state, i)) line.append(i > 2 ? " " : "").append(text_at(state, i));
+    if (lua_isstring(state, i)) line.append(i > 2 ? " " : "").append(string_at_stack_index(state, i));
   }
   // A library is loaded by every thread, and again after cache eviction, so logging then would repeat lines.
   if (!run_state.loading) meter.host->log(static_cast<int>(level), line);
@@ -156,7 +156,7 @@ int redis_debug(lua_State*) {
   return 0;
 }
 
-void set_constants(lua_State* state, std::initializer_list<std::pair<const char*, int>> constants) {
+void set_integer_fields(lua_State* state, std::initializer_list<std::pair<const char*, int>> constants) {
   for (const auto& [name, value] : constants) {
     lua_pushinteger(state, value);
     lua_setfield(state, -2, name);
@@ -172,35 +172,36 @@ std::string sha1_hex(std::string_view text) {
 
 void raise_redis_error(lua_State* state, std::string_view message) {
   push_redis_error(state, message);
-  raise_top(state);
+  raise_stack_top_as_error(state);
 }
 
 void push_redis_library(lua_State* state, Scope scope) {
   lua_newtable(state);
-  set_functions(state, {{"log", redis_log}});
-  set_constants(state, {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}});
-  set_constants(state, {{"REDIS_VERSION_NUM", 0x07'00'0F}});
+  add_functions_to_top_table(state, {{"log", redis_log}});
+  set_integer_fields(state, {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}});
+  set_integer_fields(state, {{"REDIS_VERSION_NUM", 0x07'00'0F}});
   set_text_field(state, "REDIS_VERSION", "7.0.15");
   // Scripts for Valkey read these.
   set_text_field(state, "SERVER_NAME", "cairn");
   set_text_field(state, "VALKEY_VERSION", "7.0.15");
-  set_constants(state, {{"VALKEY_VERSION_NUM", 0x07'00'0F}});
+  set_integer_fields(state, {{"VALKEY_VERSION_NUM", 0x07'00'0F}});
   if (scope == Scope::kLoading) return add_register_function(state);
 
-  set_functions(state, {{"acl_check_cmd", redis_acl_check_cmd},
-                        {"call", redis_call},
-                        {"error_reply", redis_error_reply},
-                        {"pcall", redis_pcall},
-                        {"set_repl", redis_set_repl},
-                        {"setresp", redis_setresp},
-                        {"sha1hex", redis_sha1hex},
-                        {"status_reply", redis_status_reply}});
-  set_constants(state, {{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}});
+  add_functions_to_top_table(state, {{"acl_check_cmd", redis_acl_check_cmd},
+                                     {"call", redis_call},
+                                     {"error_reply", redis_error_reply},
+                                     {"pcall", redis_pcall},
+                                     {"set_repl", redis_set_repl},
+                                     {"setresp", redis_setresp},
+                                     {"sha1hex", redis_sha1hex},
+                                     {"status_reply", redis_status_reply}});
+  set_integer_fields(state,
+                     {{"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_SLAVE", 2}, {"REPL_REPLICA", 2}, {"REPL_ALL", 3}});
   if (scope == Scope::kFunction) return;
 
-  set_functions(state, {{"breakpoint", return_constant_boolean<false>},
-                        {"debug", redis_debug},
-                        {"replicate_commands", return_constant_boolean<true>}});
+  add_functions_to_top_table(state, {{"breakpoint", return_constant_boolean<false>},
+                                     {"debug", redis_debug},
+                                     {"replicate_commands", return_constant_boolean<true>}});
 }
 
 }  // namespace cairn::server::lua

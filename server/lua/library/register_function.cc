@@ -12,7 +12,7 @@ std::string string_or_raise(lua_State* state, int index, std::string_view error)
   if (!lua_isstring(state, index)) raise_redis_error(state, error);
   lua_pushvalue(state, index);  // a key must not become a string while lua_next needs it
   spend(lua_objlen(state, -1));
-  std::string text(text_at(state, -1));
+  std::string text(string_at_stack_index(state, -1));
   lua_pop(state, 1);
   return text;
 }
@@ -24,7 +24,7 @@ uint8_t read_function_flags(lua_State* state) {
   }
   uint8_t flags = 0;
   for (int i = 1; lua_rawgeti(state, -1, i), !lua_isnil(state, -1); ++i) {
-    const auto flag = flag_named(ascii_lower(until_nul(string_or_raise(state, -1, "unknown flag given"))));
+    const auto flag = script_flag_from_name(ascii_lower(until_nul(string_or_raise(state, -1, "unknown flag given"))));
     if (!flag) raise_redis_error(state, "unknown flag given");
     flags |= *flag;
     lua_pop(state, 1);
@@ -83,7 +83,7 @@ int register_function(lua_State* state) {
   } else {
     raise_redis_error(state, "wrong number of arguments to redis.register_function");
   }
-  if (!is_valid_name(function.name)) raise_redis_error(state, kInvalidName);
+  if (!is_valid_function_name(function.name)) raise_redis_error(state, kInvalidName);
   if (std::ranges::find(functions, function.name, &Function::name) != functions.end()) {
     raise_redis_error(state, "Function already exists in the library");
   }
@@ -95,6 +95,8 @@ int register_function(lua_State* state) {
 }
 }  // namespace
 
-void add_register_function(lua_State* state) { set_functions(state, {{"register_function", register_function}}); }
+void add_register_function(lua_State* state) {
+  add_functions_to_top_table(state, {{"register_function", register_function}});
+}
 
 }  // namespace cairn::server::lua

@@ -14,8 +14,8 @@ void push_reply(lua_State* state, std::string_view reply);
 void push_error_table(lua_State* state, std::string_view line);
 
 // Pops a script's result and writes it. No code of the script runs meanwhile.
-void write_result(lua_State* state, RespWriter& out);
+void write_script_result_as_resp(lua_State* state, RespWriter& out);
 // Writes the error that a run ended with: the table of build_error_table_with_location(), at the top.
-void write_failure(lua_State* state, std::string_view script_name, RespWriter& out);
+void write_script_error_reply(lua_State* state, std::string_view script_name, RespWriter& out);
 
 }  // namespace cairn::server::lua

@@ -8,7 +8,7 @@
 namespace cairn::server::lua {
 namespace {
 // Replaces the value at the top by {name = value}.
-void wrap_in_field(lua_State* state, const char* name) {
+void wrap_top_in_table_field(lua_State* state, const char* name) {
   lua_createtable(state, 0, 1);
   lua_insert(state, -2);
   lua_setfield(state, -2, name);
@@ -16,7 +16,7 @@ void wrap_in_field(lua_State* state, const char* name) {
 
 void push_next_reply(lua_State* state, std::string_view& rest, int depth);
 
-void push_aggregate(lua_State* state, const ReplyHead& head, std::string_view& rest, int depth) {
+void push_resp_aggregate_as_table(lua_State* state, const ReplyHead& head, std::string_view& rest, int depth) {
   const auto count = static_cast<int>(std::min(static_cast<size_t>(head.number), rest.size()));
   const bool keyed = head.type == '%' || head.type == '~';
   lua_createtable(state, keyed ? 0 : count, 0);
@@ -26,7 +26,7 @@ void push_aggregate(lua_State* state, const ReplyHead& head, std::string_view& r
     if (head.type == '~') lua_pushboolean(state, 1);
     keyed ? lua_rawset(state, -3) : lua_rawseti(state, -2, i);
   }
-  if (keyed) wrap_in_field(state, head.type == '%' ? "map" : "set");
+  if (keyed) wrap_top_in_table_field(state, head.type == '%' ? "map" : "set");
 }
 
 void push_next_reply(lua_State* state, std::string_view& rest, int depth) {
@@ -43,7 +43,9 @@ void push_next_reply(lua_State* state, std::string_view& rest, int depth) {
     case '$': return push_text(state, head.text);
     case '#': return lua_pushboolean(state, head.text == "t");
     case '+':
-    case '(': push_text(state, head.text); return wrap_in_field(state, head.type == '+' ? "ok" : "big_number");
+    case '(':
+      push_text(state, head.text);
+      return wrap_top_in_table_field(state, head.type == '+' ? "ok" : "big_number");
     case '-':
     case '!':
       push_error_table(state, head.text);
@@ -53,20 +55,20 @@ void push_next_reply(lua_State* state, std::string_view& rest, int depth) {
       double number = 0;
       std::from_chars(head.text.data(), head.text.data() + head.text.size(), number);
       lua_pushnumber(state, number);
-      return wrap_in_field(state, "double");
+      return wrap_top_in_table_field(state, "double");
     }
     case '=':
       lua_newtable(state);
       set_text_field(state, "string", head.text.substr(std::min<size_t>(4, head.text.size())));
       set_text_field(state, "format", head.text.substr(0, 3));
-      return wrap_in_field(state, "verbatim_string");
+      return wrap_top_in_table_field(state, "verbatim_string");
     case '|':  // scripts do not see attributes
       for (uint64_t i = 1; i < head.children; ++i) {
         push_next_reply(state, rest, depth + 1);
         lua_pop(state, 1);
       }
       return push_next_reply(state, rest, depth + 1);
-    default: return push_aggregate(state, head, rest, depth);
+    default: return push_resp_aggregate_as_table(state, head, rest, depth);
   }
 }
 }  // namespace
@@ -82,7 +84,7 @@ void push_error_table(lua_State* state, std::string_view line) {
   message.remove_prefix(std::min(message.find_first_not_of("\r\n"), message.size()));
   message = message.substr(0, message.find_last_not_of("\r\n") + 1);
   push_text(state, Text(has_code ? line.substr(0, blank) : "ERR").append(" ").append(message));
-  wrap_in_field(state, "err");
+  wrap_top_in_table_field(state, "err");
 }
 
 }  // namespace cairn::server::lua

@@ -6,7 +6,7 @@ namespace cairn::server::lua {
 namespace {
 int string_rep(lua_State* state) {
   spend(kStepsPerCall);
-  const std::string_view piece = check_text(state, 1);
+  const std::string_view piece = string_argument_or_raise(state, 1);
   const size_t bytes = piece.size() * static_cast<size_t>(std::max(luaL_checkint(state, 2), 0));
   Text text;
   text.reserve(bytes);
@@ -27,20 +27,20 @@ int charge_for_formatting_large_numbers(lua_State* state) {
 
 void push_string_library(lua_State* state) {
   lua_newtable(state);
-  wrap_stock_lua_functions(state, LUA_STRLIBNAME,
-                           {{.name = "byte", .steps = 5},
-                            {.name = "char", .steps = 10, .steps_per_argument = 4},
-                            {.name = "dump", .steps = 1000},
-                            {.name = "format",
-                             .steps_per_byte = 1,
-                             .steps_per_argument = kStepsPerNumber,
-                             .prepare = charge_for_formatting_large_numbers},
-                            {.name = "len"},
-                            {.name = "lower", .steps = 10, .steps_per_byte = 1},
-                            {.name = "reverse", .steps = 10, .steps_per_byte = 1},
-                            {.name = "sub", .steps = 15},
-                            {.name = "upper", .steps = 10, .steps_per_byte = 1}});
-  set_functions(state, {{"rep", string_rep}});
+  add_metered_stock_functions(state, LUA_STRLIBNAME,
+                              {{.name = "byte", .steps = 5},
+                               {.name = "char", .steps = 10, .steps_per_argument = 4},
+                               {.name = "dump", .steps = 1000},
+                               {.name = "format",
+                                .steps_per_byte = 1,
+                                .steps_per_argument = kStepsPerNumber,
+                                .prepare = charge_for_formatting_large_numbers},
+                               {.name = "len"},
+                               {.name = "lower", .steps = 10, .steps_per_byte = 1},
+                               {.name = "reverse", .steps = 10, .steps_per_byte = 1},
+                               {.name = "sub", .steps = 15},
+                               {.name = "upper", .steps = 10, .steps_per_byte = 1}});
+  add_functions_to_top_table(state, {{"rep", string_rep}});
   add_pattern_functions(state);
 }
 

@@ -24,7 +24,7 @@ struct Field {
 // Parses the format string, which is the first Lua argument.
 class Format {
  public:
-  explicit Format(lua_State* state) : state_(state), rest_(check_text(state, 1)) { spend(kStepsPerCall); }
+  explicit Format(lua_State* state) : state_(state), rest_(string_argument_or_raise(state, 1)) { spend(kStepsPerCall); }
 
   bool big_endian() const { return big_endian_; }
 
@@ -46,7 +46,7 @@ class Format {
     } else if (option == '!') {
       alignment_ = take_number(8);
       if (!std::has_single_bit(alignment_)) {
-        raise_text(state_, "alignment " + std::to_string(alignment_) + " is not a power of 2");
+        raise_error_with_location(state_, "alignment " + std::to_string(alignment_) + " is not a power of 2");
       }
     } else if (option != ' ') {
       raise_bad_argument(state_, 1, std::string("invalid format option '") + option + "'");
@@ -60,7 +60,7 @@ class Format {
     for (; !rest_.empty() && is_digit(rest_[0]); rest_.remove_prefix(1)) {
       spend(1);
       number = number * 10 + static_cast<size_t>(rest_[0] - '0');
-      if (number > INT_MAX) raise_text(state_, "integral size overflow");
+      if (number > INT_MAX) raise_error_with_location(state_, "integral size overflow");
     }
     return number;
   }
@@ -70,7 +70,7 @@ class Format {
     if (option == 'i' || option == 'I') {
       const size_t bytes = take_number(4);
       if (bytes <= kIntegerBytesMax) return bytes;
-      raise_text(state_, "integral size " + std::to_string(bytes) + " is larger than limit of 32");
+      raise_error_with_location(state_, "integral size " + std::to_string(bytes) + " is larger than limit of 32");
     }
     constexpr std::string_view kOptions = "xbBhHflLTd";
     constexpr size_t kBytes[] = {1, 1, 1, 2, 2, 4, 8, 8, 8, 8};
@@ -83,14 +83,14 @@ class Format {
   size_t alignment_ = 1;
 };
 
-uint64_t bits_of_number(const Field& field, double number) {
+uint64_t number_to_field_bits(const Field& field, double number) {
   if (field.option == 'f') return std::bit_cast<uint32_t>(static_cast<float>(number));
   if (field.option == 'd') return std::bit_cast<uint64_t>(number);
   if (number >= 0x1p63) return number < 0x1p64 ? static_cast<uint64_t>(number) : 0;
   return static_cast<uint64_t>(truncated(number));
 }
 
-double number_of_bits(const Field& field, uint64_t bits) {
+double field_bits_to_number(const Field& field, uint64_t bits) {
   if (field.option == 'f') return std::bit_cast<float>(static_cast<uint32_t>(bits));
   if (field.option == 'd') return std::bit_cast<double>(bits);
   if (is_upper(field.option)) return static_cast<double>(bits);
@@ -106,11 +106,11 @@ int struct_pack(lua_State* state) {
   while (const auto field = format.next(out.size())) {
     out.append(field->padding + (field->option == 'x'), '\0');
     if (field->is_integer() || field->is_float()) {
-      uint64_t bits = bits_of_number(*field, luaL_checknumber(state, argument++));
+      uint64_t bits = number_to_field_bits(*field, luaL_checknumber(state, argument++));
       for (size_t i = 0; i < field->bytes; ++i, bits >>= 8) out += static_cast<char>(bits);
       if (format.big_endian()) std::reverse(out.end() - static_cast<ptrdiff_t>(field->bytes), out.end());
     } else if (field->is_text()) {
-      const std::string_view text = check_text(state, argument++);
+      const std::string_view text = string_argument_or_raise(state, argument++);
       if (text.size() < field->bytes) raise_bad_argument(state, argument, "string too short");
       out.append(field->bytes == 0 ? text : text.substr(0, field->bytes)).append(field->option == 's', '\0');
     } else if (field->option != 'x') {
@@ -126,7 +126,7 @@ std::string_view checked_slice(lua_State* state, std::string_view data, size_t a
   return data.substr(at, bytes);
 }
 
-uint64_t read_bits(std::string_view bytes, bool big_endian) {
+uint64_t bytes_to_uint64(std::string_view bytes, bool big_endian) {
   uint64_t bits = 0;
   for (size_t i = 0; i < bytes.size(); ++i) {
     bits = bits << 8 | static_cast<unsigned char>(bytes[big_endian ? i : bytes.size() - 1 - i]);
@@ -137,7 +137,7 @@ uint64_t read_bits(std::string_view bytes, bool big_endian) {
 // Returns the values, and the position behind them.
 int struct_unpack(lua_State* state) {
   Format format(state);
-  const std::string_view data = check_text(state, 2);
+  const std::string_view data = string_argument_or_raise(state, 2);
   auto at = static_cast<size_t>(luaL_optinteger(state, 3, 1));
   if (at-- == 0) raise_bad_argument(state, 3, "offset must be 1 or greater");
   const int arguments = lua_gettop(state);
@@ -146,18 +146,18 @@ int struct_unpack(lua_State* state) {
     std::string_view bytes = checked_slice(state, data, at, field->bytes);
     luaL_checkstack(state, 2, "too many results");
     if (field->is_integer() || field->is_float()) {
-      lua_pushnumber(state, number_of_bits(*field, read_bits(bytes, format.big_endian())));
+      lua_pushnumber(state, field_bits_to_number(*field, bytes_to_uint64(bytes, format.big_endian())));
     } else if (field->option == 's') {
       bytes = until_nul(data.substr(at));
-      if (at + bytes.size() == data.size()) raise_text(state, "unfinished string in data");
+      if (at + bytes.size() == data.size()) raise_error_with_location(state, "unfinished string in data");
       push_text(state, bytes);
       ++at;
     } else if (field->option == 'c') {
       if (field->bytes == 0) {  // the value before it is its length, and is not returned
         if (lua_gettop(state) == arguments || !lua_isnumber(state, -1)) {
-          raise_text(state, "format 'c0' needs a previous size");
+          raise_error_with_location(state, "format 'c0' needs a previous size");
         }
-        bytes = checked_slice(state, data, at, bits_of_number(*field, lua_tonumber(state, -1)));
+        bytes = checked_slice(state, data, at, number_to_field_bits(*field, lua_tonumber(state, -1)));
         lua_pop(state, 1);
       }
       push_text(state, bytes);
@@ -188,7 +188,7 @@ int struct_size(lua_State* state) {
 
 void push_struct_library(lua_State* state) {
   lua_newtable(state);
-  set_functions(state, {{"pack", struct_pack}, {"size", struct_size}, {"unpack", struct_unpack}});
+  add_functions_to_top_table(state, {{"pack", struct_pack}, {"size", struct_size}, {"unpack", struct_unpack}});
 }
 
 }  // namespace cairn::server::lua

@@ -8,43 +8,43 @@
 
 namespace cairn::server::lua {
 namespace {
-int64_t checked_length(lua_State* state) {
+int64_t table_argument_length(lua_State* state) {
   spend(kStepsPerCall + kStepsPerElement);
   luaL_checktype(state, 1, LUA_TTABLE);
   return static_cast<int>(lua_objlen(state, 1));
 }
 
-void move_element(lua_State* state, int64_t from, int64_t to) {
+void copy_table_element(lua_State* state, int64_t from, int64_t to) {
   spend(kStepsPerElement);
   lua_rawgeti(state, 1, static_cast<int>(from));
   lua_rawseti(state, 1, static_cast<int>(to));
 }
 
 int table_insert(lua_State* state) {
-  const int64_t end = checked_length(state) + 1;
+  const int64_t end = table_argument_length(state) + 1;
   const int arguments = lua_gettop(state);
-  if (arguments != 2 && arguments != 3) raise_text(state, "wrong number of arguments to 'insert'");
+  if (arguments != 2 && arguments != 3) raise_error_with_location(state, "wrong number of arguments to 'insert'");
   const int64_t position = arguments == 3 ? luaL_checkint(state, 2) : end;
-  check_writable(state, 1);
-  for (int64_t i = end; i > position; --i) move_element(state, i - 1, i);
+  raise_if_read_only(state, 1);
+  for (int64_t i = end; i > position; --i) copy_table_element(state, i - 1, i);
   lua_rawseti(state, 1, static_cast<int>(position));
   return 0;
 }
 
 int table_remove(lua_State* state) {
-  const int64_t last = checked_length(state);
+  const int64_t last = table_argument_length(state);
   const int position = luaL_optint(state, 2, last);
   if (position < 1 || position > last) return 0;
   lua_rawgeti(state, 1, position);
-  for (int64_t i = position; i < last; ++i) move_element(state, i + 1, i);
+  for (int64_t i = position; i < last; ++i) copy_table_element(state, i + 1, i);
   lua_pushnil(state);
   lua_rawseti(state, 1, static_cast<int>(last));
   return 1;
 }
 
 int table_concat(lua_State* state) {
-  const std::string_view separator = lua_isnoneornil(state, 2) ? "" : check_text(state, 2);
-  const int64_t length = checked_length(state);
+  const std::string_view separator = lua_isnoneornil(state, 2) ? "" : string_argument_or_raise(state, 2);
+  const int64_t length = table_argument_length(state);
   const int64_t first = luaL_optint(state, 3, 1), last = luaL_optint(state, 4, length);
   Text text;
   for (int64_t i = first; i <= last; ++i) {
@@ -57,7 +57,7 @@ int table_concat(lua_State* state) {
     if (lua_type(state, -1) == LUA_TNUMBER) {
       text.append(Digits(lua_tonumber(state, -1), 14).view());
     } else {
-      text.append(text_at(state, -1));
+      text.append(string_at_stack_index(state, -1));
     }
     if (i < last) text.append(separator);
     lua_pop(state, 1);
@@ -67,7 +67,7 @@ int table_concat(lua_State* state) {
 }
 
 int table_maxn(lua_State* state) {
-  checked_length(state);
+  table_argument_length(state);
   double highest = 0;
   for (lua_pushnil(state); lua_next(state, 1); lua_pop(state, 1)) {
     spend(2 * kStepsPerElement);
@@ -86,7 +86,7 @@ int compare_for_sort(lua_State* state) {
 
 // Lua's quicksort can be led to take quadratic time. With a function to call, it can be stopped at each comparison.
 int charge_sort_and_default_comparator(lua_State* state) {
-  const auto length = static_cast<uint64_t>(std::clamp<int64_t>(checked_length(state), 0, 1 << 22));
+  const auto length = static_cast<uint64_t>(std::clamp<int64_t>(table_argument_length(state), 0, 1 << 22));
   spend(2 * kStepsPerElement * length * std::bit_width(length));
   if (!lua_isnoneornil(state, 2)) return 0;
   lua_settop(state, 1);
@@ -102,7 +102,7 @@ int call_foreach_callback(lua_State* state) {
   return 1;
 }
 
-int meter_foreach_callback(lua_State* state) {
+int wrap_foreach_callback_with_meter(lua_State* state) {
   unwrap_read_only_table(state, 1);
   if (!lua_isfunction(state, 2)) return 0;
   lua_settop(state, 2);
@@ -113,14 +113,14 @@ int meter_foreach_callback(lua_State* state) {
 
 void push_table_library(lua_State* state) {
   lua_newtable(state);
-  wrap_stock_lua_functions(state, LUA_TABLIBNAME,
-                           {{.name = "foreach", .prepare = meter_foreach_callback},
-                            {.name = "foreachi", .prepare = meter_foreach_callback},
-                            {.name = "getn"},
-                            {.name = "setn"},
-                            {.name = "sort", .prepare = charge_sort_and_default_comparator}});
-  set_functions(state,
-                {{"concat", table_concat}, {"insert", table_insert}, {"maxn", table_maxn}, {"remove", table_remove}});
+  add_metered_stock_functions(state, LUA_TABLIBNAME,
+                              {{.name = "foreach", .prepare = wrap_foreach_callback_with_meter},
+                               {.name = "foreachi", .prepare = wrap_foreach_callback_with_meter},
+                               {.name = "getn"},
+                               {.name = "setn"},
+                               {.name = "sort", .prepare = charge_sort_and_default_comparator}});
+  add_functions_to_top_table(
+      state, {{"concat", table_concat}, {"insert", table_insert}, {"maxn", table_maxn}, {"remove", table_remove}});
 }
 
 }  // namespace cairn::server::lua

@@ -11,10 +11,10 @@ constexpr size_t kFramingBytesMax = 64;  // The most RESP framing that one value
 // Tables may hold the same value many times, so a reply can be far larger than the memory of the run.
 void charge_reply_bytes(RespWriter& out, size_t bytes) {
   spend(kStepsPerElement + bytes / (kCopiedBytesPerStep / 2));
-  if (!out.has_room(bytes + kFramingBytesMax)) halt(Halt::kLongReply);
+  if (!out.has_room(bytes + kFramingBytesMax)) throw_script_halt(Halt::kLongReply);
 }
 
-Text on_one_line(std::string_view text) {
+Text replace_newlines_with_spaces(std::string_view text) {
   spend(text.size());
   Text line(text);
   std::ranges::replace_if(
@@ -25,7 +25,7 @@ Text on_one_line(std::string_view text) {
 void write_line(RespWriter& out, std::string_view type, std::string_view text) {
   charge_reply_bytes(out, text.size());
   out.raw(type);
-  out.raw(on_one_line(text));
+  out.raw(replace_newlines_with_spaces(text));
   out.raw("\r\n");
 }
 
@@ -40,18 +40,18 @@ void write_bulk(RespWriter& out, std::string_view text) {
 }
 
 // Writes a number of a type that only RESP3 has.
-void write_number_line(RespWriter& out, std::string_view type, std::string_view text) {
-  out.proto() == 3 ? write_line(out, type, text) : write_bulk(out, on_one_line(text));
+void write_resp3_number_or_bulk(RespWriter& out, std::string_view type, std::string_view text) {
+  out.proto() == 3 ? write_line(out, type, text) : write_bulk(out, replace_newlines_with_spaces(text));
 }
 
 bool write_verbatim(lua_State* state, int table, RespWriter& out) {
   if (push_raw_field(state, table, "format") != LUA_TSTRING) return false;
   if (push_raw_field(state, table, "string") != LUA_TSTRING) return false;
-  const std::string_view text = text_at(state, -1);
+  const std::string_view text = string_at_stack_index(state, -1);
   charge_reply_bytes(out, text.size());
   out.verbatim(text);
   if (out.proto() != 3) return true;
-  std::string format(until_nul(text_at(state, -2).substr(0, 3)));
+  std::string format(until_nul(string_at_stack_index(state, -2).substr(0, 3)));
   format.resize(3, ' ');
   out.buffer().replace(out.size() - text.size() - std::string_view("txt:\r\n").size(), 3, format);
   return true;
@@ -60,7 +60,7 @@ bool write_verbatim(lua_State* state, int table, RespWriter& out) {
 void write_value(lua_State* state, RespWriter& out, int depth);
 
 // Writes the keys, and optionally the values, of the table at the top of the Lua stack.
-void write_entries(lua_State* state, RespWriter& out, bool with_values, int depth) {
+void write_table_as_map_or_set(lua_State* state, RespWriter& out, bool with_values, int depth) {
   const int table = lua_gettop(state);
   unwrap_read_only_table(state, table);
   size_t count = 0;
@@ -74,7 +74,7 @@ void write_entries(lua_State* state, RespWriter& out, bool with_values, int dept
 }
 
 // Writes the table's array elements up to the first nil.
-void write_elements(lua_State* state, int table, RespWriter& out, int depth) {
+void write_table_as_array(lua_State* state, int table, RespWriter& out, int depth) {
   int count = 0;
   for (lua_rawgeti(state, table, 1); !lua_isnil(state, -1); lua_rawgeti(state, table, ++count + 1)) {
     spend(kStepsPerElement);
@@ -92,15 +92,16 @@ void write_table(lua_State* state, int table, RespWriter& out, int depth) {
     lua_settop(state, table);
     return push_raw_field(state, table, name) == type;
   };
-  if (has("err", LUA_TSTRING)) return write_error_line(out, until_nul(text_at(state, -1)));
-  if (has("ok", LUA_TSTRING)) return write_line(out, "+", until_nul(text_at(state, -1)));
-  if (has("double", LUA_TNUMBER)) return write_number_line(out, ",", Digits(lua_tonumber(state, -1), 17).view());
-  if (has("big_number", LUA_TSTRING)) return write_number_line(out, "(", text_at(state, -1));
+  if (has("err", LUA_TSTRING)) return write_error_line(out, until_nul(string_at_stack_index(state, -1)));
+  if (has("ok", LUA_TSTRING)) return write_line(out, "+", until_nul(string_at_stack_index(state, -1)));
+  if (has("double", LUA_TNUMBER))
+    return write_resp3_number_or_bulk(out, ",", Digits(lua_tonumber(state, -1), 17).view());
+  if (has("big_number", LUA_TSTRING)) return write_resp3_number_or_bulk(out, "(", string_at_stack_index(state, -1));
   if (has("verbatim_string", LUA_TTABLE) && write_verbatim(state, table + 1, out)) return;
-  if (has("map", LUA_TTABLE)) return write_entries(state, out, true, depth);
-  if (has("set", LUA_TTABLE)) return write_entries(state, out, false, depth);
+  if (has("map", LUA_TTABLE)) return write_table_as_map_or_set(state, out, true, depth);
+  if (has("set", LUA_TTABLE)) return write_table_as_map_or_set(state, out, false, depth);
   lua_settop(state, table);
-  write_elements(state, table, out, depth);
+  write_table_as_array(state, table, out, depth);
 }
 
 void write_boolean(RespWriter& out, bool value) {
@@ -115,7 +116,7 @@ void write_value(lua_State* state, RespWriter& out, int depth) {
     out.error("ERR reached lua stack limit");
   } else {
     switch (lua_type(state, index)) {
-      case LUA_TSTRING: write_bulk(out, text_at(state, index)); break;
+      case LUA_TSTRING: write_bulk(out, string_at_stack_index(state, index)); break;
       case LUA_TNUMBER: out.integer(truncated(lua_tonumber(state, index))); break;
       case LUA_TBOOLEAN: write_boolean(out, lua_toboolean(state, index)); break;
       case LUA_TTABLE: write_table(state, index, out, depth); break;
@@ -126,16 +127,16 @@ void write_value(lua_State* state, RespWriter& out, int depth) {
 }
 }  // namespace
 
-void write_result(lua_State* state, RespWriter& out) { write_value(state, out, 0); }
+void write_script_result_as_resp(lua_State* state, RespWriter& out) { write_value(state, out, 0); }
 
-void write_failure(lua_State* state, std::string_view script_name, RespWriter& out) {
+void write_script_error_reply(lua_State* state, std::string_view script_name, RespWriter& out) {
   const int error = lua_gettop(state);
   if (!lua_istable(state, error)) {  // the handler had no stack left
     return write_error_line(out, Text("ERR Error running script ").append(script_name) + ", error in error handling");
   }
   const auto field = [&](std::string_view name) {
     push_raw_field(state, error, name);
-    return until_nul(text_at(state, -1));
+    return until_nul(string_at_stack_index(state, -1));
   };
   Text line(field("err"));
   if (const std::string_view number = field("line"); !number.empty()) {

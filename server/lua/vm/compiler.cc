@@ -116,18 +116,18 @@ class Survey {
   size_t copied_ = 0;  // This many bytes of `text_` have been copied into `rewritten_`.
 };
 
-bool refuse_as_too_complex(lua_State* state) {
+bool push_too_complex_error(lua_State* state) {
   push_text(state, "the text is too long or too complex to compile");
   return false;
 }
 }  // namespace
 
-bool compile(lua_State* state, std::string_view text, const char* chunk_name) {
+bool compile_and_push_chunk(lua_State* state, std::string_view text, const char* chunk_name) {
   const uint64_t reading_steps = kStepsPerChunk + 2 * text.size();
-  if (reading_steps > kCompileStepsMax) return refuse_as_too_complex(state);
+  if (reading_steps > kCompileStepsMax) return push_too_complex_error(state);
   spend(reading_steps);
   const Survey survey(text);
-  if (reading_steps + survey.steps() > kCompileStepsMax) return refuse_as_too_complex(state);
+  if (reading_steps + survey.steps() > kCompileStepsMax) return push_too_complex_error(state);
   spend(survey.steps());
 
   const uint64_t free_steps = std::exchange(meter.allocation_steps_free, UINT64_MAX);  // Compiling was charged above.
@@ -137,7 +137,7 @@ bool compile(lua_State* state, std::string_view text, const char* chunk_name) {
   lua_gc(state, LUA_GCRESTART, 0);
   meter.allocation_steps_free = free_steps;
   if (status < 0) lua_pop(state, 1);  // After a C++ exception, the top slot is a leftover and no error value.
-  propagate_halt(status);
+  rethrow_halt_after_pcall(status);
   // A syntax error is also charged for unwinding the parser's stack.
   if (status != 0) spend(10 * kStepsPerChunk + std::min<uint64_t>(20 * survey.steps(), 200'000));
   return status == 0;

@@ -30,7 +30,8 @@ enum Flag : uint8_t {
 };
 std::vector<std::string_view> flag_names(uint8_t flags);  // in the order of FUNCTION LIST
 
-// A script that check_script() has passed, or a function of a library that check_library() has passed.
+// A script that compile_script_and_get_flags() has passed, or a function of a library that
+// load_library_for_validation() has passed.
 struct Program {
   std::string_view text;
   std::string_view sha;       // sha1_hex() of the text
@@ -59,12 +60,12 @@ enum class Outcome : uint8_t {
   kRefused,  // the run needed too much memory, or its reply is too long: an error was written that says so
   kStopped,  // The host has stopped the run, and nothing was written.
 };
-Outcome run(const Program& program, Words keys, Words arguments, Host& host, RespWriter& reply);
+Outcome run_lua_program(const Program& program, Words keys, Words arguments, Host& host, RespWriter& reply);
 
 // The message of an error below is Redis' reply without the '-'.
 
 // Compiles a script of EVAL, and returns the flags of its first line.
-Result<uint8_t> check_script(std::string_view text);
+Result<uint8_t> compile_script_and_get_flags(std::string_view text);
 
 struct Function {
   std::string name;
@@ -76,7 +77,7 @@ struct Library {
   std::vector<Function> functions;
 };
 // Runs the text of FUNCTION LOAD, for a few milliseconds at most.
-Result<Library> check_library(std::string_view text);
+Result<Library> load_library_for_validation(std::string_view text);
 
 std::string sha1_hex(std::string_view text);
 

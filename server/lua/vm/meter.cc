@@ -18,7 +18,7 @@ constexpr size_t kStringBytesPerHook = 2u << 20;
 
 void on_instruction_count_hook(lua_State* state, lua_Debug*) {
   meter.steps_pending += static_cast<uint64_t>(lua_gethookcount(state));
-  report_steps();
+  charge_steps_to_host_or_halt();
   if (meter.used_bytes < meter.collect_at_bytes) return;
   // Lua 5.1 cannot collect when an allocation fails, and by itself it waits until the memory has doubled.
   collect_garbage(state);
@@ -28,7 +28,7 @@ void on_instruction_count_hook(lua_State* state, lua_Debug*) {
 
 // One instruction can read a whole string, to compare it or to make a number of it, and no hook can tell. So the
 // larger the strings may be, the more often the host gets to look at its clock.
-void shorten_hook_interval_for_block(size_t bytes) {
+void shorten_hook_interval_for_alloc(size_t bytes) {
   if (bytes * static_cast<size_t>(meter.instructions_per_hook) <= kStringBytesPerHook) return;
   const int instructions = std::max(static_cast<int>(kStringBytesPerHook / bytes), 4);
   if (std::exchange(meter.instructions_per_hook, instructions) != instructions)
@@ -37,17 +37,19 @@ void shorten_hook_interval_for_block(size_t bytes) {
 
 void reserve_memory_or_halt(size_t growth_bytes, size_t new_bytes) {
   meter.halted_in_allocation = true;
-  if (growth_bytes > meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes)) halt(Halt::kNoMemory);
+  if (growth_bytes > meter.limit_bytes - std::min(meter.used_bytes, meter.limit_bytes))
+    throw_script_halt(Halt::kNoMemory);
   if (meter.used_bytes + growth_bytes > meter.granted_bytes) {
     meter.granted_bytes = meter.used_bytes + growth_bytes + kGrantBytes;
-    if (!meter.host->take_memory(meter.granted_bytes - (meter.limit_bytes - kMemoryBytesMax))) halt(Halt::kByHost);
+    if (!meter.host->take_memory(meter.granted_bytes - (meter.limit_bytes - kMemoryBytesMax)))
+      throw_script_halt(Halt::kByHost);
   }
   const uint64_t steps = kStepsPerAllocation + new_bytes / kCopiedBytesPerStep;
   const uint64_t free_steps = std::min(steps, meter.allocation_steps_free);
   meter.allocation_steps_free -= free_steps;
   meter.steps_pending += steps - free_steps;
   // Small amounts are left for the count hook to report, because halting inside an allocation ruins the Lua state.
-  if (meter.steps_pending >= 16 * kStepsPerReport) report_steps();
+  if (meter.steps_pending >= 16 * kStepsPerReport) charge_steps_to_host_or_halt();
   meter.halted_in_allocation = false;
 }
 }  // namespace
@@ -72,27 +74,27 @@ void install_instruction_count_hook(lua_State* state) {
 
 void collect_garbage(lua_State* state) {
   meter.steps_pending += meter.used_bytes / 3;
-  report_steps();
+  charge_steps_to_host_or_halt();
   lua_gc(state, LUA_GCCOLLECT, 0);
 }
 
-void halt(Halt reason) {
+void throw_script_halt(Halt reason) {
   if (meter.halt == Halt::kNone) meter.halt = reason;
   throw meter.halt;
 }
 
-void propagate_halt(int status) {
+void rethrow_halt_after_pcall(int status) {
   // A negative status is any exception that Lua did not throw. Of those, only std::bad_alloc is not a halt already.
-  if (status < 0 || status == LUA_ERRMEM) halt(Halt::kNoMemory);
+  if (status < 0 || status == LUA_ERRMEM) throw_script_halt(Halt::kNoMemory);
 }
 
-void report_steps() {
+void charge_steps_to_host_or_halt() {
   const uint64_t steps = std::exchange(meter.steps_pending, 0);
   meter.steps_reported += steps;
-  if (meter.host && !meter.host->spend(steps)) halt(Halt::kByHost);
+  if (meter.host && !meter.host->spend(steps)) throw_script_halt(Halt::kByHost);
 }
 
-void* reallocate(void* block, size_t old_bytes, size_t new_bytes) {
+void* metered_realloc(void* block, size_t old_bytes, size_t new_bytes) {
   if (new_bytes == 0) {
     std::free(block);
     meter.used_bytes -= old_bytes;
@@ -100,13 +102,13 @@ void* reallocate(void* block, size_t old_bytes, size_t new_bytes) {
   }
   if (new_bytes > old_bytes && meter.host) {
     reserve_memory_or_halt(new_bytes - old_bytes, new_bytes);
-    if (!block) shorten_hook_interval_for_block(new_bytes);
+    if (!block) shorten_hook_interval_for_alloc(new_bytes);
   }
   void* moved = block ? std::realloc(block, new_bytes) : std::malloc(new_bytes);
   // Null would make Lua exit the process if it was growing the stack of a suspended coroutine.
   if (!moved && new_bytes > old_bytes) {
     meter.halted_in_allocation = true;
-    halt(Halt::kNoMemory);
+    throw_script_halt(Halt::kNoMemory);
   }
   meter.used_bytes += new_bytes - old_bytes;
   return moved ? moved : block;

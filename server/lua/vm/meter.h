@@ -1,7 +1,7 @@
 // Counts the steps and the memory of the run on this thread, and ends the run when it may have no more.
 //
 // A run ends by a C++ exception that is no error of Lua, so no error handler of the script sees it. Lua catches it at
-// every protected call: whoever makes one passes the status to propagate_halt().
+// every protected call: whoever makes one passes the status to rethrow_halt_after_pcall().
 #pragma once
 
 #include <cstddef>
@@ -42,19 +42,19 @@ void stop_meter();
 void install_instruction_count_hook(lua_State* state);
 void collect_garbage(lua_State* state);
 
-[[noreturn]] void halt(Halt reason);
-void propagate_halt(int status);
-void report_steps();
+[[noreturn]] void throw_script_halt(Halt reason);
+void rethrow_halt_after_pcall(int status);
+void charge_steps_to_host_or_halt();
 
 // Charges `steps` of work to the running script. This may end the run.
 inline void spend(uint64_t steps) {
   meter.steps_pending += steps;
-  if (meter.steps_pending >= kStepsPerReport) report_steps();
+  if (meter.steps_pending >= kStepsPerReport) charge_steps_to_host_or_halt();
 }
 inline void spend_on_copy(size_t bytes) { spend(bytes / kCopiedBytesPerStep); }
 
 // As realloc, but it ends the run instead of failing. Freeing and shrinking always succeed.
-void* reallocate(void* block, size_t old_bytes, size_t new_bytes);
+void* metered_realloc(void* block, size_t old_bytes, size_t new_bytes);
 
 template <class T>
 struct MeteredAllocator {
@@ -62,8 +62,8 @@ struct MeteredAllocator {
   MeteredAllocator() = default;
   template <class Other>
   MeteredAllocator(MeteredAllocator<Other>) {}
-  T* allocate(size_t count) { return static_cast<T*>(reallocate(nullptr, 0, count * sizeof(T))); }
-  void deallocate(T* block, size_t count) { reallocate(block, count * sizeof(T), 0); }
+  T* allocate(size_t count) { return static_cast<T*>(metered_realloc(nullptr, 0, count * sizeof(T))); }
+  void deallocate(T* block, size_t count) { metered_realloc(block, count * sizeof(T), 0); }
   friend bool operator==(MeteredAllocator, MeteredAllocator) = default;
 };
 // A string whose memory counts against the script's limit. Use it for all text whose length a script decides.

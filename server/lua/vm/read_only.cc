@@ -4,11 +4,11 @@ namespace cairn::server::lua {
 namespace {
 constexpr std::string_view kReadOnlyMessage = "Attempt to modify a readonly table";
 
-int refuse_assignment(lua_State* state) { raise_text(state, kReadOnlyMessage); }
+int raise_read_only_error(lua_State* state) { raise_error_with_location(state, kReadOnlyMessage); }
 
 int raise_unknown_global(lua_State* state) {
   if (!lua_isstring(state, 2)) {
-    raise_text(state, "Second argument to luaProtectedTableError must be a string or number");
+    raise_error_with_location(state, "Second argument to luaProtectedTableError must be a string or number");
   }
   return luaL_error(state, "Script attempted to access nonexistent global variable '%s'", lua_tostring(state, 2));
 }
@@ -30,7 +30,7 @@ bool push_backing_table(lua_State* state, int index) {
 void make_read_only(lua_State* state) {
   lua_newtable(state);
   lua_newtable(state);
-  set_functions(state, {{"__newindex", refuse_assignment}});
+  add_functions_to_top_table(state, {{"__newindex", raise_read_only_error}});
   lua_setmetatable(state, -2);
   lua_insert(state, -2);
   set_backing_table(state, lua_gettop(state) - 1);
@@ -47,11 +47,11 @@ void set_backing_table(lua_State* state, int index) {
   lua_pop(state, 3);
 }
 
-void refuse_unknown_names(lua_State* state) {
+void make_unknown_fields_raise(lua_State* state) {
   lua_newtable(state);
-  set_functions(state, {{"__index", raise_unknown_global}});
+  add_functions_to_top_table(state, {{"__index", raise_unknown_global}});
   lua_newtable(state);
-  set_functions(state, {{"__index", raise_unknown_global}});
+  add_functions_to_top_table(state, {{"__index", raise_unknown_global}});
   make_read_only(state);
   lua_setfield(state, -2, "__metatable");
   lua_setmetatable(state, -2);
@@ -67,10 +67,10 @@ void unwrap_read_only_table(lua_State* state, int index) {
   if (push_backing_table(state, index)) lua_replace(state, index);
 }
 
-void check_writable(lua_State* state, int index) {
+void raise_if_read_only(lua_State* state, int index) {
   if (!is_read_only(state, index)) return;
   push_text(state, kReadOnlyMessage);
-  raise_top(state);
+  raise_stack_top_as_error(state);
 }
 
 }  // namespace cairn::server::lua

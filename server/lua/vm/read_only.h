@@ -14,12 +14,12 @@ void make_read_only(lua_State* state);
 // Pops a table, which the read-only table at `index` shows from now on. `index` does not count from the top.
 void set_backing_table(lua_State* state, int index);
 // Makes it an error to read a name that the table at the top does not have.
-void refuse_unknown_names(lua_State* state);
+void make_unknown_fields_raise(lua_State* state);
 
 bool is_read_only(lua_State* state, int index);
 // Replaces a read-only table on the stack by its contents, and leaves other values alone. `index` counts from the
 // bottom. Needs two free places.
 void unwrap_read_only_table(lua_State* state, int index);
-void check_writable(lua_State* state, int index);
+void raise_if_read_only(lua_State* state, int index);
 
 }  // namespace cairn::server::lua

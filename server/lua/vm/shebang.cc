@@ -34,7 +34,7 @@ char take_quoted_character(std::string_view& line, char quote) {
 }
 
 // Words are quoted as in an inline command. Empty: the quotes do not match.
-std::vector<std::string> shebang_words(std::string_view line) {
+std::vector<std::string> split_shebang_words(std::string_view line) {
   std::vector<std::string> words;
   if (line.size() > kShebangBytesMax) return {};
   while (true) {
@@ -57,7 +57,7 @@ std::string_view without_byte_order_mark(std::string_view text) {
   return text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
 }
 
-Result<std::string_view> utf8_text(std::string_view text) {
+Result<std::string_view> strip_bom_or_reject_utf16(std::string_view text) {
   if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
     return refusal("the text is UTF-16: save it as UTF-8");
   return without_byte_order_mark(text);
@@ -78,13 +78,13 @@ std::vector<std::string_view> flag_names(uint8_t flags) {
   return names;
 }
 
-std::optional<uint8_t> flag_named(std::string_view name) {
+std::optional<uint8_t> script_flag_from_name(std::string_view name) {
   const auto found = std::ranges::find(kFlagNames, name);
   if (found == kFlagNames.end()) return std::nullopt;
   return static_cast<uint8_t>(1u << (found - kFlagNames.begin()));
 }
 
-bool is_valid_name(std::string_view name) { return !name.empty() && std::ranges::all_of(name, is_name_part); }
+bool is_valid_function_name(std::string_view name) { return !name.empty() && std::ranges::all_of(name, is_name_part); }
 
 std::string_view without_shebang(std::string_view text) {
   text = without_byte_order_mark(text);
@@ -92,12 +92,12 @@ std::string_view without_shebang(std::string_view text) {
 }
 
 Result<uint8_t> read_script_flags(std::string_view text) {
-  CAIRN_TRY(text, utf8_text(text));
+  CAIRN_TRY(text, strip_bom_or_reject_utf16(text));
   uint8_t flags = 0;
   if (!text.starts_with("#!")) return flags;
   const auto line = first_line(text);
   if (!line) return refusal("Invalid script shebang");
-  const std::vector<std::string> words = shebang_words(*line);
+  const std::vector<std::string> words = split_shebang_words(*line);
   if (words.empty()) return refusal("Invalid engine in script shebang");
   if (words[0] != "#!lua") return refusal("Unexpected engine in script shebang: " + words[0]);
   for (const std::string& word : std::span(words).subspan(1)) {
@@ -106,7 +106,7 @@ Result<uint8_t> read_script_flags(std::string_view text) {
     if (word == kOption) continue;
     for (size_t at = kOption.size(); at <= word.size();) {
       const std::string name = word.substr(at, word.find(',', at) - at);
-      const auto flag = flag_named(name);
+      const auto flag = script_flag_from_name(name);
       if (!flag) return refusal("Unexpected flag in script shebang: " + name);
       flags |= *flag;
       at += name.size() + 1;
@@ -116,9 +116,9 @@ Result<uint8_t> read_script_flags(std::string_view text) {
 }
 
 Result<std::string> read_library_name(std::string_view text) {
-  CAIRN_TRY(text, utf8_text(text));
+  CAIRN_TRY(text, strip_bom_or_reject_utf16(text));
   if (!text.starts_with("#!")) return refusal("Missing library metadata");
-  const std::vector<std::string> words = shebang_words(first_line(text).value_or(""));
+  const std::vector<std::string> words = split_shebang_words(first_line(text).value_or(""));
   if (words.empty()) return refusal("Invalid library metadata");
   std::optional<std::string> name;
   for (const std::string& word : std::span(words).subspan(1)) {
@@ -128,7 +128,7 @@ Result<std::string> read_library_name(std::string_view text) {
     name = word.substr(kOption.size());
   }
   if (!name) return refusal("Library name was not given");
-  if (!is_valid_name(*name)) return refusal(kInvalidName);
+  if (!is_valid_function_name(*name)) return refusal(kInvalidName);
   if (ascii_lower(words[0]) != "#!lua") return refusal("Engine '" + words[0].substr(2) + "' not found");
   return *name;
 }

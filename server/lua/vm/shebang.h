@@ -15,9 +15,9 @@ std::string_view without_shebang(std::string_view text);
 Result<uint8_t> read_script_flags(std::string_view text);
 Result<std::string> read_library_name(std::string_view text);
 
-std::optional<uint8_t> flag_named(std::string_view name);
+std::optional<uint8_t> script_flag_from_name(std::string_view name);
 // Whether `name` is a valid name for a library or a function.
-bool is_valid_name(std::string_view name);
+bool is_valid_function_name(std::string_view name);
 inline constexpr std::string_view kInvalidName =
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one character long";
 

@@ -6,16 +6,16 @@
 
 namespace cairn::server::lua {
 
-std::string_view text_at(lua_State* state, int index) {
+std::string_view string_at_stack_index(lua_State* state, int index) {
   if (lua_type(state, index) == LUA_TNUMBER) spend(kStepsPerNumber);
   size_t size = 0;
   const char* bytes = lua_tolstring(state, index, &size);
   return {bytes ? bytes : "", size};
 }
 
-std::string_view check_text(lua_State* state, int argument) {
+std::string_view string_argument_or_raise(lua_State* state, int argument) {
   if (!lua_isstring(state, argument)) luaL_typerror(state, argument, "string");
-  return text_at(state, argument);
+  return string_at_stack_index(state, argument);
 }
 
 void push_text(lua_State* state, std::string_view text) {
@@ -29,7 +29,7 @@ int push_raw_field(lua_State* state, int table, std::string_view name) {
   return lua_type(state, -1);
 }
 
-void set_functions(lua_State* state, std::initializer_list<luaL_Reg> functions) {
+void add_functions_to_top_table(lua_State* state, std::initializer_list<luaL_Reg> functions) {
   for (const luaL_Reg& function : functions) {
     lua_pushcfunction(state, function.func);
     lua_setfield(state, -2, function.name);
@@ -51,17 +51,17 @@ Digits::Digits(double number, int precision) {
   spend(plain ? kStepsPerElement : kStepsPerNumber);
 }
 
-void raise_top(lua_State* state) {
+void raise_stack_top_as_error(lua_State* state) {
   lua_error(state);
   std::unreachable();
 }
 
-void raise_text(lua_State* state, std::string_view message) {
+void raise_error_with_location(lua_State* state, std::string_view message) {
   lua_settop(state, 0);  // a full stack has no room for the message
   luaL_where(state, 1);
   push_text(state, message);
   lua_concat(state, 2);
-  raise_top(state);
+  raise_stack_top_as_error(state);
 }
 
 void raise_bad_argument(lua_State* state, int argument, const std::string& message) {

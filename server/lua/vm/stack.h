@@ -39,13 +39,13 @@ inline void push_slot(lua_State* state, Slot slot) { lua_rawgeti(state, LUA_REGI
 inline void pop_to_slot(lua_State* state, Slot slot) { lua_rawseti(state, LUA_REGISTRYINDEX, slot); }
 
 // Empty unless the value is a string or a number. A number becomes a string in its place.
-std::string_view text_at(lua_State* state, int index);
-std::string_view check_text(lua_State* state, int argument);
+std::string_view string_at_stack_index(lua_State* state, int index);
+std::string_view string_argument_or_raise(lua_State* state, int argument);
 void push_text(lua_State* state, std::string_view text);
 // Pushes the field without asking a metatable, and returns its type. `table` counts from the bottom.
 int push_raw_field(lua_State* state, int table, std::string_view name);
 // Adds the functions to the table at the top of the Lua stack.
-void set_functions(lua_State* state, std::initializer_list<luaL_Reg> functions);
+void add_functions_to_top_table(lua_State* state, std::initializer_list<luaL_Reg> functions);
 void set_text_field(lua_State* state, const char* name, std::string_view text);
 
 // Cuts `text` at its first NUL, as Redis does where it passes a text as a C string.
@@ -66,9 +66,9 @@ class Digits {
   size_t size_;
 };
 
-[[noreturn]] void raise_top(lua_State* state);
+[[noreturn]] void raise_stack_top_as_error(lua_State* state);
 // Raises a Lua error whose message begins with the calling script's file and line.
-[[noreturn]] void raise_text(lua_State* state, std::string_view message);
+[[noreturn]] void raise_error_with_location(lua_State* state, std::string_view message);
 [[noreturn]] void raise_bad_argument(lua_State* state, int argument, const std::string& message);
 
 }  // namespace cairn::server::lua

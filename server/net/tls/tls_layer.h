@@ -49,7 +49,7 @@ class TlsLayer {
       if (space.size() == 0) space = buffer;
     }
     Done done(std::forward<Handler>(handler));
-    if (tls_->state() == TlsStream::State::kOpen && !tls_->holds_input() && space.size() > 0)
+    if (tls_->state() == TlsStream::State::kOpen && !tls_->has_buffered_input() && space.size() > 0)
       return read_more(space, std::move(done));
     boost::asio::post(get_executor(),
                       [this, space, done = std::move(done)]() mutable { deliver(space, std::move(done)); });
@@ -60,7 +60,7 @@ class TlsLayer {
     if (!tls_) return next_.async_write_some(buffers, std::forward<Handler>(handler));
     std::string plain(std::min(boost::asio::buffer_size(buffers), kBytesAtOnce), '\0');
     boost::asio::buffer_copy(boost::asio::buffer(plain), buffers);
-    tls_->write(plain);
+    tls_->encrypt_to_output(plain);
     flush([this, size = plain.size(), done = Done(std::forward<Handler>(handler))](Error error) mutable {
       if (!error && tls_->state() == TlsStream::State::kFailed) error = boost::asio::error::connection_aborted;
       done(error, error ? 0 : size);
@@ -97,7 +97,7 @@ class TlsLayer {
 
   void flush(Shaken done) {
     leaving_ = tls_->output();
-    tls_->sent(leaving_.size());
+    tls_->consume_sent_output(leaving_.size());
     boost::asio::async_write(next_, boost::asio::buffer(leaving_),
                              [done = std::move(done)](Error error, size_t) mutable { done(error); });
   }
@@ -120,7 +120,7 @@ class TlsLayer {
   }
 
   void deliver(boost::asio::mutable_buffer space, Done done) {
-    const size_t got = tls_->read({static_cast<char*>(space.data()), space.size()});
+    const size_t got = tls_->read_plaintext({static_cast<char*>(space.data()), space.size()});
     if (got > 0 || space.size() == 0) return done({}, got);
     if (tls_->state() == TlsStream::State::kOpen) return read_more(space, std::move(done));
     done(tls_->state() == TlsStream::State::kEnded ? Error(boost::asio::error::eof)

@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kSecuredAtOnce = 64 * 1024;
 
-void encrypt_front(TlsStream& tls, std::span<const iovec> pieces) {
+void encrypt_leading_bytes(TlsStream& tls, std::span<const iovec> pieces) {
   std::array<char, kTlsRecordBytes> record;
   size_t gathered = 0, room = kSecuredAtOnce;
   for (const iovec& piece : pieces) {
@@ -23,20 +23,20 @@ void encrypt_front(TlsStream& tls, std::span<const iovec> pieces) {
       const size_t part = bytes.copy(record.data() + gathered, record.size() - gathered);
       bytes.remove_prefix(part);
       if ((gathered += part) < record.size()) continue;
-      tls.write({record.data(), gathered});
+      tls.encrypt_to_output({record.data(), gathered});
     }
     const size_t whole = &piece == &pieces.back() ? bytes.size() : bytes.size() - bytes.size() % record.size();
-    tls.write(bytes.substr(0, whole));
+    tls.encrypt_to_output(bytes.substr(0, whole));
     gathered = bytes.copy(record.data(), record.size(), whole);
   }
-  tls.write({record.data(), gathered});
+  tls.encrypt_to_output({record.data(), gathered});
 }
 
 }  // namespace
 
-Received receive_secured(int fd, TlsStream& tls, std::span<char> space, bool hangup) {
+Received receive_and_decrypt(int fd, TlsStream& tls, std::span<char> space, bool hangup) {
   using Next = Received::Next;
-  size_t bytes = tls.read(space);
+  size_t bytes = tls.read_plaintext(space);
   Next next = Next::kMore;
   if (bytes < space.size() && tls.state() == TlsStream::State::kOpen) {
     std::array<char, kSecuredAtOnce> records;
@@ -44,8 +44,8 @@ Received receive_secured(int fd, TlsStream& tls, std::span<char> space, bool han
     const ssize_t got = ::recv(fd, records.data(), wanted, MSG_DONTWAIT);
     if (got > 0) {
       tls.feed({records.data(), static_cast<size_t>(got)});
-      bytes += tls.read(space.subspan(bytes));
-      if (static_cast<size_t>(got) < wanted && !hangup && !tls.holds_input()) next = Next::kNothing;
+      bytes += tls.read_plaintext(space.subspan(bytes));
+      if (static_cast<size_t>(got) < wanted && !hangup && !tls.has_buffered_input()) next = Next::kNothing;
     } else if (got == 0) {
       next = Next::kEnd;
     } else if (errno != EINTR) {
@@ -57,8 +57,8 @@ Received receive_secured(int fd, TlsStream& tls, std::span<char> space, bool han
   return {bytes, bytes > 0 && next != Next::kNothing ? Next::kMore : next};
 }
 
-Sent send_encrypted_records(int fd, TlsStream& tls, size_t& done) {
-  done = 0;
+Sent send_encrypted_records(int fd, TlsStream& tls, size_t& bytes_sent) {
+  bytes_sent = 0;
   const std::string_view records = tls.output();
   if (records.empty()) return Sent::kAll;
   ssize_t sent = -1;
@@ -66,19 +66,19 @@ Sent send_encrypted_records(int fd, TlsStream& tls, size_t& done) {
     sent = ::send(fd, records.data(), records.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
   } while (sent < 0 && errno == EINTR);
   if (sent < 0) return errno == EAGAIN ? Sent::kNoRoom : Sent::kFailed;
-  done = tls.sent(static_cast<size_t>(sent));
+  bytes_sent = tls.consume_sent_output(static_cast<size_t>(sent));
   return static_cast<size_t>(sent) < records.size() ? Sent::kNoRoom : Sent::kAll;
 }
 
-Sent send_secured(int fd, TlsStream& tls, std::span<const iovec> pieces, size_t& done) {
-  done = 0;
-  if (tls.output().empty()) encrypt_front(tls, pieces);
-  return tls.state() == TlsStream::State::kFailed ? Sent::kFailed : send_encrypted_records(fd, tls, done);
+Sent send_secured(int fd, TlsStream& tls, std::span<const iovec> pieces, size_t& bytes_sent) {
+  bytes_sent = 0;
+  if (tls.output().empty()) encrypt_leading_bytes(tls, pieces);
+  return tls.state() == TlsStream::State::kFailed ? Sent::kFailed : send_encrypted_records(fd, tls, bytes_sent);
 }
 
 void say_goodbye(int fd, TlsStream& tls) {
   size_t ignored = 0;
-  tls.close();
+  tls.queue_close_notify();
   (void)send_encrypted_records(fd, tls, ignored);
 }
 

@@ -30,13 +30,13 @@ struct Received {
 
 // Reads with at most one system call. `hangup` says that epoll has reported the end of the connection already, and will
 // not report it again.
-Received receive_secured(int fd, TlsStream& tls, std::span<char> space, bool hangup);
+Received receive_and_decrypt(int fd, TlsStream& tls, std::span<char> space, bool hangup);
 
-// Encrypts the first 64 KiB of `pieces` at most, many of them to a record. `done` is set to the bytes whose records
-// have all left. The caller keeps the others and offers them again, so its own limits count them.
-Sent send_secured(int fd, TlsStream& tls, std::span<const iovec> pieces, size_t& done);
+// Encrypts the first 64 KiB of `pieces` at most, many of them to a record. `bytes_sent` is set to the bytes whose
+// records have all left. The caller keeps the others and offers them again, so its own limits count them.
+Sent send_secured(int fd, TlsStream& tls, std::span<const iovec> pieces, size_t& bytes_sent);
 Sent send_encrypted_records(int fd, TlsStream& tls,
-                            size_t& done);  // Sends only the records that are encrypted already.
-void say_goodbye(int fd, TlsStream& tls);   // Sends the closing alert of TLS, if the kernel has room for it.
+                            size_t& bytes_sent);  // Sends only the records that are encrypted already.
+void say_goodbye(int fd, TlsStream& tls);         // Sends the closing alert of TLS, if the kernel has room for it.
 
 }  // namespace cairn::server

@@ -11,8 +11,9 @@ DataPlane::DataPlane(DataPlaneEnvironment env, DataPlaneHost& host, const NodeSt
     : env_(std::move(env)),
       host_(host),
       node_(node),
-      routing_(part_, ranges(), convergent(), hub_,
-               [this](const CommandCall& call, Instant deadline) { return router().resume(call, deadline); }) {
+      routing_(part_, ranges(), convergent(), hub_, [this](const CommandCall& call, Instant deadline) {
+        return router().retry_unrouted_command(call, deadline);
+      }) {
   hub_.output_ready = env_.session_output;
   hub_.keyspaces.known = false;
   hub_.run_after = [this](Duration delay, Task task) { loop_.run_after(delay, std::move(task)); };
@@ -22,12 +23,12 @@ void DataPlane::end_turn() {
   if (ending_turn_ || loop_.stopped() || !storage().has_log()) return;
   ending_turn_ = true;
   host_.hear_links();
-  node_.memory->admit_waiting();
+  node_.memory->start_queued_work();
   routing_.withdraw_closed_clients();
   coordination_.resolve_blocking_intents();
   for (coordination_.send_round(); driver_.any_touched() || routing_.has_round(); coordination_.send_round()) {
     routing_.send_round();
-    driver_.end_turns();
+    driver_.process_scheduled_replicas();
     range_store_.end_turn();
     // Appends leave before the own write starts: peers' disks work at the same time as ours.
     sender_.flush();
@@ -44,18 +45,18 @@ void DataPlane::tick(Instant now) {
   timed_writer_.sample_write_lateness(now);
   // Flush buffered records, so that their wait is not mistaken for a stalled disk.
   if (!storage().log_moves()) log().flush();
-  range_store_.tick(now);
-  driver_.schedule_replicas_with_pending_changes();
+  range_store_.run_periodic_tasks(now);
+  driver_.wake_replicas_with_range_changes();
   routing_.tick();
-  reports_.tick();
-  admission_.resume();
+  reports_.expire_requests_and_traces();
+  admission_.resume_held_writes();
   driver_.expire_keys();
-  coordination_.tick(now);
+  coordination_.run_periodic_tasks(now);
 }
 
 void DataPlane::stop() {
-  coordination_.stop_work();
-  range_store_.stop();
+  coordination_.stop_transactions_and_exports();
+  range_store_.stop_all_replicas();
   coordination_.stop();
   routing_.stop();
   reports_.stop();
@@ -66,9 +67,9 @@ void DataPlane::stop() {
 
 void DataPlane::directory_changed() {
   routing_.directory_changed();
-  coordination_.directory_changed();
-  range_store_.directory_changed();
-  driver_.schedule_replicas_with_pending_changes();
+  coordination_.on_directory_changed();
+  range_store_.reconcile_with_directory();
+  driver_.wake_replicas_with_range_changes();
 }
 
 // ---- replicas ----
@@ -78,42 +79,42 @@ bool DataPlane::leads_system() const {
   return replica != nullptr && replica->leads();
 }
 
-bool DataPlane::hears_system_leader() const {
+bool DataPlane::can_reach_system_leader() const {
   const Replica* replica = system_replica();
   const NodeId leader = replica != nullptr ? replica->core().leader() : NodeId{};
   return leader.value != 0 && node_.reaches(leader);
 }
 
-void DataPlane::replica_added(Replica& replica) {
-  range_store_.replica_added(replica);
+void DataPlane::on_replica_added(Replica& replica) {
+  range_store_.apply_settings_to_new_replica(replica);
   coordination_.replica_changed(replica);
 }
 
-void DataPlane::replica_removed(Replica& replica) {
+void DataPlane::on_replica_removed(Replica& replica) {
   const RangeId range = replica.range();
-  driver_.forget(replica);
+  driver_.unregister_replica(replica);
   coordination_.replica_removed(range);
-  range_store_.replica_removed(range);
+  range_store_.drop_state_of_removed_replica(range);
   routing_.replica_removed(range);
 }
 
-void DataPlane::snapshot_installed(Replica& replica) {
-  range_store_.snapshot_installed(replica);
+void DataPlane::on_snapshot_installed(Replica& replica) {
+  range_store_.on_snapshot_installed(replica);
   coordination_.replica_changed(replica);
-  if (!replica.shape().is_first()) ranges().descriptors_changed();
+  if (!replica.shape().is_first()) ranges().rebuild_map_and_reconcile_later();
 }
 
-void DataPlane::hand_over(Replica& replica, NodeId to) {
+void DataPlane::transfer_leadership(Replica& replica, NodeId to) {
   counters_.handovers.add_owned();
   replica.step(consensus::Transfer{to});
 }
 
-void DataPlane::pass_on(CommandCall call, RangeId range, ReplyDone done) {
+void DataPlane::redispatch_with_callback(CommandCall call, RangeId range, ReplyDone done) {
   if (!range_router().awaited(call.target)) return done(error_reply(kClientClosed));
   call.target.reply_to(range_router().register_reply_callback(std::move(done)));
   range_router().redispatch(call, range);
 }
 
-uint64_t DataPlane::import_of(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
+uint64_t DataPlane::active_import_id(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
 
 }  // namespace cairn::server

@@ -24,11 +24,10 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void stop();  // Answers every command that waits. Nothing runs afterwards.
 
   // The node calls these after it has changed its state.
-  void options_changed() { range_store_.options_changed(); }
+  void options_changed() { range_store_.apply_changed_options(); }
   void directory_changed();
-  void liveness_changed(
-      NodeId peer,
-      bool reconnected_or_restarted);  // `reconnected_or_restarted`: the peer was out of reach, or it has restarted
+  void liveness_changed(NodeId peer,
+                        bool newly_connected);  // `newly_connected`: the peer was out of reach, or it has restarted
   void peer_lost(NodeId peer) { notify_peer_loss({peer, PeerLoss::Cause::kUnreachable}); }
 
   CommandRouter& router() { return coordination_.router(); }  // The commands of this node's connections go here.
@@ -54,13 +53,13 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   const auto& replicas() const { return range_store_.ranges().all(); }
   Replica* system_replica() const { return range_store_.ranges().find(kSystemRange); }
   bool leads_system() const;
-  bool hears_system_leader() const;            // Whether this node leads the system range, or reaches its leader.
+  bool can_reach_system_leader() const;        // Whether this node leads the system range, or reaches its leader.
   void send_to_all(const std::string& frame);  // Sends the frame to every reachable peer.
 
   uint64_t status_changes() const { return driver_.status_changes(); }
   DiskPace disk_pace() const { return timed_writer_.pace(); }
-  bool owes_peers();                            // Whether other nodes still wait for answers or frames from this one.
-  void hand_over(Replica& replica, NodeId to);  // Transfers the replica's leadership to that node.
+  bool owes_peers();  // Whether other nodes still wait for answers or frames from this one.
+  void transfer_leadership(Replica& replica, NodeId to);  // Transfers the replica's leadership to that node.
 
  private:
   // TransportEvents (data_plane_frames.cc)
@@ -69,26 +68,28 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void on_unsent(NodeId peer, Channel channel) override;
   void on_call(std::string request, Transport::CallDone done) override;
   void dispatch_frame(const PeerIdentity& from, SharedBytes frame);
-  void on_consensus(const PeerIdentity& from, const SharedBytes& frame);
+  void deliver_consensus_frame(const PeerIdentity& from, const SharedBytes& frame);
   void on_relay_lost(NodeId from, NodeId to);
   void notify_peer_loss(const PeerLoss& loss);
 
   // RangeStoreHost
-  void replica_added(Replica& replica) override;
-  void replica_removed(Replica& replica) override;
-  void snapshot_installed(Replica& replica) override;
-  void ranges_changed(const std::vector<RangeId>& changed) override { range_router().ranges_changed(changed); }
+  void on_replica_added(Replica& replica) override;
+  void on_replica_removed(Replica& replica) override;
+  void on_snapshot_installed(Replica& replica) override;
+  void ranges_changed(const std::vector<RangeId>& changed) override {
+    range_router().invalidate_routes_of_ranges(changed);
+  }
   void deliver(const ReplyTarget& target, std::string_view reply) override { range_router().deliver(target, reply); }
   void redispatch(const CommandCall& call, RangeId range) override { range_router().redispatch(call, range); }
-  void pass_on(CommandCall call, RangeId range, ReplyDone done) override;
-  void release_replicas() override { ranges().descriptors_changed(); }
-  void renew(RangeId range) override { range_store_.renew(range); }
-  uint64_t import_of(KeyspaceId keyspace) override;
+  void redispatch_with_callback(CommandCall call, RangeId range, ReplyDone done) override;
+  void release_replicas() override { ranges().rebuild_map_and_reconcile_later(); }
+  void renew(RangeId range) override { range_store_.destroy_replica_for_rebuild(range); }
+  uint64_t active_import_id(KeyspaceId keyspace) override;
   uint64_t accepted_import_id(const Replica& replica) override {
     return system_rows().import_watch().accepted_import_id(replica);
   }
   void log_durable(LogPosition position) override { driver_.on_log_durable(position); }
-  void tablet_flushed() override { admission_.resume(); }
+  void tablet_flushed() override { admission_.resume_held_writes(); }
 
   const DataPlaneEnvironment env_;
   DataPlaneHost& host_;

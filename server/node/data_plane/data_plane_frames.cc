@@ -31,20 +31,20 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
   const std::string_view bytes = frame.view();
   RangeRouter& router = range_router();
   switch (static_cast<FrameKind>(frame_kind(bytes))) {
-    case FrameKind::kConsensus: return on_consensus(from, frame);
+    case FrameKind::kConsensus: return deliver_consensus_frame(from, frame);
     case FrameKind::kSnapshotBegin:
     case FrameKind::kSnapshotChunk:
     case FrameKind::kSnapshotReply:
     case FrameKind::kSnapshotRequest:
     case FrameKind::kSnapshotResume: return snapshots().on_frame(from.node, std::move(frame));
-    case FrameKind::kConvergent: return convergent().on_frame(from, bytes);
+    case FrameKind::kConvergent: return convergent().dispatch_peer_frame(from, bytes);
 
     case FrameKind::kCommandBundle:
     case FrameKind::kScriptText:
     case FrameKind::kForwardWithoutTexts:
     case FrameKind::kForwardWrite:
-    case FrameKind::kForward: return router.peer_commands().on_forward(from, frame);
-    case FrameKind::kWithdraw: return router.peer_commands().on_withdraw(from, frame);
+    case FrameKind::kForward: return router.peer_commands().dispatch_or_defer_frame(from, frame);
+    case FrameKind::kWithdraw: return router.peer_commands().cancel_closed_client_commands(from, frame);
     case FrameKind::kForwardReply:
       if (const auto reply = ForwardReplyFrame::decode(bytes)) router.forwarding().on_reply(from.node, *reply);
       return;
@@ -70,15 +70,15 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
       if (const auto lost = RelayLostFrame::decode(bytes)) on_relay_lost(from.node, lost->to);
       return;
 
-    case FrameKind::kNotices: return coordination_.pub_sub().on_frame(from, bytes);
+    case FrameKind::kNotices: return coordination_.pub_sub().on_notices_frame(from, bytes);
     case FrameKind::kRangeSizes:
-    case FrameKind::kEvictionRanks: return size_limits().on_frame(from.node, bytes);
+    case FrameKind::kEvictionRanks: return size_limits().pass_peer_report_to_evictor(from.node, bytes);
     case FrameKind::kCutRequest:
-    case FrameKind::kCutAnswer: return cuts().calls().on_frame(from.node, bytes);
+    case FrameKind::kCutAnswer: return cuts().calls().on_request_or_reply_frame(from.node, bytes);
 
-    case FrameKind::kReportRequest: return reports_.on_request(from.node, bytes);
-    case FrameKind::kReport: return reports_.on_report(from.node, bytes);
-    case FrameKind::kTracedEntry: return reports_.on_traced_entry(bytes);
+    case FrameKind::kReportRequest: return reports_.answer_report_request(from.node, bytes);
+    case FrameKind::kReport: return reports_.collect_peer_report(from.node, bytes);
+    case FrameKind::kTracedEntry: return reports_.record_traced_entry_announcement(bytes);
     case FrameKind::kHealth: return host_.on_health(from, bytes);
     case FrameKind::kProbe:
     case FrameKind::kProbeAnswer: return host_.on_probe(from, bytes);
@@ -99,7 +99,7 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
   }
 }
 
-void DataPlane::on_consensus(const PeerIdentity& from, const SharedBytes& frame) {
+void DataPlane::deliver_consensus_frame(const PeerIdentity& from, const SharedBytes& frame) {
   const auto consensus = ConsensusFrame::decode(frame);
   if (!consensus) return;
   auto message = consensus::decode_message(consensus->message);
@@ -162,10 +162,10 @@ void DataPlane::on_disconnected(NodeId peer, Channel channel, bool /*refused*/) 
 // Routing is notified first. Otherwise commands that the other components send in reaction would be treated as lost
 // too.
 void DataPlane::notify_peer_loss(const PeerLoss& loss) {
-  routing_.peer_lost(loss);
+  routing_.propagate_peer_loss(loss);
   if (loop_.stopped()) return;
-  range_store_.peer_lost(loss);
-  coordination_.peer_lost(loss);
+  range_store_.on_peer_connection_lost(loss);
+  coordination_.on_peer_lost(loss);
 }
 
 void DataPlane::on_call(std::string request, Transport::CallDone done) {
@@ -173,12 +173,11 @@ void DataPlane::on_call(std::string request, Transport::CallDone done) {
   host_.on_call(std::move(request), std::move(done));
 }
 
-void DataPlane::liveness_changed(NodeId peer, bool reconnected_or_restarted) {
-  routing_.liveness_changed(peer, reconnected_or_restarted);
-  coordination_.liveness_changed(peer, reconnected_or_restarted);
-  if (reconnected_or_restarted && node_.draining)
-    sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
-  range_store_.liveness_changed(peer, reconnected_or_restarted);
+void DataPlane::liveness_changed(NodeId peer, bool newly_connected) {
+  routing_.update_reachability_and_announce(peer, newly_connected);
+  coordination_.on_peer_liveness_changed(peer, newly_connected);
+  if (newly_connected && node_.draining) sender_.send(peer, LeavingFrame{LeavingFrame::Stage::kDraining}.encode());
+  range_store_.notify_replicas_of_liveness(peer, newly_connected);
 }
 
 // Uses the heartbeat state instead of the directory, because a joining node reaches its peers before it has their
@@ -190,7 +189,7 @@ void DataPlane::send_to_all(const std::string& frame) {
 }
 
 bool DataPlane::owes_peers() {
-  return routing_.owes_peers() || range_store_.owes_peers() ||
+  return routing_.must_await_peers_before_exit() || range_store_.owes_peers() ||
          std::ranges::any_of(node_.liveness, [this](const auto& entry) {
            return entry.second.liveness.reachable && sender_.queued(entry.first) > 0;
          });

@@ -23,7 +23,7 @@ constexpr size_t kKeysAtOnce = 200;               // Keys that one range expires
 constexpr size_t kKeysPerTurn = 1000;             // Keys that all ranges together expire in one pass.
 constexpr Duration kNextTurn = 5 * kMillisecond;  // The pause between passes while expired keys remain.
 
-std::string configuration_line(const consensus::Configuration& configuration) {
+std::string describe_voters_and_learners(const consensus::Configuration& configuration) {
   const auto list = [](std::string_view title, const std::vector<consensus::Member>& members) {
     std::string text;
     for (const auto& member : members) text += fmt::format("{}{}", text.empty() ? title : ", ", member.node.value);
@@ -37,11 +37,11 @@ std::string configuration_line(const consensus::Configuration& configuration) {
 
 // ---- turns ----
 
-void ReplicaDriver::touch(Replica& replica) {
+void ReplicaDriver::schedule_replica(Replica& replica) {
   if (!replica.set_touched(true)) touched_.push_back(replica.range());
 }
 
-void ReplicaDriver::end_turns() {
+void ReplicaDriver::process_scheduled_replicas() {
   std::vector<RangeId> ranges = std::exchange(touched_, {});
   std::ranges::sort(ranges);
   for (const RangeId range : ranges) {
@@ -93,27 +93,29 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
   std::vector<Replica*> waiting = std::exchange(awaiting_log_, {});
   std::ranges::sort(waiting, {}, &Replica::range);
   for (const Replica* replica : waiting) {
-    KeyspaceMetrics& counts = counters_of(replica->range());
+    KeyspaceMetrics& counts = keyspace_counters_for_range(replica->range());
     if (std::exchange(counts.last_sync, position) != position) ++counts.syncs;
   }
   // Read the durable position anew for each replica, because a replica's reaction may advance it.
-  for (Replica* replica : waiting) replica->log_driver().durable(store_.storage().log().durable());
-  store_.storage().on_log_durable(position);
+  for (Replica* replica : waiting) replica->log_driver().acknowledge_durable_writes(store_.storage().log().durable());
+  store_.storage().run_tasks_awaiting_durability(position);
   for (const RangeId range : gathering_) {
-    if (Replica* replica = store_.ranges().find(range)) touch(*replica);
+    if (Replica* replica = store_.ranges().find(range)) schedule_replica(*replica);
   }
   gathering_.clear();
 }
 
-void ReplicaDriver::maintain_indexes(RangeId range, bool all) { coordination_.index_maintenance().wake(range, all); }
-
-void ReplicaDriver::publish_feed(RangeId range, bool tends) {
-  coordination_.index_maintenance().wake_feed(range, tends);
+void ReplicaDriver::maintain_indexes(RangeId range, bool with_full_pass) {
+  coordination_.index_maintenance().schedule_index_updates(range, with_full_pass);
 }
 
-void ReplicaDriver::schedule_replicas_with_pending_changes() {
+void ReplicaDriver::schedule_feed_publishing(RangeId range, bool maintains_stream) {
+  coordination_.index_maintenance().schedule_feed_publishing(range, maintains_stream);
+}
+
+void ReplicaDriver::wake_replicas_with_range_changes() {
   for (const RangeId range : node_.directory.with_orders()) {
-    if (Replica* replica = store_.ranges().find(range)) touch(*replica);
+    if (Replica* replica = store_.ranges().find(range)) schedule_replica(*replica);
   }
 }
 
@@ -125,14 +127,14 @@ void ReplicaDriver::advance_and_report_range_change(Replica& replica) {
   replica.pursue(row);
   const std::pair order(row.id, row.serial);
   const bool carried_out =
-      replica.convergent() ? store_.convergent().has_carried_out(row) : replica.has_carried_out(row);
+      replica.convergent() ? store_.convergent().has_copied_data_for_move(row) : replica.has_carried_out(row);
   if (!carried_out || !told_.insert(order).second) return;
   const Request done{.kind = Request::Kind::kCarriedOut,
                      .range = row.id,
                      .node = node_.identity.node,
                      .serial = row.serial,
                      .position = replica.tablet().applied()};
-  routing_.router().ask_leader(
+  routing_.router().send_command_to_leader(
       kRequestCommand, kSystemRange,
       [this, order](std::string_view) { loop_.run_after(kTellAgainAfter, [this, order] { told_.erase(order); }); },
       done.encode());
@@ -156,7 +158,7 @@ void ReplicaDriver::expire_keys() {
   });
 }
 
-void ReplicaDriver::forget(Replica& replica) {
+void ReplicaDriver::unregister_replica(Replica& replica) {
   std::erase(awaiting_log_, &replica);
   if (const auto known = deadline_of_.extract(replica.range())) deadlines_.erase({known.mapped(), replica.range()});
   ++status_changes_;
@@ -174,23 +176,23 @@ ReplicaAdmission& ReplicaDriver::admission() { return admission_; }
 
 ConvergentRowSteps& ReplicaDriver::row_steps() { return store_.convergent().row_steps(); }
 
-void ReplicaDriver::on_marker_applied(Replica& replica, uint64_t cut) {
-  coordination_.cut_images().on_marker_applied(replica, cut);
+void ReplicaDriver::snapshot_replica_at_marker(Replica& replica, uint64_t cut) {
+  coordination_.cut_images().snapshot_replica_at_marker(replica, cut);
 }
 
-void ReplicaDriver::on_fence_seen_in_log(Replica& replica, LogIndex system_index) {
-  coordination_.system_rows().import_watch().on_fence_seen_in_log(replica, system_index);
+void ReplicaDriver::block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) {
+  coordination_.system_rows().import_watch().block_writes_if_metadata_lags(replica, system_index);
 }
 
-void ReplicaDriver::split(Replica& replica, const sharding::RangeDescriptor& order,
-                          const storage::AppliedPosition& at) {
-  store_.splits_and_merges().split(replica, order, at);
+void ReplicaDriver::apply_range_split(Replica& replica, const sharding::RangeDescriptor& order,
+                                      const storage::AppliedPosition& at) {
+  store_.splits_and_merges().split_local_replica(replica, order, at);
 }
 
-void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
-                         const consensus::Message& message) {
-  if (admission_.withholds_append(range, to, message)) return;
-  if (to_replica.value == 0) to_replica = store_.ranges().replica_id(range, to, message);
+void ReplicaDriver::send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
+                                           const consensus::Message& message) {
+  if (admission_.should_skip_append_to_full_disk(range, to, message)) return;
+  if (to_replica.value == 0) to_replica = store_.ranges().destination_replica_id(range, to, message);
   if (to_replica.value == 0) return;
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {
     for (const TracedEntry& entry : traced.record_outgoing_message(range, to, message))
@@ -199,11 +201,11 @@ void ReplicaDriver::send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_
   std::string frame;
   ConsensusFrame::encode_header(frame, range, from, to_replica);
   consensus::encode_message(frame, message);
-  ++counters_of(range).messages;
+  ++keyspace_counters_for_range(range).messages;
   sender_.send(to, std::move(frame));
 }
 
-void ReplicaDriver::need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) {
+void ReplicaDriver::schedule_snapshot_transfer(Replica& replica, const consensus::NeedSnapshot& need) {
   // Deferred, because the consensus state machine is in the middle of a step.
   loop_.run_later([this, range = replica.range(), need] {
     if (Replica* replica = store_.ranges().find(range)) store_.snapshots().want(*replica, need);
@@ -213,10 +215,10 @@ void ReplicaDriver::need_snapshot(Replica& replica, const consensus::NeedSnapsho
 void ReplicaDriver::status_changed(Replica& replica) {
   ++status_changes_;
   store_.ranges().stir();
-  routing_.router().leader_changed(replica);
+  routing_.router().record_leader_and_retry_forwards(replica);
 }
 
-void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
+void ReplicaDriver::log_consensus_event(Replica& replica, const consensus::Event& event) {
   using Kind = consensus::Event::Kind;
   ++status_changes_;
   const auto note = [&](LogLevel level, std::string_view text) { loop_.note(level, replica.range(), text); };
@@ -242,7 +244,8 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
     case Kind::kMended: return note(LogLevel::kInfo, "replica is repaired");
     case Kind::kPhase:
       return note(LogLevel::kDebug, fmt::format("term {}, index {}: {}", term, event.index.value, event.detail));
-    case Kind::kConfigurationChanged: return note(LogLevel::kInfo, configuration_line(replica.core().configuration()));
+    case Kind::kConfigurationChanged:
+      return note(LogLevel::kInfo, describe_voters_and_learners(replica.core().configuration()));
     case Kind::kTransferStarted: return note(LogLevel::kInfo, fmt::format("leadership transfer to node {}", node));
     case Kind::kTransferFailed:
       return note(LogLevel::kInfo, fmt::format("leadership transfer to node {} has failed{}", node, because));
@@ -250,9 +253,9 @@ void ReplicaDriver::event(Replica& replica, const consensus::Event& event) {
   }
 }
 
-void ReplicaDriver::replica_failed(Replica& replica, const Error& error) {
+void ReplicaDriver::schedule_replica_repair(Replica& replica, const Error& error) {
   // Only the tablet is corrupt and the log is intact, so a snapshot can repair the replica.
-  loop_.run_later([this, range = replica.range(), error] { store_.repairs().tablet_damaged(range, error); });
+  loop_.run_later([this, range = replica.range(), error] { store_.repairs().mark_replica_corrupt(range, error); });
 }
 
 }  // namespace cairn::server

@@ -28,12 +28,12 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
 
   bool any_touched() const { return !touched_.empty(); }
   // Lets each replica that has had work in this iteration of the event loop propose, send and answer.
-  void end_turns();
+  void process_scheduled_replicas();
   void arm_deadline_timer();
   void on_log_durable(LogPosition position);
-  void schedule_replicas_with_pending_changes();
+  void wake_replicas_with_range_changes();
   void expire_keys();
-  void forget(Replica& replica);  // The replica is about to be destroyed.
+  void unregister_replica(Replica& replica);  // The replica is about to be destroyed.
   // Counts the replicas' changes of status, their events and their removals.
   uint64_t status_changes() const { return status_changes_; }
 
@@ -44,27 +44,29 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   Instant leases_void_until(bool for_reads) const override;
   storage::SharedLog& log() override { return store_.storage().log(); }
   const consensus::LivenessView& liveness() const override { return node_; }
-  void touch(Replica& replica) override;
+  void schedule_replica(Replica& replica) override;
   void await_log(Replica& replica) override { awaiting_log_.push_back(&replica); }
   std::shared_ptr<const SubscriberCounts> audience() const override {
     return coordination_.pub_sub().shared_audience();
   }
   void send_notices(RangeId range, NodeId client_node, Notices notices) override {
-    coordination_.pub_sub().send(range, client_node, std::move(notices));
+    coordination_.pub_sub().distribute_notices(range, client_node, std::move(notices));
   }
-  bool takes_messages() const override { return !coordination_.pub_sub().congested(); }
-  void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica, const consensus::Message& message) override;
-  void maintain_indexes(RangeId range, bool all) override;
-  void publish_feed(RangeId range, bool tends) override;
+  bool takes_messages() const override { return !coordination_.pub_sub().is_any_peer_congested(); }
+  void send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
+                              const consensus::Message& message) override;
+  void maintain_indexes(RangeId range, bool with_full_pass) override;
+  void schedule_feed_publishing(RangeId range, bool maintains_stream) override;
   void status_changed(Replica& replica) override;
-  void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) override;
+  void schedule_snapshot_transfer(Replica& replica, const consensus::NeedSnapshot& need) override;
   void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
-  void on_marker_applied(Replica& replica, uint64_t cut) override;
-  void on_fence_seen_in_log(Replica& replica, LogIndex system_index) override;
-  void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) override;
+  void snapshot_replica_at_marker(Replica& replica, uint64_t cut) override;
+  void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) override;
+  void apply_range_split(Replica& replica, const sharding::RangeDescriptor& order,
+                         const storage::AppliedPosition& at) override;
   void request(std::string_view encoded, const ReplyTarget& target) override { host_.request(encoded, target); }
-  void event(Replica& replica, const consensus::Event& event) override;
-  void replica_failed(Replica& replica, const Error& error) override;
+  void log_consensus_event(Replica& replica, const consensus::Event& event) override;
+  void schedule_replica_repair(Replica& replica, const Error& error) override;
   ReplicaReplies& replies() override { return routing_.router(); }
   ReplicaAdmission& admission() override;
   ReplicaMetrics& metrics() override { return counters_.replica; }

@@ -21,7 +21,7 @@ std::string_view reported_role(const Replica& replica, NodeId self) {
   return replica.core().configuration().is_learner(self) ? "learner" : to_string(replica.core().role());
 }
 
-ReplicaReport::Event reported_event(const consensus::EventRing::Record& record, consensus::Protocol protocol) {
+ReplicaReport::Event to_report_event(const consensus::EventRing::Record& record, consensus::Protocol protocol) {
   const consensus::EventKindFacts facts = facts_of(record.event.kind);
   const uint64_t node = record.event.node.value;
   return {.seq = record.seq,
@@ -66,7 +66,7 @@ std::optional<ReplicaReport> ReplicaReports::local_report(RangeId range) const {
                        .applied = replica->applied().value,
                        .events = {}};
   for (const consensus::EventRing::Record& record : replica->log_driver().events().records())
-    report.events.push_back(reported_event(record, consensus::protocol_of(replica->keyspace())));
+    report.events.push_back(to_report_event(record, consensus::protocol_of(replica->keyspace())));
   if (!has_terms) return report;
   for (const Term term : core.status().last_terms) {
     if (term.value != 0) report.terms.insert(report.terms.begin(), term.value);
@@ -77,7 +77,7 @@ std::optional<ReplicaReport> ReplicaReports::local_report(RangeId range) const {
 ReplicaReport ReplicaReports::local_trace_report(TraceId trace) const {
   TraceRecorder& recorder = loop_.traces();
   ReplicaReport report{.node = node_.identity.node, .role = "trace", .events = {}, .clock = loop_.now()};
-  report.under_way = recorder.entries().is_under_way(trace);
+  report.under_way = recorder.entries().has_unfinished_entries(trace);
   const TraceRecorder::Trace* known = recorder.find(trace);
   if (known == nullptr) return report;
   report.dropped = known->dropped;
@@ -85,7 +85,7 @@ ReplicaReport ReplicaReports::local_trace_report(TraceId trace) const {
     const Replica* replica = ranges_.find(step.range);
     const auto protocol = replica != nullptr ? consensus::protocol_of(replica->keyspace()) : consensus::Protocol::kRaft;
     ReplicaReport::Event& event =
-        report.events.emplace_back(reported_event({.event = step.event, .count = 1}, protocol));
+        report.events.emplace_back(to_report_event({.event = step.event, .count = 1}, protocol));
     event.range = step.range == kAnyRange ? 0 : step.range.value;
     event.at = step.at;
     event.message = step.message;
@@ -93,15 +93,15 @@ ReplicaReport ReplicaReports::local_trace_report(TraceId trace) const {
   return report;
 }
 
-void ReplicaReports::on_traced_entry(std::string_view frame) {
+void ReplicaReports::record_traced_entry_announcement(std::string_view frame) {
   if (const auto told = TracedEntryFrame::decode(frame))
-    loop_.traces().entries().on_entry_announced({told->trace, told->range, told->term, told->index});
+    loop_.traces().entries().track_announced_entry({told->trace, told->range, told->term, told->index});
 }
 
-void ReplicaReports::tick() {
+void ReplicaReports::expire_requests_and_traces() {
   pending_.tick(loop_.now());
-  traces_.tick();
-  loop_.traces().tick();
+  traces_.cancel_traces_of_closed_clients();
+  loop_.traces().drop_expired_traces();
 }
 
 // Returns the nodes with a replica of the range, by the directory and by the local replica's configuration, which may
@@ -124,7 +124,7 @@ void ReplicaReports::gather_range_reports(RangeId range, Done done) {
   request_reports(nodes_with_replica(range), {.range = range}, {std::move(found), std::move(done)});
 }
 
-std::vector<ReportedDenial> ReplicaReports::own_denials() const {
+std::vector<ReportedDenial> ReplicaReports::local_acl_log_entries() const {
   std::vector<ReportedDenial> all;
   for (const DenialLog::Entry& e : denials_.entries()) {
     all.push_back({node_.identity.node.value, e.count, (loop_.now() - e.at) / kMillisecond, e.reason, e.context,
@@ -133,12 +133,12 @@ std::vector<ReportedDenial> ReplicaReports::own_denials() const {
   return all;
 }
 
-void ReplicaReports::gather_denials(Done done) {
+void ReplicaReports::gather_acl_log_from_nodes(Done done) {
   std::set<NodeId> nodes;
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (record.membership != Membership::kLost) nodes.insert(id);
   }
-  request_reports(nodes, {.range = {}, .of_denials = true}, {{{}, {}, own_denials()}, std::move(done)});
+  request_reports(nodes, {.range = {}, .of_denials = true}, {{{}, {}, local_acl_log_entries()}, std::move(done)});
 }
 
 void ReplicaReports::request_reports(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
@@ -146,7 +146,7 @@ void ReplicaReports::request_reports(const std::set<NodeId>& nodes, ReportReques
   const bool known = !question.of_denials || node_.level() >= kUsersLevel;
   for (const NodeId node : nodes) {
     if (node == node_.identity.node) continue;
-    if (known && node_.peer(node).reachable && relay_.understands(node, UnderstandsFrame::kReports)) {
+    if (known && node_.peer(node).reachable && relay_.supports_feature(node, UnderstandsFrame::kReports)) {
       ++gathering->awaited;
       question.request = pending_.add(node, loop_.now() + kReportsAwaited, gathering);
       sender_.send(node, question.encode());
@@ -154,32 +154,32 @@ void ReplicaReports::request_reports(const std::set<NodeId>& nodes, ReportReques
       gathering->found.unreachable.push_back(node);
     }
   }
-  gathering->count_answer();
+  gathering->count_answer_and_finish_if_last();
 }
 
-void ReplicaReports::on_request(NodeId from, std::string_view frame) {
+void ReplicaReports::answer_report_request(NodeId from, std::string_view frame) {
   const auto asked = ReportRequestFrame::decode(frame);
   if (!asked) return;
   ReportFrame answer{asked->request, {}};
   if (asked->of_denials) {
-    answer.denials = own_denials();
+    answer.denials = local_acl_log_entries();
   } else {
     answer.report = asked->trace != 0 ? local_trace_report(asked->trace) : local_report(asked->range);
   }
   sender_.send(from, answer.encode());
 }
 
-void ReplicaReports::on_report(NodeId from, std::string_view frame) {
+void ReplicaReports::collect_peer_report(NodeId from, std::string_view frame) {
   auto told = ReportFrame::decode(frame);
   const auto gathering = told ? pending_.take(from, told->request).value_or(nullptr) : nullptr;
   if (!gathering) return;
   if (told->report) told->report->heard_at = loop_.now();
   if (told->report && told->report->node == from) gathering->found.replicas.push_back(std::move(*told->report));
   std::ranges::move(told->denials, std::back_inserter(gathering->found.denials));
-  gathering->count_answer();
+  gathering->count_answer_and_finish_if_last();
 }
 
-void ReplicaReports::Gathering::count_answer() {
+void ReplicaReports::Gathering::count_answer_and_finish_if_last() {
   CAIRN_ASSERT_MSG(awaited > 0, "each node counts once in a gathering");
   if (--awaited > 0) return;
   std::ranges::sort(found.unreachable);

@@ -29,23 +29,24 @@ class ReplicaReports : DataPlanePart {
   // Collects the reports of all replicas of the range. `done` runs once, after about a second at most, and maybe inside
   // this call.
   void gather_range_reports(RangeId range, Done done);
-  void gather_denials(Done done);  // Collects the ACL LOG of all nodes. `done` runs as in gather_range_reports().
+  // Collects the ACL LOG of all nodes. `done` runs as in gather_range_reports().
+  void gather_acl_log_from_nodes(Done done);
 
-  void on_request(NodeId from, std::string_view frame);
-  void on_report(NodeId from, std::string_view frame);
-  void on_traced_entry(std::string_view frame);
-  void tick();
-  void stop() { traces_.stop(); }
+  void answer_report_request(NodeId from, std::string_view frame);
+  void collect_peer_report(NodeId from, std::string_view frame);
+  void record_traced_entry_announcement(std::string_view frame);
+  void expire_requests_and_traces();
+  void stop() { traces_.reply_with_partial_traces(); }
 
  private:
   struct Gathering {
     RangeReport found;
     Done done;
     size_t awaited = 1;  // Each node that has not answered counts, and so does request_reports() until it returns.
-    void count_answer();
+    void count_answer_and_finish_if_last();
   };
   std::set<NodeId> nodes_with_replica(RangeId range) const;
-  std::vector<ReportedDenial> own_denials() const;
+  std::vector<ReportedDenial> local_acl_log_entries() const;
   ReplicaReport local_trace_report(TraceId trace) const;
   void request_reports(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun);
 
@@ -57,7 +58,7 @@ class ReplicaReports : DataPlanePart {
   // most one report at a time, which bounds their number.
   PendingRequests<std::shared_ptr<Gathering>> pending_{[](NodeId node, const std::shared_ptr<Gathering>& gathering) {
     gathering->found.unreachable.push_back(node);
-    gathering->count_answer();
+    gathering->count_answer_and_finish_if_last();
   }};
 };
 

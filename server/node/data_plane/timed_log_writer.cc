@@ -20,13 +20,13 @@ void DiskLatencyGauge::Bucket::fill_and_leak(Duration time, Duration late) {
   raised = level == size || (raised && level > 0);
 }
 
-void DiskLatencyGauge::began(Instant now, size_t bytes) {
+void DiskLatencyGauge::record_write_start(Instant now, size_t bytes) {
   writing_ = true;
   due_at_ = now + bytes * kWriteOfAByte;
 }
 
-void DiskLatencyGauge::ended(Instant now, bool held_the_loop) {
-  if (held_the_loop && now >= due_at_ + kWriteIsLate) late_ += std::min(now - due_at_, kLateAWriteMax);
+void DiskLatencyGauge::record_write_end(Instant now, bool blocked_event_loop) {
+  if (blocked_event_loop && now >= due_at_ + kWriteIsLate) late_ += std::min(now - due_at_, kLateAWriteMax);
   writing_ = seen_ = false;
   write_late_ = 0;
 }
@@ -46,7 +46,7 @@ void DiskLatencyGauge::sample_write_lateness(Instant now) {
   }
 }
 
-DiskPace DiskLatencyGauge::pace() const {
+DiskPace DiskLatencyGauge::classify_disk_speed() const {
   if (write_late_ >= kWriteHangs) return DiskPace::kHung;
   if (slow_.raised) return DiskPace::kSlow;
   return strained_.raised ? DiskPace::kStrained : DiskPace::kFine;
@@ -54,11 +54,11 @@ DiskPace DiskLatencyGauge::pace() const {
 
 void TimedLogWriter::write(storage::File& file, uint64_t offset, std::string_view data, Done done) {
   const std::shared_ptr<State> state = state_;  // Keep the state alive, because `done` may destroy this object.
-  state->gauge.began(clock_.now(), data.size());
+  state->gauge.record_write_start(clock_.now(), data.size());
   state->in_call = true;
   writer_.write(file, offset, data,
                 [weak = std::weak_ptr(state), &clock = clock_, done = std::move(done)](Result<void> result) mutable {
-                  if (const auto watched = weak.lock()) watched->gauge.ended(clock.now(), watched->in_call);
+                  if (const auto watched = weak.lock()) watched->gauge.record_write_end(clock.now(), watched->in_call);
                   done(std::move(result));
                 });
   state->in_call = false;

@@ -17,10 +17,10 @@ namespace cairn::server {
 // itself. Pure.
 class DiskLatencyGauge {
  public:
-  void began(Instant now, size_t bytes);
-  void ended(Instant now, bool held_the_loop);
+  void record_write_start(Instant now, size_t bytes);
+  void record_write_end(Instant now, bool blocked_event_loop);
   void sample_write_lateness(Instant now);  // Call it every 50 to 100 ms.
-  DiskPace pace() const;
+  DiskPace classify_disk_speed() const;
 
  private:
   // A leaky bucket: late time fills it, and a share of all time drains it. It is `raised` from when it is full until it
@@ -51,7 +51,7 @@ class TimedLogWriter final : public storage::DurableWriter {
 
   void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override;
   void sample_write_lateness(Instant now) { state_->gauge.sample_write_lateness(now); }
-  DiskPace pace() const { return state_->gauge.pace(); }
+  DiskPace pace() const { return state_->gauge.classify_disk_speed(); }
 
  private:
   struct State {  // The state is shared, because a write may end after the TimedLogWriter is destroyed.

@@ -25,13 +25,13 @@ bool can_catch_up_from_log(const Replica& leader, const consensus::PeerStatus& p
   return !peer.snapshotting && peer.match.next() >= leader.core().first_index();
 }
 
-bool WriteAdmission::has_memory() const { return storage_.store().has_memory(); }
+bool WriteAdmission::has_memtable_capacity() const { return storage_.store().has_memory(); }
 
 double WriteAdmission::write_delay() const {
   return storage::write_delay_ns_per_byte(storage_.store().write_pressure());
 }
 
-bool WriteAdmission::has_memory_for_large() const {
+bool WriteAdmission::has_memory_for_large_write() const {
   uint64_t pending = 0;
   bool writes_chunks = false;
   for (const auto& [range, replica] : ranges_.all()) {
@@ -51,8 +51,8 @@ bool WriteAdmission::has_room() const {
 
 DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions; }
 
-void WriteAdmission::resume() {
-  if (!has_memory() && has_room()) return;
+void WriteAdmission::resume_held_writes() {
+  if (!has_memtable_capacity() && has_room()) return;
   // Rotate the starting range, because the first ranges use up what the rate limit allows.
   const std::vector<Replica*> replicas = ranges_.replicas_to_tick(resumed_first_);
   for (Replica* replica : replicas) replica->resume_held();
@@ -67,13 +67,13 @@ double WriteAdmission::follower_write_delay(const Replica& replica) const {
 }
 
 // Lagging local flushes throttle all ranges together. Lagging flushes on followers throttle each range separately.
-bool WriteAdmission::admits_writes(Replica& replica) {
-  if (replica.retention().cache.limited && !size_limits_.admits(replica)) [[unlikely]]
+bool WriteAdmission::admit_or_hold_writes(Replica& replica) {
+  if (replica.retention().cache.limited && !size_limits_.admit_or_hold_writes(replica)) [[unlikely]]
     return false;
   if (!replica.shape().feed.empty()) [[unlikely]] {
     if (const FeedQueue* feed = replica.backlog().feed; feed != nullptr && feed->holds_writes()) return false;
   }
-  if (!has_memory()) {
+  if (!has_memtable_capacity()) {
     if (!std::exchange(memory_stalled_, true)) counters_.memory_stalls.add_owned();
     return false;
   }
@@ -89,14 +89,14 @@ bool WriteAdmission::admits_writes(Replica& replica) {
   counters_.pace_waits[follower_wait > own_wait ? 1 : 0].record_owned(wait);
   loop_.run_after(wait, [this] {
     pacing_ = false;
-    resume();
+    resume_held_writes();
   });
   return false;
 }
 
 void WriteAdmission::wrote(Replica& replica, size_t bytes) {
   if (replica.retention().cache.limited) [[unlikely]]
-    size_limits_.wrote(replica, bytes);
+    size_limits_.record_written_bytes(replica, bytes);
   if (const double delay = write_delay(); delay > 0) pacer_.wrote(bytes, delay, loop_.now());
   if (const double delay = follower_write_delay(replica); delay > 0) replica.pacer().wrote(bytes, delay, loop_.now());
 }
@@ -114,7 +114,8 @@ bool WriteAdmission::has_quorum_without_self(const Replica& replica) const {
 
 // Only the leader knows which followers keep up. If its quorum needs followers with full disks, it sends entries to
 // those that are least behind.
-bool WriteAdmission::withholds_append(RangeId range, NodeId to, const consensus::Message& message) const {
+bool WriteAdmission::should_skip_append_to_full_disk(RangeId range, NodeId to,
+                                                     const consensus::Message& message) const {
   if (!node_.full.any_log || range == kSystemRange) return false;
   const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
   const auto* append = std::get_if<consensus::AppendRequest>(&message);
@@ -136,7 +137,7 @@ bool WriteAdmission::withholds_append(RangeId range, NodeId to, const consensus:
 // A full log still has a quarter of a segment free. That is reserved for entries that cannot commit without this
 // replica, and its last part for votes.
 bool WriteAdmission::has_space_for_append(const Replica& replica, const consensus::AppendRequest& append) {
-  if (!has_memory()) return false;
+  if (!has_memtable_capacity()) return false;
   const storage::SharedLog& log = storage_.log();
   const bool log_has_room = log.has_room();
   if (log_has_room && (!node_.full.account || replica.range() == kSystemRange)) return true;

@@ -21,19 +21,19 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   // ReplicaAdmission
   bool has_room() const override;
   DeletionRoom deletion_room() const override;
-  bool has_memory() const override;
-  bool has_memory_for_large() const override;
-  bool admits_writes(Replica& replica) override;
+  bool has_memtable_capacity() const override;
+  bool has_memory_for_large_write() const override;
+  bool admit_or_hold_writes(Replica& replica) override;
   void wrote(Replica& replica, size_t bytes) override;
 
-  void resume();               // Lets the replicas go on with the writes that they have held.
+  void resume_held_writes();   // Lets the replicas go on with the writes that they have held.
   double write_delay() const;  // The delay of writes that lets the flushes keep up, in nanoseconds for each byte.
 
   // Whether a local follower accepts these log entries. It does not if its flushes lag, or if its disk is full and the
   // other replicas can commit without it. The leader then sends the entries again.
   bool has_space_for_append(const Replica& replica, const consensus::AppendRequest& append);
   // Whether a local leader should hold this message back, because the follower has no room for its log entries.
-  bool withholds_append(RangeId range, NodeId to, const consensus::Message& message) const;
+  bool should_skip_append_to_full_disk(RangeId range, NodeId to, const consensus::Message& message) const;
 
  private:
   double follower_write_delay(const Replica& replica) const;
@@ -45,9 +45,9 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   SizeLimits& size_limits_;
   storage::WritePacer pacer_{kMillisecond};
   bool memory_stalled_ = false;  // Writes are waiting for memory.
-  bool pacing_ = false;          // A timer will call resume().
+  bool pacing_ = false;          // A timer will call resume_held_writes().
   Instant trickled_until_ = 0;   // The rate limit for appends on a full disk is used up until this time.
-  RangeId resumed_first_;        // The next pass of resume() begins after this range.
+  RangeId resumed_first_;        // The next pass of resume_held_writes() begins after this range.
 };
 
 }  // namespace cairn::server

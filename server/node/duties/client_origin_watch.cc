@@ -17,11 +17,13 @@ bool has_several_zones(const Directory& directory) {
 }
 }  // namespace
 
-bool ClientOriginWatch::is_on() const { return state_.options.follow_clients && state_.level() >= kLoadOriginsLevel; }
+bool ClientOriginWatch::is_follow_clients_enabled() const {
+  return state_.options.follow_clients && state_.level() >= kLoadOriginsLevel;
+}
 
 // Returns the client location that was last reported for the range or its busiest parent. Without it the planner would
 // spread the leaders after each failover, split and merge, and then move them back.
-ClientPlace ClientOriginWatch::inherited_client_place(const sharding::RangeDescriptor& shape) const {
+ClientPlace ClientOriginWatch::own_or_parent_client_location(const sharding::RangeDescriptor& shape) const {
   if (const auto own = facts_.find(shape.id); own != facts_.end()) return own->second.clients;
   const RangeFacts* busiest = nullptr;
   const auto consider = [&](RangeId parent) {
@@ -40,7 +42,7 @@ ClientPlace ClientOriginWatch::inherited_client_place(const sharding::RangeDescr
 
 ClientOriginWatch::Watched ClientOriginWatch::start_watching(Replica& replica, Instant now) const {
   replica.load().origins() = {};
-  ClientPlace place = inherited_client_place(replica.shape());
+  ClientPlace place = own_or_parent_client_location(replica.shape());
   return {ClientOrigins(place.node, std::move(place.zone)), now};
 }
 
@@ -64,7 +66,7 @@ ClientOrigins::Period ClientOriginWatch::take_command_counts_by_origin(Replica& 
 }
 
 ClientPlace ClientOriginWatch::update_client_location(Replica& replica, Watched& watched, Instant now) const {
-  if (!is_on() || replica.convergent()) {
+  if (!is_follow_clients_enabled() || replica.convergent()) {
     replica.load().origins() = {};
     watched = {ClientOrigins(), now};
     return {};
@@ -72,16 +74,17 @@ ClientPlace ClientOriginWatch::update_client_location(Replica& replica, Watched&
   const Duration period = std::max<Duration>(state_.options.follow_clients_time / kOriginPeriods, 1);
   if (const uint64_t periods = (now - watched.period_began) / period; periods != 0) {
     // Idle ranges are sampled less often, so add an empty period for each one that was skipped.
-    for (uint64_t missed = 1; missed < std::min(periods, kMissedPeriodsMax); ++missed) watched.origins.add({});
-    watched.origins.add(take_command_counts_by_origin(replica));
+    for (uint64_t missed = 1; missed < std::min(periods, kMissedPeriodsMax); ++missed)
+      watched.origins.record_period_traffic({});
+    watched.origins.record_period_traffic(take_command_counts_by_origin(replica));
     watched.period_began = now;
   }
   return {watched.origins.node(), watched.origins.zone()};
 }
 
-void ClientOriginWatch::sample_event_loop_load(Instant now) {
+void ClientOriginWatch::update_overload_shedding_state(Instant now) {
   const std::optional<NodeFacts>& own = health_.own_facts();
-  if (!is_on() || !own || !own->load) {
+  if (!is_follow_clients_enabled() || !own || !own->load) {
     relief_ = {};
     round_ = {};
     return;
@@ -101,7 +104,7 @@ void ClientOriginWatch::sample_event_loop_load(Instant now) {
   if (round_.began != 0 && loop.uptime_ms > round_.uptime_ms) {
     const auto busy_us = static_cast<double>(loop.busy_us - std::min(loop.busy_us, round_.busy_us));
     const bool yielded = relief_.yields();
-    relief_.add(
+    relief_.update_state_from_load_sample(
         {busy_us / 1000 / static_cast<double>(loop.uptime_ms - round_.uptime_ms), round_.load / round_.samples, leads});
     if (relief_.yields() != yielded && state_.directory.nodes().size() > 1) {
       loop_.note(LogLevel::kInfo, yielded ? "this node leads the ranges of its clients again"

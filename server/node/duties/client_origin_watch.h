@@ -34,7 +34,7 @@ class ClientOriginWatch : NodePart {
   // Returns where most clients of the range are. Call it about once a second.
   ClientPlace update_client_location(Replica& replica, Watched& watched, Instant now) const;
 
-  void sample_event_loop_load(Instant now);  // Call it once a second.
+  void update_overload_shedding_state(Instant now);  // Call it once a second.
   bool loop_is_full() const { return relief_.yields(); }
 
  private:
@@ -45,8 +45,8 @@ class ClientOriginWatch : NodePart {
     uint64_t samples = 0, load = 0;
   };
 
-  bool is_on() const;
-  ClientPlace inherited_client_place(const sharding::RangeDescriptor& shape) const;
+  bool is_follow_clients_enabled() const;
+  ClientPlace own_or_parent_client_location(const sharding::RangeDescriptor& shape) const;
   ClientOrigins::Period take_command_counts_by_origin(Replica& replica) const;
 
   const NodeHealthMonitor& health_;

@@ -30,13 +30,13 @@ constexpr uint64_t kDeletionsShare = 8;  // The space for deletions is the size 
 // this multiple of the node's own files.
 constexpr uint64_t kScaleOfFiles = 8, kScaleFilesMin = uint64_t{1} << 30;
 
-uint64_t slack_bytes(const NodeOptions& options) { return options.log.first_segment_bytes / 16; }
+uint64_t disk_accounting_slack_bytes(const NodeOptions& options) { return options.log.first_segment_bytes / 16; }
 
 storage::DiskAccount::Limits disk_limits(const NodeOptions& options) {
   return {.budget = options.disk_budget_bytes,
           .volume = options.volume_bytes,
           .reserve_max = options.reserve_bytes,
-          .slack = slack_bytes(options)};
+          .slack = disk_accounting_slack_bytes(options)};
 }
 
 struct WalkedFiles {
@@ -45,7 +45,7 @@ struct WalkedFiles {
 
 // Adds up the sizes of the files in `dir`. A file's size is divided among its hard links, and files that are deleted
 // meanwhile are skipped.
-void add_files_in(storage::FileSystem& fs, const std::string& dir, WalkedFiles& sum) {
+void add_directory_file_sizes(storage::FileSystem& fs, const std::string& dir, WalkedFiles& sum) {
   const auto names = fs.list(dir);
   for (const std::string& name : names ? *names : std::vector<std::string>()) {
     const auto status = fs.status(storage::join_path(dir, name));
@@ -56,11 +56,11 @@ void add_files_in(storage::FileSystem& fs, const std::string& dir, WalkedFiles& 
 
 WalkedFiles sum_storage_file_sizes(storage::FileSystem& fs, const StoragePaths& paths) {
   WalkedFiles sum;
-  add_files_in(fs, paths.sstables, sum);
-  add_files_in(fs, paths.manifest, sum);
+  add_directory_file_sizes(fs, paths.sstables, sum);
+  add_directory_file_sizes(fs, paths.manifest, sum);
   const auto names = fs.list(paths.snapshots);
   for (const std::string& name : names ? *names : std::vector<std::string>())
-    add_files_in(fs, storage::join_path(paths.snapshots, name), sum);
+    add_directory_file_sizes(fs, storage::join_path(paths.snapshots, name), sum);
   return sum;
 }
 }  // namespace
@@ -81,7 +81,7 @@ void DiskKeeper::end_start() {
   open_ = true;
   refresh_sstable_sizes();
   measure_disk_usage();
-  adjust_reserve(kFreedForStart);
+  resize_reserve_toward_target(kFreedForStart);
   report_space_to_storage();
 }
 
@@ -94,15 +94,15 @@ void DiskKeeper::tick(Instant now) {
   }
   measure_disk_usage();
   // The log has failed to allocate a segment.
-  if (!data_plane_.log().has_room() && !account_.full()) note_refused_write();
-  probe_quota(now);
-  adjust_reserve(kReserveGrowthMax);
+  if (!data_plane_.log().has_room() && !account_.full()) infer_quota_from_refused_write();
+  probe_quota_by_growing_reserve(now);
+  resize_reserve_toward_target(kReserveGrowthMax);
   report_space_to_storage();
-  measure_held_files(now);
+  measure_untracked_file_bytes(now);
 }
 
 void DiskKeeper::refresh_sstable_sizes() {
-  const storage::StoreSpace::Needs needs = data_plane_.store().space()->needs();
+  const storage::StoreSpace::Needs needs = data_plane_.store().space()->compaction_and_manifest_headroom();
   table_bytes_ = data_plane_.store().table_bytes();
   merge_bytes_ = needs.merge_bytes;
   manifest_bytes_ = needs.manifest_bytes;
@@ -121,48 +121,49 @@ void DiskKeeper::measure_disk_usage() {
   const uint64_t tables = open_ && limited ? known_file_bytes() : table_bytes_;
   const uint64_t segments = options.log.first_segment_bytes;
   free_bytes_ = env_.fs->free_bytes(options.data_dir).value_or(free_bytes_);
-  account_.update({.free = free_bytes_,
-                   .reserve = reserve_.bytes(),
-                   .used = tables + log_bytes_ + held_bytes_,
-                   .debts = {.start = segments / 2 + manifest_bytes_,
-                             .writes = memtables + 2 * segments + manifest_bytes_,
-                             .deletions = std::min(options.store.memtable_budget_bytes,
-                                                   table_bytes_ / kDeletionsShare + segments / 4),
-                             .merge = merge_bytes_},
-                   .claimed = claimed_->load(),
-                   .drawn = drawn_->load()});
+  account_.recompute_free_space({.free = free_bytes_,
+                                 .reserve = reserve_.bytes(),
+                                 .used = tables + log_bytes_ + held_bytes_,
+                                 .debts = {.start = segments / 2 + manifest_bytes_,
+                                           .writes = memtables + 2 * segments + manifest_bytes_,
+                                           .deletions = std::min(options.store.memtable_budget_bytes,
+                                                                 table_bytes_ / kDeletionsShare + segments / 4),
+                                           .merge = merge_bytes_},
+                                 .claimed = claimed_->load(),
+                                 .drawn = drawn_->load()});
 }
 
-void DiskKeeper::adjust_reserve(uint64_t growth_max) {
-  resize_reserve(std::min(account_.reserve_wanted(), reserve_.bytes() + (loop_.now() < regrow_at_ ? 0 : growth_max)));
+void DiskKeeper::resize_reserve_toward_target(uint64_t growth_max) {
+  resize_reserve(
+      std::min(account_.target_reserve_file_bytes(), reserve_.bytes() + (loop_.now() < regrow_at_ ? 0 : growth_max)));
 }
 
 void DiskKeeper::resize_reserve(uint64_t bytes) {
   if (bytes == reserve_.bytes()) return;
   const bool lacks_space = !reserve_.resize(bytes);
   measure_disk_usage();
-  if (lacks_space) note_refused_write();
+  if (lacks_space) infer_quota_from_refused_write();
 }
 
 // Before the log and the store are open, the size of their files is not known.
-void DiskKeeper::note_refused_write() {
+void DiskKeeper::infer_quota_from_refused_write() {
   if (!open_) return;
   refresh_sstable_sizes();
   measure_disk_usage();
   const bool knew_quota = account_.assumes_quota();
-  account_.note_refused_write();
+  account_.infer_quota_from_refused_write();
   measure_disk_usage();
   probe_at_ = loop_.now() + kProbeQuotaEvery;
   if (knew_quota || !account_.assumes_quota()) return;
   loop_.note(LogLevel::kWarn, fmt::format("the file system refuses writes although it reports free space, so the node "
                                           "assumes a quota of {} MiB; set disk.budget below the real quota, or "
                                           "check whether inodes are left",
-                                          account_.size() >> 20));
+                                          account_.effective_capacity_bytes() >> 20));
 }
 
 // A large write that was refused says little about the space below it, and an estimate that is too low would keep
 // compactions from ever freeing room. So the reserve grows for a moment until it is refused, which measures the quota.
-void DiskKeeper::probe_quota(Instant now) {
+void DiskKeeper::probe_quota_by_growing_reserve(Instant now) {
   const std::optional<uint64_t> trial = account_.reserve_size_to_probe_quota();
   if (!trial || now < probe_at_ + (account_.full() ? 0 : kProbeQuotaWithRoomAfter)) return;
   probe_at_ = now + kProbeQuotaEvery;
@@ -172,7 +173,7 @@ void DiskKeeper::probe_quota(Instant now) {
     const uint64_t bytes = std::min(reserve_.bytes() + step, *trial);
     fits = reserve_.resize(bytes, step) && reserve_.bytes() == bytes;
   }
-  note_refused_write();
+  infer_quota_from_refused_write();
   if (fits) probe_at_ = regrow_at_ = now;
   // Once the quota is forgotten, only the reserve file guarantees space for work that must finish. So the whole reserve
   // has to fit first.
@@ -188,15 +189,16 @@ std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use)
   if (!account_.has_space_for(bytes, use)) return std::nullopt;
   TempBytes claim(use == storage::DiskUse::kOwed ? drawn_ : claimed_);
   claim.set(bytes);
-  const uint64_t before = reserve_.bytes(), given_max = std::min(before, bytes + slack_bytes(state_.options));
-  resize_reserve(std::max(account_.reserve_beside_claims(bytes), before - given_max));
+  const uint64_t before = reserve_.bytes(),
+                 given_max = std::min(before, bytes + disk_accounting_slack_bytes(state_.options));
+  resize_reserve(std::max(account_.max_reserve_bytes_given_claims(bytes), before - given_max));
   if (open_) publish_disk_full_state();
   return claim;
 }
 
 bool DiskKeeper::make_room() {
   measure_disk_usage();
-  note_refused_write();
+  infer_quota_from_refused_write();
   regrow_at_ = loop_.now() + kRegrowthPause;
   const uint64_t before = reserve_.bytes(), piece = state_.options.log.first_segment_bytes;
   const uint64_t kept_for_start = std::min(before, account_.facts().debts.start);
@@ -209,7 +211,7 @@ uint64_t DiskKeeper::room_without(uint64_t freed) const {
   storage::DiskAccount::Facts facts = account_.facts();
   facts.free += freed;
   facts.used -= std::min(facts.used, freed);
-  trial.update(facts);
+  trial.recompute_free_space(facts);
   return trial.room();
 }
 
@@ -233,14 +235,15 @@ void DiskKeeper::report_space_to_storage() {
                full ? "the disk is full: writes that add data are refused, and the node frees what space it can"
                     : "there is space on the disk again: writes resume");
   }
-  reclaims_ = data_plane_.store().space()->on_disk_status({account_.room(), full, account_.overdrawn()});
+  reclaims_ =
+      data_plane_.store().space()->update_status_and_reclaim_space({account_.room(), full, account_.overdrawn()});
   if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
   publish_disk_full_state();
 }
 
 // Measures held_bytes() by listing the data folders. That matters only with a disk budget, a volume size or a quota,
 // because the file system's free space already reflects those files.
-void DiskKeeper::measure_held_files(Instant now) {
+void DiskKeeper::measure_untracked_file_bytes(Instant now) {
   const bool has_size = state_.options.volume_bytes != 0 || state_.options.disk_budget_bytes != 0;
   if ((!has_size && !account_.assumes_quota()) || now < walk_at_) return;
   walk_at_ = now + kSecond;
@@ -262,10 +265,10 @@ void DiskKeeper::measure_held_files(Instant now) {
                           });
 }
 
-DiskFacts DiskKeeper::facts() const {
+DiskFacts DiskKeeper::disk_usage_summary() const {
   using Part = DiskFacts::Part;
   const storage::DiskAccount::Facts& facts = account_.facts();
-  const uint64_t own = facts.used + facts.reserve, size = account_.size();
+  const uint64_t own = facts.used + facts.reserve, size = account_.effective_capacity_bytes();
   const bool budget_binds = state_.options.disk_budget_bytes != 0 && own + facts.free >= size;
   const auto [bytes, part] = std::max<std::pair<uint64_t, Part>>(
       {{table_bytes_, Part::kTables},

@@ -34,20 +34,20 @@ class DiskKeeper : NodePart {
   uint64_t reserve_bytes() const { return reserve_.bytes(); }
   // The manifests, and the tables or parts of them that no tablet has: pinned, incoming, or not yet deleted.
   uint64_t held_bytes() const { return held_bytes_; }
-  DiskFacts facts() const;
+  DiskFacts disk_usage_summary() const;
 
  private:
   using Sum = std::shared_ptr<std::atomic<uint64_t>>;
 
   void refresh_sstable_sizes();
   void measure_disk_usage();
-  void adjust_reserve(uint64_t growth_max);
+  void resize_reserve_toward_target(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);
-  void note_refused_write();
-  void probe_quota(Instant now);
+  void infer_quota_from_refused_write();
+  void probe_quota_by_growing_reserve(Instant now);
   void publish_disk_full_state();
   void report_space_to_storage();
-  void measure_held_files(Instant now);
+  void measure_untracked_file_bytes(Instant now);
   uint64_t known_file_bytes() const;
 
   storage::DiskAccount account_;

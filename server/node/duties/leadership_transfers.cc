@@ -16,7 +16,7 @@ constexpr size_t kReplicasAHandover = 256;  // One more transfer may run at once
 
 // Whether the node may become the range's leader. It may not during a split or merge, or if its replica is being moved
 // away.
-bool may_lead(const sharding::RangeDescriptor* row, NodeId node) {
+bool can_become_range_leader(const sharding::RangeDescriptor* row, NodeId node) {
   if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kNone) return row != nullptr;
   return std::ranges::any_of(row->order.members, [&](const auto& member) { return member.first == node; });
 }
@@ -32,9 +32,10 @@ void LeadershipTransfers::hand_back() {
     const RangeId id = replica->range();
     if (id == kSystemRange || asked >= most || !replica->leads()) continue;
     const NodeId owner = state_.directory.owner(id);
-    if (owner == state_.identity.node || !may_lead(state_.directory.find_range(id), owner)) continue;
+    if (owner == state_.identity.node || !can_become_range_leader(state_.directory.find_range(id), owner)) continue;
     if (owner.value == 0 || !state_.peer(owner).reachable || state_.peer(owner).held.value == 0 ||
-        state_.leaving.leaving(owner) || !health_.can_accept_leadership(owner, id) || health_.is_poor_leader(owner)) {
+        state_.leaving.leaving(owner) || !health_.can_accept_leadership(owner, id) ||
+        health_.should_avoid_as_leader(owner)) {
       continue;
     }
     if (handover_at_.contains({id, owner})) continue;
@@ -45,14 +46,14 @@ void LeadershipTransfers::hand_back() {
       if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
       handover_at_[{id, owner}] = at + kHandoverPause;
       ++asked;
-      data_plane_.hand_over(*replica, owner);
+      data_plane_.transfer_leadership(*replica, owner);
     }
   }
 }
 
 // Chooses the next leader: the range's owner in the slot map, or else a voter that is nearly caught up. The choice
 // varies by range, to spread the load.
-NodeId LeadershipTransfers::successor(const Replica& replica) const {
+NodeId LeadershipTransfers::choose_next_leader(const Replica& replica) const {
   const consensus::Status status = replica.core().status();
   const NodeId owner = state_.directory.owner(replica.range());
   std::vector<NodeId> close;
@@ -65,7 +66,7 @@ NodeId LeadershipTransfers::successor(const Replica& replica) const {
       best = node;
       match = peer.match;
     }
-    if (!health_.can_accept_leadership(node, replica.range()) || health_.is_poor_leader(node)) continue;
+    if (!health_.can_accept_leadership(node, replica.range()) || health_.should_avoid_as_leader(node)) continue;
     if (peer.match.value + state_.options.raft.transfer_lag_max >= status.last_index.value) close.push_back(node);
   }
   if (std::ranges::find(close, owner) != close.end()) return owner;
@@ -80,7 +81,7 @@ bool LeadershipTransfers::hand_over_all() {
     if (status.configuration.voters.size() <= 1) continue;  // nobody to hand it to
     leading = true;
     if (status.transferring_to.value != 0) continue;
-    if (const NodeId to = successor(*replica); to.value != 0) replica->step(consensus::Transfer{to});
+    if (const NodeId to = choose_next_leader(*replica); to.value != 0) replica->step(consensus::Transfer{to});
   }
   return leading;
 }
@@ -101,14 +102,16 @@ void LeadershipTransfers::hand_over_if_unhealthy(Instant now) {
       continue;
     }
     again[id] = now + kUnhealthyRetryPause;
-    if (const NodeId to = healthier_successor(*replica, must); to.value != 0) data_plane_.hand_over(*replica, to);
+    if (const NodeId to = choose_healthier_leader(*replica, must); to.value != 0)
+      data_plane_.transfer_leadership(*replica, to);
   }
   unhealthy_retry_at_ = std::move(again);
 }
 
 // Returns a voter that has caught up and has free space, or 0. Its disk must be fast too: if the load strains all
-// disks, a new leader helps nobody. With `must`, this node cannot lead the range at all, so a slow voter will do.
-NodeId LeadershipTransfers::healthier_successor(const Replica& replica, bool must) const {
+// disks, a new leader helps nobody. With `must_step_down`, this node cannot lead the range at all, so a slow voter will
+// do.
+NodeId LeadershipTransfers::choose_healthier_leader(const Replica& replica, bool must_step_down) const {
   const consensus::Status status = replica.core().status();
   NodeId best;
   std::pair<bool, LogIndex> best_rank;
@@ -120,9 +123,10 @@ NodeId LeadershipTransfers::healthier_successor(const Replica& replica, bool mus
     if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
     // An older build that sends no Findings knows nothing of probation, and would hand the leadership straight back.
     const bool keeps_it = health_.own_report().disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
-    const std::pair rank(keeps_it && health_.disk_pace(node) == DiskPace::kFine && !health_.is_poor_leader(node),
-                         peer.match);
-    if ((!must && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
+    const std::pair rank(
+        keeps_it && health_.disk_speed_class(node) == DiskPace::kFine && !health_.should_avoid_as_leader(node),
+        peer.match);
+    if ((!must_step_down && !rank.first) || (best.value != 0 && rank <= best_rank)) continue;
     best = node;
     best_rank = rank;
   }

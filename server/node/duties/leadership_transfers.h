@@ -24,8 +24,8 @@ class LeadershipTransfers : NodePart {
   bool hand_over_all();
 
  private:
-  NodeId successor(const Replica& replica) const;
-  NodeId healthier_successor(const Replica& replica, bool must) const;
+  NodeId choose_next_leader(const Replica& replica) const;
+  NodeId choose_healthier_leader(const Replica& replica, bool must_step_down) const;
 
   const NodeHealthMonitor& health_;
   // A handover of this range to this node is not tried again before the given time.

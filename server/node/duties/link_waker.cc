@@ -11,7 +11,7 @@ namespace {
 constexpr uint64_t kRenewalsWhileAwake = 3;
 
 // Whoever sends such a frame waits for its receiver, and must notice soon if that node is lost.
-bool keeps_link_awake(std::string_view frame) {
+bool should_frame_keep_link_awake(std::string_view frame) {
   switch (static_cast<FrameKind>(frame_kind(frame))) {
     case FrameKind::kConsensus:
     case FrameKind::kForward:
@@ -28,7 +28,7 @@ void LinkWaker::tick(Instant now) {
   if (!links_) return;
   const uint32_t rounds = state_.rest_rounds();
   links_->set_rest_rounds(rounds);
-  observe_frames(rounds > 1);
+  set_wake_on_sent_frames(rounds > 1);
   if (!observing_ || now < scan_at_) return;
   scan_at_ = now + renewal_interval();
   wake_voters_of_serving_leaders(now);
@@ -36,10 +36,10 @@ void LinkWaker::tick(Instant now) {
 
 Duration LinkWaker::renewal_interval() const { return state_.options.link.awake_for / kRenewalsWhileAwake; }
 
-void LinkWaker::observe_frames(bool observing) {
+void LinkWaker::set_wake_on_sent_frames(bool observing) {
   if (std::exchange(observing_, observing) == observing) return;
   const FrameSender::Observer observer = [this](NodeId to, std::string_view frame) {
-    if (keeps_link_awake(frame)) wake(to, loop_.now());
+    if (should_frame_keep_link_awake(frame)) keep_link_awake(to, loop_.now());
   };
   data_plane_.sender().set_observer(observing ? observer : nullptr);
 }
@@ -52,12 +52,12 @@ void LinkWaker::wake_voters_of_serving_leaders(Instant now) {
     const uint64_t served = commands[range] = replica->load().counts().commands;
     const auto before = commands_.find(range);
     if (before == commands_.end() || before->second == served) continue;
-    for (const consensus::Member& voter : replica->core().configuration().voters) wake(voter.node, now);
+    for (const consensus::Member& voter : replica->core().configuration().voters) keep_link_awake(voter.node, now);
   }
   commands_ = std::move(commands);
 }
 
-void LinkWaker::wake(NodeId peer, Instant now) {
+void LinkWaker::keep_link_awake(NodeId peer, Instant now) {
   Instant& renew_at = renew_at_[peer];
   if (now < renew_at || peer == state_.identity.node) return;
   renew_at = now + renewal_interval();

@@ -23,9 +23,9 @@ class LinkWaker : NodePart {
 
  private:
   Duration renewal_interval() const;
-  void observe_frames(bool observing);
+  void set_wake_on_sent_frames(bool observing);
   void wake_voters_of_serving_leaders(Instant now);
-  void wake(NodeId peer, Instant now);
+  void keep_link_awake(NodeId peer, Instant now);
 
   const std::unique_ptr<LinkDriver>& links_;
   bool observing_ = false;

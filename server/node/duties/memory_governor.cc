@@ -22,8 +22,8 @@ constexpr uint64_t kEvictedAtOnceMax = 8U << 20;  // That takes the event loop a
 constexpr Duration kExhaustedBeforeWarning = 10 * kSecond, kBudgetWarningEvery = 3600 * kSecond;
 
 // Drops old log entries from memory. A follower that still needs them gets a snapshot instead.
-void trim_log(Replica& replica, uint64_t bytes_max) {
-  replica.log_compactor().compact(bytes_max);
+void trim_in_memory_log(Replica& replica, uint64_t bytes_max) {
+  replica.log_compactor().discard_unneeded_entries(bytes_max);
   const consensus::ReplicatedLog& log = replica.core();
   storage::Tablet& tablet = replica.tablet();
   const bool waits_for_flush = log.held_from() > tablet.flushed().index && log.held_from() <= tablet.applied().index;
@@ -36,7 +36,7 @@ uint64_t log_memory(const consensus::ReplicatedLog& log) {
   return log.log_bytes() + entries * sizeof(consensus::Entry);
 }
 
-uint64_t fair_cap(std::vector<uint64_t> sizes, uint64_t total) {
+uint64_t max_min_fair_cap(std::vector<uint64_t> sizes, uint64_t total) {
   std::ranges::sort(sizes);
   for (size_t i = 0; i < sizes.size(); total -= sizes[i++]) {
     const uint64_t share = total / (sizes.size() - i);
@@ -46,15 +46,15 @@ uint64_t fair_cap(std::vector<uint64_t> sizes, uint64_t total) {
 }
 
 void MemoryGovernor::tick() {
-  measure_storage();
-  if (loop_.now() >= logs_due_) measure_and_trim_logs();
+  measure_storage_memory();
+  if (loop_.now() >= logs_due_) trim_logs_over_memory_share();
   if (process_bytes) estimate_untracked_memory();
-  if (state_.options.cache_follows_budget && !shrinks_on_) resize_caches();
+  if (state_.options.cache_follows_budget && !shrinks_on_) resize_caches_to_free_budget();
   warn_if_exhausted();
   state_.memory->resolve_stalled_memory_waits(loop_.now());
 }
 
-void MemoryGovernor::measure_storage() {
+void MemoryGovernor::measure_storage_memory() {
   MemoryBudget& budget = *state_.memory;
   const storage::StoreResources store = data_plane_.store().resources();
   KeyUseTable& uses = data_plane_.size_limits().uses();
@@ -69,7 +69,7 @@ void MemoryGovernor::measure_storage() {
   budget.set_measured(MemoryConsumer::kCommands, replicas.waiting_bytes + replicas.pending_bytes);
 }
 
-void MemoryGovernor::measure_and_trim_logs() {
+void MemoryGovernor::trim_logs_over_memory_share() {
   const auto& replicas = data_plane_.replicas();
   logs_due_ = loop_.now() + replicas.size() * kLogPauseForEachReplica;
   MemoryBudget& budget = *state_.memory;
@@ -85,13 +85,13 @@ void MemoryGovernor::measure_and_trim_logs() {
   if (payloads <= share) return;
   std::vector<uint64_t> sizes;
   for (const auto& [range, replica] : replicas) sizes.push_back(replica->core().log_bytes());
-  const uint64_t cap = fair_cap(std::move(sizes), share / 4 * 3);
+  const uint64_t cap = max_min_fair_cap(std::move(sizes), share / 4 * 3);
   std::vector<RangeId> above;
   for (const auto& [range, replica] : replicas) {
     if (replica->core().log_bytes() > cap) above.push_back(range);
   }
   for (const RangeId range : above) {
-    if (Replica* replica = data_plane_.ranges().find(range)) trim_log(*replica, cap);
+    if (Replica* replica = data_plane_.ranges().find(range)) trim_in_memory_log(*replica, cap);
   }
 }
 
@@ -100,19 +100,19 @@ void MemoryGovernor::measure_and_trim_logs() {
 void MemoryGovernor::estimate_untracked_memory() {
   MemoryBudget& budget = *state_.memory;
   const uint64_t before = budget.used(MemoryConsumer::kOther);
-  const uint64_t known = budget.used() - before;
+  const uint64_t known = budget.total_used_bytes() - before;
   const uint64_t now = std::max(process_bytes(), known) - known;
   budget.set_measured(MemoryConsumer::kOther, now >= before ? now : before - (before - now + 15) / 16);
 }
 
-void MemoryGovernor::resize_caches() {
+void MemoryGovernor::resize_caches_to_free_budget() {
   const MemoryBudget& budget = *state_.memory;
   const uint64_t wanted = std::max(budget.left(), budget.total() / 64);
   const uint64_t held = data_plane_.store().resources().cache_bytes;
   const uint64_t reachable = held - std::min(held, kEvictedAtOnceMax);
   data_plane_.store().set_cache_capacity(std::max(wanted, reachable));
   shrinks_on_ = reachable > wanted;
-  if (shrinks_on_) loop_.run_after(kMillisecond, [this] { resize_caches(); });
+  if (shrinks_on_) loop_.run_after(kMillisecond, [this] { resize_caches_to_free_budget(); });
 }
 
 void MemoryGovernor::warn_if_exhausted() {
@@ -129,7 +129,7 @@ void MemoryGovernor::warn_if_exhausted() {
   }
   loop_.note(LogLevel::kWarn, fmt::format("memory.budget of {} MiB is too small: this node needs {} MiB that it cannot "
                                           "give back{}",
-                                          budget.total() >> 20, budget.committed() >> 20, parts));
+                                          budget.total() >> 20, budget.unreclaimable_bytes() >> 20, parts));
 }
 
 }  // namespace cairn::server

@@ -16,7 +16,7 @@ namespace cairn::server {
 uint64_t log_memory(const consensus::ReplicatedLog& log);
 
 // Returns the highest cap under which the capped `sizes` add up to `total` at most. UINT64_MAX: they need no cap.
-uint64_t fair_cap(std::vector<uint64_t> sizes, uint64_t total);
+uint64_t max_min_fair_cap(std::vector<uint64_t> sizes, uint64_t total);
 
 // Thread safety: on the range loop.
 class MemoryGovernor : NodePart {
@@ -29,15 +29,15 @@ class MemoryGovernor : NodePart {
   std::function<uint64_t()> process_bytes;
 
  private:
-  void measure_storage();
-  void measure_and_trim_logs();
+  void measure_storage_memory();
+  void trim_logs_over_memory_share();
   void estimate_untracked_memory();
-  void resize_caches();
+  void resize_caches_to_free_budget();
   void warn_if_exhausted();
 
   Instant logs_due_ = 0;
   Instant exhausted_since_ = kNever, warned_at_ = kNever;
-  bool shrinks_on_ = false;  // A later iteration of the event loop calls resize_caches().
+  bool shrinks_on_ = false;  // A later iteration of the event loop calls resize_caches_to_free_budget().
 };
 
 }  // namespace cairn::server

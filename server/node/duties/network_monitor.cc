@@ -16,25 +16,26 @@ namespace {
 constexpr Duration kShunFor = 1500 * kMillisecond;
 constexpr Duration kShunPause = 10 * kSecond;
 
-std::vector<NodeId> members_among(std::vector<NodeId> nodes, const NodeState& state) {
+std::vector<NodeId> filter_current_members(std::vector<NodeId> nodes, const NodeState& state) {
   std::erase_if(nodes, [&](NodeId node) { return !state.directory.nodes().contains(node) || state.given_up(node); });
   std::ranges::sort(nodes);
   return nodes;
 }
 
-bool is_peer(const NodeRecord& record, const NodeState& state) {
+bool is_other_current_member(const NodeRecord& record, const NodeState& state) {
   return record.id != state.identity.node && !state.given_up(record.id) && record.membership != Membership::kLost;
 }
 
 bool has_peers(const NodeState& state) {
-  return std::ranges::any_of(state.directory.nodes(), [&](const auto& node) { return is_peer(node.second, state); });
+  return std::ranges::any_of(state.directory.nodes(),
+                             [&](const auto& node) { return is_other_current_member(node.second, state); });
 }
 
 // Whether all peers have reported their links. Being reachable is not enough, because a peer's first frame may lack
 // that report.
 bool all_peers_reported_links(const NodeState& state) {
   return std::ranges::all_of(state.directory.nodes(), [&](const auto& node) {
-    if (!is_peer(node.second, state)) return true;
+    if (!is_other_current_member(node.second, state)) return true;
     const auto report = state.liveness.find(node.first);
     return report != state.liveness.end() && report->second.findings && !report->second.reachable.empty();
   });
@@ -45,15 +46,15 @@ void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
   // Only reports of peers can clear a node's slow state, so the sole survivor of a recovery has to reset it.
   if (!has_peers(state_)) state_.network = {};
-  state_.network.update(now, link_views(), state_.options.failures.probation_time);
+  state_.network.update_faults_and_probations(now, collect_link_reports(), state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
     state_.network.track_initial_link_reports(now, state_.identity.node,
                                               state_.network.briefed() || all_peers_reported_links(state_));
-  handle_slow_nodes(now);
-  handle_faulty_links();
+  log_and_shun_slow_nodes(now);
+  log_faulty_links_and_reroute();
 }
 
-std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
+std::map<NodeId, LinkView> NetworkMonitor::collect_link_reports() const {
   const NodeId self = state_.identity.node;
   std::map<NodeId, LinkView> views;
   LinkView own{.life = state_.identity.incarnation, .reaches = {}, .slow = {}};
@@ -61,16 +62,17 @@ std::map<NodeId, LinkView> NetworkMonitor::link_views() const {
     if (report.liveness.reachable) own.reaches.push_back(node);
     if (report.slow) own.slow.push_back(node);
     // A stalled node counts as dead here. The status reports it separately.
-    if (!report.heard() || report.stands_still || members_among({node}, state_).empty()) continue;
-    views[node] = {report.liveness.incarnation, members_among(report.reachable, state_),
-                   members_among(report.findings ? report.findings->slow : std::vector<NodeId>(), state_),
+    if (!report.heard() || report.stands_still || filter_current_members({node}, state_).empty()) continue;
+    views[node] = {report.liveness.incarnation, filter_current_members(report.reachable, state_),
+                   filter_current_members(report.findings ? report.findings->slow : std::vector<NodeId>(), state_),
                    report.findings && report.findings->on_probation};
   }
-  views[self] = {own.life, members_among(std::move(own.reaches), state_), members_among(std::move(own.slow), state_)};
+  views[self] = {own.life, filter_current_members(std::move(own.reaches), state_),
+                 filter_current_members(std::move(own.slow), state_)};
   return views;
 }
 
-void NetworkMonitor::handle_slow_nodes(Instant now) {
+void NetworkMonitor::log_and_shun_slow_nodes(Instant now) {
   std::erase_if(slow_nodes_, [&](const auto& entry) {
     const Ailment ailment = state_.network.of(entry.first);
     if (ailment == Ailment::kNone)
@@ -82,11 +84,11 @@ void NetworkMonitor::handle_slow_nodes(Instant now) {
     const bool first = slow_nodes_.try_emplace(node, 0).second;
     if (first)
       loop_.note(LogLevel::kWarn, fmt::format("node {} keeps answering late: other nodes lead its ranges", node.value));
-    if (state_.liveness.contains(node)) shun_slow_leader(now, node, first);
+    if (state_.liveness.contains(node)) treat_slow_leader_as_dead(now, node, first);
   }
 }
 
-void NetworkMonitor::handle_faulty_links() {
+void NetworkMonitor::log_faulty_links_and_reroute() {
   const NodeId self = state_.identity.node;
   const auto before = std::exchange(ill_links_, state_.network.ill_links());
   for (const auto& [link, ailment] : ill_links_) {
@@ -116,14 +118,14 @@ bool NetworkMonitor::is_replaceable_leader(NodeId node) const {
 
 // A transfer of leadership would have to pass the slow link, behind all that waits there. So the others treat the node
 // as dead for a moment, and elect. Afterwards it counts again as a follower, in case another node fails.
-void NetworkMonitor::shun_slow_leader(Instant now, NodeId node, bool first) {
+void NetworkMonitor::treat_slow_leader_as_dead(Instant now, NodeId node, bool newly_slow) {
   Instant& shun_at = slow_nodes_.at(node);
   if (state_.network.of(state_.identity.node) != Ailment::kNone || now < shun_at) return;
   shun_at = now + kShunPause;
   // The first time, also ignore a node that leads nothing here, to reroute the commands that wait for it. Do not if it
   // leads only ranges that need it for their majority.
   const auto is_led_by_it = [node](const auto& entry) { return entry.second->core().leader() == node; };
-  if (is_replaceable_leader(node) || (first && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
+  if (is_replaceable_leader(node) || (newly_slow && std::ranges::none_of(data_plane_.replicas(), is_led_by_it)))
     links_->shun(node, kShunFor);
 }
 

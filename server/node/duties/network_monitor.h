@@ -19,11 +19,11 @@ class NetworkMonitor : NodePart {
   void tick(Instant now);
 
  private:
-  std::map<NodeId, LinkView> link_views() const;
-  void handle_slow_nodes(Instant now);
-  void handle_faulty_links();
+  std::map<NodeId, LinkView> collect_link_reports() const;
+  void log_and_shun_slow_nodes(Instant now);
+  void log_faulty_links_and_reroute();
   bool is_replaceable_leader(NodeId node) const;
-  void shun_slow_leader(Instant now, NodeId node, bool first);
+  void treat_slow_leader_as_dead(Instant now, NodeId node, bool newly_slow);
 
   const std::unique_ptr<LinkDriver>& links_;
   std::map<NodeId, Instant> slow_nodes_;  // For each slow node, the earliest time to treat it as dead again.

@@ -26,38 +26,38 @@ constexpr Duration kNewsRepeatedFor = 4 * kSecond;
 // After this many missed reports, an idle peer's last report is no longer extended.
 constexpr uint64_t kMissedTurnsMax = 2;
 
-bool has_healthy_replicas(const HealthReport::Group& group) {
+bool has_only_healthy_replicas(const HealthReport::Group& group) {
   return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
 }
 
 bool is_healthy_report(const HealthReport& report) {
   return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
          report.lags.empty() && report.unwell.empty() && report.feeds.empty() &&
-         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_healthy_replicas);
+         !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_only_healthy_replicas);
 }
 }  // namespace
 
 void NodeHealthMonitor::tick(Instant now) {
   if (state_.identity.node.value == 0) return;
   compactions_.update_lag_state(now, data_plane_.store().write_pressure().unmerged_runs);
-  track_reachability_changes(now);
-  extend_unchanged_reports(now);
+  track_reachability_and_slow_disks(now);
+  extend_peer_report_validity(now);
   update_disk_full_state(now);
   if (!survey_ && now >= (needs_early_report() ? own_at_ + kChangeEvery : next_survey_)) {
-    may_skip_survey(now) ? broadcast_report(now) : begin_survey(now);
+    can_resend_last_report(now) ? broadcast_report(now) : begin_replica_survey(now);
   }
-  if (survey_) continue_survey(now);
+  if (survey_) survey_next_replicas(now);
 }
 
 // Whether to report early, because peers need to know quickly who leads and who can accept leadership.
 bool NodeHealthMonitor::needs_early_report() const {
   return own_.has_room == state_.full.own || own_.log_full != lacks_space_for_log_entries() ||
-         own_.draining != state_.draining || own_.disk != disk_pace(state_.identity.node) ||
-         own_leaderships_ != topology_changes();
+         own_.draining != state_.draining || own_.disk != disk_speed_class(state_.identity.node) ||
+         own_leaderships_ != topology_change_count();
 }
 
 // Returns a counter that changes when a local range changes its leader or members, or a node comes or goes.
-uint64_t NodeHealthMonitor::topology_changes() const { return hearings_ + data_plane_.status_changes(); }
+uint64_t NodeHealthMonitor::topology_change_count() const { return hearings_ + data_plane_.status_changes(); }
 
 bool NodeHealthMonitor::lacks_space_for_log_entries() const {
   return state_.full.account || !data_plane_.log().has_room();
@@ -71,7 +71,7 @@ void NodeHealthMonitor::update_disk_full_state(Instant now) {
   state_.full.any_log = std::ranges::any_of(peers_, [](const auto& peer) { return peer.second.report.log_full; });
 }
 
-void NodeHealthMonitor::track_reachability_changes(Instant now) {
+void NodeHealthMonitor::track_reachability_and_slow_disks(Instant now) {
   for (const auto& [id, record] : state_.directory.nodes()) {
     const Heard heard{state_.reaches(id), state_.peer(id).incarnation};
     const auto [at, fresh] = heard_.try_emplace(id, heard, now);
@@ -84,7 +84,7 @@ void NodeHealthMonitor::track_reachability_changes(Instant now) {
     // was found slow.
     if (const auto peer = peers_.find(id); peer != peers_.end() && state_.is_slow(state_.identity.node, id))
       peer->second.clocks.clear();
-    const bool slow_disk = disk_pace(id) >= DiskPace::kSlow;
+    const bool slow_disk = disk_speed_class(id) >= DiskPace::kSlow;
     slow_disk ? void(state_.slow_disks.insert(id)) : void(state_.slow_disks.erase(id));
   }
   const auto& ranges = state_.directory.ranges();
@@ -98,34 +98,34 @@ void NodeHealthMonitor::track_reachability_changes(Instant now) {
 
 // Whether the last report can be sent again without a new survey. That saves CPU on a node with thousands of idle
 // replicas.
-bool NodeHealthMonitor::may_skip_survey(Instant now) const {
+bool NodeHealthMonitor::can_resend_last_report(Instant now) const {
   return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !needs_early_report() &&
          log_end() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
-         std::ranges::all_of(own_.led, has_healthy_replicas);
+         std::ranges::all_of(own_.led, has_only_healthy_replicas);
 }
 
 uint64_t NodeHealthMonitor::log_end() const { return data_plane_.log().end().value; }
 
-void NodeHealthMonitor::begin_survey(Instant now) {
+void NodeHealthMonitor::begin_replica_survey(Instant now) {
   survey_.emplace();
   surveyed_at_ = now;
   surveyed_log_ = log_end();
   // Read the counter now: a survey takes several ticks, and misses changes to replicas that it has already visited.
-  own_leaderships_ = topology_changes();
+  own_leaderships_ = topology_change_count();
 }
 
-void NodeHealthMonitor::continue_survey(Instant now) {
+void NodeHealthMonitor::survey_next_replicas(Instant now) {
   auto at = data_plane_.replicas().lower_bound(survey_->next);
   for (size_t seen = 0; at != data_plane_.replicas().end() && seen < kReplicasATick; ++at, ++seen)
-    survey_replica(*at->second, now);
-  if (at == data_plane_.replicas().end()) return finish_survey(now);
+    record_replica_health(*at->second, now);
+  if (at == data_plane_.replicas().end()) return finish_survey_and_broadcast(now);
   survey_->next = at->first;
 }
 
-void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
+void NodeHealthMonitor::record_replica_health(const Replica& replica, Instant now) {
   const RangeId range = replica.range();
   const consensus::ReplicatedLog& core = replica.core();
-  if (is_paused_too_long(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
+  if (is_leader_paused_too_long(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
   if (core.suspect() || core.damaged()) {
     survey_->unwell[CopyState::kDamaged].push_back(range);
   } else if (!replica.writable()) {
@@ -133,7 +133,7 @@ void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
   }
   if (core.role() != consensus::Role::kLeader) return;
   if (const FeedQueue* queue = replica.backlog().feed) {
-    const FeedQueue::Facts feed = queue->facts();
+    const FeedQueue::Facts feed = queue->lag_and_error_status();
     if (feed.lag_ms != 0 || feed.has_dropped || !feed.trouble.empty()) {
       HealthReport::Feed{replica.shape().keyspace, feed.lag_ms, feed.bytes, feed.lags, feed.has_dropped, feed.trouble}
           .join(survey_->feeds);
@@ -148,7 +148,7 @@ void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
     CopyState state = CopyState::kWhole;
     if (peer != status.peers.end()) {
       state = peer->snapshotting ? CopyState::kSnapshot
-                                 : survey_follower(replica, voter.node, peer->match, status.last_index, now);
+                                 : track_follower_lag(replica, voter.node, peer->match, status.last_index, now);
       if (state == CopyState::kWhole && (peer->probing || peer->suspect)) state = CopyState::kLagging;
       if (!state_.peer(voter.node).reachable) state = CopyState::kUnreachable;
     }
@@ -159,7 +159,7 @@ void NodeHealthMonitor::survey_replica(const Replica& replica, Instant now) {
 
 // Uses the same test as the router, Replica::leads(), so it detects every reason why an elected leader takes no
 // commands.
-bool NodeHealthMonitor::is_paused_too_long(const Replica& replica, Instant now) {
+bool NodeHealthMonitor::is_leader_paused_too_long(const Replica& replica, Instant now) {
   if (replica.core().role() != consensus::Role::kLeader || replica.leads()) return false;
   Pause pause{replica.shape().generation, replica.shape().serial, now};
   const auto known = pauses_.find(replica.range());
@@ -171,8 +171,8 @@ bool NodeHealthMonitor::is_paused_too_long(const Replica& replica, Instant now) 
 
 // Some entries are always in flight. So a replica lags only if it still lacks an entry that was the newest some seconds
 // ago.
-CopyState NodeHealthMonitor::survey_follower(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
-                                             Instant now) {
+CopyState NodeHealthMonitor::track_follower_lag(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
+                                                Instant now) {
   if (match >= last) return CopyState::kWhole;
   const std::pair key{replica.range(), node};
   const auto known = marks_.find(key);
@@ -186,12 +186,12 @@ CopyState NodeHealthMonitor::survey_follower(const Replica& replica, NodeId node
   return CopyState::kLagging;
 }
 
-void NodeHealthMonitor::finish_survey(Instant now) {
+void NodeHealthMonitor::finish_survey_and_broadcast(Instant now) {
   HealthReport report;
   report.has_room = !state_.full.own;
   report.log_full = lacks_space_for_log_entries();
   report.draining = state_.draining;
-  report.disk = disk_pace(state_.identity.node);
+  report.disk = disk_speed_class(state_.identity.node);
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
@@ -207,7 +207,7 @@ void NodeHealthMonitor::broadcast_report(Instant now) {
   own_.wall_ms = env_.clock->wall_ms();
   own_.facts = own_facts_;
   if (own_.facts) {
-    own_.facts->users = data_plane_.user_store().facts();
+    own_.facts->users = data_plane_.user_store().version_and_staleness();
     own_.facts->compactions_lag = compactions_.lags();
   }
   own_.tls = own_tls_;
@@ -215,7 +215,7 @@ void NodeHealthMonitor::broadcast_report(Instant now) {
   next_survey_ = now + kReportEvery;
   summary_.reset();
   const std::string frame = own_.encode();
-  const uint64_t rounds = is_idle_and_unchanged(now) ? idle_report_intervals() : 1;
+  const uint64_t rounds = is_idle_and_unchanged(now) ? idle_report_interval_factor() : 1;
   const NodeId self = state_.identity.node;
   ++round_;
   for (const auto& [id, record] : state_.directory.nodes()) {
@@ -226,17 +226,17 @@ void NodeHealthMonitor::broadcast_report(Instant now) {
 
 // The result is capped because ClusterWallClock uses a report for only five seconds. With rarer reports, the busy nodes
 // alone would determine the cluster's time.
-uint64_t NodeHealthMonitor::idle_report_intervals() const {
+uint64_t NodeHealthMonitor::idle_report_interval_factor() const {
   const uint32_t rounds = state_.rest_rounds();
   constexpr uint64_t kReportRoundsMax = 4;
   return rounds == 1 ? 1 : std::min<uint64_t>({rounds, kReportRoundsMax, state_.directory.nodes().size() - 1});
 }
 
-Duration NodeHealthMonitor::longest_report_interval() const { return idle_report_intervals() * kReportEvery; }
+Duration NodeHealthMonitor::longest_report_interval() const { return idle_report_interval_factor() * kReportEvery; }
 
 // True: in a large cluster, this node has had no clients, no trouble and nothing new to report for some seconds.
 bool NodeHealthMonitor::is_idle_and_unchanged(Instant now) {
-  if (idle_report_intervals() == 1) return false;
+  if (idle_report_interval_factor() == 1) return false;
   // A broken link between two peers counts as a change too, because each needs this node's report about the other.
   uint64_t heard = hearings_ << 32;
   for (const auto& [id, link] : state_.liveness) heard += link.reachable.size();
@@ -250,8 +250,8 @@ bool NodeHealthMonitor::is_idle_and_unchanged(Instant now) {
 }
 
 // A peer reports every change at once. So its last report stays valid while heartbeats of the same process arrive.
-void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
-  const uint64_t rounds = idle_report_intervals();
+void NodeHealthMonitor::extend_peer_report_validity(Instant now) {
+  const uint64_t rounds = idle_report_interval_factor();
   if (rounds == 1) return;
   for (auto& [id, peer] : peers_) {
     const consensus::PeerLiveness& link = state_.peer(id);
@@ -262,7 +262,7 @@ void NodeHealthMonitor::extend_unchanged_reports(Instant now) {
 
 // Reports a change at once, because an operator who enables peer TLS in stages starts the next stage as soon as all
 // nodes have finished this one.
-void NodeHealthMonitor::set_own_tls(TlsFacts facts) {
+void NodeHealthMonitor::set_and_broadcast_tls_status(TlsFacts facts) {
   if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) broadcast_report(loop_.now());
 }
 
@@ -307,25 +307,25 @@ const NodeHealthMonitor::Peer* NodeHealthMonitor::peer_with_valid_report(NodeId 
   return loop_.now() <= std::max(peer.reported_at, peer.unchanged_at) + kReportGood ? &peer : nullptr;
 }
 
-const NodeFacts* NodeHealthMonitor::facts(NodeId node) const {
+const NodeFacts* NodeHealthMonitor::last_reported_stats(NodeId node) const {
   const auto found = peers_.find(node);
   return found != peers_.end() && found->second.report.facts ? &*found->second.report.facts : nullptr;
 }
 
-std::optional<DiskFacts> NodeHealthMonitor::disk_facts(NodeId node) const {
+std::optional<DiskFacts> NodeHealthMonitor::disk_usage_of(NodeId node) const {
   if (node == state_.identity.node) return own_facts_ ? own_facts_->disk : std::nullopt;
-  const NodeFacts* told = facts(node);
+  const NodeFacts* told = last_reported_stats(node);
   return told != nullptr ? told->disk : std::nullopt;
 }
 
-std::optional<TlsFacts> NodeHealthMonitor::tls(NodeId node) const {
+std::optional<TlsFacts> NodeHealthMonitor::tls_status_of(NodeId node) const {
   if (node == state_.identity.node) return own_tls_;
   const auto found = peers_.find(node);
   const bool current = found != peers_.end() && found->second.incarnation >= state_.peer(node).incarnation;
   return current ? std::optional(found->second.report.tls) : std::nullopt;
 }
 
-uint32_t NodeHealthMonitor::level(NodeId node) const {
+uint32_t NodeHealthMonitor::supported_format_level(NodeId node) const {
   if (node == state_.identity.node) return kBuildLevel;
   const Peer* peer = peer_with_valid_report(node);
   const consensus::PeerLiveness& link = state_.peer(node);
@@ -343,7 +343,7 @@ std::optional<int64_t> NodeHealthMonitor::clock_offset_ms(NodeId node) const {
 }
 
 // A process's last report counts however old it is, because a hung disk may keep it from sending another.
-DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
+DiskPace NodeHealthMonitor::disk_speed_class(NodeId node) const {
   DiskPace worst = DiskPace::kFine;
   if (node == state_.identity.node) {
     worst = data_plane_.disk_pace();
@@ -354,10 +354,10 @@ DiskPace NodeHealthMonitor::disk_pace(NodeId node) const {
   return worst;
 }
 
-bool NodeHealthMonitor::is_poor_leader(NodeId node) const {
+bool NodeHealthMonitor::should_avoid_as_leader(NodeId node) const {
   if (state_.on_probation(node)) return true;
-  const DiskPace there = disk_pace(node);
-  return there >= DiskPace::kSlow && there > disk_pace(state_.identity.node);
+  const DiskPace there = disk_speed_class(node);
+  return there >= DiskPace::kSlow && there > disk_speed_class(state_.identity.node);
 }
 
 bool NodeHealthMonitor::can_accept_leadership(NodeId node, RangeId range) const {
@@ -403,14 +403,15 @@ void NodeHealthMonitor::refuse_writes_without_space() {
 
 // ---- the health of the cluster ----
 
-HealthView NodeHealthMonitor::view() const {
+HealthView NodeHealthMonitor::build_health_view() const {
   HealthView view;
   view.now = loop_.now();
   view.self = state_.identity.node;
   view.settled_at = settled_at_;
   view.briefed = state_.network.briefed();
   // A partitioned node has only outdated reports on the links between the others.
-  if (state_.network.of(view.self) != Ailment::kBroken) view.ill_links = state_.network.links_with_symptoms(view.now);
+  if (state_.network.of(view.self) != Ailment::kBroken)
+    view.ill_links = state_.network.faulty_links_to_report(view.now);
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   for (const auto& [id, record] : directory.nodes()) {
@@ -472,7 +473,7 @@ HealthView NodeHealthMonitor::view() const {
 const HealthSummary& NodeHealthMonitor::summary() const {
   const Instant now = loop_.now();
   if (!summary_ || now > summary_at_ + kSummaryGood) {
-    summary_ = summarize(view());
+    summary_ = summarize_cluster_health(build_health_view());
     summary_at_ = now;
   }
   return *summary_;

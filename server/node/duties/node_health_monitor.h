@@ -33,8 +33,8 @@ class NodeHealthMonitor : NodePart {
   bool can_accept_leadership(NodeId node, RangeId range = {}) const;
   // Whether the node should lead only if this one cannot. It is on probation, or its disk is slow and worse than the
   // local one.
-  bool is_poor_leader(NodeId node) const;
-  DiskPace disk_pace(NodeId node) const;
+  bool should_avoid_as_leader(NodeId node) const;
+  DiskPace disk_speed_class(NodeId node) const;
   const HealthReport& own_report() const { return own_; }  // The report that this node has sent last.
 
   // The health of the whole cluster. The result is cached for up to 100 ms.
@@ -42,16 +42,18 @@ class NodeHealthMonitor : NodePart {
   // How far the clock of another node is ahead of the one here, in ms; nullopt: it has not said so lately.
   std::optional<int64_t> clock_offset_ms(NodeId node) const;
   // Returns a peer's last reported figures, however old, or null.
-  const NodeFacts* facts(NodeId node) const;
-  std::optional<DiskFacts> disk_facts(NodeId node) const;  // Unlike facts(), this also works for the local node.
+  const NodeFacts* last_reported_stats(NodeId node) const;
+  // Unlike last_reported_stats(), this also works for the local node.
+  std::optional<DiskFacts> disk_usage_of(NodeId node) const;
   // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
   // reported lately.
-  uint32_t level(NodeId node) const;
+  uint32_t supported_format_level(NodeId node) const;
   Duration longest_report_interval() const;  // The longest time between two reports of a healthy peer.
   void set_own_facts(NodeFacts facts) { own_facts_ = std::move(facts); }
   const std::optional<NodeFacts>& own_facts() const { return own_facts_; }
-  std::optional<TlsFacts> tls(NodeId node) const;  // What the node's newest process has last reported about TLS.
-  void set_own_tls(TlsFacts facts);
+  // What the node's newest process has last reported about TLS.
+  std::optional<TlsFacts> tls_status_of(NodeId node) const;
+  void set_and_broadcast_tls_status(TlsFacts facts);
 
  private:
   struct Peer {
@@ -86,28 +88,29 @@ class NodeHealthMonitor : NodePart {
     Pauses pauses;
   };
 
-  const Peer* peer_with_valid_report(
-      NodeId node) const;  // Null: the node has sent no report, or its last one is too old.
-  void track_reachability_changes(Instant now);
+  // Null: the node has sent no report, or its last one is too old.
+  const Peer* peer_with_valid_report(NodeId node) const;
+  void track_reachability_and_slow_disks(Instant now);
   bool needs_early_report() const;
-  uint64_t topology_changes() const;
-  bool may_skip_survey(Instant now) const;
+  uint64_t topology_change_count() const;
+  bool can_resend_last_report(Instant now) const;
   uint64_t log_end() const;
-  void begin_survey(Instant now);
-  void continue_survey(Instant now);
-  void survey_replica(const Replica& replica, Instant now);
-  bool is_paused_too_long(const Replica& replica,
-                          Instant now);  // True: the replica has taken no commands for too long.
-  CopyState survey_follower(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
-  void finish_survey(Instant now);  // Ends the pass over the local replicas, and sends the resulting health report.
+  void begin_replica_survey(Instant now);
+  void survey_next_replicas(Instant now);
+  void record_replica_health(const Replica& replica, Instant now);
+  bool is_leader_paused_too_long(const Replica& replica,
+                                 Instant now);  // True: the replica has taken no commands for too long.
+  CopyState track_follower_lag(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
+  // Ends the pass over the local replicas, and sends the resulting health report.
+  void finish_survey_and_broadcast(Instant now);
   void broadcast_report(Instant now);
-  uint64_t idle_report_intervals()
+  uint64_t idle_report_interval_factor()
       const;  // An unchanged report is sent to each peer only once in this many reporting intervals.
   bool is_idle_and_unchanged(Instant now);
-  void extend_unchanged_reports(Instant now);
+  void extend_peer_report_validity(Instant now);
   bool lacks_space_for_log_entries() const;  // See HealthReport::log_full.
   void update_disk_full_state(Instant now);
-  HealthView view() const;
+  HealthView build_health_view() const;
 
   std::map<NodeId, Peer> peers_;
   struct Heard {

@@ -17,14 +17,14 @@ void OutcomeMonitor::tick(Instant now) {
   look_at_ = now + kOutcomeLookEvery;
   // The flag stays set for longer than wait_for_leader, because a client without a leader gets only one error in that
   // time.
-  const uint64_t failed = failed_commands();
+  const uint64_t failed = failed_command_count();
   if (std::exchange(failed_, failed) < failed) failing_until_ = now + state_.options.wait_for_leader + kSecond;
-  state_.outcomes = {.commands_fail = now < failing_until_, .commits_stall = commits_stall(now)};
+  state_.outcomes = {.commands_fail = now < failing_until_, .commits_stall = detect_stalled_commits(now)};
 }
 
-uint64_t OutcomeMonitor::failed_commands() const { return data_plane_.router().hub().failures.get(); }
+uint64_t OutcomeMonitor::failed_command_count() const { return data_plane_.router().hub().failures.get(); }
 
-bool OutcomeMonitor::commits_stall(Instant now) {
+bool OutcomeMonitor::detect_stalled_commits(Instant now) {
   std::map<RangeId, Waiting> waiting;
   bool stall = false;
   for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {

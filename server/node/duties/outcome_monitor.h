@@ -22,8 +22,8 @@ class OutcomeMonitor : NodePart {
     Instant since = 0;  // Since when its commit index has stood there.
   };
 
-  uint64_t failed_commands() const;
-  bool commits_stall(Instant now);
+  uint64_t failed_command_count() const;
+  bool detect_stalled_commits(Instant now);
 
   uint64_t failed_ = 0;
   Instant failing_until_ = 0;

@@ -22,19 +22,19 @@ void PathProber::tick(Instant now) {
   if (!links_) return;
   loop_lags_ = links_->note_tick(now);
   for (const auto& [node, report] : state_.liveness) {
-    Peer& peer = peer_of(node, report.liveness.incarnation);
+    Peer& peer = find_or_reset_peer_state(node, report.liveness.incarnation);
     send_due_probes(now, report, peer);
-    update_bypasses(now, node, peer);
+    update_blocked_channel_bypasses(now, node, peer);
   }
   env_.data->flush();
-  publish_findings();
+  publish_probe_results();
 }
 
-PathProber::Peer& PathProber::peer_of(NodeId node, Incarnation life) {
+PathProber::Peer& PathProber::find_or_reset_peer_state(NodeId node, Incarnation incarnation) {
   Peer& peer = peers_[node];
-  if (life > peer.life) {
-    peer = {.life = life, .path = {}};
-    peer.path.connection_lost(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
+  if (incarnation > peer.life) {
+    peer = {.life = incarnation, .path = {}};
+    peer.path.record_connection_loss(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
     // The restarted peer may run a build that does not accept side-channel frames on the data connection. Frames that
     // were sent that way to its old process may be lost.
     const auto is_to_node = [node](const auto& bypass) { return bypass.first.first == node; };
@@ -60,37 +60,39 @@ void PathProber::send_due_probes(Instant now, const PeerReport& report, Peer& pe
       .excused = !takes_probes || report.contact == PeerReport::Contact::kUnanswered || theirs.loop_lags || loop_lags_,
       .misses_our_data = std::ranges::binary_search(theirs.stalled, state_.identity.node),
       .probes_side_channels = state_.liveness.size() <= kSideProbedPeersMax};
-  if (!takes_probes) return peer.path.pause(situation);
-  for (const ProbeFrame& frame : peer.path.tick(situation)) env_.data->send(report.node, frame.channel, frame.encode());
+  if (!takes_probes) return peer.path.update_without_probing(situation);
+  for (const ProbeFrame& frame : peer.path.check_path_and_make_probes(situation))
+    env_.data->send(report.node, frame.channel, frame.encode());
 }
 
 void PathProber::on_frame(const PeerIdentity& from, std::string_view frame) {
-  Peer& peer = peer_of(from.node, from.incarnation);
+  Peer& peer = find_or_reset_peer_state(from.node, from.incarnation);
   if (from.incarnation != peer.life) return;
-  if (const auto answer = ProbeAnswerFrame::decode(frame)) return peer.path.on_answer(loop_.now(), *answer);
+  if (const auto answer = ProbeAnswerFrame::decode(frame)) return peer.path.record_probe_answer(loop_.now(), *answer);
   const auto probe = ProbeFrame::decode(frame);
   if (!probe) return;
-  env_.data->send(from.node, Channel::kData, peer.path.on_probe(loop_.now(), *probe).encode());
+  env_.data->send(from.node, Channel::kData, peer.path.record_probe_and_make_answer(loop_.now(), *probe).encode());
   env_.data->flush();
 }
 
 void PathProber::connection_lost(NodeId peer, Channel channel) {
   const auto found = peers_.find(peer);
   if (found == peers_.end()) return;
-  found->second.path.connection_lost(loop_.now(), channel, env_.data->traffic(peer, Channel::kData));
+  found->second.path.record_connection_loss(loop_.now(), channel, env_.data->traffic(peer, Channel::kData));
   // Update the bypasses now, so that frames which are resent after the loss avoid the blocked channel.
-  update_bypasses(loop_.now(), peer, found->second);
+  update_blocked_channel_bypasses(loop_.now(), peer, found->second);
 }
 
 bool PathProber::is_delayed(NodeId peer) const {
   const auto found = peers_.find(peer);
   if (found == peers_.end()) return false;
-  return found->second.path.delay(loop_.now()) > kClockDelayMax || state_.is_slow(state_.identity.node, peer);
+  return found->second.path.current_round_trip_time(loop_.now()) > kClockDelayMax ||
+         state_.is_slow(state_.identity.node, peer);
 }
 
 // Redirects a blocked side channel to the data connection, and back. The bypass ends only when the peer has read all
 // redirected frames, or a later frame could overtake them.
-void PathProber::update_bypasses(Instant now, NodeId node, Peer& peer) {
+void PathProber::update_blocked_channel_bypasses(Instant now, NodeId node, Peer& peer) {
   FrameSender::Bypasses& bypasses = data_plane_.sender().bypasses();
   for (const Channel channel : {Channel::kBulk, Channel::kLarge}) {
     if (peer.path.blocked(channel) && bypasses.try_emplace({node, channel}, false).second) {
@@ -104,7 +106,7 @@ void PathProber::update_bypasses(Instant now, NodeId node, Peer& peer) {
   }
 }
 
-void PathProber::publish_findings() {
+void PathProber::publish_probe_results() {
   LoopFindings findings{
       .told = {.on_probation = state_.network.on_probation(state_.identity.node), .outcomes = state_.outcomes},
       .late = {}};

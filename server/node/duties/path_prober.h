@@ -32,10 +32,10 @@ class PathProber : NodePart {
     Instant bypassed_at = 0;  // When a frame has last taken the data channel in place of a blocked one.
   };
 
-  Peer& peer_of(NodeId node, Incarnation life);
+  Peer& find_or_reset_peer_state(NodeId node, Incarnation incarnation);
   void send_due_probes(Instant now, const PeerReport& report, Peer& peer);
-  void update_bypasses(Instant now, NodeId node, Peer& peer);
-  void publish_findings();
+  void update_blocked_channel_bypasses(Instant now, NodeId node, Peer& peer);
+  void publish_probe_results();
 
   const std::unique_ptr<LinkDriver>& links_;
   std::map<NodeId, Peer> peers_;

@@ -23,15 +23,15 @@ constexpr std::string_view kOutcomeUnknown =
 }  // namespace
 
 void PlannerDriver::tick() {
-  track_unreachable_nodes();
-  run_next_step();
+  update_last_reachable_times();
+  plan_and_apply_next_change();
 }
 
 // Tracks how long each member has been unreachable. Every node does so, so that a new leader of the system range does
 // not start from zero.
-void PlannerDriver::track_unreachable_nodes() {
+void PlannerDriver::update_last_reachable_times() {
   const Instant now = loop_.now();
-  const bool cut_off = !data_plane_.hears_system_leader();  // To a partitioned node, all others would seem dead.
+  const bool cut_off = !data_plane_.can_reach_system_leader();  // To a partitioned node, all others would seem dead.
   for (const auto& [id, record] : state_.directory.nodes()) {
     const auto hears_it = [&](const auto& peer) {
       return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, id) != 0;
@@ -41,7 +41,7 @@ void PlannerDriver::track_unreachable_nodes() {
   }
 }
 
-void PlannerDriver::run_next_step() {
+void PlannerDriver::plan_and_apply_next_change() {
   if (writing_) return;
   if (!data_plane_.leads_system() || !state_.directory_loaded || state_.draining) {
     for (const auto& [request, target] : std::exchange(requests_, {}))
@@ -50,16 +50,16 @@ void PlannerDriver::run_next_step() {
   }
   Replica* const replica = data_plane_.system_replica();
   const consensus::Status group0 = replica->core().status();
-  PlannerFacts known = facts();
+  PlannerFacts known = build_planner_input();
   known.group0 = &group0;
   if (const auto checked = std::exchange(checked_, {}); checked && checked->term == group0.term) {
     DirectoryChange change =
         advance_or_drop_prefix_rule(*known.directory, checked->keyspace, checked->rule, checked->found);
-    if (!change.empty()) return write(planner_.rows_of(std::move(change), known));
+    if (!change.empty()) return write_system_rows(planner_.encode_change_with_slot_maps(std::move(change), known));
   }
   search_keys_for_prefix_rule();
-  PlannedStep step = planner_.next(known);
-  if (auto* rows = std::get_if<SystemRows>(&step)) return write(std::move(*rows));
+  PlannedStep step = planner_.plan_next_step(known);
+  if (auto* rows = std::get_if<SystemRows>(&step)) return write_system_rows(std::move(*rows));
   if (!requests_.empty()) {
     const auto [request, target] = requests_.front();
     requests_.pop_front();
@@ -88,7 +88,7 @@ void PlannerDriver::schedule_next_step() {
   if (std::exchange(later_, true)) return;
   loop_.run_later([this] {
     later_ = false;
-    run_next_step();
+    plan_and_apply_next_change();
   });
 }
 
@@ -113,14 +113,14 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
 void PlannerDriver::plan_and_commit_request(const Request& request, const ReplyTarget& target,
                                             const PlannerFacts& facts) {
   Result<DirectoryChange> granted = plan_operator_request(request, facts);
-  const auto answer = [this, target, reply = reply_of(granted)](bool written) {
+  const auto answer = [this, target, reply = plan_result_to_resp_reply(granted)](bool written) {
     data_plane_.range_router().deliver(target, written ? reply : kOutcomeUnknown);
   };
   if (!granted || granted->empty()) return answer(true);
-  write(planner_.rows_of(std::move(*granted), facts), answer);
+  write_system_rows(planner_.encode_change_with_slot_maps(std::move(*granted), facts), answer);
 }
 
-PlannerFacts PlannerDriver::facts() const {
+PlannerFacts PlannerDriver::build_planner_input() const {
   const NodeOptions& options = state_.options;
   PlannerFacts facts;
   facts.self = state_.identity.node;
@@ -156,7 +156,7 @@ PlannerFacts PlannerDriver::facts() const {
   for (const auto& [id, record] : state_.directory.nodes()) {
     PlannedNode& node = facts.nodes[id];
     node.has_room = state_.has_room(id, facts.now);
-    if (const auto disk = health_.disk_facts(id)) {
+    if (const auto disk = health_.disk_usage_of(id)) {
       // Round down to whole percent, so that not every write triggers a new plan.
       const uint64_t percent = std::max<uint64_t>(disk->scale_bytes / 100, 1);
       node.room_bytes = std::min(disk->room_bytes, disk->scale_bytes) / percent * percent;
@@ -165,7 +165,7 @@ PlannerFacts PlannerDriver::facts() const {
     node.on_probation = state_.on_probation(id);
     node.has_slow_disk = state_.slow_disks.contains(id);
     node.heard = state_.hears(id) || heard_by_peers.contains(id);
-    node.level = health_.level(id);
+    node.level = health_.supported_format_level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;
     if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {
       node.zone = told->second.zone;
@@ -181,7 +181,7 @@ PlannerFacts PlannerDriver::facts() const {
   return facts;
 }
 
-void PlannerDriver::write(SystemRows step, std::function<void(bool)> done) {
+void PlannerDriver::write_system_rows(SystemRows step, std::function<void(bool)> done) {
   CAIRN_ASSERT_MSG(!writing_, "one write to the system range is under way at a time");
   writing_ = true;
   CAIRN_ASSERT(data_plane_.leads_system());

@@ -25,17 +25,17 @@ class PlannerDriver : NodePart {
 
   // Writes the rows to the system range. Nothing is planned until that has ended. Requires: this node leads the system
   // range, and is not writing().
-  void write(SystemRows step, std::function<void(bool written)> done = {});
+  void write_system_rows(SystemRows step, std::function<void(bool written)> done = {});
   bool writing() const { return writing_; }
 
   // Returns the planner's input, without the field `group0`. It works on any node, and is valid until the present task
   // of the event loop ends.
-  PlannerFacts facts() const;
+  PlannerFacts build_planner_input() const;
 
  private:
-  void track_unreachable_nodes();
+  void update_last_reachable_times();
   void search_keys_for_prefix_rule();
-  void run_next_step();
+  void plan_and_apply_next_change();
   void schedule_next_step();
   void plan_and_commit_request(const Request& request, const ReplyTarget& target, const PlannerFacts& facts);
 

@@ -31,7 +31,7 @@ bool differ_significantly(const CommandMix& a, const CommandMix& b) {
 }
 
 // The sum takes the prefix of the part that adds the most crossing commands.
-void add_mix(CommandMix& sum, const CommandMix& part) {
+void accumulate_command_mix(CommandMix& sum, const CommandMix& part) {
   if (sum.prefix.empty() || part.crossing > sum.crossing) sum.prefix = part.prefix;
   sum.writes += part.writes;
   sum.crossing += part.crossing;
@@ -61,7 +61,7 @@ void RangeStatsReporter::tick(Instant now) {
   if (std::exchange(told_full_loop_, frame.loop_is_full) != frame.loop_is_full) tell_all_at_ = 0;
   if (now >= tally_at_) {
     tally_at_ = now + kTallyEvery;
-    frame.transactions = take_tallies();
+    frame.transactions = take_transaction_counts();
   }
   for (Replica* replica : data_plane_.ranges().replicas_to_tick()) {
     if (replica->range() != kSystemRange && replica->leads()) measure_and_collect_changes(*replica, now, frame.ranges);
@@ -80,22 +80,23 @@ void RangeStatsReporter::tick(Instant now) {
     data_plane_.send_to_all(frame.encode());
     store_report(state_.identity.node, std::move(frame));
   }
-  if (now >= sample_at_) sample_traffic(now);
+  if (now >= sample_at_) record_keyspace_traffic_sample(now);
 }
 
 // An older build could not read the tallies. So below kCrossingMergesLevel only those for ranges that are led here
 // count.
-TransactionTallies RangeStatsReporter::take_tallies() {
+TransactionTallies RangeStatsReporter::take_transaction_counts() {
   TransactionTallies all;
   for (auto& [range, tally] : data_plane_.transactions().take_tallies()) {
     all[range].count += tally.count;
     all[range].key = std::move(tally.key);
   }
-  if (state_.level() < kCrossingMergesLevel) count_transactions(state_.identity.node, std::exchange(all, {}));
+  if (state_.level() < kCrossingMergesLevel)
+    add_transactions_to_range_load(state_.identity.node, std::exchange(all, {}));
   return all;
 }
 
-void RangeStatsReporter::count_transactions(NodeId origin, const TransactionTallies& tallies) {
+void RangeStatsReporter::add_transactions_to_range_load(NodeId origin, const TransactionTallies& tallies) {
   for (const auto& [range, tally] : tallies) {
     Replica* replica = data_plane_.ranges().find(range);
     if (replica == nullptr || !replica->leads()) continue;
@@ -104,7 +105,7 @@ void RangeStatsReporter::count_transactions(NodeId origin, const TransactionTall
   }
 }
 
-void RangeStatsReporter::sample_traffic(Instant now) {
+void RangeStatsReporter::record_keyspace_traffic_sample(Instant now) {
   sample_at_ = now + kMeasureEvery;
   std::map<KeyspaceId, WorkloadHistory::Second> seconds;
   for (const auto& [id, row] : state_.directory.ranges()) {
@@ -114,10 +115,10 @@ void RangeStatsReporter::sample_traffic(Instant now) {
     const auto known = facts_.find(id);
     if (known == facts_.end() || !state_.reaches(known->second.leader)) continue;
     second.load += known->second.load;
-    add_mix(second.mix, known->second.mix);
+    accumulate_command_mix(second.mix, known->second.mix);
   }
-  traffic_.sample(seconds, now);
-  clients_.sample_event_loop_load(now);
+  traffic_.record_traffic_sample(seconds, now);
+  clients_.update_overload_shedding_state(now);
   if (std::ranges::any_of(seconds, [](const auto& keyspace) { return keyspace.second.load > 0; })) ++version_;
 }
 
@@ -137,10 +138,10 @@ void RangeStatsReporter::measure_rates(Replica& replica, Measured& known, Instan
 
 // A new leader has measured nothing yet. The planner would take its range for idle, so it repeats the last figures of
 // the range, or of the two that have merged into it.
-void RangeStatsReporter::inherit_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const {
+void RangeStatsReporter::inherit_last_reported_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const {
   const auto inherit = [&](const RangeFacts& earlier) {
     facts.load += earlier.load;
-    add_mix(facts.mix, earlier.mix);
+    accumulate_command_mix(facts.mix, earlier.mix);
   };
   if (const auto own = facts_.find(shape.id); own != facts_.end()) {
     if (own->second.generation == shape.generation) inherit(own->second);
@@ -151,7 +152,7 @@ void RangeStatsReporter::inherit_rates(const sharding::RangeDescriptor& shape, R
   }
 }
 
-void RangeStatsReporter::measure_and_collect_changes(Replica& replica, Instant now, FactsByRange& news) {
+void RangeStatsReporter::measure_and_collect_changes(Replica& replica, Instant now, FactsByRange& changed_facts) {
   const auto [entry, first] = measured_.try_emplace(replica.range());
   Measured& known = entry->second;
   const sharding::RangeDescriptor& shape = replica.shape();
@@ -159,7 +160,7 @@ void RangeStatsReporter::measure_and_collect_changes(Replica& replica, Instant n
   if (!anew && now < known.at + (known.told.healthy ? kMeasureEvery : kMeasureUnwellEvery)) return;
   const storage::TabletStats stats = replica.tablet().stats();
   RangeFacts facts{shape.generation, stats.amplification.live_bytes + stats.memtable_bytes};
-  anew ? inherit_rates(shape, facts) : measure_rates(replica, known, now, facts);
+  anew ? inherit_last_reported_rates(shape, facts) : measure_rates(replica, known, now, facts);
   if (anew) known.clients = clients_.start_watching(replica, now);
   facts.clients = clients_.update_client_location(replica, known.clients, now);
   facts.healthy = all_replicas_are_healthy(replica);
@@ -182,7 +183,7 @@ void RangeStatsReporter::measure_and_collect_changes(Replica& replica, Instant n
   if (anew || differ_significantly(facts.bytes, told.bytes) || differ_significantly(facts.load, told.load) ||
       facts.healthy != told.healthy || facts.hot_split != told.hot_split || facts.middle != told.middle ||
       differ_significantly(facts.mix, told.mix) || facts.clients != told.clients) {
-    news[replica.range()] = known.told = facts;
+    changed_facts[replica.range()] = known.told = facts;
   }
 }
 
@@ -205,7 +206,7 @@ void RangeStatsReporter::on_frame(NodeId from, std::string_view frame) {
 }
 
 void RangeStatsReporter::store_report(NodeId from, RangeFactsFrame frame) {
-  count_transactions(from, frame.transactions);
+  add_transactions_to_range_load(from, frame.transactions);
   ++version_;
   locations_[from] = {std::move(frame.zone), std::move(frame.machine), frame.loop_is_full};
   for (auto& [range, facts] : frame.ranges) {

@@ -44,12 +44,12 @@ class RangeStatsReporter : NodePart {
     RangeFacts told;
     ClientOriginWatch::Watched clients;
   };
-  void measure_and_collect_changes(Replica& replica, Instant now, FactsByRange& news);
+  void measure_and_collect_changes(Replica& replica, Instant now, FactsByRange& changed_facts);
   void measure_rates(Replica& replica, Measured& known, Instant now, RangeFacts& facts) const;
-  void inherit_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const;
-  TransactionTallies take_tallies();
-  void count_transactions(NodeId origin, const TransactionTallies& tallies);
-  void sample_traffic(Instant now);
+  void inherit_last_reported_rates(const sharding::RangeDescriptor& shape, RangeFacts& facts) const;
+  TransactionTallies take_transaction_counts();
+  void add_transactions_to_range_load(NodeId origin, const TransactionTallies& tallies);
+  void record_keyspace_traffic_sample(Instant now);
   bool all_replicas_are_healthy(const Replica& replica) const;
   void store_report(NodeId from, RangeFactsFrame frame);
 

@@ -28,7 +28,7 @@ struct NodeCounts {
   size_t members = 0, reached = 0;
 };
 
-NodeCounts count_nodes(const NodeState& state) {
+NodeCounts count_members_and_reachable(const NodeState& state) {
   NodeCounts counts;
   for (const auto& [id, record] : state.directory.nodes()) {
     counts.members += state.given_up(id) || record.membership == Membership::kLost ? 0 : 1;
@@ -38,7 +38,7 @@ NodeCounts count_nodes(const NodeState& state) {
 }
 
 // Whether enough replicas are within reach to answer a read at the default consistency level.
-bool reaches_quorum(const NodeState& state, const sharding::RangeDescriptor& range, size_t reached_nodes) {
+bool can_reach_read_quorum(const NodeState& state, const sharding::RangeDescriptor& range, size_t reached_nodes) {
   const auto reached = static_cast<size_t>(std::ranges::count_if(range.members | std::views::keys, [&](NodeId node) {
     return state.reaches(node) || state.network.of(state.identity.node, node) != Ailment::kNone;
   }));
@@ -78,7 +78,7 @@ std::string unreached_nodes_text(const NodeState& state) {
 
 void ReadinessCheck::tick(Instant now) {
   if (!awaits_leaders_) return;
-  const size_t leaderless = count_leaderless();
+  const size_t leaderless = count_leaderless_ranges();
   if (awaits_until_ == 0 || !why_startup_is_unfinished().empty() || !why_ranges_are_unserved().empty()) {
     awaits_until_ = now + kFirstLeadersAwaited;
   } else {
@@ -87,23 +87,23 @@ void ReadinessCheck::tick(Instant now) {
 }
 
 std::string ReadinessCheck::obstacle() const {
-  if (std::string why = local_problem(); !why.empty()) return why;
+  if (std::string why = why_not_ready_locally(); !why.empty()) return why;
   if (std::string why = why_ranges_are_unserved(); !why.empty()) return why;
-  return awaits_leaders_ ? leaderless_text(count_leaderless()) : expired_certificate();
+  return awaits_leaders_ ? leaderless_text(count_leaderless_ranges()) : expired_certificate();
 }
 
 std::string ReadinessCheck::obstacle_to_any_range() const {
-  if (std::string why = local_problem(); !why.empty()) return why;
-  return leaderless_text(count_leaderless());
+  if (std::string why = why_not_ready_locally(); !why.empty()) return why;
+  return leaderless_text(count_leaderless_ranges());
 }
 
 // Certificates that were issued together expire together. The clients of the plain ports must not lose all nodes then.
 std::string ReadinessCheck::expired_certificate() const {
   const auto has_good_certificates = [this](NodeId node) {
-    const std::optional<TlsFacts> facts = health_.tls(node);
+    const std::optional<TlsFacts> facts = health_.tls_status_of(node);
     return state_.reaches(node) && facts && !facts->certificate_ends;
   };
-  if (!health_.tls(state_.identity.node).value_or(TlsFacts()).client_certificate_expired) return {};
+  if (!health_.tls_status_of(state_.identity.node).value_or(TlsFacts()).client_certificate_expired) return {};
   const bool has_plain_port = !state_.options.addresses.client.empty();
   if (has_plain_port && std::ranges::none_of(state_.directory.nodes() | std::views::keys, has_good_certificates))
     return {};
@@ -125,7 +125,7 @@ std::string ReadinessCheck::why_startup_is_unfinished() const {
 
 // Returns a problem of this node alone. NetworkDiagnosis blames a node only while most nodes are healthy, so this never
 // makes all nodes unready for a network fault.
-std::string ReadinessCheck::local_problem() const {
+std::string ReadinessCheck::why_not_ready_locally() const {
   if (state_.draining) return "draining";
   if (std::string why = why_startup_is_unfinished(); !why.empty()) return why;
   switch (state_.network.of(state_.identity.node)) {
@@ -136,25 +136,25 @@ std::string ReadinessCheck::local_problem() const {
   return {};
 }
 
-size_t ReadinessCheck::count_leaderless() const {
+size_t ReadinessCheck::count_leaderless_ranges() const {
   return static_cast<size_t>(std::ranges::count_if(data_plane_.replicas(), [this](const auto& entry) {
-    return !has_route_to_leader(state_, *entry.second) && data_plane_.ranges().established(*entry.second);
+    return !has_route_to_leader(state_, *entry.second) && data_plane_.ranges().is_replica_established(*entry.second);
   }));
 }
 
 // Only the ranges with clients' keys count, because those are served without the system range. On a healthy node the
 // first range decides.
 std::string ReadinessCheck::why_ranges_are_unserved() const {
-  const NodeCounts nodes = count_nodes(state_);
+  const NodeCounts nodes = count_members_and_reachable(state_);
   std::map<KeyspaceId, KeyspaceService> keyspaces;
   for (const auto& [id, range] : state_.directory.ranges()) {
     if (range.keyspace_id == kCursorKeyspace) continue;
     // An eventually consistent replica always leads its own log, so having a leader proves nothing for it.
     const auto local = data_plane_.replicas().find(id);
     const bool follows_leader = local != data_plane_.replicas().end() && !consensus::is_convergent(range.keyspace_id) &&
-                                data_plane_.ranges().established(*local->second);
-    const bool served =
-        follows_leader ? has_route_to_leader(state_, *local->second) : reaches_quorum(state_, range, nodes.reached);
+                                data_plane_.ranges().is_replica_established(*local->second);
+    const bool served = follows_leader ? has_route_to_leader(state_, *local->second)
+                                       : can_reach_read_quorum(state_, range, nodes.reached);
     if (served && 2 * nodes.reached > nodes.members) return {};
     KeyspaceService& service = keyspaces[range.keyspace_id];
     service.serves_some = service.serves_some || served;
@@ -163,7 +163,7 @@ std::string ReadinessCheck::why_ranges_are_unserved() const {
   for (const auto& [id, service] : keyspaces) {
     if (is_reason_to_stay_ready(id, service, nodes)) return {};
   }
-  if (const size_t leaderless = count_leaderless(); leaderless > 0) return leaderless_text(leaderless);
+  if (const size_t leaderless = count_leaderless_ranges(); leaderless > 0) return leaderless_text(leaderless);
   return "this node reaches too few replicas" + unreached_nodes_text(state_);
 }
 

@@ -26,8 +26,8 @@ class ReadinessCheck : NodePart {
 
  private:
   std::string why_startup_is_unfinished() const;
-  std::string local_problem() const;
-  size_t count_leaderless() const;
+  std::string why_not_ready_locally() const;
+  size_t count_leaderless_ranges() const;
   std::string why_ranges_are_unserved() const;
   std::string leaderless_text(size_t leaderless) const;
 

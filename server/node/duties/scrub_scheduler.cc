@@ -14,14 +14,14 @@ namespace {
 constexpr Duration kLookForFilesEvery = 5 * kSecond;
 constexpr std::string_view kScrubMagic = "cairn scrub 1\nended_ms ";
 
-std::string scrub_path(const std::string& data_dir) { return storage::join_path(data_dir, "SCRUB"); }
+std::string scrub_time_file_path(const std::string& data_dir) { return storage::join_path(data_dir, "SCRUB"); }
 
 }  // namespace
 
 // A missing or corrupt file is no error, because it only makes the next scrub early or late.
 void ScrubScheduler::load() {
   base_ms_ = env_.clock->wall_ms();
-  const auto text = storage::read_file(*env_.fs, scrub_path(state_.options.data_dir));
+  const auto text = storage::read_file(*env_.fs, scrub_time_file_path(state_.options.data_dir));
   if (text && text->starts_with(kScrubMagic)) {
     uint64_t ended_ms = 0;
     const char* end = text->data() + text->size();
@@ -31,20 +31,21 @@ void ScrubScheduler::load() {
       return;
     }
   }
-  save();  // Save the start of the interval, so that a node that restarts often is still scrubbed.
+  save_last_scrub_time();  // Save the start of the interval, so that a node that restarts often is still scrubbed.
 }
 
-void ScrubScheduler::save() {
-  env_.background->submit(JobPriority::kLow, [fs = env_.fs, log = env_.log, path = scrub_path(state_.options.data_dir),
-                                              text = fmt::format("{}{}\n", kScrubMagic, base_ms_)] {
-    if (const auto saved = storage::write_file_atomic(*fs, path, text); !saved) {
-      log(LogLevel::kWarn, "the time of the scrub could not be saved: " + to_string(saved.error()));
-    }
-    return false;
-  });
+void ScrubScheduler::save_last_scrub_time() {
+  env_.background->submit(
+      JobPriority::kLow, [fs = env_.fs, log = env_.log, path = scrub_time_file_path(state_.options.data_dir),
+                          text = fmt::format("{}{}\n", kScrubMagic, base_ms_)] {
+        if (const auto saved = storage::write_file_atomic(*fs, path, text); !saved) {
+          log(LogLevel::kWarn, "the time of the scrub could not be saved: " + to_string(saved.error()));
+        }
+        return false;
+      });
 }
 
-bool ScrubScheduler::start(const std::vector<RangeId>& ranges) {
+bool ScrubScheduler::try_start_scrub(const std::vector<RangeId>& ranges) {
   if (status().state == storage::ScrubStatus::State::kRunning) return false;
   (void)data_plane_.store().scrub(ranges);
   of_all_ = ranges.size() == data_plane_.replicas().size();
@@ -60,7 +61,7 @@ bool ScrubScheduler::cancel() {
 
 storage::ScrubStatus ScrubScheduler::status() const { return data_plane_.store().scrub_status(); }
 
-void ScrubScheduler::check_files_exist() {
+void ScrubScheduler::look_for_missing_sstables_if_due() {
   if (loop_.now() < look_at_) return;
   look_at_ = loop_.now() + kLookForFilesEvery;
   data_plane_.store().look_for_missing_tables();
@@ -70,13 +71,13 @@ void ScrubScheduler::check_files_exist() {
 // scrub together.
 void ScrubScheduler::tick() {
   using State = storage::ScrubStatus::State;
-  check_files_exist();
+  look_for_missing_sstables_if_due();
   const storage::ScrubStatus status = this->status();
   if (status.state == State::kRunning) return;
   if (of_all_ && status.state == State::kDone) {
     of_all_ = false;
     base_ms_ = status.ended_ms;
-    save();
+    save_last_scrub_time();
     if (status.errors > 0) loop_.note(LogLevel::kError, fmt::format("scrub: {} corrupt SSTables", status.errors));
   }
   const uint64_t interval_ms = state_.options.scrub_interval / kMillisecond;
@@ -87,7 +88,7 @@ void ScrubScheduler::tick() {
   if (now_ms - base_ms_ + earlier_ms < interval_ms) return;
   std::vector<RangeId> ranges;
   for (const auto& [range, replica] : data_plane_.replicas()) ranges.push_back(range);
-  if (start(ranges)) loop_.note(LogLevel::kInfo, fmt::format("scrub of {} ranges begins", ranges.size()));
+  if (try_start_scrub(ranges)) loop_.note(LogLevel::kInfo, fmt::format("scrub of {} ranges begins", ranges.size()));
 }
 
 }  // namespace cairn::server

@@ -19,13 +19,13 @@ class ScrubScheduler : NodePart {
   void load();  // Reads from disk when the last scrub of all replicas ended.
   void tick();
   // Checks the SSTables of these replicas. False: a scrub is in progress.
-  bool start(const std::vector<RangeId>& ranges);
+  bool try_start_scrub(const std::vector<RangeId>& ranges);
   bool cancel();  // false: none is in progress
   storage::ScrubStatus status() const;
 
  private:
-  void save();
-  void check_files_exist();
+  void save_last_scrub_time();
+  void look_for_missing_sstables_if_due();
 
   Instant look_at_ = 0;
   uint64_t base_ms_ = 0;  // wall time at which the present interval began

@@ -25,13 +25,13 @@ constexpr Duration kLongStall = 400 * kMillisecond;  // A node that stalls for s
 
 // An application that listens to `*` must not get messages that it has never had. So patterns count only where the
 // operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
-bool patterns_receive_sentinel_events(const SessionHub& hub) { return !hub.settings.sentinel_names.empty(); }
+bool should_notify_pattern_subscribers(const SessionHub& hub) { return !hub.settings.sentinel_names.empty(); }
 
 bool has_sentinel_listeners(const SessionHub& hub) {
   const Subscriptions& subscriptions = hub.listeners.subscriptions();
   const auto is_heard = [&](std::string_view name) { return subscriptions.names(Topic::kChannel).contains(name); };
   return is_heard("+switch-master") || is_heard("+sdown") || is_heard("-sdown") ||
-         ((patterns_receive_sentinel_events(hub) || hub.has_sentinel_port) &&
+         ((should_notify_pattern_subscribers(hub) || hub.has_sentinel_port) &&
           !subscriptions.names(Topic::kPattern).empty());
 }
 
@@ -50,7 +50,7 @@ SentinelView SentinelMonitor::view(ListenerKind kind) const {
   NodeRecord own{view.self, {}, state_.options.addresses};
   own.internal = state_.options.internal;
   for (const auto& [id, record] : state_.directory.nodes()) {
-    if (record.membership != Membership::kLost) add(id == view.self ? own : record, state_of(record));
+    if (record.membership != Membership::kLost) add(id == view.self ? own : record, sentinel_state_of(record));
   }
   if (state_.directory.nodes().empty()) add(own, SentinelNode::State::kDown);
   if (data_plane_.router().hub().settings.sentinel_master == config::SentinelMaster::kShared) {
@@ -78,7 +78,8 @@ SentinelView::Record SentinelMonitor::master_record_freshness() const {
 void SentinelMonitor::refresh_master_record(Instant now) {
   if (state_.first_life && state_.directory.ranges().empty()) {
     refreshed_at_ = master_seen_at_ = now;  // A new node has no old record.
-  } else if (now - last_tick_ > kLongStall || !is_with_majority([this](NodeId node) { return state_.reaches(node); })) {
+  } else if (now - last_tick_ > kLongStall ||
+             !can_reach_majority([this](NodeId node) { return state_.reaches(node); })) {
     lost_contact_at_ = master_seen_at_ = now;
   } else if (refreshed_at_ <= lost_contact_at_ && !std::exchange(is_refreshing_, true)) {
     data_plane_.system_rows().refresh_keyspaces([this, now](std::string_view) {
@@ -95,7 +96,7 @@ void SentinelMonitor::replace_master_if_needed(Instant now) {
   const auto state_of_member = [&](NodeId id) {
     const auto found = nodes.find(id);
     return found == nodes.end() || found->second.membership == Membership::kLost ? State::kDown
-                                                                                 : state_of(found->second);
+                                                                                 : sentinel_state_of(found->second);
   };
   const State state = state_of_member(recorded_master());
   if (state != State::kDown) master_seen_at_ = now;
@@ -103,42 +104,43 @@ void SentinelMonitor::replace_master_if_needed(Instant now) {
 
   SentinelView members{.self = state_.identity.node, .nodes = {}, .shared_master = recorded_master()};
   for (const auto& [id, record] : nodes) members.nodes.push_back({.id = id, .state = state_of_member(id)});
-  const SentinelNode* successor = members.best_candidate();
+  const SentinelNode* successor = members.best_master_candidate();
   if (successor == nullptr || successor->id == recorded_master()) return;
   ClusterRecord cluster = *state_.directory.cluster();
   cluster.sentinel_master = successor->id;
-  planner_.write({.rows = {{cluster_row_key(), cluster.encode()}},
-                  .events = {fmt::format("node {} becomes the master for Sentinel clients", successor->id.value)}});
+  planner_.write_system_rows(
+      {.rows = {{cluster_row_key(), cluster.encode()}},
+       .events = {fmt::format("node {} becomes the master for Sentinel clients", successor->id.value)}});
 }
 
-SentinelNode::State SentinelMonitor::state_of(const NodeRecord& record) const {
+SentinelNode::State SentinelMonitor::sentinel_state_of(const NodeRecord& record) const {
   using State = SentinelNode::State;
   const NodeId id = record.id;
   const bool is_self = id == state_.identity.node;
   if (is_self ? state_.draining : state_.leaving.leaving(id)) return State::kDown;
   if (state_.network.of(id) != Ailment::kNone) return State::kDown;
-  if (!state_.reaches(id)) return is_heard_by_a_peer(id) ? State::kUnseen : State::kDown;
+  if (!state_.reaches(id)) return is_reachable_from_any_peer(id) ? State::kUnseen : State::kDown;
   const auto hears = [&](NodeId other) {
     if (is_self) return state_.reaches(other);
     return other == id || std::ranges::count(state_.liveness.at(id).reachable, other) != 0;
   };
-  if (!is_with_majority(hears)) return State::kDown;
+  if (!can_reach_majority(hears)) return State::kDown;
   // A node that has just started may have heard a faulty node first.
   if (!is_self && !state_.network.has_judged(id)) return State::kUnseen;
   // TLS clients cannot connect to a node whose certificate has expired, so it is the last resort, like a drained one.
-  if (health_.tls(id).value_or(TlsFacts()).client_certificate_expired) return State::kDrained;
+  if (health_.tls_status_of(id).value_or(TlsFacts()).client_certificate_expired) return State::kDrained;
   return record.membership == Membership::kUp ? State::kUp : State::kDrained;
 }
 
 // The voters of the system range stand for the cluster, because dead ones are replaced. Keys need no system range, so a
 // majority of every range is enough too. A single range without a leader is no reason to send clients away: no node
 // could serve it.
-bool SentinelMonitor::is_with_majority(const std::function<bool(NodeId)>& hears) const {
+bool SentinelMonitor::can_reach_majority(const std::function<bool(NodeId)>& is_reachable) const {
   const Directory& directory = state_.directory;
   const Replica* system = data_plane_.system_replica();
   if (system == nullptr || !state_.directory_loaded || directory.foreign() || directory.ranges().empty()) return false;
   const auto hears_most = [&](const auto& members, auto node_of) {
-    return 2 * std::ranges::count_if(members, std::cref(hears), node_of) > std::ssize(members);
+    return 2 * std::ranges::count_if(members, std::cref(is_reachable), node_of) > std::ssize(members);
   };
   const auto hears_range = [&](const auto& range) {
     return hears_most(range.second.members, [](const auto& member) { return member.first; });
@@ -147,7 +149,7 @@ bool SentinelMonitor::is_with_majority(const std::function<bool(NodeId)>& hears)
          std::ranges::all_of(directory.ranges(), hears_range);
 }
 
-bool SentinelMonitor::is_heard_by_a_peer(NodeId node) const {
+bool SentinelMonitor::is_reachable_from_any_peer(NodeId node) const {
   return std::ranges::any_of(state_.liveness, [node](const auto& peer) {
     return peer.second.liveness.reachable && std::ranges::count(peer.second.reachable, node) != 0;
   });
@@ -166,15 +168,16 @@ void SentinelMonitor::publish_events() {
     for (SentinelEvents& events : events_) events.forget();
     return;
   }
-  const std::vector<std::string_view> names = sentinel_names(own.settings.sentinel_names);
+  const std::vector<std::string_view> names = parse_sentinel_master_names(own.settings.sentinel_names);
   for (size_t i = 0; i < kListenerKinds.size(); ++i) {
     const ListenerKind kind = kListenerKinds[i];
     if (kind.internal && state_.options.internal.client.empty()) continue;
-    std::vector<SentinelEvents::Message> messages = events_[i].follow(view(kind), names);
+    std::vector<SentinelEvents::Message> messages = events_[i].update_view_and_collect_events(view(kind), names);
     if (messages.empty()) continue;
-    const Listeners::SentinelAudience audience{.kind = kind, .patterns = patterns_receive_sentinel_events(own)};
+    const Listeners::SentinelAudience audience{.kind = kind, .patterns = should_notify_pattern_subscribers(own)};
     loop_.run_after(kAnnouncementDelay, [this, audience, messages = std::move(messages)] {
-      for (const auto& [channel, text] : messages) data_plane_.router().hub().listeners.post(channel, text, audience);
+      for (const auto& [channel, text] : messages)
+        data_plane_.router().hub().listeners.queue_for_delivery(channel, text, audience);
     });
   }
 }

@@ -29,9 +29,9 @@ class SentinelMonitor : NodePart {
   void refresh_master_record(Instant now);
   void replace_master_if_needed(Instant now);
   void publish_events();
-  SentinelNode::State state_of(const NodeRecord& record) const;
-  bool is_with_majority(const std::function<bool(NodeId)>& hears) const;
-  bool is_heard_by_a_peer(NodeId node) const;
+  SentinelNode::State sentinel_state_of(const NodeRecord& record) const;
+  bool can_reach_majority(const std::function<bool(NodeId)>& is_reachable) const;
+  bool is_reachable_from_any_peer(NodeId node) const;
 
   const NodeHealthMonitor& health_;
   PlannerDriver& planner_;

@@ -18,12 +18,14 @@ constexpr Duration kFounderYields = 5 * kSecond;
 constexpr Duration kClusterIsNew = 3600 * kSecond;
 }  // namespace
 
-std::string BootstrapCheck::claim_path() const { return storage::join_path(state_.options.data_dir, "CLAIMED"); }
+std::string BootstrapCheck::claimed_marker_file_path() const {
+  return storage::join_path(state_.options.data_dir, "CLAIMED");
+}
 
 Result<void> BootstrapCheck::load() const {
-  CAIRN_TRY(const bool is_claimed, env_.fs->exists(claim_path()));
+  CAIRN_TRY(const bool is_claimed, env_.fs->exists(claimed_marker_file_path()));
   if (!is_claimed) return {};
-  CAIRN_TRY(std::string why, storage::read_file(*env_.fs, claim_path()));
+  CAIRN_TRY(std::string why, storage::read_file(*env_.fs, claimed_marker_file_path()));
   return Error{ErrorCode::kInvalidArgument, std::move(why)};
 }
 
@@ -35,7 +37,7 @@ Result<void> BootstrapCheck::begin() {
 
 Result<void> BootstrapCheck::create_cluster() {
   new_until_ = loop_.now() + kClusterIsNew;
-  return joining_.bootstrap();
+  return joining_.bootstrap_new_cluster();
 }
 
 void BootstrapCheck::poll_join_addresses() {
@@ -53,20 +55,20 @@ void BootstrapCheck::poll_join_addresses() {
   all->end(true);
 }
 
-void BootstrapCheck::join_or_create_cluster(const Round& round) {
-  if (!round.member.empty()) {
-    loop_.note(LogLevel::kInfo, fmt::format("{} is a member of a cluster: this node joins it", round.member));
+void BootstrapCheck::join_or_create_cluster(const Round& poll_results) {
+  if (!poll_results.member.empty()) {
+    loop_.note(LogLevel::kInfo, fmt::format("{} is a member of a cluster: this node joins it", poll_results.member));
     return joining_.ask(0);
   }
-  if (round.silent.empty() && loop_.now() >= yields_until_) {
+  if (poll_results.silent.empty() && loop_.now() >= yields_until_) {
     if (const auto founded = create_cluster(); !founded) env_.fatal(founded.error());
     return;
   }
-  if (!round.silent.empty() && rounds_++ % kRoundsALine == 0) {
+  if (!poll_results.silent.empty() && rounds_++ % kRoundsALine == 0) {
     loop_.note(LogLevel::kInfo,
                fmt::format("{} does not answer. This node creates a cluster when all nodes of --join say that they "
                            "have none",
-                           round.silent));
+                           poll_results.silent));
   }
   loop_.run_after(kFoundingPause, [this] { poll_join_addresses(); });
 }
@@ -88,9 +90,9 @@ void BootstrapCheck::claimed(const std::string& cluster, NodeId caller, NodeId w
       "node has lost its disk, empty {} and start it with --join. If it should be a separate cluster, decommission "
       "node "
       "{} over there and remove {}",
-      caller.value, to_hex(cluster), wanted.value, state_.options.data_dir, wanted.value, claim_path());
+      caller.value, to_hex(cluster), wanted.value, state_.options.data_dir, wanted.value, claimed_marker_file_path());
   // Record the claim on disk. Otherwise a service manager would restart the node, and it would serve an empty database.
-  if (const auto saved = storage::write_file_atomic(*env_.fs, claim_path(), why); !saved) {
+  if (const auto saved = storage::write_file_atomic(*env_.fs, claimed_marker_file_path(), why); !saved) {
     loop_.note(LogLevel::kError, "CLAIMED could not be written: " + to_string(saved.error()));
   }
   env_.fatal({ErrorCode::kInvalidArgument, why});

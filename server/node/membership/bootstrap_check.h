@@ -35,8 +35,8 @@ class BootstrapCheck : NodePart {
   };
   Result<void> create_cluster();
   void poll_join_addresses();
-  void join_or_create_cluster(const Round& round);
-  std::string claim_path() const;
+  void join_or_create_cluster(const Round& poll_results);
+  std::string claimed_marker_file_path() const;
 
   ClusterJoin& joining_;
   size_t rounds_ = 0;

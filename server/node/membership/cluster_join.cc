@@ -23,7 +23,7 @@ constexpr Duration kRecordLevelPause = 10 * kSecond;
 constexpr Duration kUnansweredTold = 3 * kSecond;
 constexpr size_t kUnansweredMax = 8;
 
-std::string refusal_frame(std::string cluster, std::string why) {
+std::string encode_join_refusal(std::string cluster, std::string why) {
   JoinReplyFrame reply;
   reply.cluster = std::move(cluster);
   reply.detail = std::move(why);
@@ -61,7 +61,7 @@ Result<void> ClusterJoin::load() {
   return {};
 }
 
-Result<void> ClusterJoin::bootstrap() {
+Result<void> ClusterJoin::bootstrap_new_cluster() {
   state_.identity.node = {1};
   state_.identity.cluster.clear();
   for (int i = 0; i < 2; ++i) {
@@ -129,7 +129,7 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) find_or_add_peer_hint(id).address = address;
   }
-  save_hints();
+  save_peers_file();
   if (const auto adopted = start_as_member(Arrival::kNewMember); !adopted) {
     env_.fatal(adopted.error());
     return;
@@ -165,16 +165,16 @@ void ClusterJoin::announce() {
   if (!taking_part_) return;
   record_heartbeat_incarnations();
   announce_incarnation();
-  check_addresses();
+  probe_changed_peer_addresses();
   record_restored_cluster();
   announce_addresses();
   persist_format_level();
-  finalize_restored_name();
+  finalize_restored_cluster_name();
 }
 
 // Makes the name of a restored cluster final. From now on, `cairnd restore` with another name creates a further cluster
 // instead of correcting the name.
-void ClusterJoin::finalize_restored_name() {
+void ClusterJoin::finalize_restored_cluster_name() {
   if (copy_settled_ || state_.identity.copy.empty() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign()) {
     return;
@@ -184,12 +184,12 @@ void ClusterJoin::finalize_restored_name() {
     loop_.note(LogLevel::kWarn, to_string(done.error()));
 }
 
-void ClusterJoin::note_unanswered(const std::string& address) {
+void ClusterJoin::record_unanswered_address(const std::string& address) {
   std::erase_if(unanswered_, [&](const auto& entry) { return loop_.now() > entry.second + kUnansweredTold; });
   if (unanswered_.size() < kUnansweredMax || unanswered_.contains(address)) unanswered_[address] = loop_.now();
 }
 
-void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
+void ClusterJoin::add_peer_address_problems(AdviceFacts& facts) const {
   const auto& nodes = state_.directory.nodes();
   for (const auto& [address, called_at] : unanswered_) {
     const auto has_joined = [&, &at = address](const auto& node) {
@@ -207,7 +207,7 @@ void ClusterJoin::add_address_facts(AdviceFacts& facts) const {
   };
   facts.own_address = own;
   facts.own_address_untold = moved && nodes.size() > 1 && std::ranges::none_of(nodes, is_heard);
-  if (self != nodes.end() || data_plane_.hears_system_leader()) return;
+  if (self != nodes.end() || data_plane_.can_reach_system_leader()) return;
   for (const PeerHint& peer : peers_) {
     if (peer.address.empty() || state_.reaches(peer.node)) continue;
     facts.silent_peers[peer.node] = peer.address;
@@ -234,7 +234,9 @@ NodeAddresses ClusterJoin::own_addresses() const {
   return addresses;
 }
 
-bool ClusterJoin::announces_name() const { return state_.level() >= kNodeNamesLevel && !state_.options.name.empty(); }
+bool ClusterJoin::should_announce_name() const {
+  return state_.level() >= kNodeNamesLevel && !state_.options.name.empty();
+}
 
 // After a restart with new addresses, the node announces them to one member after another until its record is updated.
 // It also does so while it does not know its record, since its peers may be unable to reach it.
@@ -243,8 +245,8 @@ void ClusterJoin::announce_addresses() {
   const bool known = self != state_.directory.nodes().end();
   const auto is_right = [&](const NodeRecord& own) {
     const bool has_name =
-        !announces_name() || (own.name == state_.directory.granted_name(own.id, state_.options.name) &&
-                              own.internal == state_.options.internal);
+        !should_announce_name() || (own.name == state_.directory.granted_name(own.id, state_.options.name) &&
+                                    own.internal == state_.options.internal);
     return has_name && own.addresses == own_addresses() &&
            (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
   };
@@ -260,12 +262,12 @@ void ClusterJoin::announce_addresses() {
   frame.cluster = state_.identity.cluster;
   frame.addresses = own_addresses();
   frame.cluster_address = state_.cluster_address;
-  if (announces_name()) {
+  if (should_announce_name()) {
     frame.name = state_.options.name;
     frame.internal = state_.options.internal;
   }
   if (frame.cluster_address || !frame.addresses.tls.empty() || !frame.name.empty()) frame.level = kBuildLevel;
-  if (data_plane_.leads_system()) return answer_join(frame, [](const Result<std::string>&) {});
+  if (data_plane_.leads_system()) return accept_or_redirect_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
     if (!peer.address.empty()) members.push_back(peer.address);
@@ -290,7 +292,7 @@ void ClusterJoin::announce_addresses() {
       } else if (strangers_.insert(to).second) {
         loop_.note(LogLevel::kWarn,
                    fmt::format("{} belongs to another cluster: {}{}", to, answer->detail,
-                               state_.directory.foreign() ? mistyped_name_advice(state_.identity) : ""));
+                               state_.directory.foreign() ? mistyped_restore_name_advice(state_.identity) : ""));
       }
       return;
     }
@@ -306,7 +308,7 @@ void ClusterJoin::announce_addresses() {
 bool ClusterJoin::leads_or_reaches_all_members() const {
   const auto heard = [this](const auto& member) { return state_.reaches(member.first); };
   return data_plane_.leads_system() ||
-         (data_plane_.hears_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
+         (data_plane_.can_reach_system_leader() && std::ranges::all_of(state_.directory.nodes(), heard));
 }
 
 void ClusterJoin::record_restored_cluster() {
@@ -328,28 +330,28 @@ void ClusterJoin::record_restored_cluster() {
     step.rows.emplace_back(node_row_key(id), record.encode());
   }
   step.events = {fmt::format("this copy of a cluster is cluster {} now", to_hex(cluster.uuid))};
-  planner_.write(std::move(step));
+  planner_.write_system_rows(std::move(step));
 }
 
 void ClusterJoin::serve(std::string_view request, Transport::CallDone done) {
   if (const auto life = LifeFrame::decode(request)) return serve_incarnation_query(*life, std::move(done));
-  if (const auto join = JoinFrame::decode(request)) return serve_join(*join, std::move(done));
+  if (const auto join = JoinFrame::decode(request)) return validate_and_answer_join(*join, std::move(done));
   done(Error{ErrorCode::kInvalidArgument, std::string(kNotServed)});
 }
 
-void ClusterJoin::serve_join(const JoinFrame& frame, Transport::CallDone done) {
+void ClusterJoin::validate_and_answer_join(const JoinFrame& frame, Transport::CallDone done) {
   if (!frame.cluster.empty() && !state_.identity.cluster.empty() && frame.cluster != state_.identity.cluster) {
-    return done(refusal_frame(state_.identity.cluster, "this is cluster " + to_hex(state_.identity.cluster)));
+    return done(encode_join_refusal(state_.identity.cluster, "this is cluster " + to_hex(state_.identity.cluster)));
   }
   for (const auto& [id, record] : state_.directory.all_nodes()) {
     if (record.uuid != frame.uuid || (record.membership < Membership::kLost && !state_.given_up(id))) continue;
-    return done(refusal_frame(state_.identity.cluster, removed_text(id)));
+    return done(encode_join_refusal(state_.identity.cluster, removed_text(id)));
   }
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
-  if (known != nullptr) probe_new_address(known->id, frame.addresses.peer, NamedBy::kItself);
+  if (known != nullptr) probe_and_switch_peer_address(known->id, frame.addresses.peer, NamedBy::kItself);
   const std::string old = known == nullptr ? std::string() : known->addresses.peer;
   if (known == nullptr || old.empty() || known->id == state_.identity.node || old == frame.addresses.peer) {
-    return answer_join(frame, std::move(done));
+    return accept_or_redirect_join(frame, std::move(done));
   }
   serve_address_change(frame, *known, std::move(done));
 }
@@ -365,17 +367,18 @@ void ClusterJoin::serve_address_change(const JoinFrame& frame, const NodeRecord&
         query_identity_at(old, [this, frame, answer, old, id, now](const std::optional<LifeReplyFrame>& before) {
           const bool still_there = before && before->uuid == frame.uuid && before->cluster == state_.identity.cluster;
           // One process may answer at both addresses, such as an IP address and a host name.
-          if (!still_there || (now && now->life == before->life)) return answer_join(frame, std::move(*answer));
+          if (!still_there || (now && now->life == before->life))
+            return accept_or_redirect_join(frame, std::move(*answer));
           if (!now) {  // Most likely it is the member itself, which names a wrong address.
             const std::string why = fmt::format("node {} answers at {}, {} {}: {}", id.value, old, kNobodyAnswers,
                                                 frame.addresses.peer, kAdvertiseAdvice);
             loop_.note(LogLevel::kWarn, why);
-            return (*answer)(refusal_frame(state_.identity.cluster, why));
+            return (*answer)(encode_join_refusal(state_.identity.cluster, why));
           }
           loop_.note(LogLevel::kError, fmt::format("node {} runs at {}, and a copy of it at {}: the copy is refused",
                                                    id.value, old, frame.addresses.peer));
-          (*answer)(refusal_frame(state_.identity.cluster,
-                                  fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
+          (*answer)(encode_join_refusal(state_.identity.cluster,
+                                        fmt::format("node {} runs at {}; {}", id.value, old, kCopyAdvice)));
         });
       });
 }
@@ -387,8 +390,9 @@ void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallD
     if (there && there->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *there));
     // The first release does not answer this identity check. It can join only at the first format level, where it
     // replaces no member.
-    if (there || state_.directory.level() < kRejoinLevel) return answer_join(frame, std::move(*answer), true);
-    note_unanswered(frame.addresses.peer);
+    if (there || state_.directory.level() < kRejoinLevel)
+      return accept_or_redirect_join(frame, std::move(*answer), true);
+    record_unanswered_address(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
                                                          frame.addresses.peer, kAdvertiseAdvice)});
   });
@@ -402,11 +406,11 @@ Result<std::string> ClusterJoin::address_conflict_reply(const JoinFrame& frame, 
     return Error{ErrorCode::kUnavailable,
                  fmt::format("another node answers at {}: {}", frame.addresses.peer, kAdvertiseAdvice)};
   }
-  return refusal_frame(state_.identity.cluster,
-                       fmt::format("node {} runs at {}: {}", owner->id.value, frame.addresses.peer, kAdvertiseAdvice));
+  return encode_join_refusal(state_.identity.cluster, fmt::format("node {} runs at {}: {}", owner->id.value,
+                                                                  frame.addresses.peer, kAdvertiseAdvice));
 }
 
-std::string ClusterJoin::redirect_reply() const {
+std::string ClusterJoin::redirect_to_system_leader_reply() const {
   JoinReplyFrame reply;
   reply.status = JoinReplyFrame::Status::kAskOther;
   reply.cluster = state_.identity.cluster;
@@ -422,7 +426,7 @@ std::string ClusterJoin::redirect_reply() const {
   return reply.encode();
 }
 
-void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back) {
+void ClusterJoin::accept_or_redirect_join(const JoinFrame& frame, Transport::CallDone done, bool is_address_verified) {
   const NodeRecord* known = state_.directory.node_by_uuid(frame.uuid);
   // Use the announced address before it is recorded, because the system range may need this member's vote to record it.
   if (known != nullptr && known->id != state_.identity.node && frame.cluster == state_.identity.cluster &&
@@ -432,24 +436,24 @@ void ClusterJoin::answer_join(const JoinFrame& frame, Transport::CallDone done, 
   }
   if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign())
-    return done(redirect_reply());
+    return done(redirect_to_system_leader_reply());
   if (known == nullptr && frame.level < state_.directory.level())
-    return done(refusal_frame({}, std::string(kLevelTooLow)));
+    return done(encode_join_refusal({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)
-    return done(refusal_frame({}, std::string(kNameClusterPort)));
+    return done(encode_join_refusal({}, std::string(kNameClusterPort)));
   NodeRecord record = node_record_after_join(frame, state_.directory);
   if (known != nullptr && known->encode() == record.encode()) return done(acceptance_reply(known->id));
-  if (known == nullptr && recovery_is_due(state_.identity.given_up, state_.directory))
+  if (known == nullptr && has_unrecorded_lost_nodes(state_.identity.given_up, state_.directory))
     return done(Error{ErrorCode::kUnavailable, "the cluster takes new nodes when its recovery has ended"});
-  if (known == nullptr && !called_back) return verify_joiner_address(frame, std::move(done));
+  if (known == nullptr && !is_address_verified) return verify_joiner_address(frame, std::move(done));
   // Joins are recorded one at a time, so that a retry cannot add the node twice.
-  if (planner_.writing()) return done(redirect_reply());
-  write_member_record(std::move(record), std::move(done));
+  if (planner_.writing()) return done(redirect_to_system_leader_reply());
+  add_update_or_replace_member(std::move(record), std::move(done));
 }
 
 // Records the node in the system range. A new node at the address of an existing member replaces it, on the assumption
 // that the member has lost its disk.
-void ClusterJoin::write_member_record(NodeRecord record, Transport::CallDone done) {
+void ClusterJoin::add_update_or_replace_member(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
   SystemRows step;
   const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
@@ -458,7 +462,7 @@ void ClusterJoin::write_member_record(NodeRecord record, Transport::CallDone don
     const bool is_replaced =
         replaces && other.addresses.peer == record.addresses.peer && other.membership != Membership::kLost;
     if (is_replaced) {
-      if (state_.hears(id)) return done(redirect_reply());
+      if (state_.hears(id)) return done(redirect_to_system_leader_reply());
       other.membership = Membership::kLost;
       other.leaves_with = static_cast<uint64_t>(std::ranges::count_if(
           directory.ranges(), [id = id](const auto& range) { return range.second.replica_on(id).value != 0; }));
@@ -473,12 +477,12 @@ void ClusterJoin::write_member_record(NodeRecord record, Transport::CallDone don
   }
   if (!inherits_name && !record.name.empty()) record.name = directory.granted_name(record.id, record.name);
   step.rows.emplace(step.rows.begin(), node_row_key(record.id), record.encode());
-  planner_.write(std::move(step),
-                 [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
-                   if (!written)
-                     return (*shared)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
-                   (*shared)(acceptance_reply(id));
-                 });
+  planner_.write_system_rows(
+      std::move(step),
+      [this, id = record.id, shared = std::make_shared<Transport::CallDone>(std::move(done))](bool written) {
+        if (!written) return (*shared)(Error{ErrorCode::kOutcomeUnknown, "leadership of the system range changed"});
+        (*shared)(acceptance_reply(id));
+      });
 }
 
 std::string ClusterJoin::acceptance_reply(NodeId node) const {

@@ -41,7 +41,7 @@ class ClusterJoin : NodePart {
   // Loads the peers that this node knew before its restart. kInvalidArgument: the data directory was found to be an
   // outdated copy, and must never run again.
   Result<void> load();
-  Result<void> bootstrap();  // Creates a cluster, with this node as its first member.
+  Result<void> bootstrap_new_cluster();  // Creates a cluster, with this node as its first member.
   // Asks the addresses of --join in turn to admit this node, until one has accepted or refused it.
   void ask(size_t attempt);
   // Rejoins the cluster after a restart. The node first makes sure that no other process runs as this node, and that
@@ -54,8 +54,8 @@ class ClusterJoin : NodePart {
   // who understands the question.
   static constexpr Duration kAnswerLimit = kSecond;  // The usual time to wait for that answer.
   void query_identity_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
-                         Duration patience = kAnswerLimit);
-  void add_address_facts(AdviceFacts& facts) const;
+                         Duration timeout = kAnswerLimit);
+  void add_peer_address_problems(AdviceFacts& facts) const;
   // Whether the fatal error of this node is a member's answer that the node was removed from the cluster.
   bool refused_as_removed() const { return refused_as_removed_; }
 
@@ -74,42 +74,42 @@ class ClusterJoin : NodePart {
   enum class Arrival : uint8_t { kNewMember, kRestart };
   Result<void> start_as_member(Arrival arrival);
   NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
-  bool announces_name() const;          // Whether the present cluster level can record its name and internal addresses.
+  bool should_announce_name() const;    // Whether the present cluster level can record its name and internal addresses.
   void announce_addresses();
   bool leads_or_reaches_all_members() const;
-  void write_member_record(NodeRecord record, Transport::CallDone done);
+  void add_update_or_replace_member(NodeRecord record, Transport::CallDone done);
   std::string acceptance_reply(NodeId node) const;
   void persist_format_level();
-  void finalize_restored_name();
-  void note_unanswered(const std::string& address);
+  void finalize_restored_cluster_name();
+  void record_unanswered_address(const std::string& address);
   // In a cluster that was restored from copied data directories, the leader of the system range calls this to record
   // the new cluster id and addresses.
   void record_restored_cluster();
-  void serve_join(const JoinFrame& frame, Transport::CallDone done);
+  void validate_and_answer_join(const JoinFrame& frame, Transport::CallDone done);
   void serve_address_change(const JoinFrame& frame, const NodeRecord& known, Transport::CallDone done);
-  void answer_join(const JoinFrame& frame, Transport::CallDone done, bool called_back = false);
+  void accept_or_redirect_join(const JoinFrame& frame, Transport::CallDone done, bool is_address_verified = false);
   void verify_joiner_address(const JoinFrame& frame, Transport::CallDone done);
   // The answer to a joining node if another node, `there`, has answered at the address that it names.
   Result<std::string> address_conflict_reply(const JoinFrame& frame, const LifeReplyFrame& there) const;
-  std::string redirect_reply() const;
+  std::string redirect_to_system_leader_reply() const;
 
   // cluster_join_addresses.cc
   void learn_peer_addresses(const JoinReplyFrame& answer);
-  void check_addresses();  // Checks each recorded peer address that differs from the one in use.
-  void probe_new_address(NodeId node, const std::string& address, NamedBy named_by);
-  void switch_address(NodeId node, const std::string& address);  // From now on the node is called at this address.
+  void probe_changed_peer_addresses();  // Checks each recorded peer address that differs from the one in use.
+  void probe_and_switch_peer_address(NodeId node, const std::string& address, NamedBy named_by);
+  void switch_peer_address(NodeId node, const std::string& address);  // From now on the node is called at this address.
   bool has_recorded_address(NodeId node) const;  // Whether the system range has a peer address for the node.
   void save_and_apply_peer_hints();
-  void save_hints();
+  void save_peers_file();
   PeerHint& find_or_add_peer_hint(NodeId node);
 
   // cluster_join_lives.cc
-  LifeFrame own_incarnation_frame(bool takes_part) const;
+  LifeFrame own_incarnation_frame(bool is_active_member) const;
   // Whether the reply is from another process that claims to be this node.
   bool is_duplicate_of_this_node(const LifeReplyFrame& reply) const;
   void ask_peers_before_rejoin(const std::set<std::string>& addresses);
-  void decide_rejoin(const ReturnCheck& check);
-  void refuse_start(const Error& why, Incarnation outlived);
+  void rejoin_unless_stale_or_duplicate(const ReturnCheck& check);
+  void save_identity_and_fail_fatally(const Error& why, Incarnation newer_incarnation_seen);
   void serve_incarnation_query(const LifeFrame& frame, Transport::CallDone done);
   bool record_incarnation(const LifeFrame& frame);
   void announce_incarnation();
@@ -122,7 +122,7 @@ class ClusterJoin : NodePart {
   uint64_t life_ = 0;            // A random number that tells this process from every other one.
   std::vector<PeerHint> peers_;  // The contents of the file PEERS, sorted by node. Peers are called at these addresses.
   bool move_unsaved_ = false;    // The file PEERS still has the former address of a peer.
-  // The peers that probe_new_address() is checking, each with the address that it tries.
+  // The peers that probe_and_switch_peer_address() is checking, each with the address that it tries.
   std::set<std::pair<NodeId, std::string>> looking_;
   Instant check_addresses_at_ = 0;
   std::map<NodeId, Announced> announced_;

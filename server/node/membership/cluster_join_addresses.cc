@@ -22,7 +22,7 @@ void ClusterJoin::learn_peer_addresses(const JoinReplyFrame& answer) {
   if (answer.cluster != state_.identity.cluster) return;
   bool news = false;
   for (const auto& [id, address] : answer.peers) {
-    probe_new_address(id, address, NamedBy::kOthers);
+    probe_and_switch_peer_address(id, address, NamedBy::kOthers);
     if (id == state_.identity.node || address.empty() || has_recorded_address(id) ||
         !find_or_add_peer_hint(id).address.empty())
       continue;
@@ -32,17 +32,17 @@ void ClusterJoin::learn_peer_addresses(const JoinReplyFrame& answer) {
   if (news) save_and_apply_peer_hints();
 }
 
-void ClusterJoin::check_addresses() {
+void ClusterJoin::probe_changed_peer_addresses() {
   if (loop_.now() < check_addresses_at_) return;
   check_addresses_at_ = loop_.now() + kCheckAddressesPause;
   for (const auto& [id, record] : state_.directory.nodes())
-    probe_new_address(id, record.addresses.peer, NamedBy::kOthers);
-  if (move_unsaved_) save_hints();
+    probe_and_switch_peer_address(id, record.addresses.peer, NamedBy::kOthers);
+  if (move_unsaved_) save_peers_file();
 }
 
 // Probes `address`, and switches to it if the node has moved there. An inconclusive probe changes nothing, because the
 // address will be reported again.
-void ClusterJoin::probe_new_address(NodeId node, const std::string& address, NamedBy named_by) {
+void ClusterJoin::probe_and_switch_peer_address(NodeId node, const std::string& address, NamedBy named_by) {
   const auto known = std::ranges::find(peers_, node, &PeerHint::node);
   if (node == state_.identity.node || address.empty() || known == peers_.end() || known->address.empty() ||
       known->address == address || !looking_.emplace(node, address).second) {
@@ -59,7 +59,8 @@ void ClusterJoin::probe_new_address(NodeId node, const std::string& address, Nam
       const bool still_there = old && old->uuid == now.uuid && old->cluster == now.cluster;
       // If one process answers at both addresses, only that process may choose between them. A second process runs on a
       // copied data directory, and is ignored.
-      if (!still_there || (old->life == now.life && named_by == NamedBy::kItself)) switch_address(before.node, address);
+      if (!still_there || (old->life == now.life && named_by == NamedBy::kItself))
+        switch_peer_address(before.node, address);
     };
     // The way to the old address may be as slow as that to the new one.
     query_identity_at(before.address, at_old, kAnswerLimit + 2 * (loop_.now() - began));
@@ -67,7 +68,7 @@ void ClusterJoin::probe_new_address(NodeId node, const std::string& address, Nam
   query_identity_at(address, at_new, kSlowLinkPatience);
 }
 
-void ClusterJoin::switch_address(NodeId node, const std::string& address) {
+void ClusterJoin::switch_peer_address(NodeId node, const std::string& address) {
   loop_.note(LogLevel::kInfo,
              fmt::format("node {} has moved from {} to {}", node.value, find_or_add_peer_hint(node).address, address));
   if (has_recorded_address(node)) {
@@ -86,7 +87,7 @@ bool ClusterJoin::has_recorded_address(NodeId node) const {
 }
 
 void ClusterJoin::save_and_apply_peer_hints() {
-  save_hints();
+  save_peers_file();
   update_peers();
 }
 
@@ -98,7 +99,7 @@ PeerHint& ClusterJoin::find_or_add_peer_hint(NodeId node) {
   return *peers_.insert(at, std::move(fresh));
 }
 
-void ClusterJoin::save_hints() {
+void ClusterJoin::save_peers_file() {
   if (const auto saved = save_peers(*env_.fs, state_.options.data_dir, peers_); !saved) {
     // The file is only a cache.
     return loop_.note(LogLevel::kWarn, "PEERS could not be written: " + to_string(saved.error()));
@@ -139,7 +140,7 @@ void ClusterJoin::update_peers() {
     known = address;
   }
   if (links_) links_->set_peers({addresses.begin(), addresses.end()});
-  if (changed) save_hints();
+  if (changed) save_peers_file();
 }
 
 }  // namespace cairn::server

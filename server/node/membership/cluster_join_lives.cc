@@ -23,9 +23,9 @@ struct ClusterJoin::ReturnCheck {
   Incarnation newer;  // An incarnation of this node that peers have seen and its data directory has not, or 0.
 };
 
-LifeFrame ClusterJoin::own_incarnation_frame(bool takes_part) const {
+LifeFrame ClusterJoin::own_incarnation_frame(bool is_active_member) const {
   const Identity& self = state_.identity;
-  return {self.uuid, self.cluster, self.node, self.incarnation, life_, takes_part, state_.options.addresses.peer};
+  return {self.uuid, self.cluster, self.node, self.incarnation, life_, is_active_member, state_.options.addresses.peer};
 }
 
 bool ClusterJoin::is_duplicate_of_this_node(const LifeReplyFrame& reply) const {
@@ -69,7 +69,8 @@ Result<void> ClusterJoin::come_back() {
 
 void ClusterJoin::ask_peers_before_rejoin(const std::set<std::string>& addresses) {
   const auto check = std::make_shared<ReturnCheck>();
-  const auto all = std::make_shared<WaitGroup>([this, check](bool /*ok*/) { decide_rejoin(*check); });
+  const auto all =
+      std::make_shared<WaitGroup>([this, check](bool /*ok*/) { rejoin_unless_stale_or_duplicate(*check); });
   for (const std::string& address : addresses) {
     all->begin();
     query_identity_at(address, [this, address, all, check](const std::optional<LifeReplyFrame>& reply) {
@@ -81,22 +82,24 @@ void ClusterJoin::ask_peers_before_rejoin(const std::set<std::string>& addresses
   all->end(true);
 }
 
-void ClusterJoin::decide_rejoin(const ReturnCheck& check) {
+void ClusterJoin::rejoin_unless_stale_or_duplicate(const ReturnCheck& check) {
   const std::string& dir = state_.options.data_dir;
   if (!check.twin.empty()) {
-    return refuse_start({ErrorCode::kInUse, fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value,
-                                                        check.twin, kCopyAdvice)},
-                        {});
+    return save_identity_and_fail_fatally(
+        {ErrorCode::kInUse,
+         fmt::format("{}: node {} runs at {}; {}", dir, state_.identity.node.value, check.twin, kCopyAdvice)},
+        {});
   }
-  if (check.newer.value != 0) return refuse_start(outdated_directory_error(dir, state_.identity), check.newer);
+  if (check.newer.value != 0)
+    return save_identity_and_fail_fatally(outdated_directory_error(dir, state_.identity), check.newer);
   if (const auto adopted = start_as_member(Arrival::kRestart); !adopted) return env_.fatal(adopted.error());
 }
 
 // A refused start gives its incarnation number back. Otherwise an outdated copy would overtake the real node by being
 // started often enough.
-void ClusterJoin::refuse_start(const Error& why, Incarnation outlived) {
+void ClusterJoin::save_identity_and_fail_fatally(const Error& why, Incarnation newer_incarnation_seen) {
   if (!taking_part_) state_.identity.incarnation = state_.identity.incarnation.prev();
-  state_.identity.outlived = outlived;
+  state_.identity.outlived = newer_incarnation_seen;
   if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, state_.identity); !saved) {
     loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
   }
@@ -116,7 +119,7 @@ void ClusterJoin::serve_incarnation_query(const LifeFrame& frame, Transport::Cal
       known.incarnation = heard;
       known.life = 0;
     }
-    reply.newer = newer_incarnation(known, frame);
+    reply.newer = known_incarnation_if_outdated(known, frame);
     if (reply.newer.value != 0) {
       loop_.note(LogLevel::kError, fmt::format("node {} was started from an older copy of its directory: incarnation "
                                                "{} after incarnation {}. It is refused",
@@ -136,7 +139,7 @@ bool ClusterJoin::record_incarnation(const LifeFrame& frame) {
     if (known.address.empty() && !has_recorded_address(frame.node)) known.address = frame.address;
     save_and_apply_peer_hints();
   }
-  probe_new_address(frame.node, frame.address, NamedBy::kItself);
+  probe_and_switch_peer_address(frame.node, frame.address, NamedBy::kItself);
   const std::string& address = find_or_add_peer_hint(frame.node).address;
   return address.empty() || (address == frame.address && !move_unsaved_);
 }
@@ -152,7 +155,8 @@ void ClusterJoin::announce_incarnation() {
       if (!reply || reply->node != id || reply->cluster != state_.identity.cluster) return;
       told_.insert(id);
       if (reply->newer.value != 0)
-        refuse_start(outdated_directory_error(state_.options.data_dir, state_.identity), reply->newer);
+        save_identity_and_fail_fatally(outdated_directory_error(state_.options.data_dir, state_.identity),
+                                       reply->newer);
     };
     env_.data->call(peer.address, own_incarnation_frame(true).encode(), loop_.unless_stopped(answered));
   }
@@ -169,16 +173,16 @@ void ClusterJoin::record_heartbeat_incarnations() {
     known.life = 0;
     changed = true;
   }
-  if (changed) save_hints();
+  if (changed) save_peers_file();
 }
 
 void ClusterJoin::query_identity_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
-                                    Duration patience) {
+                                    Duration timeout) {
   const auto answer = [open = std::make_shared<bool>(true),
                        done = std::move(done)](const std::optional<LifeReplyFrame>& reply) {
     if (std::exchange(*open, false)) done(reply);
   };
-  loop_.run_after(patience, [answer] { answer(std::nullopt); });
+  loop_.run_after(timeout, [answer] { answer(std::nullopt); });
   env_.data->call(address, own_incarnation_frame(false).encode(),
                   loop_.unless_stopped([answer](const Result<std::string>& reply) {
                     answer(reply ? LifeReplyFrame::decode(*reply) : std::nullopt);

@@ -13,7 +13,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kTellSurvivorsEvery = 200 * kMillisecond;
 
-SurvivingReplica survivor_of(const Replica& replica, NodeId self) {
+SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self) {
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
   SurvivingReplica survivor{State::kUseless, replica.shape()};
@@ -45,8 +45,8 @@ Directory with_unapplied_log_entries(Directory directory, const Replica& system)
 }
 }  // namespace
 
-Result<Losses> QuorumLossRecovery::losses(const std::set<NodeId>& lost) const {
-  PlannerFacts facts = planner_.facts();
+Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(const std::set<NodeId>& lost) const {
+  PlannerFacts facts = planner_.build_planner_input();
   std::optional<consensus::Status> group0;
   std::optional<Directory> directory;
   if (state_.directory_loaded) {
@@ -55,10 +55,10 @@ Result<Losses> QuorumLossRecovery::losses(const std::set<NodeId>& lost) const {
   }
   std::set<NodeId> all = state_.identity.given_up;
   all.insert(lost.begin(), lost.end());
-  return server::losses(all, facts);
+  return server::assess_permanent_node_loss(all, facts);
 }
 
-Result<void> QuorumLossRecovery::give_up(const std::set<NodeId>& lost) {
+Result<void> QuorumLossRecovery::declare_nodes_permanently_lost(const std::set<NodeId>& lost) {
   Identity identity = state_.identity;
   identity.given_up.insert(lost.begin(), lost.end());
   CAIRN_TRY_VOID(save_identity(*env_.fs, state_.options.data_dir, identity));
@@ -74,13 +74,14 @@ Result<void> QuorumLossRecovery::give_up(const std::set<NodeId>& lost) {
 bool QuorumLossRecovery::is_recovery_pending() const {
   const std::set<NodeId>& given_up = state_.identity.given_up;
   if (given_up.empty() || !state_.directory_loaded) return false;
-  if (state_.directory.cluster()) return recovery_is_due(given_up, state_.directory);
-  return recovery_is_due(given_up, with_unapplied_log_entries(state_.directory, *data_plane_.system_replica()));
+  if (state_.directory.cluster()) return has_unrecorded_lost_nodes(given_up, state_.directory);
+  return has_unrecorded_lost_nodes(given_up,
+                                   with_unapplied_log_entries(state_.directory, *data_plane_.system_replica()));
 }
 
 void QuorumLossRecovery::tick(Instant now) {
   if (state_.identity.given_up.empty() || now < tell_at_ || !state_.directory_loaded ||
-      !recovery_is_due(state_.identity.given_up, state_.directory)) {
+      !has_unrecorded_lost_nodes(state_.identity.given_up, state_.directory)) {
     return;
   }
   std::vector<SurvivingReplica> replicas;
@@ -91,13 +92,13 @@ void QuorumLossRecovery::tick(Instant now) {
       const bool newer = row != nullptr && row->serial >= replica->shape().serial;
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
     } else if (id != kSystemRange) {
-      replicas.push_back(survivor_of(*replica, state_.identity.node));
+      replicas.push_back(describe_surviving_replica(*replica, state_.identity.node));
     }
   }
   tell_at_ = kNever;
   const Request report{
       .kind = Request::Kind::kSurvivors, .node = state_.identity.node, .text = encode_survivors(replicas)};
-  data_plane_.range_router().ask_leader(
+  data_plane_.range_router().send_command_to_leader(
       kRequestCommand, kSystemRange, [this](std::string_view) { tell_at_ = loop_.now() + kTellSurvivorsEvery; },
       report.encode());
 }

@@ -12,7 +12,7 @@ namespace {
 
 constexpr size_t kNameMax = 64;
 
-bool is_name(std::string_view text) {
+bool is_valid_restored_cluster_name(std::string_view text) {
   const auto plain = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' ||
            c == '.';
@@ -27,13 +27,13 @@ class NoRandom final : public Random {
   uint64_t next() override { return 0; }
 };
 
-std::string original_path(const std::string& data_dir) { return storage::join_path(data_dir, "ORIGINAL"); }
+std::string original_cluster_id_path(const std::string& data_dir) { return storage::join_path(data_dir, "ORIGINAL"); }
 
 // Returns the id of the cluster in which the data directory last ran. It is saved in the file ORIGINAL, because
 // IDENTITY gets the id of the restored cluster.
-Result<std::string> save_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir,
-                                             const Identity& identity) {
-  const std::string path = original_path(data_dir);
+Result<std::string> load_or_save_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir,
+                                                     const Identity& identity) {
+  const std::string path = original_cluster_id_path(data_dir);
   CAIRN_TRY(const bool exists, fs.exists(path));
   if (!exists) {
     CAIRN_TRY_VOID(storage::write_file_atomic(fs, path, to_hex(identity.cluster)));
@@ -49,13 +49,13 @@ Result<std::string> save_original_cluster_id(storage::FileSystem& fs, const std:
 }  // namespace
 
 Result<void> remove_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir) {
-  CAIRN_TRY(const bool exists, fs.exists(original_path(data_dir)));
+  CAIRN_TRY(const bool exists, fs.exists(original_cluster_id_path(data_dir)));
   if (!exists) return {};
-  CAIRN_TRY_VOID(fs.remove(original_path(data_dir)));
+  CAIRN_TRY_VOID(fs.remove(original_cluster_id_path(data_dir)));
   return fs.sync_dir(data_dir);
 }
 
-std::string mistyped_name_advice(const Identity& identity) {
+std::string mistyped_restore_name_advice(const Identity& identity) {
   return fmt::format(
       ". This directory is of the copy '{}'. If that name is mistyped, stop this node and run `cairnd restore` with "
       "the "
@@ -83,8 +83,9 @@ std::string derive_restored_cluster_id(std::string_view cluster, std::string_vie
   return id;
 }
 
-Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& data_dir, const std::string& name) {
-  if (!is_name(name)) {
+Result<RestoredCopy> assign_dir_to_restored_cluster(storage::FileSystem& fs, const std::string& data_dir,
+                                                    const std::string& name) {
+  if (!is_valid_restored_cluster_name(name)) {
     return Error{
         ErrorCode::kInvalidArgument,
         fmt::format("'{}' is no name for a copy: 1 to {} letters, digits, '-', '_' and '.', and a letter, digit "
@@ -108,7 +109,7 @@ Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& da
   // Clear the peer addresses first. After a crash in between, the restored node would otherwise dial the original
   // cluster.
   CAIRN_TRY_VOID(save_peers(fs, data_dir, {}));
-  CAIRN_TRY(const std::string original, save_original_cluster_id(fs, data_dir, copy.identity));
+  CAIRN_TRY(const std::string original, load_or_save_original_cluster_id(fs, data_dir, copy.identity));
   if (original != copy.identity.cluster) copy.corrected = copy.identity.copy;
   copy.identity.cluster = derive_restored_cluster_id(original, name);
   copy.identity.copy = name;

@@ -28,11 +28,12 @@ struct RestoredCopy {
 // Makes the directory of a member part of the copy `name` of its cluster, and forgets the addresses of the original.
 // Until the directory has served in its copy, another name corrects the first one.
 // kInUse: a node runs on it. kNotFound: it holds no member. kInvalidArgument: the name.
-Result<RestoredCopy> restore_copy(storage::FileSystem& fs, const std::string& data_dir, const std::string& name);
+Result<RestoredCopy> assign_dir_to_restored_cluster(storage::FileSystem& fs, const std::string& data_dir,
+                                                    const std::string& name);
 // Makes the name of a restored cluster final. It is called once this data directory has run as a member of that
 // cluster.
 Result<void> remove_original_cluster_id(storage::FileSystem& fs, const std::string& data_dir);
 // Advice for a restored copy that meets a node of another cluster.
-std::string mistyped_name_advice(const Identity& identity);
+std::string mistyped_restore_name_advice(const Identity& identity);
 
 }  // namespace cairn::server

@@ -4,7 +4,7 @@
 
 namespace cairn::server {
 
-Incarnation newer_incarnation(const PeerHint& known, const LifeFrame& asking) {
+Incarnation known_incarnation_if_outdated(const PeerHint& known, const LifeFrame& asking) {
   const bool other = asking.incarnation == known.incarnation && known.life != 0 && known.life != asking.life;
   return asking.incarnation < known.incarnation || other ? known.incarnation : Incarnation{};
 }
@@ -15,7 +15,8 @@ void StartupResponder::on_call(std::string request, Transport::CallDone done) {
   // The reply has no node id, which makes the caller ask again, because nothing can be recorded during startup.
   LifeReplyFrame reply{{}, identity_.uuid, identity_.cluster, {}, life_};
   const auto known = std::ranges::find(peers_, asking->node, &PeerHint::node);
-  if (asking->cluster == identity_.cluster && known != peers_.end()) reply.newer = newer_incarnation(*known, *asking);
+  if (asking->cluster == identity_.cluster && known != peers_.end())
+    reply.newer = known_incarnation_if_outdated(*known, *asking);
   done(reply.encode());
 }
 

@@ -13,7 +13,7 @@ namespace cairn::server {
 
 // Detects a peer that runs on an outdated copy of its data directory. Returns the boot counter known for that peer if
 // it is higher than the one in `asking`, or is equal but belonged to another process. Otherwise returns 0.
-Incarnation newer_incarnation(const PeerHint& known, const LifeFrame& asking);
+Incarnation known_incarnation_if_outdated(const PeerHint& known, const LifeFrame& asking);
 
 class StartupResponder final : public TransportEvents {
  public:

@@ -20,27 +20,27 @@ constexpr Duration kFillRoundPause = 100 * kMillisecond;
 constexpr Duration kWaitsForAll = 10 * kSecond;
 }  // namespace
 
-bool AntiEntropy::has_copied_former_replicas(RangeId range, uint64_t epoch) const {
+bool AntiEntropy::has_synced_for_epoch(RangeId range, uint64_t epoch) const {
   const auto known = known_.find(range);
   return known != known_.end() && known->second.copied_epoch == epoch;
 }
 
-bool AntiEntropy::is_peer_incomplete(RangeId range, NodeId peer) const {
+bool AntiEntropy::is_peer_in_initial_sync(RangeId range, NodeId peer) const {
   const auto known = known_.find(range);
   if (known == known_.end()) return false;
   const auto other = known->second.peers.find(peer);
   return other != known->second.peers.end() && !other->second.filled;
 }
 
-bool AntiEntropy::has_compared_for(RangeId range, NodeId peer, Duration time) const {
+bool AntiEntropy::has_compared_continuously_for(RangeId range, NodeId peer, Duration time) const {
   const auto known = known_.find(range);
   if (known == known_.end()) return false;
   const auto other = known->second.peers.find(peer);
-  return other != known->second.peers.end() && other->second.first_compared != kNever && exchange_.reaches(peer) &&
+  return other != known->second.peers.end() && other->second.first_compared != kNever && exchange_.can_reach(peer) &&
          other->second.last_compared >= other->second.first_compared + time;
 }
 
-void AntiEntropy::on_peer_connected(NodeId peer) {
+void AntiEntropy::schedule_immediate_comparisons(NodeId peer) {
   for (auto& [id, known] : known_) {
     const auto other = known.peers.find(peer);
     if (other == known.peers.end()) continue;
@@ -49,11 +49,11 @@ void AntiEntropy::on_peer_connected(NodeId peer) {
   }
 }
 
-void AntiEntropy::tick() {
+void AntiEntropy::start_due_comparisons() {
   std::vector<RangeId> ids(ranges_.local().begin(), ranges_.local().end());
   std::ranges::rotate(ids, std::ranges::upper_bound(ids, attended_));
   for (const RangeId id : ids) {
-    ConvergentRange* range = ranges_.find(id);
+    ConvergentRange* range = ranges_.find_and_refresh(id);
     if (range != nullptr && range->copy && range->copy->surveyed() && !range->retired) start_due_comparison(*range);
   }
 }
@@ -67,15 +67,16 @@ void AntiEntropy::start_due_comparison(ConvergentRange& range) {
     known.since = loop_.now();
     for (auto& [node, peer] : known.peers) peer.next_at = 0;
   }
-  const bool copies = ReplicaSet::has(range.replicas.next, exchange_.self()) && known.copied_epoch != known.epoch;
+  const bool copies =
+      ReplicaSet::has(range.replicas.next, exchange_.own_node_id()) && known.copied_epoch != known.epoch;
   const bool fills = copies || !range.copy->filled();
-  if (fills && has_fetched_enough(range, known)) return finish_initial_sync(range, known);
+  if (fills && has_synced_from_enough_peers(range, known)) return finish_initial_sync(range, known);
   // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };
   if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
   for (const NodeId node : range.replicas.present) {
     const bool thorough = fills && !known.fetched.contains(node);
-    if (node != exchange_.self() && exchange_.reaches(node) && loop_.now() >= known.peers[node].next_at)
+    if (node != exchange_.own_node_id() && exchange_.can_reach(node) && loop_.now() >= known.peers[node].next_at)
       return compare_with_peer(range, node, thorough);
   }
 }
@@ -84,31 +85,32 @@ void AntiEntropy::compare_with_peer(ConvergentRange& range, NodeId node, bool th
   known_[range.id].peers[node].busy = true;
   attended_ = range.id;
   ++sessions_;
-  start(range.id, node, thorough,
-        [this, id = range.id, node, thorough, actor = range.copy->actor(), epoch = range.replicas.epoch](bool ok,
-                                                                                                         bool filled) {
-          CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
-          --sessions_;
-          const auto known = known_.find(id);
-          const ConvergentReplica* copy = ranges_.local_replica_of(id);
-          if (known == known_.end() || copy == nullptr) return;
-          Peer& peer = known->second.peers[node];
-          peer.busy = false;
-          if (ok) peer.filled = filled;
-          peer.last_compared = loop_.now();
-          peer.first_compared = ok ? std::min(peer.first_compared, loop_.now()) : kNever;
-          if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch)
-            known->second.fetched[node] = filled;
-          const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();
-          peer.agreed_root = copy->tree().root();
-          peer.next_at = loop_.now() + (!ok && thorough ? kFillRoundPause : quiet ? kQuietLook : kSecondLook);
-          if (ok && thorough) loop_.run_after(0, [this] { tick(); });
-        });
+  start_comparison_session(
+      range.id, node, thorough,
+      [this, id = range.id, node, thorough, actor = range.copy->actor(), epoch = range.replicas.epoch](bool ok,
+                                                                                                       bool filled) {
+        CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
+        --sessions_;
+        const auto known = known_.find(id);
+        const ConvergentReplica* copy = ranges_.local_replica_of(id);
+        if (known == known_.end() || copy == nullptr) return;
+        Peer& peer = known->second.peers[node];
+        peer.busy = false;
+        if (ok) peer.filled = filled;
+        peer.last_compared = loop_.now();
+        peer.first_compared = ok ? std::min(peer.first_compared, loop_.now()) : kNever;
+        if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch)
+          known->second.fetched[node] = filled;
+        const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();
+        peer.agreed_root = copy->tree().root();
+        peer.next_at = loop_.now() + (!ok && thorough ? kFillRoundPause : quiet ? kQuietLook : kSecondLook);
+        if (ok && thorough) loop_.run_after(0, [this] { start_due_comparisons(); });
+      });
 }
 
 // A new replica has all acknowledged writes once its sources overlap every majority of the current replicas. If the
 // keyspace accepts writes on a minority, it has to fetch from all of them.
-bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& known) const {
+bool AntiEntropy::has_synced_from_enough_peers(const ConvergentRange& range, const Known& known) const {
   if (CAIRN_PLANTED("filled-at-once")) return true;
   const ReplicaSet& replicas = range.replicas;
   if (replicas.moving() && 2 * range.copy->descriptor_serial() < replicas.epoch) return false;
@@ -116,16 +118,16 @@ bool AntiEntropy::has_fetched_enough(const ConvergentRange& range, const Known& 
   bool all = true, all_reached = true;
   for (const NodeId node : replicas.present) {
     const auto fetched = known.fetched.find(node);
-    if (node == exchange_.self()) {
+    if (node == exchange_.own_node_id()) {
       filled += range.copy->filled() ? 1 : 0;
     } else if (fetched != known.fetched.end()) {
       filled += fetched->second ? 1 : 0;
-    } else if (exchange_.reaches(node) || !ranges_.is_considered_lost(range, node)) {
+    } else if (exchange_.can_reach(node) || !ranges_.is_considered_lost(range, node)) {
       all = false;
-      all_reached = all_reached && !exchange_.reaches(node);
+      all_reached = all_reached && !exchange_.can_reach(node);
     }
   }
-  const bool meets_majorities = 2 * filled >= replicas.present.size() && !range.takes_minority_writes();
+  const bool meets_majorities = 2 * filled >= replicas.present.size() && !range.allows_minority_writes();
   return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
 }
 

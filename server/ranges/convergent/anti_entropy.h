@@ -18,22 +18,25 @@ class AntiEntropy : DataPlanePart {
               ConvergentMetrics& metrics)
       : DataPlanePart(part), exchange_(exchange), ranges_(ranges), metrics_(metrics) {}
 
-  void tick();
-  void on_peer_connected(NodeId peer);  // The peer is reachable again, so its replicas are compared at once.
+  void start_due_comparisons();
+  // The peer is reachable again, so its replicas are compared at once.
+  void schedule_immediate_comparisons(NodeId peer);
   void forget(RangeId range) { known_.erase(range); }
-  void handle_peer_request(ConvergentRange& range, const Note& request, const Source& source);
+  void serve_hashes_or_rows(ConvergentRange& range, const Note& request, const Source& source);
 
   // `ok`: the local replica now has all rows that the peer had when the fetch began. `filled`: the peer's replica was
   // complete, and not a new or corrupt one that still has to copy rows.
   using Fetched = std::function<void(bool ok, bool filled)>;
-  void fetch_all(RangeId range, NodeId peer, Fetched done) { start(range, peer, true, std::move(done)); }
+  void fetch_all(RangeId range, NodeId peer, Fetched done) {
+    start_comparison_session(range, peer, true, std::move(done));
+  }
 
   // Whether the local replica has copied the rows of the range's former replicas, for the membership change `epoch`.
-  bool has_copied_former_replicas(RangeId range, uint64_t epoch) const;
+  bool has_synced_for_epoch(RangeId range, uint64_t epoch) const;
   // Whether the peer's replica was still incomplete (new or corrupt) at the last comparison.
-  bool is_peer_incomplete(RangeId range, NodeId peer) const;
+  bool is_peer_in_initial_sync(RangeId range, NodeId peer) const;
   // Whether the comparisons with the peer's replica have succeeded without a break for at least `time`.
-  bool has_compared_for(RangeId range, NodeId peer, Duration time) const;
+  bool has_compared_continuously_for(RangeId range, NodeId peer, Duration time) const;
 
  private:
   using Leaves = std::bitset<consensus::MerkleTree::kLeaves>;
@@ -78,17 +81,18 @@ class AntiEntropy : DataPlanePart {
 
   void start_due_comparison(ConvergentRange& range);
   void compare_with_peer(ConvergentRange& range, NodeId node, bool thorough);
-  bool has_fetched_enough(const ConvergentRange& range, const Known& known) const;
+  bool has_synced_from_enough_peers(const ConvergentRange& range, const Known& known) const;
   void finish_initial_sync(ConvergentRange& range, Known& known);
 
-  void start(RangeId id, NodeId peer, bool thorough, Fetched done);
+  void start_comparison_session(RangeId id, NodeId peer, bool thorough, Fetched done);
   // Returns null if the local replica has started over, or the range's replica set has changed, since the comparison
   // began.
-  ConvergentRange* range_of(const Session& session);
+  ConvergentRange* find_range_if_unchanged(const Session& session);
   void send_request(const SessionPointer& session, Note request, Next next);
-  void on_branch_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
-                        const Source& source);
-  void on_leaf_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer, const Source& source);
+  void compare_branch_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                             const Source& source);
+  void compare_leaf_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                           const Source& source);
   void merge_received_rows(const SessionPointer& session, ConvergentRange& range, const Note& answer,
                            const Source& source);
   void request_differing_rows(const SessionPointer& session);

@@ -17,7 +17,7 @@ constexpr size_t kGapFetched = 8;
 constexpr int kPageTries = 4;
 
 template <class Visit>
-void for_each_leaf(uint64_t branches, Visit visit) {
+void for_each_leaf_of_branches(uint64_t branches, Visit visit) {
   for (size_t leaf = 0; leaf < Tree::kLeaves; ++leaf) {
     if ((branches >> (leaf / Tree::kFanOut) & 1) != 0) visit(leaf);
   }
@@ -26,46 +26,47 @@ void for_each_leaf(uint64_t branches, Visit visit) {
 
 // During a move, a replica serves as a source only once it has applied the move's descriptor. From then on it refuses
 // writes that bypass the new replicas.
-void AntiEntropy::handle_peer_request(ConvergentRange& range, const Note& request, const Source& source) {
+void AntiEntropy::serve_hashes_or_rows(ConvergentRange& range, const Note& request, const Source& source) {
   ConvergentReplica& copy = *range.copy;
   const bool fenced = source.epoch % 2 == 1 || 2 * copy.descriptor_serial() >= source.epoch;
   const size_t first = request.number / (Tree::kLeaves + 1), end = request.number % (Tree::kLeaves + 1);
   if (!copy.surveyed() || !fenced || (request.kind == Note::Kind::kRows && first >= end))
-    return exchange_.answer(source, request.id, {});
-  Note answer{
-      .kind = Note::Kind::kDone, .sequence = exchange_.source(0).mark.sequence, .number = copy.filled() ? 1U : 0U};
+    return exchange_.send_response(source, request.id, {});
+  Note answer{.kind = Note::Kind::kDone,
+              .sequence = exchange_.next_local_source_stamp(0).mark.sequence,
+              .number = copy.filled() ? 1U : 0U};
   if (request.kind == Note::Kind::kRows) {
-    return copy.page(first, end, std::string(request.key),
-                     [this, source, answer, id = request.id](bool ok, const KeyRows& rows, const std::string& next) {
-                       const std::string body = encode_key_rows(rows);
-                       exchange_.answer(
-                           source, id,
-                           ok ? Note{answer.kind, {}, 0, answer.sequence, answer.number, next, body} : Note());
-                     });
+    return copy.read_page_of_leaves(
+        first, end, std::string(request.key),
+        [this, source, answer, id = request.id](bool ok, const KeyRows& rows, const std::string& next) {
+          const std::string body = encode_key_rows(rows);
+          exchange_.send_response(source, id,
+                                  ok ? Note{answer.kind, {}, 0, answer.sequence, answer.number, next, body} : Note());
+        });
   }
   std::string hashes;
   if (request.kind == Note::Kind::kLeaves) {
-    for_each_leaf(request.number, [&](size_t leaf) { put_u64(hashes, copy.tree().leaf(leaf)); });
+    for_each_leaf_of_branches(request.number, [&](size_t leaf) { put_u64(hashes, copy.tree().leaf(leaf)); });
   } else if (request.number == copy.tree().root()) {
     answer.kind = Note::Kind::kSame;
   } else {
     for (size_t branch = 0; branch < Tree::kFanOut; ++branch) put_u64(hashes, copy.tree().branch(branch));
   }
   answer.body = hashes;
-  exchange_.answer(source, request.id, answer);
+  exchange_.send_response(source, request.id, answer);
 }
 
-void AntiEntropy::start(RangeId id, NodeId peer, bool thorough, Fetched done) {
-  const ConvergentRange* range = ranges_.find(id);
+void AntiEntropy::start_comparison_session(RangeId id, NodeId peer, bool thorough, Fetched done) {
+  const ConvergentRange* range = ranges_.find_and_refresh(id);
   if (range == nullptr || !range->copy || !range->copy->surveyed()) return done(false, false);
   const auto session = std::make_shared<Session>(
       Session{id, peer, thorough, std::move(done), range->copy->actor(), range->replicas.epoch});
   send_request(session, {.kind = Note::Kind::kBranches, .number = range->copy->tree().root()},
-               &AntiEntropy::on_branch_hashes);
+               &AntiEntropy::compare_branch_hashes);
 }
 
-ConvergentRange* AntiEntropy::range_of(const Session& session) {
-  ConvergentRange* range = ranges_.find(session.range);
+ConvergentRange* AntiEntropy::find_range_if_unchanged(const Session& session) {
+  ConvergentRange* range = ranges_.find_and_refresh(session.range);
   const bool same = range != nullptr && range->copy && range->copy->actor() == session.actor &&
                     range->replicas.epoch == session.epoch;
   return same ? range : nullptr;
@@ -75,28 +76,28 @@ void AntiEntropy::send_request(const SessionPointer& session, Note request, Next
   request.range = session->range;
   request.epoch = session->epoch;
   const auto answered = [this, session, next](const Note& answer, const Source& source) {
-    ConvergentRange* range = range_of(*session);
+    ConvergentRange* range = find_range_if_unchanged(*session);
     if (range == nullptr || answer.refused()) return session->done(false, false);
     session->filled = session->filled && answer.number == 1;
     (this->*next)(session, *range, answer, source);
   };
-  if (!exchange_.ask(session->peer, request, answered)) session->done(false, false);
+  if (!exchange_.try_send_request(session->peer, request, answered)) session->done(false, false);
 }
 
-void AntiEntropy::on_branch_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
-                                   const Source& source) {
+void AntiEntropy::compare_branch_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                                        const Source& source) {
   Decoder in(answer.body);
   for (size_t branch = 0; answer.kind == Note::Kind::kDone && branch < Tree::kFanOut; ++branch)
     session->branches |= uint64_t{in.u64() != range.copy->tree().branch(branch) ? 1U : 0U} << branch;
-  if (session->branches == 0) return on_leaf_hashes(session, range, {}, source);
-  send_request(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::on_leaf_hashes);
+  if (session->branches == 0) return compare_leaf_hashes(session, range, {}, source);
+  send_request(session, {.kind = Note::Kind::kLeaves, .number = session->branches}, &AntiEntropy::compare_leaf_hashes);
 }
 
-void AntiEntropy::on_leaf_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
-                                 const Source& /*source*/) {
+void AntiEntropy::compare_leaf_hashes(const SessionPointer& session, ConvergentRange& range, const Note& answer,
+                                      const Source& /*source*/) {
   Decoder in(answer.body);
   Leaves& leaves = session->leaves;
-  for_each_leaf(session->branches, [&](size_t leaf) {
+  for_each_leaf_of_branches(session->branches, [&](size_t leaf) {
     const uint64_t theirs = in.u64();
     leaves[leaf] = theirs != 0 && theirs != range.copy->tree().leaf(leaf);
   });
@@ -135,18 +136,18 @@ void AntiEntropy::merge_received_rows(const SessionPointer& session, ConvergentR
                                       const Source& source) {
   auto rows = decode_key_rows(answer.body);
   if (!rows) return session->done(false, false);
-  merge_all(range, std::move(*rows), source,
-            [this, session, next = std::string(answer.key)](bool ok, const MergedRows& merged) {
-              metrics_.rows_repaired.add_owned(merged.changed);
-              counters_of(session->range).repairs += merged.changed;
-              const bool far = ranges_.in_other_site(session->range, session->peer);
-              const EventKind kind = far ? EventKind::kFetchedFromSite : EventKind::kRowsFetched;
-              if (merged.changed > 0)
-                ranges_.record_protocol_event(session->range, {kind, session->peer}, merged.changed);
-              session->failures = ok ? 0 : session->failures + 1;
-              if (ok) session->after = next;
-              session->failures < kPageTries ? request_differing_rows(session) : session->done(false, false);
-            });
+  merge_rows_into_local_replica(
+      range, std::move(*rows), source,
+      [this, session, next = std::string(answer.key)](bool ok, const MergedRows& merged) {
+        metrics_.rows_repaired.add_owned(merged.changed);
+        keyspace_counters_for_range(session->range).repairs += merged.changed;
+        const bool far = ranges_.is_in_other_site(session->range, session->peer);
+        const EventKind kind = far ? EventKind::kFetchedFromSite : EventKind::kRowsFetched;
+        if (merged.changed > 0) ranges_.record_protocol_event(session->range, {kind, session->peer}, merged.changed);
+        session->failures = ok ? 0 : session->failures + 1;
+        if (ok) session->after = next;
+        session->failures < kPageTries ? request_differing_rows(session) : session->done(false, false);
+      });
 }
 
 }  // namespace cairn::server

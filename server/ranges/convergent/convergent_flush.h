@@ -29,13 +29,13 @@ class ConvergentFlush : DataPlanePart, public std::enable_shared_from_this<Conve
         import_(import_of_range_flush(call.argv)),
         deadline_(deadline),
         patience_(deadline - loop_.now()) {}
-  void start();
+  void sync_then_delete_all_keys();
 
  private:
   void delete_keys_after(std::string after);
   void delete_page(const KeyRows& rows, std::string next);
   void delete_key(std::string_view key, ReplyDone done);
-  void end(bool ok);
+  void reply_or_retry(bool ok);
 
   ConvergentHost& host_;
   const PeerExchange& exchange_;

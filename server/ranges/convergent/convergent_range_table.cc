@@ -20,12 +20,12 @@ using consensus::ReplicaSet;
 constexpr Duration kHintHolds = kSecond;
 constexpr Duration kSiteHolds = 60 * kSecond;
 
-uint64_t epoch_of(const sharding::RangeDescriptor& range) {
+uint64_t membership_epoch_of(const sharding::RangeDescriptor& range) {
   return 2 * range.serial + (range.order.kind == sharding::RangeOrder::Kind::kMove ? 0 : 1);
 }
 }  // namespace
 
-bool ConvergentRange::takes_minority_writes() const {
+bool ConvergentRange::allows_minority_writes() const {
   if (has_sites() || !chosen || chosen->sloppy) return true;
   return chosen->write_quorum != 0 && 2 * size_t{chosen->write_quorum} <= replicas.present.size();
 }
@@ -36,8 +36,8 @@ bool ConvergentRange::accepts_rows_from(const Source& source) const {
   return fence == purged_before.end() || source.mark >= fence->second;
 }
 
-void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
-               std::move_only_function<void(bool, const MergedRows&)> done) {
+void merge_rows_into_local_replica(ConvergentRange& range, KeyRows rows, const Source& source,
+                                   std::move_only_function<void(bool, const MergedRows&)> done) {
   const auto result = std::make_shared<MergedRows>();
   const auto all =
       std::make_shared<WaitGroup>([result, done = std::move(done)](bool ok) mutable { done(ok, *result); });
@@ -48,8 +48,8 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
       if (one.newest != 0) put_bytes(result->richer, key);
       all->end(one.taken);
     };
-    range.copy->merge({rows[i].first, std::move(rows[i].second),
-                       [&range, source] { return range.accepts_rows_from(source); }, merged});
+    range.copy->merge_remote_row({rows[i].first, std::move(rows[i].second),
+                                  [&range, source] { return range.accepts_rows_from(source); }, merged});
   }
   all->end(range.copy != nullptr);
 }
@@ -60,23 +60,23 @@ void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
 void ConvergentRangeTable::update_membership(ConvergentRange& range, const sharding::RangeDescriptor* row) const {
   const sharding::RangeDescriptor* own = range.copy ? &range.copy->replica().shape() : nullptr;
   const sharding::RangeDescriptor* newest =
-      own == nullptr || (row != nullptr && epoch_of(*row) > epoch_of(*own)) ? row : own;
+      own == nullptr || (row != nullptr && membership_epoch_of(*row) > membership_epoch_of(*own)) ? row : own;
   if (newest == nullptr) return;
   range.keyspace = newest->keyspace_id;
-  const NodeId self = exchange_.self();
-  range.retired =
-      own != nullptr && (newest->replica_on(self) != own->replica_on(self) || epoch_of(*newest) < range.replicas.epoch);
+  const NodeId self = exchange_.own_node_id();
+  range.retired = own != nullptr && (newest->replica_on(self) != own->replica_on(self) ||
+                                     membership_epoch_of(*newest) < range.replicas.epoch);
   if (node_.directory.keyspaces().contains(range.keyspace))
     range.chosen = node_.directory.keyspace(range.keyspace).replication;
-  if (epoch_of(*newest) <= range.replicas.epoch) return;
+  if (membership_epoch_of(*newest) <= range.replicas.epoch) return;
   range.replicas = {
-      sharding::nodes_of(newest->members), sharding::nodes_of(newest->order.members), {}, epoch_of(*newest)};
+      sharding::nodes_of(newest->members), sharding::nodes_of(newest->order.members), {}, membership_epoch_of(*newest)};
   std::ranges::set_union(range.replicas.present, range.replicas.next, std::back_inserter(range.replicas.all));
   range.members = newest->members;
   range.origin_version_ = 0;
 }
 
-ConvergentRange* ConvergentRangeTable::find(RangeId id) {
+ConvergentRange* ConvergentRangeTable::find_and_refresh(RangeId id) {
   auto found = ranges_.find(id);
   if (found == ranges_.end()) {
     const sharding::RangeDescriptor* row = node_.directory.find_range(id);
@@ -99,25 +99,25 @@ ConvergentReplica* ConvergentRangeTable::local_replica_of(RangeId id) {
   return found == ranges_.end() ? nullptr : found->second.copy.get();
 }
 
-void ConvergentRangeTable::add(std::unique_ptr<ConvergentReplica> copy) {
-  const RangeId id = copy->replica().range();
+void ConvergentRangeTable::add_local_replica(std::unique_ptr<ConvergentReplica> replica) {
+  const RangeId id = replica->replica().range();
   ConvergentRange& range = ranges_[id];
   range.id = id;
-  range.copy = std::move(copy);
+  range.copy = std::move(replica);
   range.rows_version_ = 0;
   local_.insert(id);
 }
 
-void ConvergentRangeTable::remove(RangeId id) {
+void ConvergentRangeTable::remove_local_replica(RangeId id) {
   if (local_.erase(id) > 0) ranges_.at(id).copy.reset();
   ++version_;
 }
 
-void ConvergentRangeTable::tick() {
+void ConvergentRangeTable::update_reachability_and_prune() {
   if (ranges_.empty()) return;
   ++version_;
   for (const auto& [id, record] : node_.directory.nodes()) {
-    exchange_.reaches(id) ? void(silent_since_.erase(id)) : void(silent_since_.try_emplace(id, loop_.now()));
+    exchange_.can_reach(id) ? void(silent_since_.erase(id)) : void(silent_since_.try_emplace(id, loop_.now()));
   }
   if (std::exchange(swept_version_, node_.directory.ranges_version()) == swept_version_) return;
   std::erase_if(
@@ -127,64 +127,67 @@ void ConvergentRangeTable::tick() {
 // ---- quorums ----
 
 void ConvergentRangeTable::record_protocol_event(RangeId id, const consensus::ProtocolEvent& event, uint64_t count) {
-  if (const ConvergentReplica* copy = local_replica_of(id)) copy->replica().log_driver().record(event, count);
+  if (const ConvergentReplica* copy = local_replica_of(id))
+    copy->replica().log_driver().record_protocol_event(event, count);
 }
 
-bool ConvergentRangeTable::in_other_site(RangeId id, NodeId node) const {
+bool ConvergentRangeTable::is_in_other_site(RangeId id, NodeId node) const {
   const auto found = ranges_.find(id);
-  return found != ranges_.end() && found->second.has_sites() && !same_site(exchange_.self(), node);
+  return found != ranges_.end() && found->second.has_sites() && !is_same_site(exchange_.own_node_id(), node);
 }
 
 bool ConvergentRangeTable::is_local_to_other_site(const ReplyTarget& target) const {
   return target.consistency == Consistency::kLocal && target.node.value != 0 &&
-         !same_site(target.node, exchange_.self());
+         !is_same_site(target.node, exchange_.own_node_id());
 }
 
-bool ConvergentRangeTable::same_site(NodeId a, NodeId b) const {
+bool ConvergentRangeTable::is_same_site(NodeId a, NodeId b) const {
   const auto& nodes = node_.directory.nodes();
   const auto first = nodes.find(a), second = nodes.find(b);
   return a == b || (first != nodes.end() && second != nodes.end() && first->second.zone == second->second.zone);
 }
 
 // If fewer than `count` replicas exist, a read is satisfied by all of them. A write still needs the demanded number.
-Quorum ConvergentRangeTable::quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const {
+Quorum ConvergentRangeTable::quorum_within_site(NodeId site, const ConvergentRange& range, uint32_t count,
+                                                bool reading) const {
   std::function<bool(NodeId)> near;
   if (range.has_sites() && !CAIRN_PLANTED("site-waits-for-others"))
-    near = [this, site](NodeId node) { return same_site(site, node); };
+    near = [this, site](NodeId node) { return is_same_site(site, node); };
   return reading ? Quorum(range.replicas, count, near) : Quorum::at_least(range.replicas, count, near);
 }
 
-Quorum ConvergentRangeTable::quorum(const ConvergentRange& range, Consistency level, bool reading) const {
+Quorum ConvergentRangeTable::quorum_for_consistency(const ConvergentRange& range, Consistency level,
+                                                    bool reading) const {
   const Replication chosen = range.chosen.value_or(Replication());
-  const NodeId self = exchange_.self();
+  const NodeId self = exchange_.own_node_id();
   switch (level) {
     case Consistency::kAll: return {range.replicas, Quorum::kAll};
     case Consistency::kQuorum: return {range.replicas, Quorum::kMajority};
     case Consistency::kThree: return {range.replicas, 3};
     case Consistency::kTwo: return {range.replicas, 2};
     case Consistency::kOne: return {range.replicas, 1};
-    case Consistency::kLocal: return quorum_in(self, range, Quorum::kMajority, reading);
-    case Consistency::kSession: return reading ? Quorum() : quorum_in(self, range, chosen.write_quorum, false);
-    default: return quorum_in(self, range, reading ? chosen.read_quorum : chosen.write_quorum, reading);
+    case Consistency::kLocal: return quorum_within_site(self, range, Quorum::kMajority, reading);
+    case Consistency::kSession: return reading ? Quorum() : quorum_within_site(self, range, chosen.write_quorum, false);
+    default: return quorum_within_site(self, range, reading ? chosen.read_quorum : chosen.write_quorum, reading);
   }
 }
 
 Quorum::Nodes ConvergentRangeTable::reachable_replicas(const ConvergentRange& range) const {
   Quorum::Nodes nodes = 0;
-  for (const NodeId node : range.replicas.all) nodes |= exchange_.reaches(node) ? bit_of(range.replicas, node) : 0;
+  for (const NodeId node : range.replicas.all) nodes |= exchange_.can_reach(node) ? bit_of(range.replicas, node) : 0;
   return nodes;
 }
 
-Duration ConvergentRangeTable::silent_for(NodeId node) const {
+Duration ConvergentRangeTable::unreachable_duration(NodeId node) const {
   const auto silent = silent_since_.find(node);
   return silent == silent_since_.end() ? 0 : loop_.now() - silent->second;
 }
 
-std::vector<NodeId> ConvergentRangeTable::hint_holders(const ConvergentRange& range) const {
+std::vector<NodeId> ConvergentRangeTable::hint_holder_candidates(const ConvergentRange& range) const {
   std::vector<NodeId> nodes;
   for (const auto& span : node_.directory.range_map().spans(range.keyspace)) {
     for (const auto& [node, replica] : node_.directory.find_range(span.range)->members) {
-      if (!ReplicaSet::has(range.replicas.all, node) && !ReplicaSet::has(nodes, node) && exchange_.reaches(node))
+      if (!ReplicaSet::has(range.replicas.all, node) && !ReplicaSet::has(nodes, node) && exchange_.can_reach(node))
         nodes.push_back(node);
     }
     if (nodes.size() + range.replicas.all.size() >= node_.directory.nodes().size()) break;
@@ -199,9 +202,9 @@ bool ConvergentRangeTable::is_considered_lost(const ConvergentRange& range, Node
   if (record == nodes.end()) return node_.directory.all_nodes().contains(node);
   if (record->second.membership >= Membership::kLost || node_.given_up(node)) return true;
   const auto silent = silent_since_.find(node);
-  if (!range.takes_minority_writes() || silent == silent_since_.end()) return false;
+  if (!range.allows_minority_writes() || silent == silent_since_.end()) return false;
   const auto speaks_for_it = [&](const auto& other) {
-    return exchange_.reaches(other.first) && same_site(other.first, node);
+    return exchange_.can_reach(other.first) && is_same_site(other.first, node);
   };
   return loop_.now() >= silent->second + node_.options.replace_after &&
          (record->second.leaves() || !range.has_sites() || std::ranges::any_of(nodes, speaks_for_it));
@@ -210,7 +213,7 @@ bool ConvergentRangeTable::is_considered_lost(const ConvergentRange& range, Node
 // ---- origins ----
 
 bool ConvergentRangeTable::can_forward_to(NodeId node) const {
-  return exchange_.reaches(node) && !node_.leaving.closing(node);
+  return exchange_.can_reach(node) && !node_.leaving.closing(node);
 }
 
 // Chooses the node that coordinates the range's commands. Nodes of one site with the same connectivity agree on it, and
@@ -218,7 +221,7 @@ bool ConvergentRangeTable::can_forward_to(NodeId node) const {
 NodeId ConvergentRangeTable::choose_coordinator(const ConvergentRange& range) const {
   // Wait for the local replica to start. Another site could fail and lose the command.
   if (range.copy && range.copy->is_starting()) return {};
-  const NodeId self = exchange_.self();
+  const NodeId self = exchange_.own_node_id();
   const std::vector<NodeId>& present = range.replicas.present;
   const Quorum::Nodes heard = reachable_replicas(range);
   Quorum::Nodes well = 0;
@@ -226,8 +229,8 @@ NodeId ConvergentRangeTable::choose_coordinator(const ConvergentRange& range) co
     // If all disks are slow, all nodes count as unhealthy, and the other criteria decide.
     const bool ails = !node_.has_room(node, loop_.now()) || node_.slow_disks.contains(node) ||
                       node_.is_slow(self, node) || node_.network.doubts(node) ||
-                      node_.network.keeps_disappearing(node) ||
-                      node_.network.may_keep_restarting(node, node_.peer(node).incarnation);
+                      node_.network.is_on_probation_for_flapping(node) ||
+                      node_.network.is_possibly_crash_looping(node, node_.peer(node).incarnation);
     well |= ails ? 0 : heard & bit_of(range.replicas, node);
   }
   const uint32_t count = range.chosen.value_or(Replication()).write_quorum;
@@ -236,7 +239,7 @@ NodeId ConvergentRangeTable::choose_coordinator(const ConvergentRange& range) co
   for (size_t i = 0; i < present.size(); ++i) {
     const NodeId node = present[(range.id.value + i) % present.size()];
     if (node == self ? !range.coordinates() : !can_forward_to(node)) continue;
-    const bool near = range.has_sites() ? same_site(self, node) : node == self;
+    const bool near = range.has_sites() ? is_same_site(self, node) : node == self;
     const bool hinted = node == range.hint_ && loop_.now() < range.hint_until_;
     Quorum::Nodes lost = 0, late = 0;  // The candidate may have worse links to the replicas than this node.
     for (const NodeId other : range.replicas.all) {
@@ -245,7 +248,7 @@ NodeId ConvergentRangeTable::choose_coordinator(const ConvergentRange& range) co
       if (node_.network.doubts(node, other)) late |= bit_of(range.replicas, other);
     }
     const auto has_quorum_among = [&](Quorum::Nodes nodes) {
-      return !range.has_sites() || quorum_in(node, range, count, false).met_by(nodes & ~lost);
+      return !range.has_sites() || quorum_within_site(node, range, count, false).is_satisfied_by(nodes & ~lost);
     };
     const bool demanded = near && loop_.now() < range.in_site_until_ && loop_.now() >= range.hint_until_;
     const std::tuple rank(has_quorum_among(heard), node_.has_room(node, loop_.now()), demanded,
@@ -261,7 +264,7 @@ NodeId ConvergentRangeTable::choose_coordinator(const ConvergentRange& range) co
 }
 
 NodeId ConvergentRangeTable::coordinator_for(ConvergentRange& range) {
-  const bool lost = range.origin_ == exchange_.self() && !range.coordinates();
+  const bool lost = range.origin_ == exchange_.own_node_id() && !range.coordinates();
   if (std::exchange(range.origin_version_, version_) != version_ || lost || range.origin_.value == 0)
     range.origin_ = choose_coordinator(range);
   return range.origin_;
@@ -273,7 +276,7 @@ void ConvergentRangeTable::prefer_coordinator_in_site(ConvergentRange& range) co
 
 NodeId ConvergentRangeTable::alternative_coordinator(const ConvergentRange& range) const {
   std::vector<NodeId> nodes = range.replicas.present;
-  const NodeId self = exchange_.self();
+  const NodeId self = exchange_.own_node_id();
   std::ranges::rotate(nodes, std::ranges::upper_bound(nodes, self));
   std::erase_if(nodes, [&](NodeId node) { return node == self || !can_forward_to(node); });
   return nodes.empty() ? NodeId{} : nodes.front();

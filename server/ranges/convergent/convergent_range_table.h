@@ -31,7 +31,7 @@ struct ConvergentRange {
   Marks purged_before;
 
   bool has_sites() const { return consensus::protocol_of(keyspace) == consensus::Protocol::kSites; }
-  bool takes_minority_writes() const;  // Whether the keyspace lets a write succeed without a majority of the replicas.
+  bool allows_minority_writes() const;  // Whether the keyspace lets a write succeed without a majority of the replicas.
   bool coordinates() const {
     return chosen && copy && !retired && copy->filled() && copy->purged_epoch() <= replicas.epoch;
   }
@@ -56,12 +56,12 @@ class ConvergentRangeTable : DataPlanePart {
   ConvergentRangeTable(const DataPlanePart& part, const PeerExchange& exchange)
       : DataPlanePart(part), exchange_(exchange) {}
 
-  ConvergentRange* find(RangeId id);  // null: this node knows no such range
+  ConvergentRange* find_and_refresh(RangeId id);  // null: this node knows no such range
   ConvergentReplica* local_replica_of(RangeId id);
   const std::set<RangeId>& local() const { return local_; }
-  void add(std::unique_ptr<ConvergentReplica> copy);
-  void remove(RangeId id);
-  void tick();
+  void add_local_replica(std::unique_ptr<ConvergentReplica> replica);
+  void remove_local_replica(RangeId id);
+  void update_reachability_and_prune();
   void nodes_changed() { ++version_; }
   // Adds the event to the history of the range's local replica, if there is one.
   void record_protocol_event(RangeId id, const consensus::ProtocolEvent& event, uint64_t count = 1);
@@ -76,17 +76,17 @@ class ConvergentRangeTable : DataPlanePart {
   NodeId alternative_coordinator(const ConvergentRange& range) const;
   void record_coordinator_hint(ConvergentRange& range, NodeId other);
 
-  consensus::Quorum quorum(const ConvergentRange& range, Consistency level, bool reading) const;
+  consensus::Quorum quorum_for_consistency(const ConvergentRange& range, Consistency level, bool reading) const;
   consensus::Quorum::Nodes reachable_replicas(const ConvergentRange& range) const;
-  Duration silent_for(NodeId node) const;  // For how long the node has been unreachable. 0: it is reachable.
-  bool same_site(NodeId a, NodeId b) const;
+  Duration unreachable_duration(NodeId node) const;  // For how long the node has been unreachable. 0: it is reachable.
+  bool is_same_site(NodeId a, NodeId b) const;
   // Whether the node is in another site (zone) than this one. Always false in a keyspace without sites.
-  bool in_other_site(RangeId id, NodeId node) const;
+  bool is_in_other_site(RangeId id, NodeId node) const;
   // Whether the command has the consistency LOCAL and a client in another site. This node must not coordinate it then.
   bool is_local_to_other_site(const ReplyTarget& target) const;
   // The reachable nodes that can store writes for an absent replica of the range (hinted handoff). They have replicas
   // of its keyspace, but none of the range.
-  std::vector<NodeId> hint_holders(const ConvergentRange& range) const;
+  std::vector<NodeId> hint_holder_candidates(const ConvergentRange& range) const;
   // Whether the node counts as lost permanently, so that hinted handoff and the purge of tombstones no longer wait for
   // it.
   bool is_considered_lost(const ConvergentRange& range, NodeId node) const;
@@ -94,7 +94,7 @@ class ConvergentRangeTable : DataPlanePart {
  private:
   void update_membership(ConvergentRange& range, const sharding::RangeDescriptor* row) const;
   bool can_forward_to(NodeId node) const;
-  consensus::Quorum quorum_in(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
+  consensus::Quorum quorum_within_site(NodeId site, const ConvergentRange& range, uint32_t count, bool reading) const;
   NodeId choose_coordinator(const ConvergentRange& range) const;
 
   const PeerExchange& exchange_;
@@ -109,7 +109,7 @@ struct MergedRows {
   std::string richer;  // The keys for which the local replica had more than the other one, each encoded by put_bytes().
 };
 // Merges rows of another node into the local replica. `done` gets true if all of them are merged and durable.
-void merge_all(ConvergentRange& range, KeyRows rows, const Source& source,
-               std::move_only_function<void(bool ok, const MergedRows& merged)> done);
+void merge_rows_into_local_replica(ConvergentRange& range, KeyRows rows, const Source& source,
+                                   std::move_only_function<void(bool ok, const MergedRows& merged)> done);
 
 }  // namespace cairn::server

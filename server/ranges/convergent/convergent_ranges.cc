@@ -28,7 +28,7 @@ constexpr std::string_view kSessionEnded =
     "applied";
 
 // Whether the command is answered by a single replica, without a quorum.
-bool is_for_one_replica(const CommandSpec& spec) {
+bool is_single_replica_command(const CommandSpec& spec) {
   return spec.evaluate == nullptr || (spec.flags & kForOneReplica) != 0;
 }
 }  // namespace
@@ -42,64 +42,64 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     return found == nullptr || found->run(rows);
   }
   void begins(Replica& replica) override {
-    if (ConvergentReplica* copy = ranges.local_replica_of(replica.range())) copy->begin();
+    if (ConvergentReplica* copy = ranges.local_replica_of(replica.range())) copy->start_with_new_actor_id();
   }
 
   void serve(const Note& request, const Source& source) {
     if (request.kind >= Note::Kind::kBury) return purge.handle_purge_request(request, source);
-    ConvergentRange* range = ranges.find(request.range);
+    ConvergentRange* range = ranges.find_and_refresh(request.range);
     // Refuse if the two nodes know different memberships, because one of the replicas may have been removed without
     // knowing it.
     if (range == nullptr || source.epoch / 2 != range->replicas.epoch / 2)
-      return exchange.answer(source, request.id, {});
+      return exchange.send_response(source, request.id, {});
     if (request.kind == Note::Kind::kHint) return hints.store_hint_from_peer(*range, request, source);
-    if (!range->copy || range->retired) return exchange.answer(source, request.id, {});
+    if (!range->copy || range->retired) return exchange.send_response(source, request.id, {});
     if (request.kind == Note::Kind::kMerge) return serve_merge(*range, request, source);
     request.kind == Note::Kind::kRead ? serve_read(*range, request, source)
-                                      : anti_entropy.handle_peer_request(*range, request, source);
+                                      : anti_entropy.serve_hashes_or_rows(*range, request, source);
   }
 
   void serve_merge(ConvergentRange& range, const Note& request, const Source& source) {
-    if (CAIRN_PLANTED("merge-ack-before-sync")) exchange.answer(source, request.id, {Note::Kind::kDone});
+    if (CAIRN_PLANTED("merge-ack-before-sync")) exchange.send_response(source, request.id, {Note::Kind::kDone});
     const auto vouches = std::make_shared<bool>(false);
     const auto admits = [this, id = range.id, source, vouches] {
-      const ConvergentRange& now = *ranges.find(id);
+      const ConvergentRange& now = *ranges.find_and_refresh(id);
       *vouches = now.has_sites() || counts_for_quorum(now, source);
       return now.accepts_rows_from(source);
     };
     const auto done = [this, source, vouches, id = request.id](const ConvergentReplica::Merged& merged) {
       const Note taken{.kind = *vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
-      exchange.answer(source, id, merged.taken ? taken : Note());
+      exchange.send_response(source, id, merged.taken ? taken : Note());
     };
-    range.copy->merge({.key = std::string(request.key),
-                       .other = std::string(request.body),
-                       .admits = admits,
-                       .done = done,
-                       .writer = request.number,
-                       .trace = request.trace});
+    range.copy->merge_remote_row({.key = std::string(request.key),
+                                  .other = std::string(request.body),
+                                  .admits = admits,
+                                  .done = done,
+                                  .writer = request.number,
+                                  .trace = request.trace});
   }
 
   // Whether this replica counts for a quorum. It does not if it may have lost acknowledged writes. During a move a new
   // replica counts before it is filled, because the coordinator needs a quorum of the old ones too.
   bool counts_for_quorum(const ConvergentRange& range, const Source& source) const {
     const bool joins = source.epoch == range.replicas.epoch && range.replicas.moving() &&
-                       !consensus::ReplicaSet::has(range.replicas.present, exchange.self());
+                       !consensus::ReplicaSet::has(range.replicas.present, exchange.own_node_id());
     return joins || range.copy->filled();
   }
 
   void serve_read(ConvergentRange& range, const Note& request, const Source& source) {
-    if (!counts_for_quorum(range, source)) return exchange.answer(source, request.id, {});
+    if (!counts_for_quorum(range, source)) return exchange.send_response(source, request.id, {});
     const auto found = std::make_shared<std::pair<Note, std::string>>();
     range.copy->read_row(
         request.key,
         [this, found, hash = request.number](std::string_view row) {
           const bool same = hash64(row) == hash;
           found->first = {.kind = same ? Note::Kind::kSame : Note::Kind::kDone,
-                          .sequence = exchange.source(0).mark.sequence};
+                          .sequence = exchange.next_local_source_stamp(0).mark.sequence};
           if (!same) found->first.body = found->second = row;
         },
         [this, source, found, id = request.id](std::string_view error) {
-          exchange.answer(source, id, error.empty() ? found->first : Note());
+          exchange.send_response(source, id, error.empty() ? found->first : Note());
         },
         request.trace);
   }
@@ -107,12 +107,12 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   // Replaces a corrupt replica with an empty one, but only while other replicas can fill it. Otherwise its data is the
   // best that is left.
   void replace_if_corrupt(RangeId id) {
-    const ConvergentRange* range = ranges.find(id);
+    const ConvergentRange* range = ranges.find_and_refresh(id);
     const Replica& replica = range->copy->replica();
     if ((!replica.core().suspect() && !replica.core().damaged()) || !node_.directory_loaded) return;
     const std::vector<NodeId>& present = range->replicas.present;
     const auto others = static_cast<size_t>(std::ranges::count_if(
-        present, [&](NodeId other) { return other != exchange.self() && exchange.reaches(other); }));
+        present, [&](NodeId other) { return other != exchange.own_node_id() && exchange.can_reach(other); }));
     if (2 * others < present.size()) return;
     loop_.note(LogLevel::kWarn, id, "the corrupt replica starts empty, and is rebuilt from the others");
     host.renew(id);
@@ -141,14 +141,15 @@ ConvergentRanges::~ConvergentRanges() = default;
 
 // ---- replicas ----
 
-void ConvergentRanges::add(Replica& replica, bool born_filled) {
+void ConvergentRanges::add_local_replica(Replica& replica, bool created_with_range) {
   Parts& p = *parts_;
-  p.ranges.add(std::make_unique<ConvergentReplica>(replica, p.steps, p, p.host, p.exchange.purged(), born_filled));
+  p.ranges.add_local_replica(
+      std::make_unique<ConvergentReplica>(replica, p.steps, p, p.host, p.exchange.purged(), created_with_range));
 }
 
-void ConvergentRanges::forget(RangeId range) {
-  if (ConvergentReplica* copy = parts_->ranges.local_replica_of(range)) copy->end();
-  parts_->ranges.remove(range);
+void ConvergentRanges::remove_local_replica(RangeId range) {
+  if (ConvergentReplica* copy = parts_->ranges.local_replica_of(range)) copy->fail_pending_large_changes();
+  parts_->ranges.remove_local_replica(range);
   parts_->anti_entropy.forget(range);
   parts_->handover.forget(range);
 }
@@ -157,22 +158,22 @@ bool ConvergentRanges::must_keep_for_handover(RangeId range) { return parts_->ha
 
 ConvergentRowSteps& ConvergentRanges::row_steps() { return *parts_; }
 
-void ConvergentRanges::step_done(uint64_t step, std::string_view reply) {
+void ConvergentRanges::complete_row_step(uint64_t step, std::string_view reply) {
   if (auto taken = parts_->steps.take(step)) taken->done(reply.starts_with('-') ? reply : std::string_view());
 }
 
 // ---- commands ----
 
-std::string ConvergentRanges::admission_error(CommandCall& call, RangeId id) {
-  std::string refusal = is_for_one_replica(*call.spec) ? "" : unmergeable_command_error(*call.spec, call.argv);
+std::string ConvergentRanges::check_mergeable_and_pin_session(CommandCall& call, RangeId id) {
+  std::string refusal = is_single_replica_command(*call.spec) ? "" : unmergeable_command_error(*call.spec, call.argv);
   const Consistency level = call.target.consistency;
   if (!refusal.empty() || (level != Consistency::kSession && level != Consistency::kLocal)) return refusal;
-  ConvergentRange* range = parts_->ranges.find(id);
+  ConvergentRange* range = parts_->ranges.find_and_refresh(id);
   const bool sites = consensus::protocol_of(call.place.keyspace) == consensus::Protocol::kSites;
   if (sites && range != nullptr) parts_->ranges.prefer_coordinator_in_site(*range);
   if (level == Consistency::kLocal) return {};
   const uint64_t actor =
-      !sites && range != nullptr && coordinator_of(id) == parts_->exchange.self() ? range->copy->actor() : 0;
+      !sites && range != nullptr && coordinator_of(id) == parts_->exchange.own_node_id() ? range->copy->actor() : 0;
   const auto [known, first] = parts_->sessions.try_emplace({call.target.id, id}, actor);
   if (known->second == 0) call.target.consistency = sites ? Consistency::kLocal : Consistency::kQuorum;
   if (known->second == 0 || known->second == actor) return {};
@@ -181,104 +182,105 @@ std::string ConvergentRanges::admission_error(CommandCall& call, RangeId id) {
 }
 
 NodeId ConvergentRanges::coordinator_of(RangeId id) {
-  ConvergentRange* range = parts_->ranges.find(id);
+  ConvergentRange* range = parts_->ranges.find_and_refresh(id);
   return range == nullptr ? NodeId{} : parts_->ranges.coordinator_for(*range);
 }
 
-bool ConvergentRanges::is_behind(const CommandCall& call) const {
-  return call.argv.size() > 1 && parts_->coordinator.is_behind(call);
+bool ConvergentRanges::has_earlier_call_on_key(const CommandCall& call) const {
+  return call.argv.size() > 1 && parts_->coordinator.has_earlier_call_on_key(call);
 }
 
-bool ConvergentRanges::coordinates(RangeId id) {
-  const ConvergentRange* range = parts_->ranges.find(id);
+bool ConvergentRanges::can_coordinate(RangeId id) {
+  const ConvergentRange* range = parts_->ranges.find_and_refresh(id);
   return range != nullptr && range->coordinates();
 }
 
 NodeId ConvergentRanges::alternative_coordinator(RangeId id) {
-  const ConvergentRange* range = parts_->ranges.find(id);
+  const ConvergentRange* range = parts_->ranges.find_and_refresh(id);
   return range == nullptr ? NodeId{} : parts_->ranges.alternative_coordinator(*range);
 }
 
-void ConvergentRanges::on_coordinator_refused(RangeId id, NodeId other) {
-  if (ConvergentRange* range = parts_->ranges.find(id)) parts_->ranges.record_coordinator_hint(*range, other);
+void ConvergentRanges::record_coordinator_hint(RangeId id, NodeId suggested) {
+  if (ConvergentRange* range = parts_->ranges.find_and_refresh(id))
+    parts_->ranges.record_coordinator_hint(*range, suggested);
 }
 
-bool ConvergentRanges::execute(const CommandCall& call, RangeId range) {
+bool ConvergentRanges::try_coordinate_command(const CommandCall& call, RangeId range) {
   Parts& p = *parts_;
-  if (is_for_one_replica(*call.spec)) return false;
+  if (is_single_replica_command(*call.spec)) return false;
   if (call.spec->place == CommandPlace::kEverywhere || call.spec == &kFlushGenerationCommand) {
     std::make_shared<ConvergentFlush>(p, p.host, p.exchange, p.ranges, p.coordinator, p.anti_entropy, range, call,
                                       p.deadline())
-        ->start();
+        ->sync_then_delete_all_keys();
   } else if (call.target.consistency == Consistency::kSession && call.target.kind == ReplyTarget::Kind::kPeer) {
     p.host.deliver(call.target, error_reply(kSessionEnded));
   } else if (const std::string refusal = unmergeable_command_error(*call.spec, call.argv); !refusal.empty()) {
     p.host.deliver(call.target, error_reply(refusal));
   } else {
-    p.coordinator.start(call, range);
+    p.coordinator.start_or_queue_command(call, range);
   }
   return true;
 }
 
-void ConvergentRanges::session_closed(uint64_t session) {
+void ConvergentRanges::erase_session_state(uint64_t session) {
   auto& sessions = parts_->sessions;
   sessions.erase(sessions.lower_bound({session, RangeId{0}}), sessions.lower_bound({session + 1, RangeId{0}}));
 }
 
 // ---- the node ----
 
-void ConvergentRanges::on_frame(const PeerIdentity& from, std::string_view frame) {
-  parts_->exchange.on_frame(from, frame,
-                            [this](const Note& request, const Source& source) { parts_->serve(request, source); });
+void ConvergentRanges::dispatch_peer_frame(const PeerIdentity& from, std::string_view frame) {
+  parts_->exchange.dispatch_requests_and_responses(
+      from, frame, [this](const Note& request, const Source& source) { parts_->serve(request, source); });
 }
 
-void ConvergentRanges::end_turn() { parts_->exchange.flush(); }
+void ConvergentRanges::flush_outgoing_frames() { parts_->exchange.flush(); }
 
-void ConvergentRanges::tick(Instant now) {
+void ConvergentRanges::run_periodic_tasks(Instant now) {
   Parts& p = *parts_;
-  p.ranges.tick();
+  p.ranges.update_reachability_and_prune();
   p.exchange.tick(now);
-  p.coordinator.tick(now);
+  p.coordinator.fail_expired_calls(now);
   for (const RangeId id : std::vector(p.ranges.local().begin(), p.ranges.local().end())) {
-    p.ranges.local_replica_of(id)->tick();
+    p.ranges.local_replica_of(id)->recover_and_sync_control_row();
     p.replace_if_corrupt(id);
   }
-  p.hints.tick();
-  p.anti_entropy.tick();
-  p.purge.tick();
-  p.handover.tick();
+  p.hints.deliver_pending_hints();
+  p.anti_entropy.start_due_comparisons();
+  p.purge.start_next_due_sweep();
+  p.handover.advance_handovers();
 }
 
-void ConvergentRanges::liveness_changed(NodeId peer, bool newly_connected) {
+void ConvergentRanges::on_peer_liveness_changed(NodeId peer, bool newly_connected) {
   parts_->ranges.nodes_changed();
-  if (newly_connected) parts_->anti_entropy.on_peer_connected(peer);
+  if (newly_connected) parts_->anti_entropy.schedule_immediate_comparisons(peer);
 }
 
-void ConvergentRanges::peer_lost(NodeId peer) { parts_->exchange.peer_lost(peer); }
+void ConvergentRanges::fail_requests_to_peer(NodeId peer) { parts_->exchange.peer_lost(peer); }
 
-void ConvergentRanges::stop() { parts_->coordinator.stop(); }
+void ConvergentRanges::stop() { parts_->coordinator.stop_and_fail_calls(); }
 
-bool ConvergentRanges::owes_peers() const { return parts_->coordinator.owes_peers(); }
+bool ConvergentRanges::has_unanswered_peer_commands() const { return parts_->coordinator.owes_peers(); }
 
-bool ConvergentRanges::has_carried_out(const sharding::RangeDescriptor& row) {
-  return coordinates(row.id) && parts_->anti_entropy.has_copied_former_replicas(row.id, 2 * row.serial);
+bool ConvergentRanges::has_copied_data_for_move(const sharding::RangeDescriptor& row) {
+  return can_coordinate(row.id) && parts_->anti_entropy.has_synced_for_epoch(row.id, 2 * row.serial);
 }
 
 std::vector<HealthReport::Copy> ConvergentRanges::replica_health(RangeId id) {
   std::vector<HealthReport::Copy> copies;
-  const ConvergentRange* range = parts_->ranges.find(id);
+  const ConvergentRange* range = parts_->ranges.find_and_refresh(id);
   if (range == nullptr) return copies;
   for (const NodeId node : range->replicas.present) {
-    const bool own = node == parts_->exchange.self();
-    const bool unfilled = own ? !range->coordinates() : parts_->anti_entropy.is_peer_incomplete(id, node);
+    const bool own = node == parts_->exchange.own_node_id();
+    const bool unfilled = own ? !range->coordinates() : parts_->anti_entropy.is_peer_in_initial_sync(id, node);
     CopyState state = parts_->hints.owes(id, node) ? CopyState::kLagging : CopyState::kWhole;
     if (unfilled) state = CopyState::kSnapshot;
-    copies.push_back({node, parts_->exchange.reaches(node) ? state : CopyState::kUnreachable});
+    copies.push_back({node, parts_->exchange.can_reach(node) ? state : CopyState::kUnreachable});
   }
   return copies;
 }
 
-std::optional<uint64_t> ConvergentRanges::digest(RangeId range) {
+std::optional<uint64_t> ConvergentRanges::local_merkle_root(RangeId range) {
   const ConvergentReplica* copy = parts_->ranges.local_replica_of(range);
   return copy != nullptr && copy->filled() && copy->surveyed() ? std::optional(copy->tree().root()) : std::nullopt;
 }

@@ -37,7 +37,7 @@ std::string hint_prefix(RangeId range) {
   return prefix;
 }
 
-const CommandSpec& command_of(StepUse use) {
+const CommandSpec& row_step_command_spec(StepUse use) {
   switch (use) {
     case StepUse::kReads: return kReadingStepCommand;
     case StepUse::kAdds: return kWritingStepCommand;
@@ -91,8 +91,8 @@ void ConvergentReplica::Survey::flag_for_tombstone_purge(size_t leaf, uint64_t a
   dead_at[leaf] = std::min(dead_at[leaf], at_ms);
 }
 
-void ConvergentReplica::Survey::replace(std::string_view row_key, std::string_view before, std::string_view after,
-                                        uint64_t now_ms) {
+void ConvergentReplica::Survey::account_for_row_change(std::string_view row_key, std::string_view before,
+                                                       std::string_view after, uint64_t now_ms) {
   if (row_key.starts_with(kHintRows)) {
     const RangeId range{get_big_u64(row_key.data() + kHintRows.size())};
     if ((hints[range] += after.size() - before.size()) == 0) hints.erase(range);
@@ -102,11 +102,11 @@ void ConvergentReplica::Survey::replace(std::string_view row_key, std::string_vi
   const size_t leaf = leaf_of(row_key);
   const uint64_t seed = hash64(row_key);
   tree.toggle(leaf, (before.empty() ? 0 : hash64(before, seed)) ^ (after.empty() ? 0 : hash64(after, seed)));
-  if (const uint64_t dead = dead_since_ms(after); dead != 0)
+  if (const uint64_t dead = deletion_or_expiry_time_ms(after); dead != 0)
     flag_for_tombstone_purge(leaf, std::max(dead, now_ms) + kPurgeAfterMs);
 }
 
-ConvergentReplica::Survey ConvergentReplica::empty_survey() const {
+ConvergentReplica::Survey ConvergentReplica::make_empty_merkle_state() const {
   const sharding::RangeDescriptor& shape = replica_.shape();
   return {uint64_t{shape.first_slot} << 32,
           (uint64_t{shape.last_slot - shape.first_slot + 1} << 32) / MerkleTree::kLeaves};
@@ -117,7 +117,7 @@ void ConvergentReplica::start_merkle_tree_scan() {
   auto found = std::make_shared<Survey>(survey_);
   storage::FetchRequest request;
   request.visit = [found](std::string_view key, std::string_view row) {
-    found->replace(key, {}, row, 0);
+    found->account_for_row_change(key, {}, row, 0);
     return true;
   };
   replica_.tablet().fetch(std::move(request), [this, life = life_.watch(), actor = actor_,
@@ -144,25 +144,25 @@ ConvergentReplica::ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, 
                                      ConvergentHost& host, consensus::StampClock& purged, bool born_filled)
     : DataPlanePart(part), replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
 
-bool ConvergentReplica::open() const { return replica_.leads(); }
+bool ConvergentReplica::is_open() const { return replica_.leads(); }
 
 // The wait is limited to a second, in case the disk hangs or is full.
 bool ConvergentReplica::is_starting() const { return born_filled_ && !filled() && loop_.now() < made_at_ + kSecond; }
 
 // Starts with a new actor id, because other replicas may have writes under the old id that this replica has lost.
-void ConvergentReplica::begin() {
+void ConvergentReplica::start_with_new_actor_id() {
   actor_ = CAIRN_PLANTED("actor-reused") ? replica_.id().value << 1 | 1 : loop_.random() | 1;
   control_.reset();
-  survey_ = empty_survey();
+  survey_ = make_empty_merkle_state();
   surveyed_ = false;
   restart_at_ = kNever;
   start_merkle_tree_scan();
 }
 
-void ConvergentReplica::end() { large_.end(kNotOpen); }
+void ConvergentReplica::fail_pending_large_changes() { large_.close_and_fail_all(kNotOpen); }
 
-void ConvergentReplica::tick() {
-  if (!open()) return;
+void ConvergentReplica::recover_and_sync_control_row() {
+  if (!is_open()) return;
   if (loop_.now() >= restart_at_) {
     restart_at_ = kNever;
     control_.reset();
@@ -184,10 +184,10 @@ void ConvergentReplica::tick() {
 // ---- steps ----
 
 void ConvergentReplica::run_row_step(std::string_view key, StepUse use, RowStep step, uint64_t writer) {
-  if (!open()) return step.done(kNotOpen);
+  if (!is_open()) return step.done(kNotOpen);
   const TraceId trace = step.trace;
   const uint64_t id = steps_.add(std::move(step));
-  const CommandSpec& spec = command_of(use);
+  const CommandSpec& spec = row_step_command_spec(use);
   const auto number = std::bit_cast<std::array<char, sizeof id>>(id);
   const std::array argv{spec.name, key, std::string_view(number.data(), number.size())};
   std::string text;
@@ -287,7 +287,7 @@ void ConvergentReplica::edit_row(std::string_view key, std::string row_key, Step
                   if (!load_control_row(rows) || row.state == RowState::kNeedsRows) return false;
                   const std::optional<std::string> next = edit(row.value);
                   if (!next) return true;
-                  survey_.replace(row_key, row.value, *next, rows.now_ms());
+                  survey_.account_for_row_change(row_key, row.value, *next, rows.now_ms());
                   next->empty() ? rows.remove(row_key) : rows.put(row_key, *next);
                   return true;
                 },
@@ -297,12 +297,12 @@ void ConvergentReplica::edit_row(std::string_view key, std::string row_key, Step
 
 void ConvergentReplica::queue_large_change(LargeChange change) {
   change.row_key = row_key(change.key);
-  large_.add(std::move(change));
+  large_.enqueue(std::move(change));
 }
 
-void ConvergentReplica::merge(Merge merge) {
+void ConvergentReplica::merge_remote_row(Merge merge) {
   const auto one = std::make_shared<MergeUnderWay>(std::move(merge));
-  const uint64_t dead_ms = one->hinted ? 0 : dead_since_ms(one->other);
+  const uint64_t dead_ms = one->hinted ? 0 : deletion_or_expiry_time_ms(one->other);
   if (dead_ms != 0 && dead_ms <= loop_.wall_ms()) one->use = StepUse::kFrees;
   const auto place = [this, one] { return one->hinted ? hint_prefix(*one->hinted) + one->key : row_key(one->key); };
   const auto edit = [one](std::string_view own) -> std::optional<std::string> {
@@ -312,24 +312,24 @@ void ConvergentReplica::merge(Merge merge) {
   };
   const auto done = [this, one, place](std::string_view error) {
     if (!one->large || !error.empty() || large_.bytes() > kLargeMergesBytesMax) return one->end(error);
-    large_.add(as_large_change(one, place()));
+    large_.enqueue(as_large_change(one, place()));
   };
   edit_row(one->key, place(), one->use, edit, done, one->writer, one->trace);
 }
 
-void ConvergentReplica::read_row(std::string_view key, std::move_only_function<void(std::string_view)> see,
+void ConvergentReplica::read_row(std::string_view key, std::move_only_function<void(std::string_view)> visit_row,
                                  StepDone done, TraceId trace) {
   run_row_step(key, StepUse::kReads,
-               {[row_key = row_key(key), see = std::move(see)](RowView& rows) mutable {
+               {[row_key = row_key(key), visit_row = std::move(visit_row)](RowView& rows) mutable {
                   const RowResult row = rows.get(row_key);
                   if (row.state == RowState::kNeedsRows) return false;
-                  see(row.value);
+                  visit_row(row.value);
                   return true;
                 },
                 std::move(done), trace});
 }
 
-void ConvergentReplica::remove_hint(RangeId range, std::string_view key, std::string row, StepDone done) {
+void ConvergentReplica::remove_hint_if_unchanged(RangeId range, std::string_view key, std::string row, StepDone done) {
   const auto edit = [row = std::move(row)](std::string_view now) {
     return now == row ? std::optional(std::string()) : std::nullopt;
   };
@@ -338,7 +338,7 @@ void ConvergentReplica::remove_hint(RangeId range, std::string_view key, std::st
 
 // ---- pages ----
 
-std::string ConvergentReplica::leaf_bound(size_t leaf) const {
+std::string ConvergentReplica::first_row_key_of_leaf(size_t leaf) const {
   std::string key;
   sharding::append_keyspace_prefix(key, replica_.keyspace());
   put_big_u64(key, (survey_.first + leaf * survey_.leaf_width) << (64 - 8 * kPositionBytes));
@@ -368,13 +368,15 @@ void ConvergentReplica::read_page(storage::RowPage page, PageDone done) {
                                      }});
 }
 
-void ConvergentReplica::page(size_t first, size_t end, std::string after, PageDone done) {
-  storage::RowPage page{.prefix = {}, .start_after = std::max(after, leaf_bound(first)), .bound = leaf_bound(end)};
+void ConvergentReplica::read_page_of_leaves(size_t first_leaf, size_t end_leaf, std::string after, PageDone done) {
+  storage::RowPage page{.prefix = {},
+                        .start_after = std::max(after, first_row_key_of_leaf(first_leaf)),
+                        .bound = first_row_key_of_leaf(end_leaf)};
   sharding::append_keyspace_prefix(page.prefix, replica_.keyspace());
   read_page(std::move(page), std::move(done));
 }
 
-void ConvergentReplica::page_hints(RangeId range, PageDone done) {
+void ConvergentReplica::read_page_of_hints(RangeId range, PageDone done) {
   read_page({.prefix = hint_prefix(range), .start_after = {}}, std::move(done));
 }
 

@@ -40,19 +40,19 @@ class ConvergentReplica : DataPlanePart {
 
   // Picks a new writer id (actor) for the replica's timestamps, and builds the Merkle tree again.
   // ConvergentRowSteps::begins() calls it.
-  void begin();
-  void tick();
-  void end();  // Fails the large changes that wait. Call it after Replica::abandon().
+  void start_with_new_actor_id();
+  void recover_and_sync_control_row();
+  void fail_pending_large_changes();  // Fails the large changes that wait. Call it after Replica::abandon().
 
   Replica& replica() const { return replica_; }
   KeyspaceId keyspace() const;
   uint64_t descriptor_serial() const;  // The serial number of the range descriptor that this replica has applied.
   uint64_t actor() const { return actor_; }
-  bool open() const;  // Whether the replica accepts reads and writes of its rows.
+  bool is_open() const;  // Whether the replica accepts reads and writes of its rows.
   // Whether the replica is complete: it has every write for whose quorum it was counted. A new or corrupt one is not.
-  bool filled() const { return open() && control_ && control_->filled; }
+  bool filled() const { return is_open() && control_ && control_->filled; }
   // Whether the first scan of the rows has ended, so that tree() and hints() are complete.
-  bool surveyed() const { return open() && control_ && surveyed_; }
+  bool surveyed() const { return is_open() && control_ && surveyed_; }
   bool is_starting() const;  // The replica was created with its range, and will be ready for commands in a moment.
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
@@ -78,14 +78,14 @@ class ConvergentReplica : DataPlanePart {
     std::optional<RangeId> hinted = {};
     TraceId trace = 0;
   };
-  void merge(Merge merge);
-  void read_row(std::string_view key, std::move_only_function<void(std::string_view row)> see, StepDone done,
+  void merge_remote_row(Merge merge);
+  void read_row(std::string_view key, std::move_only_function<void(std::string_view row)> visit_row, StepDone done,
                 TraceId trace = 0);
 
   // A page has the rows of the Merkle leaves from `first` up to but without `end`, after the row key `after`. `next` is
   // the `after` of the next page, or empty if this page is the last.
   using PageDone = std::move_only_function<void(bool ok, KeyRows rows, std::string next)>;
-  void page(size_t first, size_t end, std::string after, PageDone done);
+  void read_page_of_leaves(size_t first_leaf, size_t end_leaf, std::string after, PageDone done);
 
   void mark_initial_sync_done(StepDone done);
   void persist_purge_epoch(uint64_t epoch, StepDone done);
@@ -97,7 +97,7 @@ class ConvergentReplica : DataPlanePart {
     bool has_hints = false;  // HintedHandoff has a hint for each of the missing writes.
   };
   using Debts = std::map<NodeId, Debt>;
-  bool knows_debts() const { return open() && control_; }
+  bool knows_debts() const { return is_open() && control_; }
   const Debts& debts() const { return debts_; }
   void record_missed_writes(NodeId node, uint64_t since_ms);
   void mark_hints_lost(NodeId node);
@@ -112,8 +112,9 @@ class ConvergentReplica : DataPlanePart {
 
   // For each other range, the bytes of the rows that this replica keeps for its unreachable replicas (hinted handoff).
   const std::map<RangeId, uint64_t>& hints() const { return survey_.hints; }
-  void remove_hint(RangeId range, std::string_view key, std::string row, StepDone done);  // Only if it is still `row`.
-  void page_hints(RangeId range, PageDone done);
+  // Only if it is still `row`.
+  void remove_hint_if_unchanged(RangeId range, std::string_view key, std::string row, StepDone done);
+  void read_page_of_hints(RangeId range, PageDone done);
 
  private:
   struct Control {
@@ -130,13 +131,14 @@ class ConvergentReplica : DataPlanePart {
     std::vector<uint64_t> dead_at = {};
     std::map<RangeId, uint64_t> hints = {};
     size_t leaf_of(std::string_view row_key) const;
-    void replace(std::string_view row_key, std::string_view before, std::string_view after, uint64_t now_ms);
+    void account_for_row_change(std::string_view row_key, std::string_view before, std::string_view after,
+                                uint64_t now_ms);
     void flag_for_tombstone_purge(size_t leaf, uint64_t at_ms);
   };
 
   std::string row_key(std::string_view key) const;
-  std::string leaf_bound(size_t leaf) const;
-  Survey empty_survey() const;
+  std::string first_row_key_of_leaf(size_t leaf) const;
+  Survey make_empty_merkle_state() const;
   void start_merkle_tree_scan();
   void run_row_step(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
   void persist_missed_write_records();

@@ -20,8 +20,9 @@ constexpr Duration kFetchedWithin = 30 * kSecond;
 void Handover::clear_repaired_missed_writes(ConvergentRange& range) {
   std::vector<NodeId> paid;
   for (const auto& [node, debt] : range.copy->debts()) {
-    const bool delivered = !handoff_.owes(range.id, node) &&
-                           (debt.has_hints || anti_entropy_.has_compared_for(range.id, node, kFetchedWithin));
+    const bool delivered =
+        !handoff_.owes(range.id, node) &&
+        (debt.has_hints || anti_entropy_.has_compared_continuously_for(range.id, node, kFetchedWithin));
     if (delivered || !consensus::ReplicaSet::has(range.replicas.all, node)) paid.push_back(node);
   }
   for (const NodeId node : paid) range.copy->clear_debt(node);
@@ -31,7 +32,7 @@ void Handover::clear_repaired_missed_writes(ConvergentRange& range) {
 
 // Returns the time of the oldest write that only this replica may have. A write is safe once any remaining replica has
 // it. If all were replaced, any old one counts, because the new ones have fetched from them.
-std::optional<uint64_t> Handover::unshared_since_ms(const ConvergentRange& range) {
+std::optional<uint64_t> Handover::oldest_unreplicated_write_ms(const ConvergentRange& range) {
   const ConvergentReplica::Debts& debts = range.copy->debts();
   std::optional<uint64_t> of_stayed, of_any;
   for (const auto& [node, replica] : range.copy->replica().shape().members) {
@@ -48,37 +49,39 @@ std::optional<uint64_t> Handover::unshared_since_ms(const ConvergentRange& range
 }
 
 bool Handover::must_keep_for_handover(RangeId id) {
-  const ConvergentRange* range = ranges_.find(id);
+  const ConvergentRange* range = ranges_.find_and_refresh(id);
   if (range == nullptr || !range->copy) return false;
   const consensus::ReplicatedLog& core = range->copy->replica().core();
   const auto walk = walks_.find(id);
   if (core.suspect() || core.damaged() || (walk != walks_.end() && walk->second->done)) return false;
-  if (range->copy->knows_debts() && !unshared_since_ms(*range)) return false;
+  if (range->copy->knows_debts() && !oldest_unreplicated_write_ms(*range)) return false;
   if (walk == walks_.end()) walks_[id] = std::make_shared<Walk>();
   return true;
 }
 
-void Handover::tick() {
+void Handover::advance_handovers() {
   for (const RangeId id : ranges_.local()) {
     if (ranges_.local_replica_of(id)->debts().empty()) continue;
-    if (ConvergentRange& range = *ranges_.find(id); !range.retired) clear_repaired_missed_writes(range);
+    if (ConvergentRange& range = *ranges_.find_and_refresh(id); !range.retired) clear_repaired_missed_writes(range);
   }
   for (const auto& [id, walk] : std::map(walks_)) {
     if (!must_keep_for_handover(id)) {
       host_.release_replicas();
-    } else if (ConvergentRange& range = *ranges_.find(id); range.copy->knows_debts() && loop_.now() >= walk->next_at) {
-      hand_over_next_page(range, unshared_since_ms(range).value_or(0));
+    } else if (ConvergentRange& range = *ranges_.find_and_refresh(id);
+               range.copy->knows_debts() && loop_.now() >= walk->next_at) {
+      hand_over_next_page(range, oldest_unreplicated_write_ms(range).value_or(0));
     }
   }
 }
 
 void Handover::hand_over_next_page(ConvergentRange& range, uint64_t since_ms) {
   std::vector<NodeId> receivers = range.replicas.all;
-  std::erase_if(receivers,
-                [&](NodeId node) { return node == exchange_.self() || ranges_.is_considered_lost(range, node); });
-  if (!std::ranges::all_of(receivers, [&](NodeId node) { return exchange_.reaches(node); })) return;
+  std::erase_if(receivers, [&](NodeId node) {
+    return node == exchange_.own_node_id() || ranges_.is_considered_lost(range, node);
+  });
+  if (!std::ranges::all_of(receivers, [&](NodeId node) { return exchange_.can_reach(node); })) return;
   // Do nothing without receivers, because a partitioned node considers all others lost.
-  if (receivers.empty() && range.replicas.all != std::vector{exchange_.self()}) return;
+  if (receivers.empty() && range.replicas.all != std::vector{exchange_.own_node_id()}) return;
   const std::shared_ptr<Walk> walk = walks_.at(range.id);
   walk->next_at = kNever;
   const auto next = std::make_shared<std::string>();
@@ -91,12 +94,12 @@ void Handover::hand_over_next_page(ConvergentRange& range, uint64_t since_ms) {
   });
   const auto page =
       std::make_shared<Page>(Page{range.id, range.replicas.epoch, since_ms, std::move(receivers), std::move(all)});
-  range.copy->page(0, consensus::MerkleTree::kLeaves, walk->after,
-                   [this, page, next](bool ok, const KeyRows& rows, std::string reached) {
-                     *next = std::move(reached);
-                     for (const auto& [key, row] : rows) send_row_if_peers_lack_it(page, key, row);
-                     page->all.end(ok);
-                   });
+  range.copy->read_page_of_leaves(0, consensus::MerkleTree::kLeaves, walk->after,
+                                  [this, page, next](bool ok, const KeyRows& rows, std::string reached) {
+                                    *next = std::move(reached);
+                                    for (const auto& [key, row] : rows) send_row_if_peers_lack_it(page, key, row);
+                                    page->all.end(ok);
+                                  });
 }
 
 void Handover::send_row_if_peers_lack_it(const PagePointer& page, const std::string& key, const std::string& row) {
@@ -114,18 +117,19 @@ void Handover::send_row_if_peers_lack_it(const PagePointer& page, const std::str
   };
   for (const NodeId node : page->receivers) {
     read->begin();
-    if (!exchange_.ask(node, {Note::Kind::kRead, page->range, page->epoch, 0, hash64(row), key}, answered))
+    if (!exchange_.try_send_request(node, {Note::Kind::kRead, page->range, page->epoch, 0, hash64(row), key}, answered))
       read->end(false);
   }
   read->end(true);
 }
 
 void Handover::send_row_to_receivers(const PagePointer& page, const std::string& key, const std::string& row) {
-  const Note request{Note::Kind::kMerge, page->range, page->epoch, exchange_.source(0).mark.sequence, 0, key, row};
+  const Note request{
+      Note::Kind::kMerge, page->range, page->epoch, exchange_.next_local_source_stamp(0).mark.sequence, 0, key, row};
   const auto answered = [page](const Note& answer, const Source& /*source*/) { page->all.end(!answer.refused()); };
   for (const NodeId node : page->receivers) {
     page->all.begin();
-    if (!exchange_.ask(node, request, answered)) page->all.end(false);
+    if (!exchange_.try_send_request(node, request, answered)) page->all.end(false);
   }
 }
 

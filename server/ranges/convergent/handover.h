@@ -32,7 +32,7 @@ class Handover : DataPlanePart {
   // necessary.
   bool must_keep_for_handover(RangeId id);
   void forget(RangeId range) { walks_.erase(range); }
-  void tick();
+  void advance_handovers();
 
  private:
   struct Walk {
@@ -49,7 +49,7 @@ class Handover : DataPlanePart {
   using PagePointer = std::shared_ptr<Page>;
 
   void clear_repaired_missed_writes(ConvergentRange& range);
-  static std::optional<uint64_t> unshared_since_ms(const ConvergentRange& range);
+  static std::optional<uint64_t> oldest_unreplicated_write_ms(const ConvergentRange& range);
   void hand_over_next_page(ConvergentRange& range, uint64_t since_ms);
   void send_row_if_peers_lack_it(const PagePointer& page, const std::string& key, const std::string& row);
   void send_row_to_receivers(const PagePointer& page, const std::string& key, const std::string& row);

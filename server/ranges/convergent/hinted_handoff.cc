@@ -31,16 +31,16 @@ void HintedHandoff::add_hint(RangeId range, NodeId node, std::string_view key) {
   ranges_.record_protocol_event(range, {EventKind::kHintNoted, node});
 }
 
-void HintedHandoff::tick() {
+void HintedHandoff::deliver_pending_hints() {
   std::vector<Debtor> due;
   std::erase_if(owed_, [&](const auto& entry) {
     const auto& [debtor, owed] = entry;
     if (owed.sending) return false;
-    const ConvergentRange* range = ranges_.find(debtor.first);
+    const ConvergentRange* range = ranges_.find_and_refresh(debtor.first);
     if (range != nullptr && range->copy && !range->retired &&
         consensus::ReplicaSet::has(range->replicas.all, debtor.second) &&
         !ranges_.is_considered_lost(*range, debtor.second)) {
-      if (exchange_.reaches(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
+      if (exchange_.can_reach(debtor.second) && loop_.now() >= owed.again_at) due.push_back(debtor);
       return false;
     }
     if (range != nullptr && range->copy) range->copy->mark_hints_lost(debtor.second);
@@ -73,7 +73,7 @@ void HintedHandoff::send_hint_batch(const Debtor& debtor) {
     --sending_;
     left.again_at = ok ? 0 : loop_.now() + kHintPause;
     if (left.keys.empty()) owed_.erase(debtor);
-    if (ok) loop_.run_after(0, [this] { tick(); });
+    if (ok) loop_.run_after(0, [this] { deliver_pending_hints(); });
   });
   std::vector<std::string> keys;
   while (!owed.keys.empty() && keys.size() < kHintsAtOnce) {
@@ -85,20 +85,20 @@ void HintedHandoff::send_hint_batch(const Debtor& debtor) {
   all->end(true);
 }
 
-void HintedHandoff::count_delivered(RangeId range) {
+void HintedHandoff::record_hint_delivered_metrics(RangeId range) {
   metrics_.hints_delivered.add_owned();
-  ++counters_of(range).repairs;
+  ++keyspace_counters_for_range(range).repairs;
 }
 
 void HintedHandoff::send_hinted_key(const Debtor& debtor, const std::string& key,
                                     const std::shared_ptr<WaitGroup>& all) {
-  ConvergentRange* range = ranges_.find(debtor.first);
+  ConvergentRange* range = ranges_.find_and_refresh(debtor.first);
   if (range == nullptr || !range->copy) return;
   all->begin();
   const auto end = [this, debtor, key, all](bool ok) {
     const auto& [id, node] = debtor;
-    ok ? count_delivered(id) : add_hint(id, node, key);
-    const EventKind kind = ranges_.in_other_site(id, node) ? EventKind::kSentToSite : EventKind::kHintDelivered;
+    ok ? record_hint_delivered_metrics(id) : add_hint(id, node, key);
+    const EventKind kind = ranges_.is_in_other_site(id, node) ? EventKind::kSentToSite : EventKind::kHintDelivered;
     if (ok) ranges_.record_protocol_event(id, {kind, node});
     all->end(ok);
   };
@@ -108,12 +108,13 @@ void HintedHandoff::send_hinted_key(const Debtor& debtor, const std::string& key
       key,
       [this, range, debtor, key, end, state](std::string_view row) {
         const uint64_t epoch = range->replicas.epoch;
-        const Note request{Note::Kind::kMerge, range->id, epoch, exchange_.source(epoch).mark.sequence, 0, key, row};
+        const Note request{
+            Note::Kind::kMerge, range->id, epoch, exchange_.next_local_source_stamp(epoch).mark.sequence, 0, key, row};
         state->second = row.empty();
         // A removed replica sends no hints, because its rows could resurrect keys whose tombstones were purged.
-        state->first =
-            !row.empty() && !range->retired &&
-            exchange_.ask(debtor.second, request, [end](const Note& answer, const Source&) { end(!answer.refused()); });
+        state->first = !row.empty() && !range->retired &&
+                       exchange_.try_send_request(debtor.second, request,
+                                                  [end](const Note& answer, const Source&) { end(!answer.refused()); });
       },
       [end, state](std::string_view) {
         if (!state->first) end(state->second);
@@ -130,9 +131,9 @@ void HintedHandoff::store_hint_from_peer(ConvergentRange& range, const Note& req
     return copy.surveyed() && copy.keyspace() == range.keyspace &&
            (stored == copy.hints().end() || stored->second < kStoredBytesMax);
   });
-  if (holder == local.end()) return exchange_.answer(source, request.id, {});
+  if (holder == local.end()) return exchange_.send_response(source, request.id, {});
   const auto admits = [this, id = range.id, source] {
-    const ConvergentRange* now = ranges_.find(id);
+    const ConvergentRange* now = ranges_.find_and_refresh(id);
     return now != nullptr && now->accepts_rows_from(source);
   };
   const consensus::ProtocolEvent event{.kind = EventKind::kHintStored, .node = source.node, .first = range.id.value};
@@ -141,13 +142,13 @@ void HintedHandoff::store_hint_from_peer(ConvergentRange& range, const Note& req
       metrics_.hints_stored.add_owned();
       ranges_.record_protocol_event(holder, event);
     }
-    exchange_.answer(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
+    exchange_.send_response(source, id, {merged.taken ? Note::Kind::kDone : Note::Kind::kRefused});
   };
-  ranges_.local_replica_of(*holder)->merge(
+  ranges_.local_replica_of(*holder)->merge_remote_row(
       {std::string(request.key), std::string(request.body), admits, done, 0, range.id});
 }
 
-bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
+bool HintedHandoff::is_known_free_of_hints(const ConvergentRange& range) {
   return CAIRN_PLANTED("purge-ignores-hints") || std::ranges::all_of(ranges_.local(), [&](RangeId id) {
            const ConvergentReplica& copy = *ranges_.local_replica_of(id);
            return copy.keyspace() != range.keyspace || (copy.surveyed() && !copy.hints().contains(range.id));
@@ -155,44 +156,47 @@ bool HintedHandoff::certainly_none_stored(const ConvergentRange& range) {
 }
 
 // Stored hints go to the current replicas of the range, whichever replica they were meant for.
-std::vector<NodeId> HintedHandoff::receivers(const ConvergentRange& range) const {
+std::vector<NodeId> HintedHandoff::stored_hint_recipients(const ConvergentRange& range) const {
   std::vector<NodeId> nodes = range.replicas.all;
   std::erase_if(nodes, [&](NodeId node) { return ranges_.is_considered_lost(range, node); });
   return nodes.empty() ? range.replicas.all : nodes;
 }
 
 void HintedHandoff::deliver_stored_hints(RangeId holder, RangeId range) {
-  const ConvergentRange* target = ranges_.find(range);
+  const ConvergentRange* target = ranges_.find_and_refresh(range);
   ConvergentReplica* copy = ranges_.local_replica_of(holder);
-  const auto reached = [&](NodeId node) { return exchange_.reaches(node); };
-  if (target == nullptr || copy == nullptr || !std::ranges::all_of(receivers(*target), reached)) return;
+  const auto reached = [&](NodeId node) { return exchange_.can_reach(node); };
+  if (target == nullptr || copy == nullptr || !std::ranges::all_of(stored_hint_recipients(*target), reached)) return;
   ++handing_on_;
-  copy->page_hints(range, [this, holder, range, source = exchange_.source(target->replicas.epoch)](
-                              bool /*ok*/, const KeyRows& hints, const std::string& /*next*/) {
-    const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { --handing_on_; });
-    for (const auto& hint : hints) deliver_stored_hint(holder, range, hint, source, all);
-    all->end(true);
-  });
+  copy->read_page_of_hints(range,
+                           [this, holder, range, source = exchange_.next_local_source_stamp(target->replicas.epoch)](
+                               bool /*ok*/, const KeyRows& hints, const std::string& /*next*/) {
+                             const auto all = std::make_shared<WaitGroup>([this](bool /*ok*/) { --handing_on_; });
+                             for (const auto& hint : hints) deliver_stored_hint(holder, range, hint, source, all);
+                             all->end(true);
+                           });
 }
 
 void HintedHandoff::deliver_stored_hint(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
                                         const Source& source, const std::shared_ptr<WaitGroup>& all) {
-  ConvergentRange* target = ranges_.find(range);
+  ConvergentRange* target = ranges_.find_and_refresh(range);
   if (target == nullptr || target->replicas.epoch != source.epoch) return;
   all->begin();
   const auto everywhere = std::make_shared<WaitGroup>([this, holder, range, hint, all](bool ok) {
     ConvergentReplica* copy = ranges_.local_replica_of(holder);
     if (!ok || copy == nullptr) return all->end(false);
-    count_delivered(range);
+    record_hint_delivered_metrics(range);
     ranges_.record_protocol_event(holder, {.kind = EventKind::kHintHandedOn, .first = range.value});
-    copy->remove_hint(range, hint.first, hint.second, [all](std::string_view error) { all->end(error.empty()); });
+    copy->remove_hint_if_unchanged(range, hint.first, hint.second,
+                                   [all](std::string_view error) { all->end(error.empty()); });
   });
   const Note request{Note::Kind::kMerge, range, source.epoch, source.mark.sequence, 0, hint.first, hint.second};
-  for (const NodeId node : receivers(*target)) {
+  for (const NodeId node : stored_hint_recipients(*target)) {
     everywhere->begin();
-    if (node == exchange_.self()) {
-      merge_all(*target, {hint}, source, [everywhere](bool ok, const MergedRows& /*merged*/) { everywhere->end(ok); });
-    } else if (!exchange_.ask(node, request, [everywhere](const Note& answer, const Source&) {
+    if (node == exchange_.own_node_id()) {
+      merge_rows_into_local_replica(*target, {hint}, source,
+                                    [everywhere](bool ok, const MergedRows& /*merged*/) { everywhere->end(ok); });
+    } else if (!exchange_.try_send_request(node, request, [everywhere](const Note& answer, const Source&) {
                  everywhere->end(!answer.refused());
                })) {
       everywhere->end(false);

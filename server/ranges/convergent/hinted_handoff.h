@@ -24,11 +24,11 @@ class HintedHandoff : DataPlanePart {
   void add_hint(RangeId range, NodeId node, std::string_view key);
   bool owes(RangeId range, NodeId node) const { return owed_.contains({range, node}); }
   uint64_t bytes() const { return bytes_; }
-  void tick();
+  void deliver_pending_hints();
 
   // Keeps a row on disk for a replica that does not answer. This node acts as its stand-in.
   void store_hint_from_peer(ConvergentRange& range, const Note& request, const Source& source);
-  bool certainly_none_stored(const ConvergentRange& range);
+  bool is_known_free_of_hints(const ConvergentRange& range);
 
  private:
   using Debtor = std::pair<RangeId, NodeId>;
@@ -38,9 +38,9 @@ class HintedHandoff : DataPlanePart {
     Instant again_at = 0;
   };
   void send_hint_batch(const Debtor& debtor);
-  void count_delivered(RangeId range);
+  void record_hint_delivered_metrics(RangeId range);
   void send_hinted_key(const Debtor& debtor, const std::string& key, const std::shared_ptr<WaitGroup>& all);
-  std::vector<NodeId> receivers(const ConvergentRange& range) const;
+  std::vector<NodeId> stored_hint_recipients(const ConvergentRange& range) const;
   void deliver_stored_hints(RangeId holder, RangeId range);
   void deliver_stored_hint(RangeId holder, RangeId range, const std::pair<std::string, std::string>& hint,
                            const Source& source, const std::shared_ptr<WaitGroup>& all);

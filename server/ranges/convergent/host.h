@@ -33,12 +33,13 @@ class ConvergentHost {
   // Routes a command again that has had no effect on this node.
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // Sends the call to the node that coordinates the range now. `done` gets its reply.
-  virtual void pass_on(CommandCall call, RangeId range, std::function<void(std::string_view)> done) = 0;
+  virtual void redispatch_with_callback(CommandCall call, RangeId range,
+                                        std::function<void(std::string_view)> done) = 0;
   // Destroys the replicas that have left their ranges and that ConvergentRanges::keeps() no longer holds.
   virtual void release_replicas() = 0;
   virtual void renew(RangeId range) = 0;  // Destroys the local replica, so that an empty one takes its place.
   // The number of the data import that is active in the keyspace, or 0. See RowView::import.
-  virtual uint64_t import_of(KeyspaceId keyspace) = 0;
+  virtual uint64_t active_import_id(KeyspaceId keyspace) = 0;
 };
 
 }  // namespace cairn::server

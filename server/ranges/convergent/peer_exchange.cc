@@ -13,44 +13,46 @@ constexpr uint64_t kCongestedBytes = 32U << 20;  // A peer counts as congested w
 constexpr size_t kFullFrameBytes = 64U << 10;
 }  // namespace
 
-NodeId PeerExchange::self() const { return node_.identity.node; }
-uint32_t PeerExchange::level() const { return node_.level(); }
-bool PeerExchange::reaches(NodeId node) const { return node_.reaches(node); }
+NodeId PeerExchange::own_node_id() const { return node_.identity.node; }
+uint32_t PeerExchange::cluster_level() const { return node_.level(); }
+bool PeerExchange::can_reach(NodeId node) const { return node_.reaches(node); }
 
-std::vector<NodeId> PeerExchange::nodes() const {
+std::vector<NodeId> PeerExchange::cluster_members() const {
   std::vector<NodeId> all;
   for (const auto& [id, record] : node_.directory.nodes()) all.push_back(id);
   return all;
 }
 
-Source PeerExchange::source(uint64_t epoch) { return {self(), {node_.identity.incarnation, ++sequence_}, epoch}; }
+Source PeerExchange::next_local_source_stamp(uint64_t epoch) {
+  return {own_node_id(), {node_.identity.incarnation, ++sequence_}, epoch};
+}
 
-bool PeerExchange::ask(NodeId to, Note request, Answered answered) {
+bool PeerExchange::try_send_request(NodeId to, Note request, Answered answered) {
   const consensus::PeerLiveness& peer = node_.peer(to);
   if (!peer.reachable || asked_.size() >= kAskedMax || sender_.queued(to) > kCongestedBytes) return false;
   const Instant deadline = loop_.now() + kAnswerWithin + request.body.size() / kBodyBytesASecond * kSecond;
   request.id = asked_.add(to, deadline, {request.epoch, std::move(answered)});
-  ++counters_of(request.range).messages;
+  ++keyspace_counters_for_range(request.range).messages;
   if (request.trace != 0) [[unlikely]]
     traced_.trace_outgoing_request(to, request);
   append_to_outgoing_frame(to, peer.incarnation, request);
   return true;
 }
 
-void PeerExchange::answer(const Source& to, uint64_t id, Note answer) {
+void PeerExchange::send_response(const Source& to, uint64_t id, Note answer) {
   answer.id = id;
   if (traced_.owes_answers()) [[unlikely]]
-    traced_.trace_outgoing_answer(to.node, answer);
+    traced_.trace_answer_to_traced_request(to.node, answer);
   append_to_outgoing_frame(to.node, to.mark.life, answer);
 }
 
-void PeerExchange::append_to_outgoing_frame(NodeId to, Incarnation life, const Note& note) {
+void PeerExchange::append_to_outgoing_frame(NodeId to, Incarnation incarnation, const Note& note) {
   Outgoing& outgoing = outgoing_[to];
-  if (outgoing.life != life || outgoing.frame.size() + note.body.size() > kFullFrameBytes)
+  if (outgoing.life != incarnation || outgoing.frame.size() + note.body.size() > kFullFrameBytes)
     send_outgoing_frame(to, outgoing);
-  outgoing.life = life;
-  if (outgoing.frame.empty()) NotesFrame::begin(outgoing.frame, life, purged_.last());
-  NotesFrame::add(outgoing.frame, note);
+  outgoing.life = incarnation;
+  if (outgoing.frame.empty()) NotesFrame::append_header(outgoing.frame, incarnation, purged_.last());
+  NotesFrame::append_note(outgoing.frame, note);
 }
 
 void PeerExchange::send_outgoing_frame(NodeId to, Outgoing& outgoing) {
@@ -63,8 +65,8 @@ void PeerExchange::flush() {
   for (auto& [to, outgoing] : outgoing_) send_outgoing_frame(to, outgoing);
 }
 
-void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
-                            const std::function<void(const Note&, const Source&)>& serve) {
+void PeerExchange::dispatch_requests_and_responses(const PeerIdentity& from, std::string_view frame,
+                                                   const std::function<void(const Note&, const Source&)>& serve) {
   const auto decoded = NotesFrame::decode(frame);
   if (!decoded) return;
   purged_.observe(decoded->clock);
@@ -74,8 +76,8 @@ void PeerExchange::on_frame(const PeerIdentity& from, std::string_view frame,
     if (note.trace != 0) [[unlikely]]
       traced_.trace_arrival(from.node, note);
     if (!note.is_answer()) {
-      ++counters_of(note.range).messages;  // Counts the answer that the request will get.
-      for_this_life ? serve(note, source) : answer(source, note.id, {});
+      ++keyspace_counters_for_range(note.range).messages;  // Counts the answer that the request will get.
+      for_this_life ? serve(note, source) : send_response(source, note.id, {});
       continue;
     }
     if (auto asked = for_this_life ? asked_.take(from.node, note.id) : std::nullopt) {

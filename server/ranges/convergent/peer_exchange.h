@@ -20,23 +20,23 @@ class PeerExchange : DataPlanePart {
   using Answered = std::move_only_function<void(const Note& answer, const Source& source)>;
   explicit PeerExchange(const DataPlanePart& part) : DataPlanePart(part) {}
 
-  NodeId self() const;
-  uint32_t level() const;             // The cluster level, which says which data formats all nodes understand.
-  bool reaches(NodeId node) const;    // This node always reaches itself.
-  std::vector<NodeId> nodes() const;  // All members of the cluster.
+  NodeId own_node_id() const;
+  uint32_t cluster_level() const;     // The cluster level, which says which data formats all nodes understand.
+  bool can_reach(NodeId node) const;  // This node always reaches itself.
+  std::vector<NodeId> cluster_members() const;  // All members of the cluster.
   // The newest timestamp in any row that some node has purged. Every new write gets a later timestamp.
   consensus::StampClock& purged() { return purged_; }
   // Returns this node's id and logical time, as a label for rows that are read now. Each call gives a later time.
-  Source source(uint64_t epoch);
+  Source next_local_source_stamp(uint64_t epoch);
 
   // Sends a request. `answered` runs once, never inside this call, and gets a refusal if no answer comes. False:
   // nothing was sent, and `answered` never runs.
-  bool ask(NodeId to, Note request, Answered answered);
-  void answer(const Source& to, uint64_t id, Note answer);
+  bool try_send_request(NodeId to, Note request, Answered answered);
+  void send_response(const Source& to, uint64_t id, Note answer);
   void flush();
 
-  void on_frame(const PeerIdentity& from, std::string_view frame,
-                const std::function<void(const Note& request, const Source& source)>& serve);
+  void dispatch_requests_and_responses(const PeerIdentity& from, std::string_view frame,
+                                       const std::function<void(const Note& request, const Source& source)>& serve);
   void peer_lost(NodeId peer) { asked_.peer_lost(peer); }
   void tick(Instant now) { asked_.tick(now); }
 
@@ -49,7 +49,7 @@ class PeerExchange : DataPlanePart {
     Incarnation life;
     std::string frame;
   };
-  void append_to_outgoing_frame(NodeId to, Incarnation life, const Note& note);
+  void append_to_outgoing_frame(NodeId to, Incarnation incarnation, const Note& note);
   void send_outgoing_frame(NodeId to, Outgoing& outgoing);
 
   consensus::StampClock purged_;

@@ -28,7 +28,7 @@ uint64_t session_key_hash(std::string_view key, const ReplyTarget& target) {
   return hash64(key, target.session() * 0x9E3779B97F4A7C15ULL + target.node.value);
 }
 uint64_t session_key_hash(const CommandCall& command) {
-  return session_key_hash(key_of(*command.spec, command.argv), command.target);
+  return session_key_hash(first_key_of_command(*command.spec, command.argv), command.target);
 }
 
 // Combines the per-key replies of a multi-key command: an error if there is one, an array for MGET, and otherwise a
@@ -49,7 +49,7 @@ std::string combine_key_replies(const CommandSpec& spec, const std::vector<std::
 }
 }  // namespace
 
-void QuorumCoordinator::Call::begin(Phase next_phase) {
+void QuorumCoordinator::Call::enter_phase(Phase next_phase) {
   phase = next_phase;
   ++round;
   asked.clear();
@@ -57,7 +57,7 @@ void QuorumCoordinator::Call::begin(Phase next_phase) {
   outstanding = 0;
 }
 
-bool QuorumCoordinator::is_behind(const CommandCall& command) const {
+bool QuorumCoordinator::has_earlier_call_on_key(const CommandCall& command) const {
   if (lines_.empty()) return false;
   if (command.spec->place != CommandPlace::kScatter) return lines_.contains(session_key_hash(command));
   return std::ranges::any_of(command.argv.subspan(1), [&](std::string_view key) {
@@ -65,7 +65,7 @@ bool QuorumCoordinator::is_behind(const CommandCall& command) const {
   });
 }
 
-void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done done) {
+void QuorumCoordinator::start_or_queue_command(const CommandCall& command, RangeId range, Done done) {
   if (command.spec->place == CommandPlace::kScatter && command.argv.size() > 2)
     return start_call_per_key(command, range);
   if (bytes_ > node_.options.replica.waiting_bytes_max) {
@@ -74,8 +74,8 @@ void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done do
   }
   const auto call = std::make_shared<Call>();
   call->command = OwnedCommand(command);
-  call->key = key_of(*command.spec, command.argv);
-  const NodeId client_node = command.target.node.value != 0 ? command.target.node : exchange_.self();
+  call->key = first_key_of_command(*command.spec, command.argv);
+  const NodeId client_node = command.target.node.value != 0 ? command.target.node : exchange_.own_node_id();
   if ((command.spec->flags & kWrite) != 0) call->writer = full_session_id(client_node, command.target.session());
   call->range = range;
   call->done = std::move(done);
@@ -91,7 +91,7 @@ void QuorumCoordinator::start(const CommandCall& command, RangeId range, Done do
     before->next = call;
   } else {
     begun_.push_back(call);
-    begin(call);
+    begin_call_attempt(call);
   }
 }
 
@@ -104,11 +104,11 @@ void QuorumCoordinator::start_call_per_key(const CommandCall& command, RangeId r
   for (size_t i = 0; i < replies->size(); ++i) {
     const std::array argv{command.argv[0], command.argv[i + 1]};
     all->begin();
-    start({command.spec, argv, command.place, command.proto, command.target}, range,
-          [replies, all, i](std::string_view reply) {
-            (*replies)[i] = reply;
-            all->end(true);
-          });
+    start_or_queue_command({command.spec, argv, command.place, command.proto, command.target}, range,
+                           [replies, all, i](std::string_view reply) {
+                             (*replies)[i] = reply;
+                             all->end(true);
+                           });
   }
   all->end(true);
 }
@@ -117,62 +117,64 @@ bool QuorumCoordinator::can_reach_quorums(const ConvergentRange& range, const Ca
   const consensus::Quorum::Nodes reached = ranges_.reachable_replicas(range);
   const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
   const bool writes = (call.command.spec()->flags & kWrite) != 0;
-  if (!sloppy && reads && !ranges_.quorum(range, call.level(), true).met_by(reached)) return false;
-  const consensus::Quorum quorum = ranges_.quorum(range, call.level(), false);
-  if (!writes || quorum.met_by(reached)) return true;
+  if (!sloppy && reads && !ranges_.quorum_for_consistency(range, call.level(), true).is_satisfied_by(reached))
+    return false;
+  const consensus::Quorum quorum = ranges_.quorum_for_consistency(range, call.level(), false);
+  if (!writes || quorum.is_satisfied_by(reached)) return true;
   consensus::Quorum::Nodes helped = reached;
-  size_t hint_holders = sloppy ? ranges_.hint_holders(range).size() : 0;
-  for (consensus::Quorum::Nodes bit = 1; hint_holders > 0 && !quorum.met_by(helped); bit <<= 1) {
-    if (!quorum.gets_closer_with(helped, bit)) continue;
+  size_t hint_holders = sloppy ? ranges_.hint_holder_candidates(range).size() : 0;
+  for (consensus::Quorum::Nodes bit = 1; hint_holders > 0 && !quorum.is_satisfied_by(helped); bit <<= 1) {
+    if (!quorum.is_helped_by_adding(helped, bit)) continue;
     helped |= bit;
     --hint_holders;
   }
-  return quorum.met_by(helped);
+  return quorum.is_satisfied_by(helped);
 }
 
 bool QuorumCoordinator::has_quorum(const ConvergentRange& range, const Call& call) const {
   consensus::Quorum::Nodes nodes = 0;
   for (const NodeId node : call.answered) nodes |= bit_of(range.replicas, node);
   const bool reading = call.phase == Call::Phase::kReading;
-  if (ranges_.quorum(range, call.level(), reading).met_by(nodes)) return true;
+  if (ranges_.quorum_for_consistency(range, call.level(), reading).is_satisfied_by(nodes)) return true;
   const bool sloppy = range.chosen && range.chosen->sloppy && call.level() == Consistency::kDefault;
   return reading && sloppy && (ranges_.reachable_replicas(range) & ~nodes) == 0;
 }
 
-void QuorumCoordinator::trace(const Call& call, const consensus::ProtocolEvent& event) const {
+void QuorumCoordinator::add_trace_event(const Call& call, const consensus::ProtocolEvent& event) const {
   if (call.trace() != 0) [[unlikely]]
     loop_.traces().add(call.trace(), call.range, event);
 }
 
-void QuorumCoordinator::trace_quorum(const Call& call, const char* kind) const {
+void QuorumCoordinator::trace_quorum_met(const Call& call, const char* kind) const {
   if (call.trace() == 0) return;
   std::vector<consensus::Member> members;
   for (const NodeId node : call.answered) members.push_back({node, {}});
-  trace(call, {.kind = TraceStepKind::kQuorumMet, .why = kind, .first = consensus::node_bits(members)});
+  add_trace_event(call, {.kind = TraceStepKind::kQuorumMet, .why = kind, .first = consensus::node_bits(members)});
 }
 
-void QuorumCoordinator::begin(const CallPointer& call) {
-  call->begin(Call::Phase::kWaiting);
+void QuorumCoordinator::begin_call_attempt(const CallPointer& call) {
+  call->enter_phase(Call::Phase::kWaiting);
   call->others.clear();
-  if (stopped_) return give_up(call, kNoQuorum);
-  ConvergentRange* range = ranges_.find(call->range);
+  if (stopped_) return finish_without_quorum(call, kNoQuorum);
+  ConvergentRange* range = ranges_.find_and_refresh(call->range);
   const ReplyTarget& target = call->command.target();
   if (range == nullptr || !range->coordinates() || !range->chosen) return reroute_call(call);
-  if (ranges_.is_local_to_other_site(target)) return finish(call, kOtherSite);
-  if ((call->command.spec()->flags & kWrite) != 0 && !ranges_.quorum(*range, call->level(), false).can_be_met())
-    return give_up(call, kTooFewReplicas);
+  if (ranges_.is_local_to_other_site(target)) return reply_and_dequeue(call, kOtherSite);
+  if ((call->command.spec()->flags & kWrite) != 0 &&
+      !ranges_.quorum_for_consistency(*range, call->level(), false).can_be_met())
+    return finish_without_quorum(call, kTooFewReplicas);
   const bool reads = !is_blind_write(*call->command.spec(), range->chosen->siblings);
   if (!can_reach_quorums(*range, *call, reads)) {
     // This site has lost its quorum, so another site has to coordinate. If calls are queued behind this one, it keeps
     // its position until it is answered, because they may need a smaller quorum and would overtake it here.
     const NodeId origin = range->has_sites() ? ranges_.coordinator_for(*range) : NodeId{};
-    if (origin.value != 0 && !ranges_.same_site(origin, exchange_.self()) && !call->wrote &&
+    if (origin.value != 0 && !ranges_.is_same_site(origin, exchange_.own_node_id()) && !call->wrote &&
         call->level() == Consistency::kDefault)
       return call->next ? forward_to_other_coordinator(call) : reroute_call(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
-    return retry_later(call, &QuorumCoordinator::begin);
+    return retry_later(call, &QuorumCoordinator::begin_call_attempt);
   }
-  trace(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
+  add_trace_event(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
   call->epoch = range->replicas.epoch;
   call->actor = range->copy->actor();
   reads ? begin_quorum_read(call, *range) : evaluate_on_local_replica(call, *range);
@@ -186,24 +188,24 @@ void QuorumCoordinator::reroute_call(const CallPointer& call) {
   std::vector<std::string_view> argv;
   call->phase = Call::Phase::kOver;
   host_.redispatch(call->command.call(argv), call->range);
-  dequeue(call);
+  dequeue_and_start_next(call);
 }
 
 // Forwards the call to another coordinator, while it keeps its position in the queue. The router cannot simply run the
 // command again, because it is partly done: for other keys, or under its first timestamp.
 void QuorumCoordinator::forward_to_other_coordinator(const CallPointer& call) {
-  call->begin(Call::Phase::kPassedOn);
+  call->enter_phase(Call::Phase::kPassedOn);
   const bool had_written = call->wrote;
   call->wrote = (call->command.spec()->flags & kWrite) != 0;
   call->evaluated = false;
   std::vector<std::string_view> argv;
-  host_.pass_on(call->command.call(argv), call->range,
-                [this, call, had_written, round = call->round](std::string_view reply) {
-                  if (call->round != round) return;
-                  // The queue is making progress, so the calls behind this one get a new deadline.
-                  if (!tells_of_failure(reply)) call->deadline = loop_.now() + node_.options.wait_for_leader;
-                  finish(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
-                });
+  host_.redispatch_with_callback(
+      call->command.call(argv), call->range, [this, call, had_written, round = call->round](std::string_view reply) {
+        if (call->round != round) return;
+        // The queue is making progress, so the calls behind this one get a new deadline.
+        if (!tells_of_failure(reply)) call->deadline = loop_.now() + node_.options.wait_for_leader;
+        reply_and_dequeue(call, had_written && reply.starts_with('-') ? kNoWriteQuorum : reply);
+      });
 }
 
 void QuorumCoordinator::retry_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&)) {
@@ -213,29 +215,29 @@ void QuorumCoordinator::retry_later(const CallPointer& call, void (QuorumCoordin
 }
 
 // A read whose repair fails is answered all the same.
-void QuorumCoordinator::give_up(const CallPointer& call, std::string_view refusal) {
+void QuorumCoordinator::finish_without_quorum(const CallPointer& call, std::string_view refusal) {
   call->given_up = true;
-  if (call->evaluated && !call->wrote) return finish(call, call->reply);
+  if (call->evaluated && !call->wrote) return reply_and_dequeue(call, call->reply);
   metrics_.unavailable.add_owned();
-  ++counters_of(call->range).unavailable;
-  finish(call, call->wrote ? kNoWriteQuorum : refusal);
+  ++keyspace_counters_for_range(call->range).unavailable;
+  reply_and_dequeue(call, call->wrote ? kNoWriteQuorum : refusal);
 }
 
-void QuorumCoordinator::finish(const CallPointer& call, std::string_view reply) {
+void QuorumCoordinator::reply_and_dequeue(const CallPointer& call, std::string_view reply) {
   CAIRN_ASSERT_MSG(call->phase != Call::Phase::kOver, "a call is answered once");
-  call->begin(Call::Phase::kOver);
+  call->enter_phase(Call::Phase::kOver);
   // After a success, extend the deadline for the calls behind this one. A queue that makes progress is no failure.
   if ((call->next || call->admitted) && !call->given_up && call->evaluated && reply == call->reply) {
     call->deadline = loop_.now() + node_.options.wait_for_leader;
     if (call->admitted) large_deadline_ = call->deadline;
   }
   call->done ? call->done(reply) : host_.deliver(call->command.target(), reply);
-  dequeue(call);
+  dequeue_and_start_next(call);
 }
 
 // Removes the call from its key's queue. The next calls start in a loop, because recursion over thousands would
 // overflow the stack.
-void QuorumCoordinator::dequeue(const CallPointer& call) {
+void QuorumCoordinator::dequeue_and_start_next(const CallPointer& call) {
   CAIRN_ASSERT_MSG(bytes_ >= call->command.size(), "a call gives back the bytes that it has taken");
   bytes_ -= call->command.size();
   for_peers_ -= call->command.target().kind == ReplyTarget::Kind::kPeer ? 1 : 0;
@@ -243,7 +245,7 @@ void QuorumCoordinator::dequeue(const CallPointer& call) {
   call->command.reset();
   call->row = {};
   call->others = {};
-  release_large_budget(*call);
+  release_budget_and_admit_waiters(*call);
   if (!call->next) return void(lines_.erase(call->line));
   call->next->deadline = std::max(call->next->deadline, call->deadline);
   first_in_line_.push_back(std::move(call->next));
@@ -251,23 +253,24 @@ void QuorumCoordinator::dequeue(const CallPointer& call) {
   for (; !first_in_line_.empty(); first_in_line_.pop_front()) {
     const CallPointer next = first_in_line_.front();
     begun_.push_back(next);
-    loop_.now() < next->deadline ? begin(next) : give_up(next, kNoQuorum);
+    loop_.now() < next->deadline ? begin_call_attempt(next) : finish_without_quorum(next, kNoQuorum);
   }
   beginning_ = false;
 }
 
-void QuorumCoordinator::tick(Instant now) {
+void QuorumCoordinator::fail_expired_calls(Instant now) {
   for (const std::weak_ptr<Call>& begun : std::exchange(begun_, {})) {
     const CallPointer call = begun.lock();
     if (!call || call->phase == Call::Phase::kOver) continue;
     if (call->large != 0 && !call->admitted) call->deadline = std::max(call->deadline, large_deadline_);
-    now < call->deadline || may_exceed_deadline(*call, now) ? begun_.push_back(call) : give_up(call, kNoQuorum);
+    now < call->deadline || may_exceed_deadline(*call, now) ? begun_.push_back(call)
+                                                            : finish_without_quorum(call, kNoQuorum);
   }
 }
 
-void QuorumCoordinator::stop() {
+void QuorumCoordinator::stop_and_fail_calls() {
   stopped_ = true;
-  tick(kNever);
+  fail_expired_calls(kNever);
 }
 
 }  // namespace cairn::server

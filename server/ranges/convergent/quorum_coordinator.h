@@ -30,12 +30,12 @@ class QuorumCoordinator : DataPlanePart {
 
   // Starts a command that unmergeable_command_error() accepts. The reply goes to `done`, or else to the command's
   // target, maybe inside this call.
-  void start(const CommandCall& command, RangeId range, Done done = {});
+  void start_or_queue_command(const CommandCall& command, RangeId range, Done done = {});
   // Whether an earlier command of the same connection on the same key is under way here.
-  bool is_behind(const CommandCall& command) const;
+  bool has_earlier_call_on_key(const CommandCall& command) const;
   bool owes_peers() const { return for_peers_ > 0; }
-  void tick(Instant now);
-  void stop();
+  void fail_expired_calls(Instant now);
+  void stop_and_fail_calls();
 
  private:
   using Nodes = boost::container::small_vector<NodeId, 4>;
@@ -76,7 +76,7 @@ class QuorumCoordinator : DataPlanePart {
     Consistency level() const { return command.target().consistency; }
     TraceId trace() const { return command.target().trace; }
     StepUse use() const { return command.spec()->effect == MergeEffect::kDelete ? StepUse::kFrees : StepUse::kAdds; }
-    void begin(Phase next_phase);
+    void enter_phase(Phase next_phase);
   };
   using CallPointer = std::shared_ptr<Call>;
   // The time at which a slow read also asks the remaining replicas.
@@ -88,46 +88,47 @@ class QuorumCoordinator : DataPlanePart {
 
   // quorum_coordinator.cc
   void start_call_per_key(const CommandCall& command, RangeId range);
-  void begin(const CallPointer& call);
+  void begin_call_attempt(const CallPointer& call);
   void reroute_call(const CallPointer& call);  // Gives the call to another coordinator.
   void forward_to_other_coordinator(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
   bool has_quorum(const ConvergentRange& range, const Call& call) const;
-  void trace(const Call& call, const consensus::ProtocolEvent& event) const;  // Notes a step if the call is traced.
-  void trace_quorum(const Call& call, const char* kind) const;
+  // Notes a step if the call is traced.
+  void add_trace_event(const Call& call, const consensus::ProtocolEvent& event) const;
+  void trace_quorum_met(const Call& call, const char* kind) const;
   void retry_later(const CallPointer& call, void (QuorumCoordinator::*step)(const CallPointer&));
-  void give_up(const CallPointer& call, std::string_view refusal);
-  void finish(const CallPointer& call, std::string_view reply);
-  void dequeue(const CallPointer& call);
+  void finish_without_quorum(const CallPointer& call, std::string_view refusal);
+  void reply_and_dequeue(const CallPointer& call, std::string_view reply);
+  void dequeue_and_start_next(const CallPointer& call);
 
   // quorum_coordinator_large.cc
-  bool is_large(Call& call, const ConvergentRange& range, std::string_view row);
+  bool needs_background_evaluation(Call& call, const ConvergentRange& range, std::string_view row);
   bool admit_or_queue_large_call(const CallPointer& call);
   bool may_exceed_deadline(const Call& call, Instant now);
   void schedule_call_restart(const CallPointer& call);
-  void release_large_budget(Call& call);
-  void answer_from_rows(const CallPointer& call, const ConvergentRange& range);
-  void evaluate_large(const CallPointer& call, ConvergentRange& range);
+  void release_budget_and_admit_waiters(Call& call);
+  void answer_read_without_repair(const CallPointer& call, const ConvergentRange& range);
+  void evaluate_in_background(const CallPointer& call, ConvergentRange& range);
 
   // quorum_coordinator_reads.cc
   void begin_quorum_read(const CallPointer& call, ConvergentRange& range);
   void send_read_requests(const CallPointer& call, ConvergentRange& range, bool all);
   void on_read_answer(const CallPointer& call, const Note& answer, const Source& source);
-  void check_read_quorum(const CallPointer& call, bool failed);
+  void advance_quorum_read(const CallPointer& call, bool failed);
   void hedge_slow_reads();
 
   // quorum_coordinator_writes.cc
-  KeyContext context_of(Call& call, const ConvergentRange& range);
+  KeyContext make_key_context(Call& call, const ConvergentRange& range);
   void evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range);
   bool may_edit_local_row(const Call& call, const ConvergentRange& range) const;
   std::optional<std::string> apply_to_local_row(const CallPointer& call, std::string_view own);
   std::optional<std::string> record_result_and_replicate(const CallPointer& call, std::string_view own, KeyRun run);
-  void replicate(const CallPointer& call, ConvergentRange& range, std::string_view row);
+  void send_row_to_replicas(const CallPointer& call, ConvergentRange& range, std::string_view row);
   void send_row_to_replica(const CallPointer& call, NodeId receiver, NodeId replica, const Note& request);
   void record_missed_write(const Call& call, NodeId replica);
-  void replicate_again(const CallPointer& call);
+  void resend_local_row(const CallPointer& call);
   void on_local_write_done(const CallPointer& call, uint64_t round, std::string_view error);
-  void check_write_quorum(const CallPointer& call);
+  void finish_or_retry_quorum_write(const CallPointer& call);
 
   ConvergentHost& host_;
   PeerExchange& exchange_;

@@ -28,7 +28,7 @@ struct LargeRun {
 }  // namespace
 
 // A call that has been large stays so.
-bool QuorumCoordinator::is_large(Call& call, const ConvergentRange& range, std::string_view row) {
+bool QuorumCoordinator::needs_background_evaluation(Call& call, const ConvergentRange& range, std::string_view row) {
   if (call.large == 0)
     call.large = bytes_to_decode_in_background(call.command.call(argv_), row, call.others,
                                                range.chosen && range.chosen->siblings);
@@ -42,7 +42,7 @@ bool QuorumCoordinator::admit_or_queue_large_call(const CallPointer& call) {
     large_bytes_ += call->large;
     return call->admitted = true;
   }
-  call->begin(Call::Phase::kWaiting);
+  call->enter_phase(Call::Phase::kWaiting);
   call->others = {};
   large_waiting_.push_back(call);
   return false;
@@ -52,17 +52,17 @@ bool QuorumCoordinator::admit_or_queue_large_call(const CallPointer& call) {
 bool QuorumCoordinator::may_exceed_deadline(const Call& call, Instant now) {
   if (call.large == 0 || stopped_ || now - call.deadline >= kLargeExtraWaits * node_.options.wait_for_leader)
     return false;
-  const ConvergentRange* range = ranges_.find(call.range);
+  const ConvergentRange* range = ranges_.find_and_refresh(call.range);
   return range != nullptr && range->coordinates() && can_reach_quorums(*range, call, true);
 }
 
 void QuorumCoordinator::schedule_call_restart(const CallPointer& call) {
   loop_.run_later([this, call, round = ++call->round] {
-    if (call->round == round) begin(call);
+    if (call->round == round) begin_call_attempt(call);
   });
 }
 
-void QuorumCoordinator::release_large_budget(Call& call) {
+void QuorumCoordinator::release_budget_and_admit_waiters(Call& call) {
   if (!std::exchange(call.admitted, false)) return;
   CAIRN_ASSERT_MSG(large_bytes_ >= call.large, "an admitted call keeps its size");
   large_bytes_ -= call.large;
@@ -77,39 +77,39 @@ void QuorumCoordinator::release_large_budget(Call& call) {
 }
 
 // Answers a read from the rows that were collected, without repairing the local one.
-void QuorumCoordinator::answer_from_rows(const CallPointer& call, const ConvergentRange& range) {
+void QuorumCoordinator::answer_read_without_repair(const CallPointer& call, const ConvergentRange& range) {
   const auto answer = [this, call](KeyRun run) {
     call->reply = std::move(run.reply);
     call->evaluated = true;
-    finish(call, call->reply);
+    reply_and_dequeue(call, call->reply);
   };
-  if (!is_large(*call, range, call->row))
+  if (!needs_background_evaluation(*call, range, call->row))
     return answer(
-        merge_rows_and_run_command(call->command.call(argv_), call->row, call->others, context_of(*call, range)));
+        merge_rows_and_run_command(call->command.call(argv_), call->row, call->others, make_key_context(*call, range)));
   if (!admit_or_queue_large_call(call)) return;
-  call->begin(Call::Phase::kWaiting);
+  call->enter_phase(Call::Phase::kWaiting);
   const auto job = std::make_shared<LargeRun>(OwnedCommand(call->command.call(argv_)), std::move(call->others),
-                                              context_of(*call, range));
-  loop_.run_long_command([job, own = std::move(call->row)] { job->run(own); },
-                         [call, job, answer, round = call->round] {
-                           if (call->round == round) answer(std::move(job->result));
-                         });
+                                              make_key_context(*call, range));
+  loop_.run_command_in_background([job, own = std::move(call->row)] { job->run(own); },
+                                  [call, job, answer, round = call->round] {
+                                    if (call->round == round) answer(std::move(job->result));
+                                  });
 }
 
-void QuorumCoordinator::evaluate_large(const CallPointer& call, ConvergentRange& range) {
+void QuorumCoordinator::evaluate_in_background(const CallPointer& call, ConvergentRange& range) {
   const uint64_t round = call->round;
   const auto job = std::make_shared<LargeRun>(OwnedCommand(call->command.call(argv_)), call->others);
   const auto prepare = [this, call, job, round](const std::string& own) -> Task {
-    const ConvergentRange& now = *ranges_.find(call->range);
+    const ConvergentRange& now = *ranges_.find_and_refresh(call->range);
     if (call->round != round || !may_edit_local_row(*call, now)) return nullptr;
-    job->context = context_of(*call, now);
+    job->context = make_key_context(*call, now);
     return [job, &own] { job->run(own); };
   };
   const auto edit = [this, call, job, round](std::string_view own) -> std::optional<std::string> {
-    const ConvergentRange& now = *ranges_.find(call->range);
+    const ConvergentRange& now = *ranges_.find_and_refresh(call->range);
     if (call->round != round || !may_edit_local_row(*call, now) || now.copy->actor() != job->context.actor)
       return std::nullopt;
-    if (!is_same_fence(job->context.import, host_.import_of(now.keyspace))) return std::nullopt;
+    if (!is_same_fence(job->context.import, host_.active_import_id(now.keyspace))) return std::nullopt;
     return record_result_and_replicate(call, own, std::move(job->result));
   };
   const auto stored = [this, call, round](std::string_view error) { on_local_write_done(call, round, error); };

@@ -12,41 +12,43 @@ constexpr Duration kSlowFor = kSecond;
 }  // namespace
 
 void QuorumCoordinator::begin_quorum_read(const CallPointer& call, ConvergentRange& range) {
-  call->begin(Call::Phase::kReading);
-  call->asked = call->answered = {exchange_.self()};
+  call->enter_phase(Call::Phase::kReading);
+  call->asked = call->answered = {exchange_.own_node_id()};
   if ((call->command.spec()->flags & kWrite) != 0 && has_quorum(range, *call))
     return evaluate_on_local_replica(call, range);
   range.copy->read_row(
       call->key,
       [this, call, &range, round = call->round](std::string_view row) {
-        if (call->round == round && (!is_large(*call, range, row) || admit_or_queue_large_call(call))) call->row = row;
+        if (call->round == round &&
+            (!needs_background_evaluation(*call, range, row) || admit_or_queue_large_call(call)))
+          call->row = row;
       },
       [this, call, round = call->round](std::string_view error) {
         if (call->round != round) return;
-        error.empty() ? check_read_quorum(call, false) : retry_later(call, &QuorumCoordinator::begin);
+        error.empty() ? advance_quorum_read(call, false) : retry_later(call, &QuorumCoordinator::begin_call_attempt);
       },
       call->trace());
 }
 
-void QuorumCoordinator::check_read_quorum(const CallPointer& call, bool failed) {
-  ConvergentRange* range = ranges_.find(call->range);
+void QuorumCoordinator::advance_quorum_read(const CallPointer& call, bool failed) {
+  ConvergentRange* range = ranges_.find_and_refresh(call->range);
   if (range == nullptr || range->replicas.epoch != call->epoch || !range->coordinates())
-    return retry_later(call, &QuorumCoordinator::begin);
+    return retry_later(call, &QuorumCoordinator::begin_call_attempt);
   if (!has_quorum(*range, *call)) {
     send_read_requests(call, *range, failed);
-    if (call->outstanding == 0) retry_later(call, &QuorumCoordinator::begin);
+    if (call->outstanding == 0) retry_later(call, &QuorumCoordinator::begin_call_attempt);
     return;
   }
-  trace_quorum(*call, "read");
+  trace_quorum_met(*call, "read");
   if (call->others.empty() && (call->command.spec()->flags & kWrite) == 0) {
-    answer_from_rows(call, *range);
+    answer_read_without_repair(call, *range);
   } else {
     evaluate_on_local_replica(call, *range);
   }
 }
 
 void QuorumCoordinator::send_read_requests(const CallPointer& call, ConvergentRange& range, bool all) {
-  const consensus::Quorum quorum = ranges_.quorum(range, call->level(), true);
+  const consensus::Quorum quorum = ranges_.quorum_for_consistency(range, call->level(), true);
   const std::vector<NodeId>& replicas = range.replicas.all;
   consensus::Quorum::Nodes asked = 0;
   for (const NodeId node : call->asked) asked |= bit_of(range.replicas, node);
@@ -59,11 +61,11 @@ void QuorumCoordinator::send_read_requests(const CallPointer& call, ConvergentRa
     const consensus::Quorum::Nodes bit = bit_of(range.replicas, node);
     const auto slow = slow_until_.find(node);
     const bool waits = i < replicas.size() && slow != slow_until_.end() && now < slow->second;
-    if (waits || !quorum.gets_closer_with(all ? 0 : asked, bit) || (asked & bit) != 0) continue;
+    if (waits || !quorum.is_helped_by_adding(all ? 0 : asked, bit) || (asked & bit) != 0) continue;
     const auto answered = [this, call, round = call->round](const Note& answer, const Source& source) {
       if (call->round == round) on_read_answer(call, answer, source);
     };
-    if (!exchange_.ask(node, request, answered)) continue;
+    if (!exchange_.try_send_request(node, request, answered)) continue;
     asked |= bit;
     call->asked.push_back(node);
     ++call->outstanding;
@@ -81,7 +83,7 @@ void QuorumCoordinator::on_read_answer(const CallPointer& call, const Note& answ
   if (!answer.refused()) call->answered.push_back(source.node);
   if (answer.kind == Note::Kind::kDone) call->others.emplace_back(source, answer.body);
   if (call->asked_at != 0) usual_read_ += (loop_.now() - call->asked_at) / 64 - usual_read_ / 64;
-  check_read_quorum(call, answer.refused());
+  advance_quorum_read(call, answer.refused());
 }
 
 // A read that takes four times as long as usual asks the other replicas too.
@@ -89,7 +91,8 @@ void QuorumCoordinator::hedge_slow_reads() {
   const Instant now = loop_.now();
   for (; !speculations_.empty() && speculations_.front().at <= now; speculations_.pop_front()) {
     const CallPointer call = speculations_.front().call.lock();
-    ConvergentRange* range = call && call->round == speculations_.front().round ? ranges_.find(call->range) : nullptr;
+    ConvergentRange* range =
+        call && call->round == speculations_.front().round ? ranges_.find_and_refresh(call->range) : nullptr;
     if (range == nullptr || range->replicas.epoch != call->epoch) continue;
     for (const NodeId node : call->asked) {
       if (std::ranges::count(call->answered, node) == 0) slow_until_[node] = now + kSlowFor;

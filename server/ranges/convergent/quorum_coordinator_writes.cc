@@ -11,22 +11,18 @@
 
 namespace cairn::server {
 
-KeyContext QuorumCoordinator::context_of(Call& call, const ConvergentRange& range) {
+KeyContext QuorumCoordinator::make_key_context(Call& call, const ConvergentRange& range) {
   call.ran_at_ms = loop_.wall_ms();
-  return {std::max(exchange_.purged().last(), call.newer),
-          range.copy->actor(),
-          call.ran_at_ms,
-          range.chosen && range.chosen->siblings,
-          loop_.random(),
-          exchange_.level(),
-          host_.import_of(range.keyspace)};
+  return {std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
+          range.chosen && range.chosen->siblings,          loop_.random(),      exchange_.cluster_level(),
+          host_.active_import_id(range.keyspace)};
 }
 
 void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range) {
-  call->begin(Call::Phase::kWriting);
+  call->enter_phase(Call::Phase::kWriting);
   call->evaluated = false;
   call->outstanding = 1;
-  if (call->admitted) return evaluate_large(call, range);
+  if (call->admitted) return evaluate_in_background(call, range);
   range.copy->change(
       call->key, call->use(),
       [this, call, round = call->round](std::string_view own) {
@@ -44,11 +40,12 @@ bool QuorumCoordinator::may_edit_local_row(const Call& call, const ConvergentRan
 // Applies the command to the local row `own`. A call that turns out to be large changes nothing here, and restarts in
 // the background.
 std::optional<std::string> QuorumCoordinator::apply_to_local_row(const CallPointer& call, std::string_view own) {
-  const ConvergentRange& range = *ranges_.find(call->range);
+  const ConvergentRange& range = *ranges_.find_and_refresh(call->range);
   if (!may_edit_local_row(*call, range)) return std::nullopt;
-  if (!is_large(*call, range, own))
+  if (!needs_background_evaluation(*call, range, own))
     return record_result_and_replicate(
-        call, own, merge_rows_and_run_command(call->command.call(argv_), own, call->others, context_of(*call, range)));
+        call, own,
+        merge_rows_and_run_command(call->command.call(argv_), own, call->others, make_key_context(*call, range)));
   if (admit_or_queue_large_call(call)) schedule_call_restart(call);
   return std::nullopt;
 }
@@ -56,7 +53,7 @@ std::optional<std::string> QuorumCoordinator::apply_to_local_row(const CallPoint
 // Sends the new row to the other replicas at once, so that their disk writes overlap with the local one.
 std::optional<std::string> QuorumCoordinator::record_result_and_replicate(const CallPointer& call, std::string_view own,
                                                                           KeyRun run) {
-  ConvergentRange& range = *ranges_.find(call->range);
+  ConvergentRange& range = *ranges_.find_and_refresh(call->range);
   call->reply = std::move(run.reply);
   call->evaluated = true;
   call->wrote = call->wrote || run.wrote;
@@ -64,35 +61,35 @@ std::optional<std::string> QuorumCoordinator::record_result_and_replicate(const 
   const bool repairs = !call->others.empty() && (run.next || !own.empty());
   if (repairs) {
     metrics_.read_repairs.add_owned();
-    ++counters_of(call->range).repairs;
+    ++keyspace_counters_for_range(call->range).repairs;
     for (const auto& [source, row] : call->others) {
       ranges_.record_protocol_event(range.id, {EventKind::kReadRepair, source.node});
-      trace(*call, {EventKind::kReadRepair, source.node});
+      add_trace_event(*call, {EventKind::kReadRepair, source.node});
     }
   }
-  if (call->wrote || repairs) replicate(call, range, run.next ? *run.next : own);
+  if (call->wrote || repairs) send_row_to_replicas(call, range, run.next ? *run.next : own);
   return std::move(run.next);
 }
 
-void QuorumCoordinator::replicate(const CallPointer& call, ConvergentRange& range, std::string_view row) {
+void QuorumCoordinator::send_row_to_replicas(const CallPointer& call, ConvergentRange& range, std::string_view row) {
   const uint64_t epoch = range.replicas.epoch;
-  Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.source(epoch).mark.sequence,
+  Note request{Note::Kind::kMerge, range.id,  epoch, exchange_.next_local_source_stamp(epoch).mark.sequence,
                call->writer,       call->key, row};
   request.trace = call->trace();
-  call->asked = {exchange_.self()};
+  call->asked = {exchange_.own_node_id()};
   for (const NodeId node : range.replicas.all) {
-    if (node != exchange_.self() && std::ranges::count(call->answered, node) == 0)
+    if (node != exchange_.own_node_id() && std::ranges::count(call->answered, node) == 0)
       send_row_to_replica(call, node, node, request);
   }
-  const consensus::Quorum quorum = ranges_.quorum(range, call->level(), false);
-  if (!quorum.met_by(bit_of(range.replicas, exchange_.self()))) metrics_.rounds.add_owned();
+  const consensus::Quorum quorum = ranges_.quorum_for_consistency(range, call->level(), false);
+  if (!quorum.is_satisfied_by(bit_of(range.replicas, exchange_.own_node_id()))) metrics_.rounds.add_owned();
   if (!call->wrote || !range.chosen || !range.chosen->sloppy || call->level() != Consistency::kDefault) return;
   consensus::Quorum::Nodes helped = ranges_.reachable_replicas(range);
-  if (quorum.met_by(helped)) return;
-  std::vector<NodeId> hint_holders = ranges_.hint_holders(range);
+  if (quorum.is_satisfied_by(helped)) return;
+  std::vector<NodeId> hint_holders = ranges_.hint_holder_candidates(range);
   request.kind = Note::Kind::kHint;
   for (const NodeId node : range.replicas.all) {
-    if (hint_holders.empty() || !quorum.gets_closer_with(helped, bit_of(range.replicas, node))) continue;
+    if (hint_holders.empty() || !quorum.is_helped_by_adding(helped, bit_of(range.replicas, node))) continue;
     helped |= bit_of(range.replicas, node);
     send_row_to_replica(call, hint_holders.back(), node, request);
     hint_holders.pop_back();
@@ -107,14 +104,14 @@ void QuorumCoordinator::send_row_to_replica(const CallPointer& call, NodeId rece
     --call->outstanding;
     // A write that has not read first relies on its quorum to report newer timestamps. A replica that is still being
     // filled may lack them, so it does not count.
-    const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find(call->range) : nullptr;
+    const ConvergentRange* range = answer.kind == Note::Kind::kSame ? ranges_.find_and_refresh(call->range) : nullptr;
     const bool ignorant = range != nullptr && range->chosen && !range->chosen->sloppy && !call->restamped &&
                           is_blind_write(*call->command.spec(), range->chosen->siblings);
     if ((!answer.refused() && !ignorant) || CAIRN_PLANTED("refusal-counts")) call->answered.push_back(replica);
     call->newer = std::max(call->newer, answer.number);
-    check_write_quorum(call);
+    finish_or_retry_quorum_write(call);
   };
-  if (exchange_.ask(receiver, request, answered)) {
+  if (exchange_.try_send_request(receiver, request, answered)) {
     ++call->outstanding;
   } else {
     record_missed_write(*call, replica);
@@ -125,10 +122,10 @@ void QuorumCoordinator::send_row_to_replica(const CallPointer& call, NodeId rece
 // writes of other coordinators since then.
 void QuorumCoordinator::record_missed_write(const Call& call, NodeId replica) {
   if (ConvergentReplica* copy = ranges_.local_replica_of(call.range); copy != nullptr && call.wrote)
-    copy->record_missed_writes(replica,
-                               std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.silent_for(replica) / kMillisecond));
+    copy->record_missed_writes(
+        replica, std::min(call.ran_at_ms, loop_.wall_ms() - ranges_.unreachable_duration(replica) / kMillisecond));
   handoff_.add_hint(call.range, replica, call.key);
-  trace(call, {EventKind::kHintNoted, replica});
+  add_trace_event(call, {EventKind::kHintNoted, replica});
 }
 
 void QuorumCoordinator::on_local_write_done(const CallPointer& call, uint64_t round, std::string_view error) {
@@ -137,36 +134,38 @@ void QuorumCoordinator::on_local_write_done(const CallPointer& call, uint64_t ro
   if (!call->evaluated) {
     const bool passes =
         error.empty() || outcome_of(error) == Outcome::kNotApplied || is_indeterminate(outcome_of(error));
-    if (passes) return retry_later(call, &QuorumCoordinator::begin);
+    if (passes) return retry_later(call, &QuorumCoordinator::begin_call_attempt);
     // A read is still answered if the local disk refuses its repair.
-    const ConvergentRange* range = (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find(call->range);
-    return range == nullptr || !range->copy ? give_up(call, error) : answer_from_rows(call, *range);
+    const ConvergentRange* range =
+        (call->command.spec()->flags & kWrite) != 0 ? nullptr : ranges_.find_and_refresh(call->range);
+    return range == nullptr || !range->copy ? finish_without_quorum(call, error)
+                                            : answer_read_without_repair(call, *range);
   }
-  if (error.empty()) call->answered.push_back(exchange_.self());
-  check_write_quorum(call);
+  if (error.empty()) call->answered.push_back(exchange_.own_node_id());
+  finish_or_retry_quorum_write(call);
 }
 
 // A write that has not read first is repeated once with a higher timestamp if a replica has a newer one. Write quorums
 // overlap, so it then wins over every write acknowledged before it began, regardless of clock skew.
-void QuorumCoordinator::check_write_quorum(const CallPointer& call) {
-  ConvergentRange* range = ranges_.find(call->range);
+void QuorumCoordinator::finish_or_retry_quorum_write(const CallPointer& call) {
+  ConvergentRange* range = ranges_.find_and_refresh(call->range);
   if (range == nullptr || !has_quorum(*range, *call)) {
     if (call->outstanding > 0) return;
-    return call->wrote ? retry_later(call, &QuorumCoordinator::replicate_again) : finish(call, call->reply);
+    return call->wrote ? retry_later(call, &QuorumCoordinator::resend_local_row) : reply_and_dequeue(call, call->reply);
   }
-  trace_quorum(*call, "write");
+  trace_quorum_met(*call, "write");
   const bool overtaken = call->newer != 0 && call->wrote && !CAIRN_PLANTED("no-restamp") &&
                          is_blind_write(*call->command.spec(), range->chosen && range->chosen->siblings);
-  if (!overtaken || std::exchange(call->restamped, true)) return finish(call, call->reply);
+  if (!overtaken || std::exchange(call->restamped, true)) return reply_and_dequeue(call, call->reply);
   metrics_.restamps.add_owned();
-  begin(call);
+  begin_call_attempt(call);
 }
 
 // Sends the current local row again. It includes the write, unless the replica has restarted since.
-void QuorumCoordinator::replicate_again(const CallPointer& call) {
-  ConvergentRange* range = ranges_.find(call->range);
-  if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return give_up(call, {});
-  call->begin(Call::Phase::kWriting);
+void QuorumCoordinator::resend_local_row(const CallPointer& call) {
+  ConvergentRange* range = ranges_.find_and_refresh(call->range);
+  if (range == nullptr || !range->copy || range->copy->actor() != call->actor) return finish_without_quorum(call, {});
+  call->enter_phase(Call::Phase::kWriting);
   call->outstanding = 1;
   range->copy->read_row(
       call->key,
@@ -174,8 +173,8 @@ void QuorumCoordinator::replicate_again(const CallPointer& call) {
         if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
         // The local row may have received a newer timestamp meanwhile. The others would not report that as newer,
         // because they get it with this row.
-        call->newer = std::max(call->newer, newest_time_of(row));
-        replicate(call, *range, row);
+        call->newer = std::max(call->newer, newest_write_timestamp(row));
+        send_row_to_replicas(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {
         on_local_write_done(call, round, call->asked.empty() ? "-" : error);

@@ -22,7 +22,7 @@ class TombstonePurge : DataPlanePart {
                  ConvergentMetrics& metrics)
       : DataPlanePart(part), exchange_(exchange), ranges_(ranges), handoff_(hints), metrics_(metrics) {}
 
-  void tick();
+  void start_next_due_sweep();
   void handle_purge_request(const Note& request, const Source& source);
 
  private:
@@ -41,11 +41,11 @@ class TombstonePurge : DataPlanePart {
   using SweepPointer = std::shared_ptr<Sweep>;
   using Served = std::move_only_function<void(bool ok, std::string_view differing)>;
 
-  std::vector<NodeId> nodes_for(const ConvergentRange& range, Note::Kind round) const;
-  void read_page(const SweepPointer& sweep);
-  void run_round(const SweepPointer& sweep, Note::Kind round);
-  void on_tombstones_merged(const SweepPointer& sweep);
-  void end(const SweepPointer& sweep, bool ok);
+  std::vector<NodeId> participants_of_phase(const ConvergentRange& range, Note::Kind phase) const;
+  void purge_next_page(const SweepPointer& sweep);
+  void run_purge_phase(const SweepPointer& sweep, Note::Kind phase);
+  void strip_values_or_start_fence(const SweepPointer& sweep);
+  void continue_or_finish_sweep(const SweepPointer& sweep, bool ok);
   void execute_purge_request(const Note& request, const Source& source, Served done);
   void merge_tombstones(ConvergentRange& range, KeyRows rows, const Source& source, Served done);
   void delete_tombstones(ConvergentRange& range, KeyRows rows, Served done);

@@ -5,7 +5,7 @@
 namespace cairn::server {
 namespace {
 
-const char* answer_text(Note::Kind request, Note::Kind answer) {
+const char* trace_text_for_answer(Note::Kind request, Note::Kind answer) {
   if (answer == Note::Kind::kRefused) return "it cannot take part";
   if (request == Note::Kind::kHint) return "it keeps the row for a replica that is away";
   if (request == Note::Kind::kMerge) return "it has merged the row into its own";
@@ -26,7 +26,7 @@ void TracedNotes::trace_arrival(NodeId from, const Note& note) {
   if (!note.is_answer()) served_[{from, note.id}] = {.kind = note.kind, .range = note.range, .trace = note.trace};
 }
 
-void TracedNotes::trace_outgoing_answer(NodeId to, Note& answer) {
+void TracedNotes::trace_answer_to_traced_request(NodeId to, Note& answer) {
   const auto served = served_.extract({to, answer.id});
   if (!served) return;
   const Note& request = served.mapped();
@@ -34,7 +34,7 @@ void TracedNotes::trace_outgoing_answer(NodeId to, Note& answer) {
   answer.range = request.range;
   loop_.traces().add(
       answer.trace, answer.range,
-      {.kind = TraceStepKind::kReplicaAnswered, .node = to, .why = answer_text(request.kind, answer.kind)},
+      {.kind = TraceStepKind::kReplicaAnswered, .node = to, .why = trace_text_for_answer(request.kind, answer.kind)},
       message_id(TracedMessage::kNoteAnswer, answer.id));
 }
 

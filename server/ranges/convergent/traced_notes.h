@@ -18,7 +18,8 @@ class TracedNotes {
   void trace_outgoing_request(NodeId to, const Note& request) const;
   void trace_arrival(NodeId from, const Note& note);
   bool owes_answers() const { return !served_.empty(); }
-  void trace_outgoing_answer(NodeId to, Note& answer);  // Gives the answer the trace of its request, if that has one.
+  // Gives the answer the trace of its request, if that has one.
+  void trace_answer_to_traced_request(NodeId to, Note& answer);
 
  private:
   const Loop& loop_;

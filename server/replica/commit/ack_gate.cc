@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-Durability AckGate::mode_for(Consistency level, bool writes) const {
+Durability AckGate::required_durability(Consistency level, bool writes) const {
   Durability wanted = mode;
   if (level == Consistency::kStrong || level == Consistency::kQuorum) wanted = Durability::kQuorum;
   if (level == Consistency::kAll) wanted = Durability::kAll;
@@ -16,9 +16,9 @@ Durability AckGate::mode_for(Consistency level, bool writes) const {
   return writes || is_weak(wanted) ? wanted : Durability::kQuorum;
 }
 
-Duration AckGate::ack_timeout(Durability of) const {
+Duration AckGate::ack_timeout(Durability durability) const {
   if (limit_ms != 0) return limit_ms * kMillisecond;
-  return of == Durability::kQuorum ? kNever : kUsualLimitMs * kMillisecond;
+  return durability == Durability::kQuorum ? kNever : kUsualLimitMs * kMillisecond;
 }
 
 AckGate::Reach AckGate::reached_index_per_durability(const consensus::ReplicatedLog& core,

@@ -30,9 +30,9 @@ struct AckGate {
   uint32_t limit_ms = 0;   // How long a write may wait for its durability. 0: the default of ack_timeout() holds.
 
   // Returns the durability that a reply waits for. `writes` is false for a command that has only seen a write.
-  Durability mode_for(Consistency level, bool writes) const;
+  Durability required_durability(Consistency level, bool writes) const;
   // Returns after how long a write that lacks this durability gets an error. kNever: there is no limit.
-  Duration ack_timeout(Durability of) const;
+  Duration ack_timeout(Durability durability) const;
   // Requires: `core` leads. `in_memory` says how far each follower has the log in memory.
   Reach reached_index_per_durability(const consensus::ReplicatedLog& core,
                                      const std::map<NodeId, LogIndex>& in_memory) const;

@@ -23,7 +23,7 @@ constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the ch
 KeyspaceId database_of_due_row(const std::string& row_key) { return {get_big_u32(row_key.data())}; }
 }  // namespace
 
-bool DueKeys::refill(uint64_t time_ms, size_t keys_max) {
+bool DueKeys::refill_from_tablet_if_empty(uint64_t time_ms, size_t keys_max) {
   return row_keys_.empty() && replica_.tablet.take_due(time_ms, keys_max, row_keys_);
 }
 
@@ -43,7 +43,7 @@ void DueKeys::remove_batch(KeyspaceId database) {
   if (!replica_.shape.feed.empty()) {
     std::vector<std::string> sent;
     std::ranges::copy_if(row_keys_, std::back_inserter(sent), is_in_batch);
-    recheck_later(std::move(sent), replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()));
+    schedule_deletion_check(std::move(sent), replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()));
   }
   std::erase_if(row_keys_, is_in_batch);
 }
@@ -60,7 +60,7 @@ void DueKeys::keep_expired_rows_for(Duration time) {
 // The command that deletes an expired key may be lost, and the tablet does not report the key twice. So this reads the
 // rows again later, until they are gone or back in the list.
 // The tablet has reported these rows as due by `due_by_ms`. It reports a row with a later expiry again anyway.
-void DueKeys::recheck_later(std::vector<std::string> row_keys, uint64_t due_by_ms) {
+void DueKeys::schedule_deletion_check(std::vector<std::string> row_keys, uint64_t due_by_ms) {
   if (row_keys.empty() || !has_feed()) return;
   const auto look = [this, due_by_ms](const std::vector<std::string>& keys,
                                       const Result<storage::FetchResult>& result) {
@@ -68,13 +68,13 @@ void DueKeys::recheck_later(std::vector<std::string> row_keys, uint64_t due_by_m
     std::vector<std::string> due;
     for (size_t i = 0; i < keys.size(); ++i) {
       const uint64_t expiry_ms = !result           ? by_ms
-                                 : result->rows[i] ? classify_row(keys[i], *result->rows[i]).expiry_ms
+                                 : result->rows[i] ? classify_row_for_key_stats(keys[i], *result->rows[i]).expiry_ms
                                                    : 0;
       if (expiry_ms != 0 && expiry_ms <= by_ms) due.push_back(keys[i]);
     }
     if (due.empty()) return;
     keep_expired_rows_for(kOverdueMs * kMillisecond);
-    if (!result || !is_leader()) return recheck_later(std::move(due), due_by_ms);
+    if (!result || !is_leader()) return schedule_deletion_check(std::move(due), due_by_ms);
     row_keys_.insert(row_keys_.end(), due.begin(), due.end());
     replica_.touch();
   };
@@ -87,7 +87,7 @@ void DueKeys::recheck_later(std::vector<std::string> row_keys, uint64_t due_by_m
 
 // A tablet still reports a row as due after the leader has deleted it. So a follower takes such rows and checks them.
 // The sweep ends once a check has found a key that is still there, which bounds the keys that wait in memory.
-void DueKeys::sweep_on_follower() {
+void DueKeys::recheck_due_keys_on_follower() {
   keep_expired_rows_for(kKeptForSweep);
   replica_.loop.run_after(kDueSweepPause, replica_.life.guard([this] {
     const bool has_found_key = keeps_due_until_ > replica_.loop.now() + kKeptForSweep;
@@ -95,14 +95,14 @@ void DueKeys::sweep_on_follower() {
     const uint64_t time_ms = replica_.tablet.applied().time_ms, due_by_ms = time_ms - std::min(time_ms, kSweptAfterMs);
     std::vector<std::string> row_keys;
     const bool has_more = replica_.tablet.take_due(due_by_ms, kSweptAtOnce, row_keys);
-    has_more ? sweep_on_follower() : keep_expired_rows_for(kKeptForSweep);
-    recheck_later(std::move(row_keys), due_by_ms);
+    has_more ? recheck_due_keys_on_follower() : keep_expired_rows_for(kKeptForSweep);
+    schedule_deletion_check(std::move(row_keys), due_by_ms);
   }));
 }
 
 // Idempotency tokens expire too, and only compactions drop those. So the tablet keeps expired rows only while the
 // deletion of a key may be overdue.
-void DueKeys::protect_from_compaction(uint64_t time_ms) {
+void DueKeys::keep_expired_rows_for_feed(uint64_t time_ms) {
   if (!has_feed()) {
     if (std::exchange(keeps_due_until_, 0) != 0) replica_.tablet.keep_expired(replica_.retention.import != 0);
     return;
@@ -113,7 +113,7 @@ void DueKeys::protect_from_compaction(uint64_t time_ms) {
                           (is_checking || replica_.tablet.has_due(time_ms - std::min(time_ms, kOverdueMs)));
   keeps_due_until_ = std::max(keeps_due_until_, now);
   replica_.tablet.keep_expired(is_overdue || replica_.retention.import != 0);
-  if (is_overdue && !is_checking && !is_leader()) sweep_on_follower();
+  if (is_overdue && !is_checking && !is_leader()) recheck_due_keys_on_follower();
 }
 
 }  // namespace cairn::server

@@ -29,20 +29,20 @@ class DueKeys {
   void clear() { row_keys_.clear(); }
   // If the list is empty, takes up to `keys_max` keys that are due at `time_ms` from the tablet. True: it may have
   // more.
-  bool refill(uint64_t time_ms, size_t keys_max);
+  bool refill_from_tablet_if_empty(uint64_t time_ms, size_t keys_max);
   Batch next_batch() const;                // Requires: the list is not empty.
   void remove_batch(KeyspaceId database);  // Call it once the leader has accepted the command that deletes the batch.
 
   // Tells the tablet whether compactions must keep expired rows for the change feed. Every replica calls this before it
   // applies a log entry with the timestamp `time_ms`.
-  void protect_from_compaction(uint64_t time_ms);
+  void keep_expired_rows_for_feed(uint64_t time_ms);
 
  private:
   bool has_feed() const;
   bool is_leader() const;
   void keep_expired_rows_for(Duration time);
-  void recheck_later(std::vector<std::string> row_keys, uint64_t due_by_ms);
-  void sweep_on_follower();
+  void schedule_deletion_check(std::vector<std::string> row_keys, uint64_t due_by_ms);
+  void recheck_due_keys_on_follower();
 
   ReplicaState& replica_;
   std::vector<std::string> row_keys_;  // The keys of the meta rows.

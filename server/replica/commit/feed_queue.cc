@@ -31,10 +31,12 @@ constexpr uint64_t kPacedShare = 16, kLeastPacedShare = 512;
 constexpr Duration kLagsAfter = 5 * kSecond;
 constexpr uint64_t kDropToldMs = 300'000;
 
-size_t stored_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
+size_t feed_queue_row_bytes(std::string_view events) { return events.size() + kQueueRowOverhead; }
 }  // namespace
 
-uint64_t FeedQueue::time_ms() const { return replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now()); }
+uint64_t FeedQueue::range_time_ms() const {
+  return replica_.clock.time_ms(replica_.loop.wall_ms(), replica_.loop.now());
+}
 
 bool FeedQueue::is_healthy() const { return pace_.is_healthy(replica_.loop.now()); }
 
@@ -47,7 +49,7 @@ bool FeedQueue::may_produce_events(const CommandSpec& spec) {
          (spec.step_kind == StepKind::kNone || spec.step_kind == StepKind::kPrepare);
 }
 
-void FeedQueue::set_range_count(size_t ranges) {
+void FeedQueue::split_backlog_limit_among(size_t ranges) {
   const uint64_t most = replica_.options.feed_queue_bytes_max;
   const uint64_t limit = std::max(most / kPacedShare / std::max<size_t>(ranges, 1), most / kLeastPacedShare);
   if (!CAIRN_PLANTED("feed-without-pace")) pace_.set_limit(std::max<uint64_t>(limit, 2));
@@ -61,28 +63,28 @@ void FeedQueue::follow() {
   if (has_current_settings()) return;
   is_weak_ = has_weak_durability();
   // If only the durability has changed, wake the publisher, which saves that in the stored state.
-  if (encoded_ == replica_.shape.feed) return replica_.host.publish_feed(replica_.range, false);
+  if (encoded_ == replica_.shape.feed) return replica_.host.schedule_feed_publishing(replica_.range, false);
   CAIRN_ASSERT_MSG(open_rows_.empty(), "the feed changes while commands run");
   const bool is_first_look = encoded_.empty();
   const uint64_t before = feed_.id;
   feed_ = Feed::decode(encoded_ = replica_.shape.feed);
   if (is_first_look || feed_.id != before) {
-    own_ = feeds::queue_of(replica_.shape);
+    own_ = feeds::feed_queue_name_for_range(replica_.shape);
     stored_ = Stored::kUnknown;
     bytes_ = inherited_bytes_ = dropped_ms_ = after_ = 0;
     next_page.clear();
     undeleted_.clear();
     troubles_ = {};
     is_everywhere = false;
-    oldest_ms_ = feed_.is_on() ? time_ms() : 0;
+    oldest_ms_ = feed_.is_on() ? range_time_ms() : 0;
     pace_ = {};
     pace_.begin_waiting(replica_.loop.now());
-    set_range_count(1);
+    split_backlog_limit_among(1);
   }
-  replica_.host.publish_feed(replica_.range, maintains_stream());
+  replica_.host.schedule_feed_publishing(replica_.range, is_stream_maintainer());
 }
 
-bool FeedQueue::maintains_stream() const {
+bool FeedQueue::is_stream_maintainer() const {
   return (feed_.is_on() || !feed_.ended.empty()) &&
          (is_ordered(replica_.shape.keyspace_id) ? own_.anchor.empty() : replica_.shape.first_slot == 0);
 }
@@ -92,12 +94,12 @@ void FeedQueue::extract_feed_events(Notices& notices) {
     return notice.kind == Notice::Kind::kFeedEvent || notice.kind == Notice::Kind::kFeedGap;
   };
   for (const Notice& notice : notices) {
-    if (is_for_feed(notice) && feed_.is_on()) add(notice);
+    if (is_for_feed(notice) && feed_.is_on()) capture_event_or_gap(notice);
   }
   std::erase_if(notices, is_for_feed);
 }
 
-void FeedQueue::add(const Notice& notice) {
+void FeedQueue::capture_event_or_gap(const Notice& notice) {
   const uint64_t backlog_before = backlog();
   if (open_rows_.empty() || open_rows_.back().size() >= kQueueRowBytes) {
     open_rows_.emplace_back();
@@ -106,10 +108,10 @@ void FeedQueue::add(const Notice& notice) {
   std::string& row = open_rows_.back();
   const size_t before = row.size();
   if (notice.kind == Notice::Kind::kFeedEvent) {
-    feeds::append_event(row, notice.data, notice.name, static_cast<uint8_t>(notice.number));
+    feeds::encode_feed_event(row, notice.data, notice.name, static_cast<uint8_t>(notice.number));
     replica_.metrics.feed_events.add_owned();
   } else if (!CAIRN_PLANTED("feed-without-gap")) {
-    feeds::append_gap(row, notice.name);
+    feeds::encode_feed_gap_event(row, notice.name);
   }
   const std::string_view event = notice.data;
   open_bytes_ += row.size() - before;
@@ -122,13 +124,13 @@ void FeedQueue::add(const Notice& notice) {
 
 void FeedQueue::append_captured_events(std::string& payload) {
   const std::string prefix = feeds::queue_row_prefix(replica_.shape.keyspace_id, feed_.id, own_);
-  const uint64_t now_ms = time_ms();
+  const uint64_t now_ms = range_time_ms();
   const bool was_empty = oldest_ms_ == 0;
   if (was_empty) {
     oldest_ms_ = now_ms;
     pace_.begin_waiting(replica_.loop.now());
   }
-  for (const std::string& events : open_rows_) bytes_ += stored_bytes(events);
+  for (const std::string& events : open_rows_) bytes_ += feed_queue_row_bytes(events);
   // While the publisher is healthy, nothing is dropped: throttling bounds the queue, apart from very large writes.
   const bool may_drop = CAIRN_PLANTED("feed-without-pace") || !is_healthy();
   const bool drops = (bytes_ > replica_.options.feed_queue_bytes_max && may_drop) ||
@@ -137,8 +139,8 @@ void FeedQueue::append_captured_events(std::string& payload) {
   if (drops) {
     rows.remove_prefix(prefix);
     open_rows_.assign(1, {});
-    feeds::append_gap(open_rows_.front(), "overflow");
-    bytes_ = stored_bytes(open_rows_.front());
+    feeds::encode_feed_gap_event(open_rows_.front(), "overflow");
+    bytes_ = feed_queue_row_bytes(open_rows_.front());
     dropped_ms_ = now_ms;
     replica_.metrics.feed_gaps.add_owned();
     if (stored_ == Stored::kCurrent) stored_ = Stored::kOutdated;
@@ -159,17 +161,17 @@ void FeedQueue::append_captured_events(std::string& payload) {
   open_bytes_ = 0;
   if (has_failover_gap_) replica_.succession.is_unsettled = false;
   payload += rows.bytes();
-  replica_.host.publish_feed(replica_.range, false);
+  replica_.host.schedule_feed_publishing(replica_.range, false);
 }
 
 // ---- the stored state ----
 
-bool FeedQueue::sync_stored_state(bool hands_over) {
+bool FeedQueue::sync_stored_state(bool is_leader_transfer) {
   follow();
   if (stored_ == Stored::kUnknown) load_stored_state();
   if (stored_ < Stored::kOutdated) return false;
   if (replica_.succession.is_unsettled && !has_failover_gap_) add_gap_if_failover();
-  const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : hands_over ? kWasWeak | kHandedOver : kWasWeak;
+  const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : is_leader_transfer ? kWasWeak | kHandedOver : kWasWeak;
   const bool stores_flags = feed_.is_on() && replica_.host.level() >= kFeedGapsLevel;
   const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
   const auto distance = [](uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); };
@@ -194,7 +196,7 @@ void FeedQueue::add_gap_if_failover() {
   }
   // Only append_captured_events() clears `is_unsettled`, so the gap is written again if the open batch is discarded.
   has_failover_gap_ = true;
-  add({.kind = Notice::Kind::kFeedGap, .name = "failover"});
+  capture_event_or_gap({.kind = Notice::Kind::kFeedGap, .name = "failover"});
   stored_ = Stored::kOutdated;  // This forces a log entry, which carries the gap.
 }
 
@@ -290,32 +292,32 @@ FeedQueue::Turn FeedQueue::next_publish_position() const {
 
 // Whether a publishing step still matches the current position. It may have been started by an earlier FeedQueue of
 // this range, and accepting its result could then skip rows that were never deleted.
-bool FeedQueue::matches_position(const Turn& turn) const {
-  return stored_ >= Stored::kOutdated && turn.feed == feed_.id && turn.queue == queues_.front().name &&
-         turn.after == after_;
+bool FeedQueue::matches_position(const Turn& position) const {
+  return stored_ >= Stored::kOutdated && position.feed == feed_.id && position.queue == queues_.front().name &&
+         position.after == after_;
 }
 
-bool FeedQueue::record_page_read(const Turn& turn, const feeds::Page& page) {
-  if (!matches_position(turn)) return true;
+bool FeedQueue::retire_queue_if_drained(const Turn& position, const feeds::Page& page) {
+  if (!matches_position(position)) return true;
   undeleted_.clear();
   if (!page.rows.empty()) oldest_ms_ = page.rows.front().time_ms;
   if (!page.rows.empty() || !page.is_last) return true;
   if (backlog() != 0) replica_.touch();  // The sizes are estimates, so writes may wait for a queue that is empty.
-  if (!turn.is_own) {                    // An inherited queue gets no new rows, so it is finished.
+  if (!position.is_own) {                // An inherited queue gets no new rows, so it is finished.
     queues_.erase(queues_.begin());
     recount_inherited_bytes();
     after_ = 0;
     stored_ = Stored::kOutdated;
     return true;
   }
-  if (turn.queue != own_ || sealed_ > turn.applied) return true;
+  if (position.queue != own_ || sealed_ > position.applied) return true;
   bytes_ = oldest_ms_ = 0;
   pace_.drained();
   return false;
 }
 
-void FeedQueue::on_page_published(const Turn& turn, const feeds::Page& page, std::string following) {
-  if (!matches_position(turn)) return;
+void FeedQueue::advance_past_published_page(const Turn& position, const feeds::Page& page, std::string following) {
+  if (!matches_position(position)) return;
   if (const auto next = feeds::Page::decode(following)) {
     undeleted_.clear();
     if (!next->rows.empty()) {
@@ -323,10 +325,10 @@ void FeedQueue::on_page_published(const Turn& turn, const feeds::Page& page, std
       next_page = std::move(following);
     }
   }
-  uint64_t& bytes = turn.queue == own_ ? bytes_ : queues_.front().bytes;
+  uint64_t& bytes = position.queue == own_ ? bytes_ : queues_.front().bytes;
   for (const feeds::Page::Row& row : page.rows) {
     undeleted_.push_back(after_ = row.number);
-    bytes -= std::min(bytes, stored_bytes(row.events));
+    bytes -= std::min(bytes, feed_queue_row_bytes(row.events));
   }
   recount_inherited_bytes();
   pace_.published(page.event_bytes(), replica_.loop.now());
@@ -341,8 +343,8 @@ void FeedQueue::record_or_clear_error(bool of_maintenance, std::string_view erro
   replica_.touch();  // Lets throttled writes continue, since none waits for a broken stream.
 }
 
-FeedQueue::Facts FeedQueue::facts() const {
-  const uint64_t now_ms = time_ms();
+FeedQueue::Facts FeedQueue::lag_and_error_status() const {
+  const uint64_t now_ms = range_time_ms();
   Facts facts{oldest_ms_ == 0 ? 0 : now_ms - std::min(now_ms, oldest_ms_), bytes_};
   if (inherited_bytes_ != 0) facts.bytes = std::max(bytes_, std::ranges::max(queues_, {}, &Queue::bytes).bytes);
   facts.lags =

@@ -59,9 +59,9 @@ class FeedQueue {
   // Appends the rows of what was captured to the operations of the entry that is proposed next.
   void append_captured_events(std::string& payload);
   // Reads the stored state, and writes it into the open batch if it has changed. False: it is still being read.
-  // After a failover that may have taken writes back, it adds a gap. `hands_over`: a transfer of leadership follows.
-  // Requires: the leader may propose. It must have returned true before the range's descriptor changes.
-  bool sync_stored_state(bool hands_over = false);
+  // After a failover that may have taken writes back, it adds a gap. `is_leader_transfer`: a transfer of leadership
+  // follows. Requires: the leader may propose. It must have returned true before the range's descriptor changes.
+  bool sync_stored_state(bool is_leader_transfer = false);
 
   // These say what has to wait until the publisher has caught up. Nothing waits for a broken stream.
   bool holds_writes() const { return pace_.should_throttle_writes(backlog()) && is_healthy(); }
@@ -69,20 +69,20 @@ class FeedQueue {
     return pace_.should_throttle_upkeep(backlog()) && is_healthy();
   }  // Expiry and eviction.
   bool holds(const CommandSpec& spec) const { return holds_writes() && may_produce_events(spec); }
-  void set_range_count(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
+  void split_backlog_limit_among(size_t ranges);  // The ranges of a keyspace share one limit for their backlogs.
 
   // The publisher reports its progress with these. A report about another queue than the first one does nothing.
   Turn next_publish_position() const;  // Requires: sync_stored_state() has returned true, and the feed is on.
   // Reports the page that was read. False: nothing is left to publish.
-  bool record_page_read(const Turn& turn, const feeds::Page& page);
+  bool retire_queue_if_drained(const Turn& position, const feeds::Page& page);
   // Reports that `page` is in the stream. `following` is the next page, if it was read meanwhile.
-  void on_page_published(const Turn& turn, const feeds::Page& page, std::string following);
+  void advance_past_published_page(const Turn& position, const feeds::Page& page, std::string following);
   // Records the result of a step. `error` is empty after a success. Publishing and stream maintenance fail
   // independently.
   void record_or_clear_error(bool of_maintenance, std::string_view error);
   // Whether this range creates and trims the stream, as the keyspace's first range does.
-  bool maintains_stream() const;
-  Facts facts() const;
+  bool is_stream_maintainer() const;
+  Facts lag_and_error_status() const;
   // Returns a description of the first broken invariant, or null if all hold. Only the simulator calls this, after
   // every iteration of a node's event loop.
   [[nodiscard]] const char* check_invariants() const;
@@ -104,14 +104,14 @@ class FeedQueue {
   };
 
   static bool may_produce_events(const CommandSpec& spec);
-  uint64_t time_ms() const;
+  uint64_t range_time_ms() const;
   uint64_t backlog() const { return bytes_ + inherited_bytes_ + open_bytes_; }
   bool is_healthy() const;
   bool has_weak_durability() const;
-  void add(const Notice& notice);
+  void capture_event_or_gap(const Notice& notice);
   void add_gap_if_failover();
   void recount_inherited_bytes();
-  bool matches_position(const Turn& turn) const;
+  bool matches_position(const Turn& position) const;
   void load_stored_state();
   void merge_stored_state(std::string_view row);
   std::string encode_state() const;

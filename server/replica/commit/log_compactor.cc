@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-void LogCompactor::compact(uint64_t bytes_max) {
+void LogCompactor::discard_unneeded_entries(uint64_t bytes_max) {
   const consensus::ReplicatedLog& core = log_.core();
   if (core.log_bytes() > bytes_max) log_.step(consensus::Compact{{}, bytes_max});
   const uint64_t limit =

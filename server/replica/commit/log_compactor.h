@@ -23,7 +23,7 @@ class LogCompactor {
 
   // Discards the flushed entries, but keeps a limited amount for followers. The node's memory budget may lower that
   // amount to `bytes_max`.
-  void compact(uint64_t bytes_max = UINT64_MAX);
+  void discard_unneeded_entries(uint64_t bytes_max = UINT64_MAX);
   void discard_all_flushed();  // Keeps nothing for followers. This is for a shared log that has grown too large.
   // More is kept while a follower receives a snapshot, because it will need all that is written meanwhile.
   void set_sending_snapshot(bool sending) { sending_snapshot_ = sending; }

@@ -19,13 +19,13 @@ storage::LogEntry to_storage_entry(const consensus::Entry& entry) {
   return {entry.index, entry.term, static_cast<uint8_t>(entry.type), entry.time_ms, entry.payload};
 }
 
-[[gnu::noinline]] void trace_writes(const ReplicaState& replica, const consensus::Output& out) {
+[[gnu::noinline]] void trace_log_entry_writes(const ReplicaState& replica, const consensus::Output& out) {
   for (const consensus::LogOp& op : out.writes) {
     const auto* append = std::get_if<consensus::AppendOp>(&op);
     const auto* slot = std::get_if<consensus::PutSlotOp>(&op);
     if (append != nullptr || slot != nullptr)
-      replica.traces.entries().on_entry_written(replica.range, append != nullptr ? append->entry : slot->entry,
-                                                out.writes_up_to);
+      replica.traces.entries().record_entry_written(replica.range, append != nullptr ? append->entry : slot->entry,
+                                                    out.writes_up_to);
   }
 }
 }  // namespace
@@ -46,7 +46,7 @@ std::optional<LogIndex> LogDriver::propose(Instant now, consensus::Proposal prop
   return result && result->accepted ? std::optional(result->index) : std::nullopt;
 }
 
-void LogDriver::snapshot_installed(const consensus::SnapshotInstalled& installed) {
+void LogDriver::report_snapshot_installed(const consensus::SnapshotInstalled& installed) {
   applied_reported_ = replica_.tablet.applied().index;  // The input below reports this index to the core.
   step(installed);
 }
@@ -67,7 +67,7 @@ void LogDriver::update_memory_acks() {
 }
 
 void LogDriver::send(NodeId to, const consensus::Message& message) const {
-  replica_.host.send(to, replica_.range, replica_.id, {}, message);
+  replica_.host.send_consensus_message(to, replica_.range, replica_.id, {}, message);
 }
 
 void LogDriver::write_to_shared_log(const consensus::Output& out) {
@@ -88,12 +88,12 @@ void LogDriver::write_to_shared_log(const consensus::Output& out) {
   }
   if (out.writes.empty()) return;
   if (replica_.traces.entries().any()) [[unlikely]]
-    trace_writes(replica_, out);
+    trace_log_entry_writes(replica_, out);
   handed_out_.push_back({log.end(), out.writes_up_to});
   if (handed_out_.size() == 1) replica_.host.await_log(replica_.self);
 }
 
-bool LogDriver::rewrite_entries() {
+bool LogDriver::reappend_entries_to_shared_log() {
   if (carrying_out_ || !out_->writes.empty()) return false;  // The core is ahead of the shared log.
   std::vector<storage::LogEntry> tail;
   for (const consensus::Entry& entry : core_->stored_entries()) tail.push_back(to_storage_entry(entry));
@@ -122,16 +122,16 @@ void LogDriver::send_delayed_ack() {
   send(envelope->to, envelope->message);
 }
 
-void LogDriver::record(const consensus::ProtocolEvent& event, uint64_t count) {
+void LogDriver::record_protocol_event(const consensus::ProtocolEvent& event, uint64_t count) {
   events_.add(event, replica_.loop.wall_ms(), count);
 }
 
 // An eventually consistent replica is the only voter of its log, so its elections are not worth recording.
-void LogDriver::record_events() {
+void LogDriver::record_core_protocol_events() {
   for (const consensus::ProtocolEvent& event : out_->protocol_events) {
     if (replica_.convergent()) continue;
-    record(event);
-    replica_.traces.add_range_event(replica_.range, event);
+    record_protocol_event(event);
+    replica_.traces.record_event_in_range_traces(replica_.range, event);
   }
   out_->protocol_events.clear();
 }
@@ -139,7 +139,7 @@ void LogDriver::record_events() {
 void LogDriver::process_core_output() {
   if (std::exchange(carrying_out_, true)) return;
   if (paused_reply_ && replica_.loop.now() >= pause_until_) send_delayed_ack();
-  for (record_events(); !is_empty_output(*out_); record_events()) {
+  for (record_core_protocol_events(); !is_empty_output(*out_); record_core_protocol_events()) {
     consensus::Output& out = *out_;
     out_ = out_ == &outputs_[0] ? &outputs_[1] : &outputs_[0];
     if (out.status_changed) owner_.core_changed();
@@ -155,13 +155,14 @@ void LogDriver::process_core_output() {
       }
     }
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-      traced.on_entries_committed(replica_.range, out.committed);
+      traced.record_entries_committed(replica_.range, out.committed);
     owner_.committed(out.committed);
     for (const consensus::ReadReady& ready : out.reads) owner_.read_ready(ready);
-    for (const consensus::NeedSnapshot& need : out.need_snapshot) replica_.host.need_snapshot(replica_.self, need);
-    for (const consensus::Event& event : out.events) replica_.host.event(replica_.self, event);
+    for (const consensus::NeedSnapshot& need : out.need_snapshot)
+      replica_.host.schedule_snapshot_transfer(replica_.self, need);
+    for (const consensus::Event& event : out.events) replica_.host.log_consensus_event(replica_.self, event);
     out.clear();
-    (void)report_applied();
+    (void)report_applied_index_to_core();
   }
   carrying_out_ = false;
 }
@@ -170,7 +171,7 @@ void LogDriver::release_idle_buffers() {
   if (!carrying_out_ && is_empty_output(*out_)) outputs_ = {};
 }
 
-bool LogDriver::report_applied() {
+bool LogDriver::report_applied_index_to_core() {
   const LogIndex applied = replica_.tablet.applied().index;
   if (applied <= applied_reported_) return false;
   applied_reported_ = applied;
@@ -178,7 +179,7 @@ bool LogDriver::report_applied() {
   return true;
 }
 
-void LogDriver::durable(LogPosition position) {
+void LogDriver::acknowledge_durable_writes(LogPosition position) {
   WriteSeq reached = durable_seq_;
   while (!handed_out_.empty() && handed_out_.front().position <= position) {
     reached = handed_out_.front().seq;
@@ -188,7 +189,7 @@ void LogDriver::durable(LogPosition position) {
   if (reached == durable_seq_) return;
   durable_seq_ = reached;
   if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-    traced.on_log_durable(replica_.range, reached);
+    traced.record_entries_durable(replica_.range, reached);
   while (!gated_.empty() && gated_.front().gate <= durable_seq_) {
     send_or_delay_ack(std::move(gated_.front().envelope));
     gated_.pop_front();

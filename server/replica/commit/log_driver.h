@@ -36,7 +36,7 @@ class LogDriver {
 
   const consensus::ReplicatedLog& core() const { return *core_; }
   const consensus::EventRing& events() const { return events_; }
-  void record(const consensus::ProtocolEvent& event, uint64_t count = 1);
+  void record_protocol_event(const consensus::ProtocolEvent& event, uint64_t count = 1);
 
   // Gives the core an input, and carries out its output.
   void step(const consensus::Input& input);
@@ -48,16 +48,16 @@ class LogDriver {
 
   // Appends this replica's entries to the shared log again, so that old segments can be deleted. False: nothing was
   // written. Requires: no snapshot is being installed, because the core's entries would then be outdated.
-  bool rewrite_entries();
+  bool reappend_entries_to_shared_log();
 
   void release_idle_buffers();  // Frees the buffers of an idle replica.
 
   // Reports that the shared log is durable below `position`. If later writes are open, it asks the host for another
   // call.
-  void durable(LogPosition position);
+  void acknowledge_durable_writes(LogPosition position);
   // Tells the core how far the tablet has applied the log. False: the core knew that already.
-  bool report_applied();
-  void snapshot_installed(const consensus::SnapshotInstalled& installed);
+  bool report_applied_index_to_core();
+  void report_snapshot_installed(const consensus::SnapshotInstalled& installed);
   // The keyspace's durability says how a follower acknowledges. Where clients do not wait for the commit, it does so at
   // most every 10 ms, and sends only the newest acknowledgement.
   const AckGate& rule() const { return rule_; }
@@ -72,7 +72,7 @@ class LogDriver {
   void send(NodeId to, const consensus::Message& message) const;
   void send_or_delay_ack(consensus::Envelope envelope);
   void send_delayed_ack();
-  void record_events();
+  void record_core_protocol_events();
 
   const ReplicaState& replica_;
   LogDriverOwner& owner_;

@@ -13,26 +13,27 @@
 
 namespace cairn::server {
 namespace {
-constexpr size_t kConnectionsKept =
-    256;  // A larger table of waiting connections gives its memory back when it is empty.
+// A larger table of waiting connections gives its memory back when it is empty.
+constexpr size_t kConnectionsKept = 256;
 
 // Returns the id of the client connection behind a write. Transaction steps and blocking commands are sent by a node,
 // so they carry that id in their arguments.
-uint64_t writer_of(const CommandCall& call) {
-  if (is_transaction_step(*call.spec)) return writer_of_step(call.argv);
+uint64_t writer_session_id(const CommandCall& call) {
+  if (is_transaction_step(*call.spec)) return decode_step_writer_id(call.argv);
   const std::optional<Attempt> attempt = is_attempt(*call.spec) ? Attempt::parse(call.argv) : std::nullopt;
   return attempt ? full_session_id(attempt->ticket.client.node, attempt->ticket.client.session) : call.target.writer();
 }
 
 // True for a string command on one key. Any later read of that key sees the pending row, and so waits for its commit.
-bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
+bool is_single_key_string_command(const CommandSpec& spec) { return spec.last_key == 1 && spec.group == "string"; }
 
 [[gnu::noinline]] void trace_next_entry(const ReplicaState& replica, TraceId trace) {
   replica.traces.entries().trace_next_proposal(trace, replica.range, replica.leaderships, replica.convergent());
 }
 
 // Adds to the trace what the reply of a read waits for. An eventually consistent replica has no leadership to confirm.
-[[gnu::noinline]] void trace_read(const ReplicaState& replica, const ReplyTarget& target, bool leased, bool waits) {
+[[gnu::noinline]] void trace_read_wait_reasons(const ReplicaState& replica, const ReplyTarget& target, bool leased,
+                                               bool waits) {
   if (waits) replica.trace_wait(target, "an earlier write to commit");
   if (replica.convergent()) return;
   if (!leased) replica.trace_wait(target, "a quorum to confirm that it still leads");
@@ -43,7 +44,7 @@ bool rewrites_all_it_reads(const CommandSpec& spec) { return spec.last_key == 1 
 namespace {
 // Adds client cache invalidations for the keys that the operations change. An eventually consistent range removes only
 // rows that are already deleted for clients, so its removals need none.
-void add_changed_keys(std::string_view operations, bool convergent, uint64_t writer, Notices& notices) {
+void add_cache_invalidations(std::string_view operations, bool convergent, uint64_t writer, Notices& notices) {
   storage::BatchReader reader(operations);
   std::string_view last;
   std::string meta_key;
@@ -67,7 +68,7 @@ void ProposalBatcher::begin_turn() {
   turn_over_ = false;
 }
 
-void ProposalBatcher::end_turn() {
+void ProposalBatcher::end_turn_and_confirm_reads() {
   if (round_ != 0 && !life_.over()) replica_.log.step(consensus::Read{std::exchange(round_, 0)});
   turn_over_ = has_open();
   if (!turn_over_) turn_ms_ = 0;
@@ -78,9 +79,9 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   CAIRN_ASSERT_MSG(has_open(), "the reply would wait for a batch that nobody proposes");
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (call.target.wants_receipt && !CAIRN_PLANTED("write-without-receipt"))
-    replica_.write_receipts.add(call.target.node, call.target.id, text);
-  gate_.add_write(call, text, order);
-  if (!rewrites_all_it_reads(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
+    replica_.write_receipts.add_to_next_entry(call.target.node, call.target.id, text);
+  gate_.hold_write_reply(call, text, order);
+  if (!is_single_key_string_command(*call.spec) && call.target.session() != 0 && !CAIRN_PLANTED("read-passes-write"))
     reads_wait_for_[{call.target.node.value, call.target.session()}] = evaluator_.pending().batch_number();
   if (call.target.trace != 0) [[unlikely]]
     trace_next_entry(replica_, call.target.trace);
@@ -92,20 +93,20 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
 ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& reply, size_t reply_start,
                                            uint64_t order, uint64_t seen_batch, Notices notices) {
   if (call.target.wants_receipt)
-    seen_batch =
-        std::max(seen_batch, record_noop_write(call, std::string_view(reply.buffer()).substr(reply_start), notices));
+    seen_batch = std::max(
+        seen_batch, record_noop_write_receipt(call, std::string_view(reply.buffer()).substr(reply_start), notices));
   // The lease is checked after the value was read. In the other order, a pause between the two could allow a stale
   // read.
   replica_.served_at = replica_.loop.now();
   const bool leased = replica_.may_read_by_lease(replica_.served_at);
   if (!leased && round_ <= closed_round_ && !CAIRN_PLANTED("uncommitted-read")) round_ = ++replica_.last_round;
   uint64_t round = leased ? 0 : round_;
-  if (!notices.empty()) send_script_stats(call, notices);
+  if (!notices.empty()) send_notices_if_only_stats(call, notices);
   if (!notices.empty()) {  // Notices are sent under the same conditions as the reply.
-    const HeldNotices& held = add_notices({seen_batch, round, call.target.node, std::move(notices)});
+    const HeldNotices& held = append_notices_to_outbox({seen_batch, round, call.target.node, std::move(notices)});
     seen_batch = held.batch;
     round = held.round > gate_.done_round() ? held.round : 0;
-    release_notices();
+    send_committed_notices();
   }
   // A command that waits may have to run again. Then no later read of its connection must have shown an older state.
   const std::pair<uint64_t, uint64_t> connection{call.target.node.value, call.target.session()};
@@ -115,7 +116,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (waits && connection.second != 0)
     (earlier != reads_wait_for_.end() ? earlier->second : reads_wait_for_[connection]) = seen_batch;
   if (call.target.trace != 0) [[unlikely]]
-    trace_read(replica_, call.target, round == 0, waits);
+    trace_read_wait_reasons(replica_, call.target, round == 0, waits);
   if (round == 0 && !waits) {
     replica_.metrics.reads_by_lease.add_owned();
     return ReplyDelivery::kWritten;
@@ -123,7 +124,7 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
   if (CAIRN_PLANTED("uncommitted-read")) return ReplyDelivery::kWritten;
   const std::string_view text = std::string_view(reply.buffer()).substr(reply_start);
   if (round == 0) {
-    gate_.add_read(call, text, order, seen_batch, evaluator_.pending().batch_number());
+    gate_.hold_read_reply(call, text, order, seen_batch, evaluator_.pending().batch_number());
   } else {  // The leadership check may finish later than the batch commits.
     ReplyGate::Reply parked(call, text, order, round);
     parked.batch = evaluator_.pending().batch_number();
@@ -139,7 +140,8 @@ ReplyDelivery ProposalBatcher::settle_read(const CommandCall& call, RespWriter& 
 
 // Records a receipt for a write that has changed nothing, so that a retry cannot run it after a later write. If it has
 // published messages, they wait for the entry with that receipt. Returns the batch of that entry then, and otherwise 0.
-uint64_t ProposalBatcher::record_noop_write(const CommandCall& call, std::string_view reply, const Notices& notices) {
+uint64_t ProposalBatcher::record_noop_write_receipt(const CommandCall& call, std::string_view reply,
+                                                    const Notices& notices) {
   const auto is_message = [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; };
   if (std::ranges::none_of(notices, is_message)) {
     // The forwarding node asks for a receipt of a read only if it expects a short reply, and then relies on getting it.
@@ -147,7 +149,7 @@ uint64_t ProposalBatcher::record_noop_write(const CommandCall& call, std::string
     replica_.write_receipts.add_for_noop_write(call.target.node, call.target.id, reply, has_open(), reply_max);
     return 0;
   }
-  replica_.write_receipts.add(call.target.node, call.target.id, reply);
+  replica_.write_receipts.add_to_next_entry(call.target.node, call.target.id, reply);
   force_entry();
   return evaluator_.pending().batch_number();
 }
@@ -159,7 +161,7 @@ void ProposalBatcher::force_entry() {
 ReplyDelivery ProposalBatcher::repeat_write(const CommandCall& call, RespWriter& reply, std::string_view first_reply) {
   const size_t start = reply.size();
   reply.bulk(first_reply);
-  const Durability mode = gate_.rule().mode_for(call.target.consistency, true);
+  const Durability mode = gate_.rule().required_durability(call.target.consistency, true);
   if (mode != Durability::kAll && mode != Durability::kSemiSync) return ReplyDelivery::kWritten;
   reply_from_receipt(call,
                      {.client = {}, .reply = reply.buffer().substr(start), .index = replica_.core().commit_index()});
@@ -172,27 +174,28 @@ void ProposalBatcher::reply_from_receipt(const CommandCall& call, const Receipt&
   ReplyGate::Reply reply(call, receipt.reply, next_order(), 0);
   reply.writes = true;
   if (receipt.batch > done_) return gate_.add(std::move(reply), receipt.batch);
-  gate_.add_committed(std::move(reply), receipt.batch != 0 ? replica_.core().commit_index() : receipt.index);
+  gate_.hold_reply_until_durable(std::move(reply), receipt.batch != 0 ? replica_.core().commit_index() : receipt.index);
 }
 
 void ProposalBatcher::announce(const CommandCall& call, std::string_view operations, Notices notices) {
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Clients do not see the keys of this internal keyspace.
   if (!notices.empty()) feed_.extract_feed_events(notices);
-  if (!notices.empty()) send_script_stats(call, notices);
+  if (!notices.empty()) send_notices_if_only_stats(call, notices);
   if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
-    add_changed_keys(operations, replica_.convergent(), writer_of(call), notices);
-  if (!notices.empty()) add_notices({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});
+    add_cache_invalidations(operations, replica_.convergent(), writer_session_id(call), notices);
+  if (!notices.empty())
+    append_notices_to_outbox({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});
 }
 
 // Sends a script's command statistics at once if there are no other notices. They reveal no data, and in the outbox
 // they would make later replies and messages wait for a commit.
-void ProposalBatcher::send_script_stats(const CommandCall& call, Notices& notices) {
+void ProposalBatcher::send_notices_if_only_stats(const CommandCall& call, Notices& notices) {
   const auto are_counts = [](const Notice& notice) { return notice.kind == Notice::Kind::kScriptCalls; };
   if (std::ranges::all_of(notices, are_counts))
     replica_.host.send_notices(replica_.range, call.target.node, std::exchange(notices, {}));
 }
 
-const ProposalBatcher::HeldNotices& ProposalBatcher::add_notices(HeldNotices held) {
+const ProposalBatcher::HeldNotices& ProposalBatcher::append_notices_to_outbox(HeldNotices held) {
   if (!outbox_.empty()) {
     held.batch = std::max(held.batch, outbox_.back().batch);
     held.round = std::max(held.round, outbox_.back().round);
@@ -200,7 +203,7 @@ const ProposalBatcher::HeldNotices& ProposalBatcher::add_notices(HeldNotices hel
   return outbox_.emplace_back(std::move(held));
 }
 
-void ProposalBatcher::release_notices() {
+void ProposalBatcher::send_committed_notices() {
   while (!outbox_.empty() && outbox_.front().batch <= done_ && outbox_.front().round <= gate_.done_round()) {
     replica_.host.send_notices(replica_.range, outbox_.front().node, std::move(outbox_.front().notices));
     outbox_.pop_front();
@@ -230,9 +233,11 @@ bool ProposalBatcher::is_import_fence_unchanged(uint64_t evaluated_under) const 
   return is_same_fence(evaluated_under, replica_.retention.import);
 }
 
-void ProposalBatcher::propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log) {
+void ProposalBatcher::propose_as_separate_entry(const CommandCall& call, std::string payload, ReplyGate::Reply reply,
+                                                bool& in_log) {
   CAIRN_ASSERT(!in_log && !has_open());
-  if (call.target.wants_receipt) replica_.write_receipts.add(call.target.node, call.target.id, reply.text);
+  if (call.target.wants_receipt)
+    replica_.write_receipts.add_to_next_entry(call.target.node, call.target.id, reply.text);
   if (call.target.trace != 0) trace_next_entry(replica_, call.target.trace);
   in_log = append_batch_to_log(std::move(payload));
   in_log ? gate_.hold_until_applied(call, std::move(reply)) : refused_();
@@ -257,8 +262,8 @@ bool ProposalBatcher::append_batch_to_log(std::string payload) {
       replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});
   if (!index) return false;
   if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
-    traced.on_entry_proposed(replica_.range, replica_.leaderships, term, *index);
-  replica_.write_receipts.proposed(*index, std::move(receipts));
+    traced.record_entry_proposed(replica_.range, replica_.leaderships, term, *index);
+  replica_.write_receipts.record_proposed_receipts(*index, std::move(receipts));
   closed_round_ = replica_.last_round;
   pending_.push_back({evaluator_.pending().proposed(), *index, now, bytes, closed_round_});
   pending_bytes_ += bytes;
@@ -269,7 +274,7 @@ bool ProposalBatcher::append_batch_to_log(std::string payload) {
 }
 
 // The replies need not wait until the entry is applied, for its effects are in the overlay.
-void ProposalBatcher::on_entry_committed(LogIndex index) {
+void ProposalBatcher::mark_batch_committed_at(LogIndex index) {
   if (!is_first(pending_, index)) return;
   unapplied_.push_back(pending_.front());
   mark_oldest_batch_committed();
@@ -285,7 +290,7 @@ void ProposalBatcher::mark_oldest_batch_committed() {
     if (reads_wait_for_.empty() && reads_wait_for_.bucket_count() > kConnectionsKept) reads_wait_for_.rehash(0);
   }
   gate_.confirm_round(batch.round);
-  release_notices();
+  send_committed_notices();
   const Instant now = replica_.loop.now();
   replica_.metrics.commit_duration.record_owned(now - batch.at);
   CAIRN_ASSERT(pending_bytes_ >= batch.bytes);
@@ -294,13 +299,13 @@ void ProposalBatcher::mark_oldest_batch_committed() {
   gate_.on_batch_committed(now);
 }
 
-void ProposalBatcher::applied(LogIndex index, size_t end) {
+void ProposalBatcher::record_apply_progress(LogIndex index, size_t payload_offset) {
   const bool waited = is_first(unapplied_, index);
   if (!waited && !is_first(pending_, index)) return;
   const uint64_t batch = (waited ? unapplied_ : pending_).front().number;
   CAIRN_ASSERT(batch > applied_);
-  evaluator_.pending().applied({batch, end});
-  if (end != SIZE_MAX) return;
+  evaluator_.pending().applied({batch, payload_offset});
+  if (payload_offset != SIZE_MAX) return;
   waited ? unapplied_.pop_front() : mark_oldest_batch_committed();
   applied_ = batch;
   if (!life_.over()) gate_.on_batch_applied(batch);
@@ -311,7 +316,7 @@ void ProposalBatcher::applied(LogIndex index, size_t end) {
 void ProposalBatcher::round_done(uint64_t round) {
   if (life_.over()) return;
   gate_.confirm_round(round);
-  release_notices();
+  send_committed_notices();
   gate_.release_confirmed_reads();
 }
 

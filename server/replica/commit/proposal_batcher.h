@@ -28,7 +28,7 @@ class ProposalBatcher {
 
   void begin_turn();
   // Asks a majority to confirm this leadership (a read round), if reads of this event loop iteration wait for that.
-  void end_turn();
+  void end_turn_and_confirm_reads();
   // The time by which the commands of this event loop iteration decide what has expired.
   uint64_t turn_ms() const { return turn_ms_; }
   // Sets the time of the range back to the wall clock.
@@ -69,11 +69,11 @@ class ProposalBatcher {
   bool is_import_fence_unchanged(uint64_t evaluated_under) const;
   // Proposes the effects of a long command as an entry of their own. `in_log` becomes true as soon as the log has taken
   // them, before any reply leaves. Requires: the open batch is empty.
-  void propose(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log);
+  void propose_as_separate_entry(const CommandCall& call, std::string payload, ReplyGate::Reply reply, bool& in_log);
 
-  void on_entry_committed(LogIndex index);
-  // The tablet has the entry up to byte `end` of its payload. SIZE_MAX: it has the whole entry.
-  void applied(LogIndex index, size_t end);
+  void mark_batch_committed_at(LogIndex index);
+  // The tablet has the entry up to byte `payload_offset` of its payload. SIZE_MAX: it has the whole entry.
+  void record_apply_progress(LogIndex index, size_t payload_offset);
   void round_done(uint64_t round);
 
   uint64_t done() const { return done_; }  // The newest committed batch.
@@ -106,11 +106,11 @@ class ProposalBatcher {
   }
   bool append_batch_to_log(std::string payload);  // False: the payload is certainly not in the log.
   void mark_oldest_batch_committed();
-  uint64_t record_noop_write(const CommandCall& call, std::string_view reply, const Notices& notices);
+  uint64_t record_noop_write_receipt(const CommandCall& call, std::string_view reply, const Notices& notices);
   // Queues messages and invalidations. They are never sent before those that were queued earlier.
-  const HeldNotices& add_notices(HeldNotices held);
-  void release_notices();
-  void send_script_stats(const CommandCall& call, Notices& notices);
+  const HeldNotices& append_notices_to_outbox(HeldNotices held);
+  void send_committed_notices();
+  void send_notices_if_only_stats(const CommandCall& call, Notices& notices);
 
   ReplicaState& replica_;
   Evaluator& evaluator_;

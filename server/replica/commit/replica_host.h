@@ -69,7 +69,8 @@ class ReplicaReplies {
   virtual void redispatch(const CommandCall& call, RangeId range) = 0;
   // Hands over a command of this node whose log entry may or may not commit. It gets `reply` if the entry commits, and
   // runs again otherwise. Calls come in the order of arrival, together with those of redispatch().
-  virtual void doubt(const CommandCall& call, RangeId range, const InDoubtWrite& doubt, std::string reply) = 0;
+  virtual void resolve_in_doubt_write(const CommandCall& call, RangeId range, const InDoubtWrite& doubt,
+                                      std::string reply) = 0;
   // Reports that a script returns to the client's node, to run as a transaction across ranges (leaving.h). Later
   // commands of its connection must not run before it.
   virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
@@ -81,11 +82,12 @@ class ReplicaAdmission {
   virtual ~ReplicaAdmission() = default;
   virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
   virtual DeletionRoom deletion_room() const = 0;
-  // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memory().
-  virtual bool has_memory_for_large() const = 0;
-  virtual bool has_memory() const = 0;  // False: flushes lag, and new writes wait for Replica::resume_held().
+  // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memtable_capacity().
+  virtual bool has_memory_for_large_write() const = 0;
+  // False: flushes lag, and new writes wait for Replica::resume_held().
+  virtual bool has_memtable_capacity() const = 0;
   // False: new writes have to wait, because memory is short or to keep the pace of flushes here and on the followers.
-  virtual bool admits_writes(Replica& replica) = 0;
+  virtual bool admit_or_hold_writes(Replica& replica) = 0;
   // Reports a write that was admitted, with the size of its operations.
   virtual void wrote(Replica& replica, size_t bytes) = 0;
 };
@@ -105,36 +107,37 @@ class ReplicaHost {
   virtual const consensus::LivenessView& liveness() const = 0;
   // Asks the host to call end_turn() on the replica at the end of this event loop iteration, in the order of the
   // ranges.
-  virtual void touch(Replica& replica) = 0;
-  // Asks for one call of LogDriver::durable(), when more of the log is durable.
+  virtual void schedule_replica(Replica& replica) = 0;
+  // Asks for one call of LogDriver::acknowledge_durable_writes(), when more of the log is durable.
   virtual void await_log(Replica& replica) = 0;
   virtual std::shared_ptr<const SubscriberCounts> audience() const = 0;
   // Sends messages and invalidations to their listeners, in the order of the calls. `client_node` has the connection
   // that caused them, and 0 is this node. The host calls no replica inside this call.
   virtual void send_notices(RangeId range, NodeId client_node, Notices notices) = 0;
   virtual bool takes_messages() const = 0;  // False: listeners lag, so PUBLISH is refused.
-  virtual void send(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
-                    const consensus::Message& message) = 0;
+  virtual void send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
+                                      const consensus::Message& message) = 0;
   // Reports that the indexes of the range may need work, and with `all` a pass through all its keys. The host calls no
   // replica inside this call.
   virtual void maintain_indexes(RangeId range, bool all) = 0;
   // Wakes the publisher of the range's change feed. With `maintains_stream`, this range also creates and trims the
   // feed's stream. The host calls no replica inside this call.
-  virtual void publish_feed(RangeId range, bool maintains_stream) = 0;
+  virtual void schedule_feed_publishing(RangeId range, bool maintains_stream) = 0;
   virtual void status_changed(Replica& replica) = 0;  // Reports a new role, term, leader or configuration.
-  virtual void need_snapshot(Replica& replica, const consensus::NeedSnapshot& need) = 0;
+  virtual void schedule_snapshot_transfer(Replica& replica, const consensus::NeedSnapshot& need) = 0;
   // Reports operations of the system range that the tablet has applied, in the order of the log.
   virtual void applied(Replica& replica, std::string_view operations) = 0;
   // Reports that the entry just applied marks the position of the cluster-wide snapshot `cut` in this range's log.
-  virtual void on_marker_applied(Replica& replica, uint64_t cut) = 0;
+  virtual void snapshot_replica_at_marker(Replica& replica, uint64_t cut) = 0;
   // Reports that an import or restore had locked the replica's keyspace as of this index of the system range.
-  virtual void on_fence_seen_in_log(Replica& replica, LogIndex system_index) = 0;
+  virtual void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) = 0;
   // The replica has reached an entry that splits it. The host splits the tablet, and calls LogApplier::end_reshape().
-  virtual void split(Replica& replica, const sharding::RangeDescriptor& order, const storage::AppliedPosition& at) = 0;
+  virtual void apply_range_split(Replica& replica, const sharding::RangeDescriptor& order,
+                                 const storage::AppliedPosition& at) = 0;
   // Passes the request of an operator to the leader of the system range on this node.
   virtual void request(std::string_view encoded, const ReplyTarget& target) = 0;
-  virtual void event(Replica& replica, const consensus::Event& event) = 0;
-  virtual void replica_failed(Replica& replica, const Error& error) = 0;
+  virtual void log_consensus_event(Replica& replica, const consensus::Event& event) = 0;
+  virtual void schedule_replica_repair(Replica& replica, const Error& error) = 0;
   virtual ReplicaReplies& replies() = 0;
   virtual ReplicaAdmission& admission() = 0;
   virtual ReplicaMetrics& metrics() = 0;

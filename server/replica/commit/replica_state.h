@@ -40,7 +40,7 @@ struct ReplicaState {
   // Whether no other leader can exist at `now`, and whether a read may rely on that without asking a quorum.
   bool has_lease(Instant now) const { return core().may_serve(std::max(now, host.leases_void_until(false))); }
   bool may_read_by_lease(Instant now) const { return core().may_serve(std::max(now, host.leases_void_until(true))); }
-  void touch() const { host.touch(self); }
+  void touch() const { host.schedule_replica(self); }
   // These functions note a step of the call, if it is traced.
   void trace(const ReplyTarget& target, const consensus::ProtocolEvent& event) const {
     if (target.trace != 0) [[unlikely]]

@@ -39,7 +39,7 @@ void ReplyGate::note_in_memory(NodeId follower, LogIndex index) {
   known = std::max(known, index);
 }
 
-void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64_t order) {
+void ReplyGate::hold_write_reply(const CommandCall& call, std::string_view text, uint64_t order) {
   note_consistency(call.target);
   if (open_.empty()) open_.reserve(last_replies_);
   Reply& reply = open_.emplace_back(call, order);
@@ -54,7 +54,7 @@ void ReplyGate::add_write(const CommandCall& call, std::string_view text, uint64
   reply.retry = std::make_unique<OwnedCommand>(call);
 }
 
-ReplyGate::Batch* ReplyGate::find_proposed(uint64_t batch) {
+ReplyGate::Batch* ReplyGate::find_proposed_batch(uint64_t batch) {
   if (proposed_.empty() || batch > proposed_.back().number) {
     if (open_.empty()) open_.reserve(last_replies_);
     return nullptr;
@@ -65,13 +65,13 @@ ReplyGate::Batch* ReplyGate::find_proposed(uint64_t batch) {
   return &found;
 }
 
-void ReplyGate::add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch,
-                         uint64_t open) {
+void ReplyGate::hold_read_reply(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch,
+                                uint64_t open_batch) {
   note_consistency(call.target);
-  Batch* const proposed = find_proposed(batch);
+  Batch* const proposed = find_proposed_batch(batch);
   Reply& reply = (proposed != nullptr ? proposed->replies : open_).emplace_back(call, order);
   put_raw(reply.text, text);
-  reply.batch = open;
+  reply.batch = open_batch;
   reply.writes = false;
   reply.only_read = true;
   reply.number = (proposed != nullptr ? proposed->commands : commands_).add(call);
@@ -81,11 +81,11 @@ void ReplyGate::add(Reply reply, uint64_t batch) {
   CAIRN_ASSERT(batch != 0 || reply.round != 0);
   note_consistency(reply.target);
   if (batch == 0) return rounds_[reply.round].push_back(std::move(reply));
-  Batch* const proposed = find_proposed(batch);
+  Batch* const proposed = find_proposed_batch(batch);
   (proposed != nullptr ? proposed->replies : open_).push_back(std::move(reply));
 }
 
-void ReplyGate::add_committed(Reply reply, LogIndex index) {
+void ReplyGate::hold_reply_until_durable(Reply reply, LogIndex index) {
   watchful_ = true;
   short_.push_back({.index = index, .since = replica_.loop.now()});
   short_.back().replies.push_back(std::move(reply));
@@ -114,7 +114,7 @@ void ReplyGate::on_batch_committed(Instant now) {
   spare_.clear();
   if (!batch.after_applied.empty())
     unapplied_.push_back({batch.number, batch.index, 0, std::move(batch.after_applied)});
-  release_committed(std::move(batch), now);
+  release_committed_replies(std::move(batch), now);
   release_confirmed_reads(now);
 }
 
@@ -122,19 +122,19 @@ void ReplyGate::on_batch_applied(uint64_t batch) {
   if (unapplied_.empty() || unapplied_.front().number != batch) return;
   Batch done = std::move(unapplied_.front());
   unapplied_.pop_front();
-  if (CAIRN_PLANTED("long-write-skips-gate")) return send_or_hold_reply(done.replies.front());
+  if (CAIRN_PLANTED("long-write-skips-gate")) return send_once_leadership_confirmed(done.replies.front());
   // Restart the timeout, because a large entry takes long on the remaining replicas too.
   done.since = replica_.loop.now();
-  release_committed(std::move(done));
+  release_committed_replies(std::move(done));
 }
 
-bool ReplyGate::lacks_replicas(const Reply& reply, LogIndex committed) const {
+bool ReplyGate::needs_more_replica_acks(const Reply& reply, LogIndex committed) const {
   return watchful_ && reply.writes && !has_reached(mode_of(reply), committed);
 }
 
 template <class Test>
-void ReplyGate::extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test leaves) {
-  const auto leaving = std::ranges::stable_partition(batch.replies, std::not_fn(leaves));
+void ReplyGate::extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test should_extract) {
+  const auto leaving = std::ranges::stable_partition(batch.replies, std::not_fn(should_extract));
   for (Reply& reply : leaving) {
     if (!reply.retry && !reply.only_read) batch.answered.emplace_back(connection_of(reply.target), reply.order);
     taken.push_back(std::move(reply));
@@ -143,17 +143,18 @@ void ReplyGate::extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test
 }
 
 // Releases the replies of a committed batch, except those whose durability needs more replicas.
-void ReplyGate::release_committed(Batch batch, Instant now) {
+void ReplyGate::release_committed_replies(Batch batch, Instant now) {
   if (watchful_) {
     reach_ = rule_.reached_index_per_durability(replica_.core(), in_memory_);
     Batch kept{.index = batch.index, .since = batch.since};
-    extract_replies_if(batch, kept.replies, [&](const Reply& reply) { return lacks_replicas(reply, batch.index); });
+    extract_replies_if(batch, kept.replies,
+                       [&](const Reply& reply) { return needs_more_replica_acks(reply, batch.index); });
     if (!kept.replies.empty()) short_.push_back(std::move(kept));
   }
-  for (Reply& reply : batch.replies) send_or_hold_reply(reply, now);
+  for (Reply& reply : batch.replies) send_once_leadership_confirmed(reply, now);
 }
 
-void ReplyGate::send_or_hold_reply(Reply& reply, Instant now) {
+void ReplyGate::send_once_leadership_confirmed(Reply& reply, Instant now) {
   if (reply.round > done_round_) return rounds_[reply.round].push_back(std::move(reply));
   CAIRN_ASSERT_MSG(reply.target.replied_at == 0, "a reply leaves twice");
   reply.target.replied_at = now;
@@ -166,7 +167,7 @@ void ReplyGate::release_confirmed_reads(Instant now) {
     std::vector<Reply> replies = std::move(rounds_.begin()->second);
     rounds_.erase(rounds_.begin());
     replica_.metrics.reads_by_index.add_owned(replies.size());
-    for (Reply& reply : replies) send_or_hold_reply(reply, now);
+    for (Reply& reply : replies) send_once_leadership_confirmed(reply, now);
   }
 }
 
@@ -191,7 +192,7 @@ void ReplyGate::release_durable_writes() {
   if (replica_.has_lease(replica_.loop.now())) {
     for (Batch& batch : proposed_) look_at(batch);
   }
-  for (Reply& reply : leaving) send_or_hold_reply(reply);
+  for (Reply& reply : leaving) send_once_leadership_confirmed(reply);
 }
 
 void ReplyGate::fail_timed_out_replies() {
@@ -233,7 +234,7 @@ void ReplyGate::copy_commands_into_replies(std::vector<Reply>& replies, Retryabl
 // Classifies the waiting commands when the leadership ends. Proposed writes may still commit under the next leader, so
 // their outcome is unknown. Other commands are rerouted, unless they would then see or undo such a write that came
 // later on their connection.
-void ReplyGate::classify_uncommitted(Leftovers& left) {
+void ReplyGate::classify_as_retry_or_unknown(Leftovers& leftovers) {
   std::map<Connection, uint64_t> last_write;
   const auto note_write = [&](Connection connection, uint64_t order) {
     if (connection.second != 0) last_write[connection] = std::max(last_write[connection], order);
@@ -246,67 +247,67 @@ void ReplyGate::classify_uncommitted(Leftovers& left) {
       reply.batch = std::max(reply.batch, batch.number);
       if (reply.retry) return reads.push_back(&reply);
       note_write(connection_of(reply.target), reply.order);
-      classify_write(reply, batch, left);
+      classify_in_doubt_write(reply, batch, leftovers);
     };
     for (const auto& [connection, order] : batch.answered) note_write(connection, order);
     std::ranges::for_each(batch.replies, sort_out);
     std::ranges::for_each(batch.after_applied, sort_out);
   }
   for (auto& [round, replies] : rounds_) {
-    for (Reply& reply : replies) reply.retry ? reads.push_back(&reply) : left.unknown.push_back(reply.target);
+    for (Reply& reply : replies) reply.retry ? reads.push_back(&reply) : leftovers.unknown.push_back(reply.target);
   }
   for (Reply* read : reads) {
     const auto write = last_write.find(connection_of(read->target));
     if (write != last_write.end() && write->second > read->order) {
-      classify_overtaken_read(*read, left);
+      classify_overtaken_read(*read, leftovers);
     } else {
-      left.again.push_back({read->order, std::move(*read->retry)});
+      leftovers.again.push_back({read->order, std::move(*read->retry)});
     }
   }
   for (Reply& reply : open_) {
     if (reply.number != 0) {
-      left.again.push_back({reply.order, commands_.take(reply.number, reply.target)});
+      leftovers.again.push_back({reply.order, commands_.take(reply.number, reply.target)});
     } else if (reply.retry) {
-      left.again.push_back({reply.order, std::move(*reply.retry)});
+      leftovers.again.push_back({reply.order, std::move(*reply.retry)});
     } else {
-      left.unknown.push_back(reply.target);
+      leftovers.unknown.push_back(reply.target);
     }
   }
 }
 
 // Handles a write with an unknown outcome. A forwarding node gets INDETERMINATE, which makes it ask the next leader.
-void ReplyGate::classify_write(Reply& write, Batch& batch, Leftovers& left) {
+void ReplyGate::classify_in_doubt_write(Reply& write, Batch& batch, Leftovers& leftovers) {
   if (batch.term.value != 0 && write.number != 0 && has_local_waiter(write.target)) {
     OwnedCommand command = batch.commands.take(write.number, write.target);
     if (may_be_doubted(*command.spec()))
-      return left.again.push_back(
+      return leftovers.again.push_back(
           {write.order, std::move(command), InDoubtWrite{batch.term, batch.index.prev()}, std::move(write.text)});
   }
-  left.unknown.push_back(write.target);
+  leftovers.unknown.push_back(write.target);
 }
 
 // Handles a read that a later write of its connection has overtaken. Its reply is valid if the first entry after its
 // evaluation commits. Otherwise no later entry commits either, and the read can run again.
-void ReplyGate::classify_overtaken_read(Reply& read, Leftovers& left) {
+void ReplyGate::classify_overtaken_read(Reply& read, Leftovers& leftovers) {
   CAIRN_ASSERT(read.retry && !proposed_.empty());
-  if (read.target.wants_receipt) return left.unknown.push_back(read.target);
+  if (read.target.wants_receipt) return leftovers.unknown.push_back(read.target);
   const CommandSpec& spec = *read.retry->spec();
-  if (proposed_.front().term.value == 0 || is_attempt(spec)) return left.overtaken.push_back(read.target);
+  if (proposed_.front().term.value == 0 || is_attempt(spec)) return leftovers.overtaken.push_back(read.target);
   // Two cases are safe to run again: a forwarded read, because its node holds back writes to the same keys until it is
   // answered, and a PUBLISH, whose message has not been sent yet.
   const bool only_sends = (spec.flags & (kSendsMessages | kRunsScripts)) == kSendsMessages;
-  if (!has_local_waiter(read.target) && (spec.flags & kWrite) != 0) return left.overtaken.push_back(read.target);
+  if (!has_local_waiter(read.target) && (spec.flags & kWrite) != 0) return leftovers.overtaken.push_back(read.target);
   if (!has_local_waiter(read.target) || only_sends || read.batch > proposed_.back().number)
-    return left.again.push_back({read.order, std::move(*read.retry)});
-  if (read.batch < proposed_.front().number) return left.done.push_back(std::move(read));
+    return leftovers.again.push_back({read.order, std::move(*read.retry)});
+  if (read.batch < proposed_.front().number) return leftovers.done.push_back(std::move(read));
   const Batch& next = proposed_[read.batch - proposed_.front().number];
-  left.again.push_back(
+  leftovers.again.push_back(
       {read.order, std::move(*read.retry), InDoubtWrite{next.term, next.index.prev()}, std::move(read.text)});
 }
 
-ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
+ReplyGate::Leftovers ReplyGate::take_replies_at_leadership_end(bool same_term) {
   Leftovers left;
-  classify_uncommitted(left);
+  classify_as_retry_or_unknown(left);
   open_.clear();
   commands_.clear();
   proposed_.clear();
@@ -315,7 +316,8 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
   answered_index_ = {};
   // Committed batches can be answered now, because any leader applies them before it runs a command.
   for (Batch& batch : std::exchange(unapplied_, {})) {
-    extract_replies_if(batch, left.done, [&](const Reply& reply) { return !lacks_replicas(reply, batch.index); });
+    extract_replies_if(batch, left.done,
+                       [&](const Reply& reply) { return !needs_more_replica_acks(reply, batch.index); });
     if (!batch.replies.empty()) short_.push_back({0, batch.index, replica_.loop.now(), std::move(batch.replies)});
   }
   if (same_term) return left;
@@ -327,20 +329,21 @@ ReplyGate::Leftovers ReplyGate::end_leadership(bool same_term) {
 
 // Reroutes commands before it sends replies. A reply may trigger the next command of its connection, which must queue
 // behind the earlier ones.
-void ReplyGate::reroute_or_fail_leftovers(Leftovers& left) {
-  std::ranges::stable_sort(left.again, {}, &Unfinished::order);
+void ReplyGate::reroute_or_fail_leftovers(Leftovers& leftovers) {
+  std::ranges::stable_sort(leftovers.again, {}, &Unfinished::order);
   std::vector<std::string_view> argv;
-  for (Unfinished& unfinished : left.again) {
+  for (Unfinished& unfinished : leftovers.again) {
     const CommandCall call = unfinished.command.call(argv);
-    unfinished.doubt ? replica_.replies.doubt(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
-                     : replica_.replies.redispatch(call, replica_.range);
+    unfinished.doubt
+        ? replica_.replies.resolve_in_doubt_write(call, replica_.range, *unfinished.doubt, std::move(unfinished.reply))
+        : replica_.replies.redispatch(call, replica_.range);
   }
-  for (Reply& reply : left.done) send_or_hold_reply(reply);
-  for (const ReplyTarget& target : left.unknown) {
+  for (Reply& reply : leftovers.done) send_once_leadership_confirmed(reply);
+  for (const ReplyTarget& target : leftovers.unknown) {
     if (!target.wants_receipt) replica_.metrics.indeterminate.add_owned();
     replica_.replies.deliver(target, kIndeterminate);
   }
-  for (const ReplyTarget& target : left.overtaken) replica_.replies.deliver(target, kOvertaken);
+  for (const ReplyTarget& target : leftovers.overtaken) replica_.replies.deliver(target, kOvertaken);
 }
 
 }  // namespace cairn::server

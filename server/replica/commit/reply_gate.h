@@ -7,8 +7,9 @@
 // Invariant: batches are proposed and committed in the order of their numbers, without gaps.
 //
 // Example, with three replicas and the usual durability, a quorum:
-// 1. Client A sends SET x 1. The effect joins the open batch 12, and add_write() keeps the "+OK".
-// 2. Client B sends GET x, and sees the 1 that is not committed yet. So add_read() keeps that reply with batch 12 too.
+// 1. Client A sends SET x 1. The effect joins the open batch 12, and hold_write_reply() keeps the "+OK".
+// 2. Client B sends GET x, and sees the 1 that is not committed yet. So hold_read_reply() keeps that reply with batch
+//    12 too.
 // 3. Client C sends SET y 2 with the consistency ALL. The turn ends, and batch 12 is proposed as entry 340.
 // 4. Two replicas have the entry on disk, so it commits, and the replies of A and B leave. The reply of C leaves when
 //    the third replica has the entry. After 2 s without that, C gets INDETERMINATE.
@@ -145,22 +146,23 @@ class ReplyGate {
   void note_in_memory(NodeId follower, LogIndex index);  // The follower has the log up to `index` in memory.
 
   // Keeps the reply of a command whose effects are in the open batch.
-  void add_write(const CommandCall& call, std::string_view text, uint64_t order);
+  void hold_write_reply(const CommandCall& call, std::string_view text, uint64_t order);
   // Keeps the reply of a command without effects that has seen the effects of `batch`, which is open or proposed.
-  // `open` is the number of the open batch.
-  void add_read(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch, uint64_t open);
+  // `open_batch` is the number of the open batch.
+  void hold_read_reply(const CommandCall& call, std::string_view text, uint64_t order, uint64_t batch,
+                       uint64_t open_batch);
   // Keeps a reply until `batch`, which is open or proposed, commits. With batch 0 it waits only until a majority
   // confirms this leadership.
   void add(Reply reply, uint64_t batch);
   // Keeps a reply that tells of a write that is committed at `index` or before. release_durable_writes() lets the reply
   // leave.
-  void add_committed(Reply reply, LogIndex index);
+  void hold_reply_until_durable(Reply reply, LogIndex index);
   // Keeps the reply of a long command whose batch was just proposed. Other commands cannot read its writes until they
   // are applied, so the reply also waits for on_batch_applied().
   void hold_until_applied(const CommandCall& call, Reply reply);
   // True: the durability is so weak that a read which has seen this uncommitted batch need not wait for its commit.
   bool may_show(uint64_t batch, Consistency level) const {
-    return batch <= passed_batch_ && is_weak(rule_.mode_for(level, false));
+    return batch <= passed_batch_ && is_weak(rule_.required_durability(level, false));
   }
 
   // The open batch has become the log entry `index`. `term` is described at Batch::term.
@@ -170,8 +172,8 @@ class ReplyGate {
 
   uint64_t done_round() const { return done_round_; }
   void confirm_round(uint64_t round) { done_round_ = std::max(done_round_, round); }
-  void release_confirmed_reads(
-      Instant now = 0);  // Delivers the replies for which a majority has confirmed this leadership.
+  // Delivers the replies for which a majority has confirmed this leadership.
+  void release_confirmed_reads(Instant now = 0);
 
   void release_durable_writes();  // Delivers the replies that have reached their durability.
   void fail_timed_out_replies();  // Answers with an error the writes that have not reached their durability in time.
@@ -183,9 +185,9 @@ class ReplyGate {
 
   // Takes the waiting replies out of the gate. With `same_term` this node continues leading, so the replies of
   // committed writes stay until those have their copies.
-  Leftovers end_leadership(bool same_term);
-  void reroute_or_fail_leftovers(
-      Leftovers& left);  // Hands on the commands that run again, and then answers all others.
+  Leftovers take_replies_at_leadership_end(bool same_term);
+  // Hands on the commands that run again, and then answers all others.
+  void reroute_or_fail_leftovers(Leftovers& leftovers);
 
  private:
   using Connection = std::pair<NodeId, uint64_t>;
@@ -197,8 +199,8 @@ class ReplyGate {
     std::vector<Reply> after_applied = {};  // The reply of a long command, which also waits for on_batch_applied().
     // The writes whose replies have left before the commit: their connections and their order of arrival.
     std::vector<std::pair<Connection, uint64_t>> answered = {};
-    size_t modes_reached =
-        0;  // How many durability modes the batch had reached when release_durable_writes() last looked.
+    // How many durability modes the batch had reached when release_durable_writes() last looked.
+    size_t modes_reached = 0;
     // The term that is written into the entry, by which a later leader can tell whether it has committed. 0: the entry
     // names no term.
     Term term = {};
@@ -209,18 +211,22 @@ class ReplyGate {
   void note_consistency(const ReplyTarget& target) {
     watchful_ = watchful_ || target.consistency != Consistency::kDefault;
   }
-  Durability mode_of(const Reply& reply) const { return rule_.mode_for(reply.target.consistency, reply.writes); }
+  Durability mode_of(const Reply& reply) const {
+    return rule_.required_durability(reply.target.consistency, reply.writes);
+  }
   bool has_reached(Durability mode, LogIndex index) const { return reach_.at(static_cast<size_t>(mode)) >= index; }
-  bool lacks_replicas(const Reply& reply, LogIndex committed) const;
-  Batch* find_proposed(uint64_t batch);  // Returns the proposed batch with this number. Null: the batch is still open.
+  bool needs_more_replica_acks(const Reply& reply, LogIndex committed) const;
+  // Returns the proposed batch with this number. Null: the batch is still open.
+  Batch* find_proposed_batch(uint64_t batch);
   template <class Test>
-  static void extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test leaves);
-  void release_committed(Batch batch, Instant now = 0);
-  void send_or_hold_reply(Reply& reply, Instant now = 0);  // `now` is 0 if the caller has not read the clock.
+  static void extract_replies_if(Batch& batch, std::vector<Reply>& taken, Test should_extract);
+  void release_committed_replies(Batch batch, Instant now = 0);
+  // `now` is 0 if the caller has not read the clock.
+  void send_once_leadership_confirmed(Reply& reply, Instant now = 0);
   static void copy_commands_into_replies(std::vector<Reply>& replies, RetryableCommands& commands);
-  void classify_uncommitted(Leftovers& left);
-  static void classify_write(Reply& write, Batch& batch, Leftovers& left);
-  void classify_overtaken_read(Reply& read, Leftovers& left);
+  void classify_as_retry_or_unknown(Leftovers& leftovers);
+  static void classify_in_doubt_write(Reply& write, Batch& batch, Leftovers& leftovers);
+  void classify_overtaken_read(Reply& read, Leftovers& leftovers);
 
   const ReplicaState& replica_;
   AckGate rule_;

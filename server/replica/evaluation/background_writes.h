@@ -30,28 +30,30 @@ class BackgroundWrites {
   // Versions from `first_fresh` on are fresh: no committed row has them.
   explicit BackgroundWrites(uint64_t first_fresh) : first_fresh_(first_fresh) {}
 
-  void put(std::string_view key, std::string_view value) { add({storage::OpKind::kPut, key, value}); }
-  void remove(std::string_view key) { add({storage::OpKind::kDelete, key, {}}); }
+  void put(std::string_view key, std::string_view value) {
+    buffer_and_count_operation({storage::OpKind::kPut, key, value});
+  }
+  void remove(std::string_view key) { buffer_and_count_operation({storage::OpKind::kDelete, key, {}}); }
   void remove_prefix(std::string_view prefix);
   void put_chunks(LongString& text, size_t chunk_bytes);
   // Copies the rows under the version prefix `from` to the fresh version prefix `to`. Only rows that this evaluation
   // has written are copied now. drain_into() reports the copy of the committed rows.
-  void copy(std::string_view from, std::string_view to, bool keep_source);
+  void copy_rows_to_new_version(std::string_view from, std::string_view to, bool keep_source);
 
-  // Returns the last write of the row, or null. Its bytes stay valid until release_overwritten(), even if the row is
+  // Returns the last write of the row, or null. Its bytes stay valid until free_superseded_writes(), even if the row is
   // written again or its prefix is deleted.
-  const Overlay::Row* find(std::string_view key);
-  const Overlay::SortedRows& sorted();
-  void release_overwritten();
+  const Overlay::Row* find_latest_write(std::string_view key);
+  const Overlay::SortedRows& sorted_rows();
+  void free_superseded_writes();
   // If this version is a copy, returns the prefix under which its committed rows still lie. Otherwise it is empty.
-  std::string_view source_of(std::string_view version_prefix) const;
+  std::string_view copy_source_prefix(std::string_view version_prefix) const;
 
   bool is_row_of_new_version(std::string_view row_key) const;
   Effects written() const { return written_; }  // Counts every write, also those that were overwritten.
-  // True: the writes stay within `most`, counting only the last write of each row, and no rows of versions that this
+  // True: the writes stay within `limit`, counting only the last write of each row, and no rows of versions that this
   // command has created.
-  bool leaves_at_most(Effects most);
-  Effects written_under(std::string_view version_prefix) const;
+  bool is_final_entry_within(Effects limit);
+  Effects write_totals_for_version(std::string_view version_prefix) const;
   size_t held_bytes() const { return sorted_bytes_ + overwritten_bytes_ + unsorted_.bytes().size(); }
 
   // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. Rows are ordered by their
@@ -72,14 +74,14 @@ class BackgroundWrites {
     bool is_void = false;
   };
 
-  void add(const storage::Op& op);
-  void sort();
-  Write& append(const storage::Op& op);
+  void buffer_and_count_operation(const storage::Op& op);
+  void merge_unsorted_writes();
+  Write& append_write_record(const storage::Op& op);
   void copy_operation_into(Write& write, const storage::Op& op);
-  void subtract_from_totals(const Write& write);
+  void subtract_from_effect_totals(const Write& write);
   void retire_superseded_write(Write& write);
   void mark_superseded(Write& write);
-  static Write& write_of(const Overlay::SortedRow& row);
+  static Write& mutable_newest_write(const Overlay::SortedRow& row);
 
   const uint64_t first_fresh_;
   std::list<Write> writes_;

@@ -25,12 +25,12 @@ constexpr std::string_view kTooManyRows =
     "-ERR the command would change more than 1048575 rows at once; nothing was changed\r\n";
 }  // namespace
 
-void BulkRows::add_copy(std::string_view from, std::string_view to) {
+void BulkRows::queue_prefix_copy(std::string_view from, std::string_view to) {
   copies_.push_back({std::string(from), std::string(to), {}});
   prefixes_.emplace(to);
 }
 
-void BulkRows::take_from(storage::WriteBatch& effects, const BackgroundWrites& own) {
+void BulkRows::extract_new_version_rows(storage::WriteBatch& effects, const BackgroundWrites& own) {
   const std::string all = effects.take();
   effects.mutable_bytes().assign(kBatchHeader, '\0');
   storage::BatchReader reader(std::string_view(all).substr(kBatchHeader));
@@ -45,7 +45,7 @@ void BulkRows::take_from(storage::WriteBatch& effects, const BackgroundWrites& o
   }
 }
 
-storage::WriteBatch BulkRows::next_piece(storage::PinnedRows& rows) {
+storage::WriteBatch BulkRows::take_next_batch(storage::PinnedRows& rows) {
   storage::WriteBatch piece;
   const auto has_room = [&] { return piece.bytes().size() < piece_bytes_; };
   while (!copies_.empty() && has_room()) {
@@ -84,7 +84,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       last_version_(facts.version_counter),
       bulk_(options.bulk_piece_bytes) {
   events = audience->events();
-  if (!range->feed.empty()) events |= classes_for_feed(*range);
+  if (!range->feed.empty()) events |= event_classes_needed_by_feed(*range);
   memory_.turn() = std::move(turn);
   if (takes_memory_turn(*command_.spec())) work_memory = &memory_;
 }
@@ -94,19 +94,19 @@ bool DetachedCommand::use_key(std::string_view key) {
   return true;
 }
 
-bool DetachedCommand::sends_messages() const {
+bool DetachedCommand::has_pubsub_messages() const {
   return std::ranges::any_of(notices, [](const Notice& notice) { return notice.kind <= Notice::Kind::kShardMessage; });
 }
 
-size_t DetachedCommand::feed_bytes() const {
+size_t DetachedCommand::total_feed_notice_bytes() const {
   size_t bytes = 0;
   for (const Notice& notice : notices) bytes += notice.kind == Notice::Kind::kFeedEvent ? notice.bytes() : 0;
   return bytes;
 }
 
 void DetachedCommand::evaluate_and_prepare_next_piece() {
-  if (!std::exchange(evaluated_, true) && !stopped()) evaluate();
-  if (!effects_.empty()) piece_ = bulk_.next_piece(*pinned_);
+  if (!std::exchange(evaluated_, true) && !is_cancelled_or_failed()) evaluate();
+  if (!effects_.empty()) piece_ = bulk_.take_next_batch(*pinned_);
 }
 
 void DetachedCommand::evaluate() {
@@ -118,7 +118,8 @@ void DetachedCommand::evaluate() {
   BackgroundWrites own(facts_.version_counter + 1);
   own_ = &own;
   EvalStatus status = evaluate_at(call.place, *call.spec, call.argv, *this, reply, lookups_);
-  if (status == EvalStatus::kDone && !leader_wanted_) status = index_updater_.finish_in_range(*call.spec, reply, 0);
+  if (status == EvalStatus::kDone && !leader_wanted_)
+    status = index_updater_.update_indexes_in_range(*call.spec, reply, 0);
   own_ = nullptr;
   release_large_scratch();
   if (work_memory != nullptr && !memory_.set_reply(reply_.size())) {
@@ -133,17 +134,18 @@ void DetachedCommand::evaluate() {
     notices.clear();
     return effects_.reset();
   }
-  own.drain_into(effects_, [this](std::string_view from, std::string_view to) { bulk_.add_copy(from, to); });
+  own.drain_into(effects_, [this](std::string_view from, std::string_view to) { bulk_.queue_prefix_copy(from, to); });
   const bool large = effects_.bytes().size() > kPiecesWorthSplitting * options_.bulk_piece_bytes;
-  if (large && last_version_ != facts_.version_counter) bulk_.take_from(effects_, own);
-  if (effects_.count() + (bulk_.empty() ? 0 : 1) + (feed_bytes() != 0 ? kFeedRowsMax : 0) <= kEntryOperationsMax)
+  if (large && last_version_ != facts_.version_counter) bulk_.extract_new_version_rows(effects_, own);
+  if (effects_.count() + (bulk_.empty() ? 0 : 1) + (total_feed_notice_bytes() != 0 ? kFeedRowsMax : 0) <=
+      kEntryOperationsMax)
     return;
   effects_.reset();
   notices.clear();
   reply_ = kTooManyRows;
 }
 
-bool DetachedCommand::stopped() const { return cancelled_ || memory_.lacks() || pinned_->error(); }
+bool DetachedCommand::is_cancelled_or_failed() const { return cancelled_ || memory_.lacks() || pinned_->error(); }
 
 // Reserves memory for three copies of the effects: rows are copied when their buffer grows, when they become a batch,
 // and when that is split into pieces.
@@ -165,22 +167,22 @@ void DetachedCommand::remove(std::string_view row_key) {
 
 bool DetachedCommand::outgrows_entry(std::string_view prefix) {
   const Effects most = shared_entry_max(*this), share{most.bytes / kShareWorthMoving, most.count / kShareWorthMoving};
-  return !own_->written_under(prefix).within(share) && !own_->leaves_at_most(most);
+  return !own_->write_totals_for_version(prefix).within(share) && !own_->is_final_entry_within(most);
 }
 
 RowResult DetachedCommand::get(std::string_view row_key) {
-  if (const Overlay::Row* own = own_->find(row_key))
+  if (const Overlay::Row* own = own_->find_latest_write(row_key))
     return {own->deleted ? RowState::kAbsent : RowState::kFound, own->value};
-  const std::string_view version = version_prefix_of(row_key), source = own_->source_of(version);
+  const std::string_view version = version_prefix_of(row_key), source = own_->copy_source_prefix(version);
   const std::string in_source = source.empty() ? "" : std::string(source).append(row_key.substr(version.size()));
-  auto value = stopped() ? std::nullopt : pinned_->get(source.empty() ? row_key : in_source);
-  if (!value) return {stopped() ? RowState::kNeedsRows : RowState::kAbsent, {}};
+  auto value = is_cancelled_or_failed() ? std::nullopt : pinned_->get(source.empty() ? row_key : in_source);
+  if (!value) return {is_cancelled_or_failed() ? RowState::kNeedsRows : RowState::kAbsent, {}};
   return {RowState::kFound, value->empty() ? std::string_view() : keep(std::move(*value))};
 }
 
 // The rows of a collection that this command has copied are not written yet, so they are read from the source.
 void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisit& visit) {
-  const std::string_view version = version_prefix_of(page.prefix), source = own_->source_of(version);
+  const std::string_view version = version_prefix_of(page.prefix), source = own_->copy_source_prefix(version);
   if (source.empty()) return pinned_->scan(page, visit);
   storage::RowPage there = page;
   for (std::string* key : {&there.prefix, &there.start_after, &there.bound}) {
@@ -199,13 +201,13 @@ void DetachedCommand::scan_committed(const storage::RowPage& page, const RowVisi
 RowState DetachedCommand::page(const storage::RowPage& page, const RowVisit& visit, PageEnd& end) {
   const auto committed = [&](const RowVisit& merged) {
     const bool read = visit_to_end(page, merged, end, [&](auto see) {
-      if (!stopped()) scan_committed(page, see);
-      return !stopped();
+      if (!is_cancelled_or_failed()) scan_committed(page, see);
+      return !is_cancelled_or_failed();
     });
     return read ? RowState::kFound : RowState::kNeedsRows;
   };
   uint64_t batch = 0;
-  return PendingRows(own_->sorted(), page, work).merge(visit, end, batch, committed);
+  return PendingRows(own_->sorted_rows(), page, work).merge(visit, end, batch, committed);
 }
 
 ChunksWritten DetachedCommand::write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,

@@ -38,13 +38,13 @@ class BulkRows {
   explicit BulkRows(size_t piece_bytes) : piece_bytes_(piece_bytes) {}
 
   // Adds a copy of all rows under `from`, which are read when their piece is made. Copies precede all other operations.
-  void add_copy(std::string_view from, std::string_view to);
+  void queue_prefix_copy(std::string_view from, std::string_view to);
   // Takes the operations on fresh versions out of `effects`, which begins with the header of an entry.
-  void take_from(storage::WriteBatch& effects, const BackgroundWrites& own);
+  void extract_new_version_rows(storage::WriteBatch& effects, const BackgroundWrites& own);
 
   bool empty() const { return copies_.empty() && pieces_.empty(); }
   const Prefixes& prefixes() const { return prefixes_; }
-  storage::WriteBatch next_piece(storage::PinnedRows& rows);  // The call may wait for the disk.
+  storage::WriteBatch take_next_batch(storage::PinnedRows& rows);  // The call may wait for the disk.
 
  private:
   struct Copy {
@@ -99,8 +99,8 @@ class DetachedCommand final : private RowView, private BulkWriter {
   const KeyLookups& lookups() const { return lookups_; }
   using RowView::listed_keys;
   // Whether the command tells subscribers something, which has to come in the order of the writes.
-  bool sends_messages() const;
-  size_t feed_bytes() const;  // An upper bound for the bytes that feed events add to the log entry.
+  bool has_pubsub_messages() const;
+  size_t total_feed_notice_bytes() const;  // An upper bound for the bytes that feed events add to the log entry.
   // The keys that the evaluation has declared with use_key().
   KeyNames take_used_keys() { return std::exchange(used_keys_, {}); }
   Notices take_notices() { return std::exchange(notices, {}); }
@@ -114,10 +114,10 @@ class DetachedCommand final : private RowView, private BulkWriter {
 
  private:
   void evaluate();
-  bool stopped() const;
+  bool is_cancelled_or_failed() const;
   bool reserve_effect_memory(uint64_t more_bytes = 0);
   std::string_view note_for_indexes(std::string_view row_key, bool is_prefix = false) {
-    if (facts_.range.has_indexes()) index_updater_.note_written_row(row_key, is_prefix);
+    if (facts_.range.has_indexes()) index_updater_.track_key_of_written_row(row_key, is_prefix);
     return row_key;
   }
   void scan_committed(const storage::RowPage& page, const RowVisit& visit);
@@ -130,19 +130,23 @@ class DetachedCommand final : private RowView, private BulkWriter {
   void remove(std::string_view row_key) override;
   void remove_prefix(std::string_view prefix) override { own_->remove_prefix(note_for_indexes(prefix, true)); }
   void clear_all() override { leader_wanted_ = true; }
-  void copy_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, true); }
-  void move_bulk(std::string_view from, std::string_view to) override { own_->copy(from, to, false); }
+  void copy_bulk(std::string_view from, std::string_view to) override {
+    own_->copy_rows_to_new_version(from, to, true);
+  }
+  void move_bulk(std::string_view from, std::string_view to) override {
+    own_->copy_rows_to_new_version(from, to, false);
+  }
   bool outgrows_entry(std::string_view prefix) override;
   uint64_t whole_bytes_max() const override { return options_.whole_bytes_max; }
   ChunksWritten write_chunks(std::string_view key_prefix, uint64_t owner, std::string_view head,
                              std::string_view tail) override;
   uint64_t next_owner(std::string_view) override { return ++last_version_; }
   Effects written() const override { return own_->written(); }
-  bool leaves_at_most(Effects most) override { return own_->leaves_at_most(most); }
+  bool leaves_at_most(Effects most) override { return own_->is_final_entry_within(most); }
   size_t held_bytes() const override { return own_->held_bytes(); }
   void end_command() override {
     drop_kept();
-    own_->release_overwritten();
+    own_->free_superseded_writes();
   }
   Moment watch(std::string_view) override;
   // An EXEC has checked its watched keys on the loop, and has held them since.
@@ -154,7 +158,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   uint64_t now_ms() const override { return facts_.now_ms; }
   uint64_t random() override { return random_.next(); }
   bool use_key(std::string_view key) override;
-  bool script_may_go_on() override { return !stopped(); }
+  bool script_may_go_on() override { return !is_cancelled_or_failed(); }
   uint64_t script_time_us() override {
     return script_us_ = std::max(script_us_ + 1, facts_.now_ms * 1000 + passed_us_);
   }

@@ -23,7 +23,7 @@ constexpr uint32_t kRoundsInMovingTime = 3;
 // After this many disk reads, a command moves to a background thread if it can, and reads synchronously there.
 constexpr uint32_t kRoundsOnLoop = 64;
 
-WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
+WorkBudget work_budget_for_command(const CommandSpec& spec, uint64_t units) {
   // The budget of a blocking command always suffices to find that one key is empty.
   if (is_attempt(spec)) return WorkBudget(units + 4 * WorkBudget::kSeek);
   const bool may_be_long = is_exec(spec) || (spec.flags & (kRunsScripts | kWorksLong)) != 0;
@@ -31,7 +31,7 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
 }
 }  // namespace
 
-[[gnu::always_inline]] inline void Evaluator::begin(EvaluationState* state) {
+[[gnu::always_inline]] inline void Evaluator::reset_for_evaluation(EvaluationState* state) {
   state_ = state;
   pending_.overlay.begin();
   committed_.begin(state != nullptr ? &state->fetched : nullptr);
@@ -46,7 +46,7 @@ WorkBudget budget_of(const CommandSpec& spec, uint64_t units) {
   notices.clear();
   events = audience->events();
   if (!bounds_.feed.empty()) [[unlikely]]
-    events |= classes_for_feed(bounds_);
+    events |= event_classes_needed_by_feed(bounds_);
   static_cast<RowLimits&>(*this) = options_;
   if (state == nullptr) return;
   seed_ = state->seed;
@@ -70,17 +70,18 @@ bool Evaluator::script_may_go_on() {
   return used < *scripts_end_ || work.expect(WorkBudget::kBackground);
 }
 
-Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
-                          bool may_write) {
+Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms,
+                                       EvaluationState* state, bool may_write) {
   const auto mark = pending_.open_batch().mark();
   const uint64_t counter = version_counter_;
   const size_t reply_start = reply.size();
   now_ms_ = state != nullptr && state->now_ms != 0 ? state->now_ms : now_ms;
-  begin(state);
-  work = state != nullptr && state->on_loop ? WorkBudget() : budget_of(*call.spec, options_.work_here_max);
+  reset_for_evaluation(state);
+  work =
+      state != nullptr && state->on_loop ? WorkBudget() : work_budget_for_command(*call.spec, options_.work_here_max);
   Evaluation result;
   if (bounds_.index_version != 0) {
-    (void)indexes();
+    (void)current_index_catalog();
     const bool has_fetched = state != nullptr && state->rounds > 0;
     vector_cache_.begin_evaluation(
         {pending_.newest_batch(), has_fetched ? state->applied_batch : pending_.applied_batch()});
@@ -165,7 +166,7 @@ Evaluation Evaluator::run(const CommandCall& call, RespWriter& reply, uint64_t n
   return result;
 }
 
-std::shared_ptr<const indexing::Catalog> Evaluator::indexes() {
+std::shared_ptr<const indexing::Catalog> Evaluator::current_index_catalog() {
   if (bounds_.index_version != (indexes_ ? indexes_->version : 0)) {
     indexes_ = indexing::Catalog::decode(bounds_.index_version, bounds_.indexes);
     catalog = indexes_.get();
@@ -177,8 +178,8 @@ EvalStatus Evaluator::update_indexes(const CommandSpec& spec, RespWriter& reply,
                                      size_t effects_start) {
   storage::BatchReader written(std::string_view(pending_.batch.bytes()).substr(effects_start));
   for (storage::Op op{}; written.next(op);)
-    index_updater_.note_written_row(op.key, op.kind == storage::OpKind::kPrefixDelete);
-  return index_updater_.finish_in_range(spec, reply, reply_start);
+    index_updater_.track_key_of_written_row(op.key, op.kind == storage::OpKind::kPrefixDelete);
+  return index_updater_.update_indexes_in_range(spec, reply, reply_start);
 }
 
 bool Evaluator::certainly_lacks(std::string_view row_key) {
@@ -225,7 +226,7 @@ bool Evaluator::write(const std::function<void(RowView&)>& effects) {
   effects(*this);
   storage::BatchReader written(std::string_view(pending_.batch.bytes()).substr(start));
   for (storage::Op op; !vector_cache_.empty() && written.next(op);)
-    vector_cache_.note_write(op.key, pending_.batch_number());
+    vector_cache_.mark_written_key_stale(op.key, pending_.batch_number());
   return pending_.batch.count() != before;
 }
 
@@ -255,7 +256,7 @@ void Evaluator::invalidate_watches_and_vectors(std::string_view operations) {
       watched_.all_changed(evaluation_);
     } else {
       watched_.changed(sharding::changed_key_of(op.key), evaluation_);
-      vector_cache_.note_write(op.key, pending_.batch_number());
+      vector_cache_.mark_written_key_stale(op.key, pending_.batch_number());
     }
   }
 }

@@ -79,7 +79,7 @@ class Evaluator final : private RowView, private LeaderDuties {
     uint64_t leadership = 0;  // Tells the evaluators of one term apart.
     const SubscriberCounts* audience = nullptr;
     ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
-    std::function<bool(std::string_view key)> may_use;  // Says whether the running command may use a key.
+    std::function<bool(std::string_view key)> may_use;  // False if another command or a lock holds the key.
     std::function<bool()> may_list;                     // Says whether a listing sees all writes that it has to see.
     uint64_t &script_us, &evaluation;  // Counters of the replica, which continue from one evaluator to the next.
     const KeyUses* uses = nullptr;
@@ -107,12 +107,12 @@ class Evaluator final : private RowView, private LeaderDuties {
   Evaluation evaluate(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
                       bool may_write = true) {
     ++evaluation_;
-    return run(call, reply, now_ms, state, may_write);
+    return evaluate_command(call, reply, now_ms, state, may_write);
   }
   // Evaluates a command that neither writes nor watches. It leaves no trace, and has no reply if it meets an expired
   // key.
   Evaluation read(const CommandCall& call, RespWriter& reply, uint64_t now_ms) {
-    const Evaluation result = run(call, reply, now_ms, nullptr, false);
+    const Evaluation result = evaluate_command(call, reply, now_ms, nullptr, false);
     if (result.has_turn) memory_.turn() = {};
     return result;
   }
@@ -120,8 +120,8 @@ class Evaluator final : private RowView, private LeaderDuties {
   TracedReads& traced_reads() { return committed_.traced(); }  // Begin it just before an evaluation.
   // After an evaluation without a reply, the take function for its outcome prepares `state` for the next evaluation.
   storage::FetchRequest take_fetch_request(EvaluationState& state);
-  uint64_t move_wanted_chunks_into(
-      EvaluationState& state);  // Returns the bytes of the strings that it has added to `state`.
+  // Returns the bytes of the strings that it has added to `state`.
+  uint64_t move_wanted_chunks_into(EvaluationState& state);
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
   // The keys that the last evaluation has declared with use_key().
@@ -146,7 +146,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }
-  std::shared_ptr<const indexing::Catalog> indexes();  // The present indexes of the range.
+  std::shared_ptr<const indexing::Catalog> current_index_catalog();  // The present indexes of the range.
   bool take_index_work() { return index_updater_.take_left_work(); }
   // When databases were flushed or swapped. Effects that were undone do not count.
   const DatabaseChangeTracker& epochs() const { return epochs_; }
@@ -199,8 +199,9 @@ class Evaluator final : private RowView, private LeaderDuties {
   bool script_may_go_on() override;
   uint64_t script_time_us() override { return setting_.script_us = std::max(setting_.script_us + 1, now_ms_ * 1000); }
 
-  Evaluation run(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state, bool may_write);
-  void begin(EvaluationState* state);
+  Evaluation evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
+                              bool may_write);
+  void reset_for_evaluation(EvaluationState* state);
   EvalStatus update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void invalidate_watches_and_vectors(std::string_view operations);
 

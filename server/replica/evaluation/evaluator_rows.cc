@@ -7,8 +7,8 @@
 
 namespace cairn::server {
 namespace {
-LongString* find_chunked(std::vector<LongString>& chunked, std::string_view key_prefix, uint64_t owner,
-                         std::string_view head, std::string_view tail) {
+LongString* find_unused_staged_string(std::vector<LongString>& chunked, std::string_view key_prefix, uint64_t owner,
+                                      std::string_view head, std::string_view tail) {
   const auto found = std::find_if(chunked.begin(), chunked.end(), [&](const LongString& text) {
     return !text.used && text.owner == owner && text.bytes.size() == head.size() + tail.size() &&
            text.key_prefix == key_prefix && text.bytes.starts_with(head) && text.bytes.ends_with(tail);
@@ -94,7 +94,8 @@ ChunksWritten Evaluator::write_chunks(std::string_view key_prefix, uint64_t owne
   const size_t size = head.size() + tail.size();
   chunked_bytes_ += size;
   if (work_memory != nullptr && !work_memory->set_effects(chunked_bytes_)) return {kChunksToCome, options_.chunk_bytes};
-  LongString* known = state_ == nullptr ? nullptr : find_chunked(state_->chunked, key_prefix, owner, head, tail);
+  LongString* known =
+      state_ == nullptr ? nullptr : find_unused_staged_string(state_->chunked, key_prefix, owner, head, tail);
   if (known != nullptr) {
     known->used = true;
     return {known->version, options_.chunk_bytes};

@@ -15,7 +15,7 @@ uint64_t expiry_in_meta_row(std::string_view value) {
   return expires ? get_fixed<uint64_t>(&value[2]) : 0;
 }
 
-void ExpiringKeys::set(std::string_view meta_key, uint64_t expire_ms) {
+void ExpiringKeys::set_or_clear_expiry(std::string_view meta_key, uint64_t expire_ms) {
   if (overflowed()) return;
   const auto at = expiries_.lower_bound(meta_key);
   if (at != expiries_.end() && at->first == meta_key) {
@@ -33,7 +33,7 @@ ExpiringKeys::Expiries::iterator ExpiringKeys::erase(Expiries::iterator key) {
   return expiries_.erase(key);
 }
 
-void ExpiringKeys::applied(std::string_view operations) {
+void ExpiringKeys::update_from_applied_writes(std::string_view operations) {
   using enum storage::OpKind;
   storage::BatchReader reader(operations);
   for (storage::Op op; reader.next(op);) {
@@ -41,8 +41,8 @@ void ExpiringKeys::applied(std::string_view operations) {
       const std::string_view prefix = op.kind == kClear ? std::string_view() : op.key;
       for (auto at = expiries_.lower_bound(prefix); at != expiries_.end() && at->first.starts_with(prefix);)
         at = erase(at);
-    } else if (classify_row(op.key, {}).counted) {
-      set(op.key, op.kind == kPut ? expiry_in_meta_row(op.value) : 0);
+    } else if (classify_row_for_key_stats(op.key, {}).counted) {
+      set_or_clear_expiry(op.key, op.kind == kPut ? expiry_in_meta_row(op.value) : 0);
     }
   }
 }

@@ -22,8 +22,9 @@ class ExpiringKeys {
 
   explicit ExpiringKeys(size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  void set(std::string_view meta_key, uint64_t expire_ms);  // An expiry of 0 takes the key off the list.
-  void applied(std::string_view operations);
+  // An expiry of 0 takes the key off the list.
+  void set_or_clear_expiry(std::string_view meta_key, uint64_t expire_ms);
+  void update_from_applied_writes(std::string_view operations);
   void mark_filled() { filled_ = true; }
 
   bool is_complete() const { return filled_ && !overflowed(); }

@@ -18,13 +18,13 @@ void Intents::end_load(uint64_t load, const std::vector<std::pair<std::string, s
   if (load != load_ || !loading()) return;
   for (const auto& [row_key, row] : rows) {
     const std::string_view id = std::string_view(row_key).substr(kTransactionRows.size());
-    if (!removed_.contains(id)) add(id, row);
+    if (!removed_.contains(id)) add_transaction_record(id, row);
   }
   removed_.clear();
   state_ = State::kKnown;
 }
 
-void Intents::forget() {
+void Intents::reset_to_unloaded() {
   state_ = State::kUnknown;
   records_.clear();
   prefixes_.clear();
@@ -35,19 +35,20 @@ void Intents::update_from_applied_writes(std::string_view operations) {
   if (state_ == State::kUnknown || (records_.empty() && !operations.contains(kTransactionRows))) return;
   storage::BatchReader reader(operations);
   for (storage::Op op{}; reader.next(op);) {
-    while (op.kind == storage::OpKind::kClear && !records_.empty()) remove(std::string(records_.begin()->first));
+    while (op.kind == storage::OpKind::kClear && !records_.empty())
+      remove_transaction_record(std::string(records_.begin()->first));
     if (!op.key.starts_with(kTransactionRows)) continue;
     const std::string_view id = op.key.substr(kTransactionRows.size());
-    op.kind == storage::OpKind::kPut ? add(id, op.value) : remove(id);
+    op.kind == storage::OpKind::kPut ? add_transaction_record(id, op.value) : remove_transaction_record(id);
   }
 }
 
-bool Intents::has_key_of(std::string_view row_key) const {
+bool Intents::has_intent_on_row(std::string_view row_key) const {
   const std::string_view prefix = sharding::key_prefix_of(row_key);
   return prefix.empty() || prefixes_.contains(prefix);
 }
 
-void Intents::add(std::string_view id, std::string_view row) {
+void Intents::add_transaction_record(std::string_view id, std::string_view row) {
   const auto request = PrepareRequest::decode(row);
   if (!request || records_.contains(id)) return;
   Record& record = records_[std::string(id)];
@@ -58,7 +59,7 @@ void Intents::add(std::string_view id, std::string_view row) {
   for (const std::string& key : record.keys) prefixes_.insert(prefix_of_key(keyspace_, key));
 }
 
-void Intents::remove(std::string_view id) {
+void Intents::remove_transaction_record(std::string_view id) {
   if (loading()) removed_.emplace(id);
   const auto found = records_.find(id);
   if (found == records_.end()) return;

@@ -29,19 +29,19 @@ class Intents {
   bool loading() const { return state_ == State::kLoading; }
   uint64_t begin_load();  // Returns the number that end_load() takes. Requires: neither known() nor loading().
   void end_load(uint64_t load, const std::vector<std::pair<std::string, std::string>>& rows);
-  void forget();  // Drops all records, as when a snapshot has replaced the rows.
+  void reset_to_unloaded();  // Drops all records, as when a snapshot has replaced the rows.
 
   void update_from_applied_writes(std::string_view operations);
 
   const Records& records() const { return records_; }
   // True: a prepared transaction may change this row, or a row with this prefix.
-  bool concern(std::string_view row_key) const { return !prefixes_.empty() && has_key_of(row_key); }
+  bool concern(std::string_view row_key) const { return !prefixes_.empty() && has_intent_on_row(row_key); }
 
  private:
   enum class State : uint8_t { kUnknown, kLoading, kKnown };
-  bool has_key_of(std::string_view row_key) const;
-  void add(std::string_view id, std::string_view row);
-  void remove(std::string_view id);
+  bool has_intent_on_row(std::string_view row_key) const;
+  void add_transaction_record(std::string_view id, std::string_view row);
+  void remove_transaction_record(std::string_view id);
 
   KeyspaceId keyspace_;
   State state_ = State::kUnknown;

@@ -18,7 +18,9 @@ constexpr uint64_t kStampMs = 10;
 // These are the defaults of lfu-log-factor and lfu-decay-time in Redis.
 constexpr uint64_t kLfuLogFactor = 10, kLfuDecayMs = 60'000;
 
-uint32_t use_tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> kUntaggedBits) % kTagTaken | kTagTaken; }
+uint32_t entry_tag_of_hash(uint64_t hash) {
+  return static_cast<uint32_t>(hash >> kUntaggedBits) % kTagTaken | kTagTaken;
+}
 }  // namespace
 
 void KeyUseTable::set_bytes_max(size_t bytes) {
@@ -49,7 +51,7 @@ uint64_t KeyUseTable::now_ms() const { return now_ * kStampMs; }
 
 // Entries are never freed one by one, so no entry follows a free one.
 KeyUseTable::Entry& KeyUseTable::find_or_replace_entry(uint64_t hash) {
-  const uint32_t tag = use_tag_of(hash);
+  const uint32_t tag = entry_tag_of_hash(hash);
   auto& entries = buckets_[hash & (buckets_.size() - 1)].entries;
   for (Entry& entry : entries) {
     if (entry.tag() == tag || entry.tag() == 0) return entry;
@@ -57,33 +59,33 @@ KeyUseTable::Entry& KeyUseTable::find_or_replace_entry(uint64_t hash) {
   return *std::ranges::max_element(entries, {}, [this](const Entry& entry) { return now_ - entry.used; });
 }
 
-KeyUse KeyUseTable::decode_use(const Entry& entry) const {
+KeyUse KeyUseTable::idle_time_and_frequency(const Entry& entry) const {
   const uint64_t idle_ms = uint64_t{now_ - entry.used} * kStampMs;
   const auto frequency = static_cast<uint8_t>(entry.tag_and_frequency);
   return {idle_ms, static_cast<uint8_t>(frequency - std::min<uint64_t>(frequency, idle_ms / kLfuDecayMs))};
 }
 
-void KeyUseTable::touch(uint64_t hash) {
+void KeyUseTable::record_access(uint64_t hash) {
   Entry& entry = find_or_replace_entry(hash);
   uint32_t frequency = kFirstFrequency;
-  if (entry.tag() == use_tag_of(hash)) {
+  if (entry.tag() == entry_tag_of_hash(hash)) {
     // The counter rises with a chance of one in `odds`. A key that was long idle is no worse than a new one.
-    frequency = std::max<uint32_t>(decode_use(entry).frequency, kFirstFrequency - 1);
+    frequency = std::max<uint32_t>(idle_time_and_frequency(entry).frequency, kFirstFrequency - 1);
     const uint64_t odds = (frequency - std::min<uint32_t>(frequency, kFirstFrequency)) * kLfuLogFactor + 1;
     if (frequency < UINT8_MAX && (random_.next() >> 32U) * odds >> 32U == 0) ++frequency;
   }
-  entry = {use_tag_of(hash) << 8U | frequency, now_};
+  entry = {entry_tag_of_hash(hash) << 8U | frequency, now_};
 }
 
 void KeyUseTable::put(uint64_t hash, KeyUse use) {
   const auto idle = static_cast<Stamp>(std::min<uint64_t>(use.idle_ms / kStampMs, UINT32_MAX / 2));
-  find_or_replace_entry(hash) = {use_tag_of(hash) << 8U | use.frequency, now_ - idle};
+  find_or_replace_entry(hash) = {entry_tag_of_hash(hash) << 8U | use.frequency, now_ - idle};
 }
 
 std::optional<KeyUse> KeyUseTable::find(uint64_t hash) const {
   const auto& entries = buckets_[hash & (buckets_.size() - 1)].entries;
-  const auto* const found = std::ranges::find(entries, use_tag_of(hash), &Entry::tag);
-  return found != entries.end() ? std::optional(decode_use(*found)) : std::nullopt;
+  const auto* const found = std::ranges::find(entries, entry_tag_of_hash(hash), &Entry::tag);
+  return found != entries.end() ? std::optional(idle_time_and_frequency(*found)) : std::nullopt;
 }
 
 }  // namespace cairn::server

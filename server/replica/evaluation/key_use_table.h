@@ -36,12 +36,12 @@ class KeyUseTable {
   uint64_t now_ms() const;
 
   // The functions from here on require bytes() > 0.
-  void touch(uint64_t hash);
+  void record_access(uint64_t hash);
   void put(uint64_t hash, KeyUse use);
   std::optional<KeyUse> find(uint64_t hash) const;
   void prefetch(uint64_t hash) const { __builtin_prefetch(&buckets_[hash & (buckets_.size() - 1)]); }
   // Returns the use of a key that was written at `stamp`, and has not been used since.
-  KeyUse unused_since(Stamp stamp) const { return decode_use({kFirstFrequency, stamp}); }
+  KeyUse unused_since(Stamp stamp) const { return idle_time_and_frequency({kFirstFrequency, stamp}); }
 
  private:
   struct Entry {
@@ -55,7 +55,7 @@ class KeyUseTable {
 
   // Returns the entry of the key, or else the one that it replaces.
   Entry& find_or_replace_entry(uint64_t hash);
-  KeyUse decode_use(const Entry& entry) const;
+  KeyUse idle_time_and_frequency(const Entry& entry) const;
   void resize(size_t buckets);
 
   std::vector<Bucket> buckets_;  // Their number is 0 or a power of two.

@@ -23,7 +23,7 @@ void KeyUses::begin_leading() {
 
 uint64_t KeyUses::hash_of(std::string_view key) const { return hash64(key, keyspace_.value); }
 
-KeyUse KeyUses::use_by_key_hash(uint64_t hash) const {
+KeyUse KeyUses::access_stats_by_hash(uint64_t hash) const {
   const std::optional<KeyUse> known = table_->find(hash);
   return known ? *known : table_->unused_since(since_);
 }
@@ -58,7 +58,7 @@ void KeyUses::record_command_accesses(const CommandSpec& spec, Argv argv, Manner
 // A new key gets an entry in spite of CLIENT NO-TOUCH. Without one it would look as old as the leadership.
 void KeyUses::record_key_access(std::string_view key, Manner manner) const {
   const uint64_t hash = hash_of(key);
-  if (!manner.no_touch || (manner.wrote && !table_->find(hash))) table_->touch(hash);
+  if (!manner.no_touch || (manner.wrote && !table_->find(hash))) table_->record_access(hash);
 }
 
 // Applies IDLETIME or FREQ of RESTORE. As in Redis, the first counts only under LRU and the second only under LFU.

@@ -22,8 +22,8 @@ class KeyUses {
   // Notes a command that has run. `wrote`: it had effects. `used`: the keys that its scripts have used.
   void note(const CommandCall& call, bool wrote, const KeyNames& used = {}) const;
   uint64_t hash_of(std::string_view key) const;
-  KeyUse of(std::string_view key) const { return use_by_key_hash(hash_of(key)); }
-  KeyUse use_by_key_hash(uint64_t hash) const;
+  KeyUse of(std::string_view key) const { return access_stats_by_hash(hash_of(key)); }
+  KeyUse access_stats_by_hash(uint64_t hash) const;
   void prefetch(std::string_view key) const;
 
  private:

@@ -16,7 +16,7 @@ std::string LongString::rows_prefix() const {
   return prefix;
 }
 
-size_t LongString::put_chunk(storage::WriteBatch& batch, size_t chunk_bytes) {
+size_t LongString::put_next_chunk(storage::WriteBatch& batch, size_t chunk_bytes) {
   CAIRN_ASSERT_MSG(proposed % chunk_bytes == 0, "only the last chunk of a string may be short");
   const std::string_view chunk = std::string_view(bytes).substr(proposed, chunk_bytes);
   std::string key = rows_prefix();

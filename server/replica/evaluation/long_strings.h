@@ -21,7 +21,7 @@ struct LongString {
   bool complete() const { return proposed == bytes.size(); }
   std::string rows_prefix() const;
   // Puts the next chunk row into the batch, and returns its size.
-  size_t put_chunk(storage::WriteBatch& batch, size_t chunk_bytes);
+  size_t put_next_chunk(storage::WriteBatch& batch, size_t chunk_bytes);
 };
 
 // The version of a new collection whose long elements are on their way into the log.

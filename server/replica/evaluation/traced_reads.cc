@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::string_view kRowsOfTheRange = "\xff\xff\xff\xff";  // Rows with this prefix belong to no key.
 
-const char* finding_text(const storage::ReadStep& step) {
+const char* describe_read_step_result(const storage::ReadStep& step) {
   switch (step.finding) {
     case storage::ReadStep::Finding::kRow: return "found";
     case storage::ReadStep::Finding::kDeletion: return "the row is deleted";
@@ -54,11 +54,13 @@ storage::Lookup TracedReads::get(storage::Tablet& tablet, std::string_view row_k
   if (reads_left_ == 0 || fetched || row_key.starts_with(kRowsOfTheRange)) return tablet.get_hashed(row_key, hash);
   --reads_left_;
   std::vector<storage::ReadStep> steps;
-  storage::Lookup found = storage::explained_get(tablet, row_key, hash, steps);
+  storage::Lookup found = storage::get_row_with_read_steps(tablet, row_key, hash, steps);
   for (const storage::ReadStep& step : steps) {
-    recorder_->add(
-        trace_, range_,
-        {.kind = step_kind_of(step.place), .why = finding_text(step), .first = step.level, .second = step.table});
+    recorder_->add(trace_, range_,
+                   {.kind = step_kind_of(step.place),
+                    .why = describe_read_step_result(step),
+                    .first = step.level,
+                    .second = step.table});
   }
   return found;
 }

@@ -24,7 +24,9 @@ std::string wait_queue_name(const Wait& wait, KeyPlace place) {
   return line;
 }
 
-size_t memory_of(const Waiter& waiter) { return waiter.command.size() + (1 + waiter.keys.size()) * sizeof(Waiter); }
+size_t waiter_memory_bytes(const Waiter& waiter) {
+  return waiter.command.size() + (1 + waiter.keys.size()) * sizeof(Waiter);
+}
 }  // namespace
 
 Waiter* BlockedClientQueues::find(const ClientId& client) {
@@ -53,7 +55,7 @@ bool BlockedClientQueues::has_woken_competitor(KeyPlace place, const Wait& wait)
 
 // Whether all keys of the waiter are known to be empty. Of the clients that pop, only the first in a line is woken.
 // Clients that only read are woken individually.
-bool BlockedClientQueues::has_found_nothing(const Waiter& waiter) const {
+bool BlockedClientQueues::has_only_known_empty_keys(const Waiter& waiter) const {
   if (!waiter.unchecked || CAIRN_PLANTED("timeout-without-a-look")) return true;
   return std::ranges::none_of(waiter.keys, [&](const auto& key) {
     if (waiter.line.empty()) return key.second.woken;
@@ -76,9 +78,9 @@ void BlockedClientQueues::add(const CommandCall& call, const Attempt& attempt, K
     lines.key = name;
     Line& line = lines.by_name[waiter.line];
     line.emplace(ticket.arrival_us, ticket.client);
-    if (keys != Keys::kEmpty) wake(waiter.line.empty() ? ticket.client : line.begin()->second, name, true);
+    if (keys != Keys::kEmpty) wake_client(waiter.line.empty() ? ticket.client : line.begin()->second, name, true);
   }
-  bytes_ += memory_of(waiter);
+  bytes_ += waiter_memory_bytes(waiter);
 }
 
 OwnedCommand BlockedClientQueues::remove(Waiter& waiter) {
@@ -90,12 +92,12 @@ OwnedCommand BlockedClientQueues::remove(Waiter& waiter) {
     if (line.empty()) {
       lines.erase(waiter.line);
     } else if (key.woken && !waiter.line.empty()) {
-      wake(line.begin()->second, name, true);
+      wake_client(line.begin()->second, name, true);
     }
     if (lines.empty()) lines_.erase(key.meta_key);
   }
-  CAIRN_ASSERT(bytes_ >= memory_of(waiter));
-  bytes_ -= memory_of(waiter);
+  CAIRN_ASSERT(bytes_ >= waiter_memory_bytes(waiter));
+  bytes_ -= waiter_memory_bytes(waiter);
   return std::move(waiters_.extract(client).mapped().command);
 }
 
@@ -103,30 +105,30 @@ void BlockedClientQueues::changed(std::string_view operations) {
   storage::BatchReader reader(operations);
   for (storage::Op op; !empty() && reader.next(op);) {
     if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow) {
-      for (const Lines& lines : lines_ | std::views::values) wake(lines);
+      for (const Lines& lines : lines_ | std::views::values) wake_queues_of_key(lines);
       continue;
     }
     const auto lines =
         op.key.starts_with('\0') ? lines_.find(op.key) : lines_.find(sharding::in_first_database(op.key));
-    if (lines != lines_.end()) wake(lines->second);
+    if (lines != lines_.end()) wake_queues_of_key(lines->second);
   }
 }
 
-void BlockedClientQueues::wake(const Lines& lines) {
-  for (const auto& [name, line] : lines.by_name) {
+void BlockedClientQueues::wake_queues_of_key(const Lines& queues) {
+  for (const auto& [name, line] : queues.by_name) {
     for (const auto& [arrival, client] : line) {
-      wake(client, lines.key, false);
+      wake_client(client, queues.key, false);
       if (!name.empty()) break;
     }
   }
 }
 
-void BlockedClientQueues::wake(const ClientId& client, const std::string& key, bool first) {
+void BlockedClientQueues::wake_client(const ClientId& client, const std::string& key, bool at_front) {
   if (!std::exchange(waiters_.at(client).keys.at(key).woken, true))
-    woken_.emplace(first ? woken_.begin() : woken_.end(), client, key);
+    woken_.emplace(at_front ? woken_.begin() : woken_.end(), client, key);
 }
 
-std::pair<Waiter*, size_t> BlockedClientQueues::next_woken() {
+std::pair<Waiter*, size_t> BlockedClientQueues::pop_woken_waiter() {
   while (!woken_.empty()) {
     const auto [client, name] = std::move(woken_.front());
     woken_.pop_front();
@@ -136,10 +138,10 @@ std::pair<Waiter*, size_t> BlockedClientQueues::next_woken() {
   return {};
 }
 
-void BlockedClientQueues::dismiss(Waiter& waiter, LogIndex applied) {
+void BlockedClientQueues::remove_with_retry_reply(Waiter& waiter, LogIndex applied) {
   std::string reply = verdict_text(Verdict::kAgain);
   // The client's node takes a returned queue position as proof that the keys were empty.
-  if (waiter.ticket.waited || has_found_nothing(waiter)) {
+  if (waiter.ticket.waited || has_only_known_empty_keys(waiter)) {
     put_varint(reply, applied.value);
     put_varint(reply, waiter.ticket.arrival_us);
   }
@@ -147,20 +149,20 @@ void BlockedClientQueues::dismiss(Waiter& waiter, LogIndex applied) {
 }
 
 // Dismisses the waiters in their order of arrival, so that their retries arrive in the same order.
-void BlockedClientQueues::dismiss_all(LogIndex applied, std::optional<NodeId> of_node) {
+void BlockedClientQueues::remove_all_with_retry_reply(LogIndex applied, std::optional<NodeId> of_node) {
   Line leaving;
   for (const auto& [client, waiter] : waiters_) {
     if (client.node == of_node.value_or(client.node)) leaving.emplace(waiter.ticket.arrival_us, client);
   }
-  for (const auto& [arrival, client] : leaving) dismiss(waiters_.at(client), applied);
+  for (const auto& [arrival, client] : leaving) remove_with_retry_reply(waiters_.at(client), applied);
   if (empty()) woken_.clear();
 }
 
-void BlockedClientQueues::expire(Instant now, LogIndex applied) {
+void BlockedClientQueues::expire_waiters_and_attempts(Instant now, LogIndex applied) {
   if (now < next_expiry_) return;
   next_expiry_ = now + kSecond;
   for (auto next = waiters_.begin(); next != waiters_.end();) {
-    if (Waiter& waiter = (next++)->second; now >= waiter.lease_end) dismiss(waiter, applied);
+    if (Waiter& waiter = (next++)->second; now >= waiter.lease_end) remove_with_retry_reply(waiter, applied);
   }
   if (now < next_minute_) return;
   next_minute_ = now + 60 * kSecond;

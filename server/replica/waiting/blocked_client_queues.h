@@ -47,7 +47,7 @@ class BlockedClientQueues {
   // True: an earlier client is woken, and is about to take what this one asks for.
   bool has_woken_competitor(KeyPlace place, const Wait& wait) const;
   // True: this leader has found the waiter's keys empty. Otherwise they may have had elements since the command came.
-  bool has_found_nothing(const Waiter& waiter) const;
+  bool has_only_known_empty_keys(const Waiter& waiter) const;
   // What this leader knows of the keys of a new waiter.
   enum class Keys : uint8_t { kEmpty, kWereEmpty, kUnchecked };
   // Adds a waiter, and has its keys looked at unless they are empty. Requires: the client has no waiter.
@@ -57,13 +57,13 @@ class BlockedClientQueues {
   void changed(std::string_view operations);  // Wakes the clients whose keys the operations change.
   // Returns the next woken waiter and the index of its key, or null. The key counts as woken until the leader has
   // looked at it.
-  std::pair<Waiter*, size_t> next_woken();
+  std::pair<Waiter*, size_t> pop_woken_waiter();
 
-  // dismiss(), dismiss_all() and expire() remove waiters. take_dismissed() returns the replies that tell their nodes to
-  // try again.
-  void dismiss(Waiter& waiter, LogIndex applied);
-  void dismiss_all(LogIndex applied, std::optional<NodeId> of_node = {});
-  void expire(Instant now, LogIndex applied);
+  // remove_with_retry_reply(), remove_all_with_retry_reply() and expire_waiters_and_attempts() remove waiters.
+  // take_dismissed() returns the replies that tell their nodes to try again.
+  void remove_with_retry_reply(Waiter& waiter, LogIndex applied);
+  void remove_all_with_retry_reply(LogIndex applied, std::optional<NodeId> of_node = {});
+  void expire_waiters_and_attempts(Instant now, LogIndex applied);
   std::vector<std::pair<ReplyTarget, std::string>> take_dismissed() { return std::exchange(dismissed_, {}); }
 
  private:
@@ -73,8 +73,8 @@ class BlockedClientQueues {
     std::string key;
     std::map<std::string, Line> by_name;
   };
-  void wake(const Lines& lines);
-  void wake(const ClientId& client, const std::string& key, bool first);
+  void wake_queues_of_key(const Lines& queues);
+  void wake_client(const ClientId& client, const std::string& key, bool at_front);
 
   std::map<ClientId, Waiter> waiters_;
   std::map<std::string, Lines, std::less<>> lines_;  // The map's key is the row key of a key's meta row.

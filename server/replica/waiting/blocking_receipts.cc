@@ -13,7 +13,7 @@ const Receipt* BlockingReceipts::find(const ClientId& client) const {
   return found == by_client_.end() ? nullptr : &*found->second;
 }
 
-void BlockingReceipts::add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch) {
+void BlockingReceipts::add_to_open_batch(const BlockingTicket& ticket, std::string_view reply, uint64_t batch) {
   CAIRN_ASSERT_MSG(batch != 0, "batch 0 marks a receipt as applied");
   Receipt& receipt = pending_[ticket.client];
   receipt = {ticket.client, ticket.command,
@@ -23,12 +23,12 @@ void BlockingReceipts::add(const BlockingTicket& ticket, std::string_view reply,
   put_bytes(open_, receipt.reply);
 }
 
-void BlockingReceipts::forget_pending() {
+void BlockingReceipts::drop_unapplied_receipts() {
   open_.clear();
   pending_.clear();
 }
 
-void BlockingReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view receipts) {
+void BlockingReceipts::store_applied_receipts(LogIndex index, uint64_t time_ms, std::string_view receipts) {
   for (Decoder in(receipts); !in.at_end();) {
     Receipt receipt{ClientId::decode(in), in.varint(), std::string(in.bytes()), 0, index, time_ms};
     if (!in.ok()) return missed_up_to(index);
@@ -36,17 +36,18 @@ void BlockingReceipts::applied(LogIndex index, uint64_t time_ms, std::string_vie
     if (const auto pending = pending_.find(client);
         pending != pending_.end() && pending->second.command == receipt.command)
       pending_.erase(pending);
-    if (const auto earlier = by_client_.find(client); earlier != by_client_.end()) forget(earlier->second);
+    if (const auto earlier = by_client_.find(client); earlier != by_client_.end())
+      erase_applied_receipt(earlier->second);
     bytes_ += memory_of_receipt(receipt);
     by_client_[client] = applied_.insert(applied_.end(), std::move(receipt));
   }
   while (!applied_.empty() && (bytes_ > kBytesMax || applied_.front().time_ms + kKeptMs < time_ms)) {
     missed_up_to(applied_.front().index);
-    forget(applied_.begin());
+    erase_applied_receipt(applied_.begin());
   }
 }
 
-void BlockingReceipts::forget(std::list<Receipt>::iterator receipt) {
+void BlockingReceipts::erase_applied_receipt(std::list<Receipt>::iterator receipt) {
   CAIRN_ASSERT(bytes_ >= memory_of_receipt(*receipt));
   bytes_ -= memory_of_receipt(*receipt);
   by_client_.erase(receipt->client);

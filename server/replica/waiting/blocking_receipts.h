@@ -37,19 +37,20 @@ class BlockingReceipts {
   bool complete_for(const BlockingTicket& ticket) const { return ticket.unserved_to >= missed_to_.value; }
 
   // The leader adds a receipt to its open batch, whose number is `batch`.
-  void add(const BlockingTicket& ticket, std::string_view reply, uint64_t batch);
+  void add_to_open_batch(const BlockingTicket& ticket, std::string_view reply, uint64_t batch);
   size_t open_bytes() const { return open_.empty() ? 0 : open_.size() + sizeof(uint32_t); }
   std::string take_unproposed() {
     return std::exchange(open_, {});
-  }                       // Returns the encoded receipts for the next entry.
-  void forget_pending();  // Drops the receipts that are not applied, when the leader gives up its pending writes.
+  }  // Returns the encoded receipts for the next entry.
+  // Drops the receipts that are not applied, when the leader gives up its pending writes.
+  void drop_unapplied_receipts();
 
   // Every replica calls this for each entry that it applies.
-  void applied(LogIndex index, uint64_t time_ms, std::string_view receipts);
+  void store_applied_receipts(LogIndex index, uint64_t time_ms, std::string_view receipts);
   void missed_up_to(LogIndex index) { missed_to_ = std::max(missed_to_, index); }
 
  private:
-  void forget(std::list<Receipt>::iterator receipt);
+  void erase_applied_receipt(std::list<Receipt>::iterator receipt);
 
   LogIndex missed_to_;  // Receipts of entries up to this index may be missing.
   std::string open_;

@@ -26,15 +26,16 @@ WaitingCommand* CommandQueues::add(const CommandCall& call) {
   return &waiting;
 }
 
-CommandQueues::Claim CommandQueues::claim(const WaitingCommand& waiting, const KeyNames& keys) {
+CommandQueues::Claim CommandQueues::claim_additional_keys(const WaitingCommand& waiting, const KeyNames& keys) {
   std::vector<uint64_t> overtaken;
-  const bool first = keys_.claim(waiting.id, keys, overtaken);
+  const bool first = keys_.claim_additional_keys(waiting.id, keys, overtaken);
   for (const uint64_t id : overtaken) commands_.at(id).data_epoch = 0;
   if (!first) return Claim::kBehind;
   return overtaken.empty() ? Claim::kFree : Claim::kOvertook;
 }
 
-const WaitingCommand* CommandQueues::last_before(const WaitingCommand* waiting, const ReplyAddress* connection) const {
+const WaitingCommand* CommandQueues::find_preceding_command(const WaitingCommand* waiting,
+                                                            const ReplyAddress* connection) const {
   if (connection != nullptr && connection->session() == 0) return nullptr;
   for (auto at = waiting != nullptr ? commands_.find(waiting->id) : commands_.end(); at != commands_.begin();) {
     const ReplyTarget& target = (--at)->second.command.target();
@@ -49,10 +50,10 @@ void CommandQueues::wait_behind(WaitingCommand& waiting, const WaitingCommand& e
   keys_.wait_behind(waiting.id, earlier.id);
 }
 
-bool CommandQueues::is_in_use(std::string_view key) const {
-  return !keys_.is_free(key) && std::ranges::any_of(commands_, [&](const auto& one) {
+bool CommandQueues::has_started_command_on_key(std::string_view key) const {
+  return !keys_.is_key_free(key) && std::ranges::any_of(commands_, [&](const auto& one) {
     const WaitsFor reason = one.second.waits_for;
-    return reason != WaitsFor::kLock && reason != WaitsFor::kNothing && keys_.holds(one.first, key);
+    return reason != WaitsFor::kLock && reason != WaitsFor::kNothing && keys_.is_queued_on_key(one.first, key);
   });
 }
 
@@ -69,7 +70,7 @@ void CommandQueues::remove(WaitingCommand& waiting) {
   const uint64_t id = waiting.id;
   adjust_queued_bytes(waiting.command_bytes + waiting.chunked_bytes, 0);
   std::vector<uint64_t> next;
-  keys_.remove(id, next);
+  keys_.remove_and_collect_unblocked(id, next);
   ready_.insert(ready_.end(), next.begin(), next.end());
   commands_.erase(id);
   moved_ = true;
@@ -84,10 +85,11 @@ CommandQueues::Commands CommandQueues::take_all() {
   return std::exchange(commands_, {});
 }
 
-WaitingCommand* CommandQueues::take_ready() {
+WaitingCommand* CommandQueues::pop_ready_command() {
   WaitingCommand* waiting = find(ready_.front());
   ready_.pop_front();
-  const bool runs = waiting != nullptr && waiting->waits_for == WaitsFor::kNothing && keys_.is_next(waiting->id);
+  const bool runs =
+      waiting != nullptr && waiting->waits_for == WaitsFor::kNothing && keys_.is_first_in_all_queues(waiting->id);
   return runs ? waiting : nullptr;
 }
 
@@ -105,7 +107,7 @@ WaitingCommand* CommandQueues::pop_held_command(WaitsFor reason) {
   return waiting;
 }
 
-void CommandQueues::rotate_held(size_t count) {
+void CommandQueues::rotate_admission_queue(size_t count) {
   if (count < for_admission_.size())
     std::ranges::rotate(for_admission_, for_admission_.begin() + static_cast<ptrdiff_t>(count));
 }
@@ -126,7 +128,7 @@ std::vector<ReplyTarget> CommandQueues::keepalive_targets(Instant arrived_by, bo
   return targets;
 }
 
-std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) const {
+std::vector<uint64_t> CommandQueues::commands_of_closed_clients(const ClosedClients& clients) const {
   const bool any_gone = std::ranges::any_of(clients, [](const auto& client) { return client.second; });
   if (for_admission_.empty() && !any_gone) return {};
   std::vector<uint64_t> ids;
@@ -146,7 +148,7 @@ std::vector<uint64_t> CommandQueues::abandoned_by(const ClosedClients& clients) 
   return ids;
 }
 
-void CommandQueues::forget_removed() {
+void CommandQueues::prune_removed_command_ids() {
   const auto removed = [&](uint64_t id) { return !commands_.contains(id); };
   erase_if(for_admission_, removed);
   erase_if(for_log_, removed);

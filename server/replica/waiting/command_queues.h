@@ -41,8 +41,8 @@ struct WaitingCommand {
   OwnedCommand command;
   WaitsFor waits_for = WaitsFor::kNothing;
   EvaluationState state;
-  uint64_t data_epoch =
-      0;  // DatabaseChangeTracker::last() when `state` was gathered. 0: `state` is outdated in any case.
+  // DatabaseChangeTracker::last() when `state` was gathered. 0: `state` is outdated in any case.
+  uint64_t data_epoch = 0;
   DatabaseSet databases = 0;  // The databases that the command is known to use.
   uint32_t voided = 0;        // How often a flush or a swap of databases has made the command begin again.
   std::shared_ptr<DetachedCommand> detached;  // The command's evaluation in the background, or null.
@@ -73,17 +73,19 @@ class CommandQueues {
         keys_(options.arguments_here_max / 8) {}
 
   // True: the call has to queue behind a waiting command, as when they share a key.
-  bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.conflicts(call); }
+  bool conflicts(const CommandCall& call) const { return !commands_.empty() && keys_.has_conflicting_command(call); }
   // Adds a copy of the command. Null: too many bytes wait already.
   WaitingCommand* add(const CommandCall& call);
   // True: a script may use this key, because it holds the key or no waiting command does. `waiting` is null for a
   // script that has not had to wait.
   bool may_use(const WaitingCommand* waiting, std::string_view key) const {
-    return commands_.empty() || (waiting != nullptr && holds(*waiting, key)) || keys_.is_free(key);
+    return commands_.empty() || (waiting != nullptr && holds(*waiting, key)) || keys_.is_key_free(key);
   }
   // True: a command with this key has begun, and waits for something other than a lock or its turn.
-  bool is_in_use(std::string_view key) const;
-  bool holds(const WaitingCommand& waiting, std::string_view key) const { return keys_.holds(waiting.id, key); }
+  bool has_started_command_on_key(std::string_view key) const;
+  bool holds(const WaitingCommand& waiting, std::string_view key) const {
+    return keys_.is_queued_on_key(waiting.id, key);
+  }
   // Returns the keys that the command names or has claimed. A command with very many keys has only the claimed ones.
   const std::vector<std::string>& keys_of(const WaitingCommand& waiting) const { return keys_.keys(waiting.id); }
   enum class Claim : uint8_t {
@@ -93,10 +95,11 @@ class CommandQueues {
   };
   // Gives a command its place in the queues of further keys. What later commands have read of these keys no longer
   // counts.
-  Claim claim(const WaitingCommand& waiting, const KeyNames& keys);
+  Claim claim_additional_keys(const WaitingCommand& waiting, const KeyNames& keys);
   // Returns the last command that came before `waiting`, or before now if that is null. With a `connection` only the
   // commands of that one count. Null: there is none.
-  const WaitingCommand* last_before(const WaitingCommand* waiting, const ReplyAddress* connection = nullptr) const;
+  const WaitingCommand* find_preceding_command(const WaitingCommand* waiting,
+                                               const ReplyAddress* connection = nullptr) const;
   // Makes the command ready only when an earlier one has left.
   void wait_behind(WaitingCommand& waiting, const WaitingCommand& earlier);
   WaitingCommand* find(uint64_t id);  // Null: the command has left.
@@ -106,12 +109,12 @@ class CommandQueues {
   void remove(WaitingCommand& waiting);
   Commands take_all();  // Removes all commands. No command may be added afterwards.
 
-  // Lists a command as one that may be able to run. take_ready() checks whether it can.
+  // Lists a command as one that may be able to run. pop_ready_command() checks whether it can.
   void make_ready(uint64_t id) { ready_.push_back(id); }
   bool any_ready() const { return !ready_.empty(); }
   // Takes the first ready command. Null: that command was removed meanwhile, or it still waits for something. Requires
   // any_ready().
-  WaitingCommand* take_ready();
+  WaitingCommand* pop_ready_command();
 
   // Puts the command at the end of the queue for `reason`, which is kAdmission, kLog or kLock. Requires: the command
   // waits for nothing else.
@@ -123,7 +126,7 @@ class CommandQueues {
   // held(reason) > 0.
   WaitingCommand* pop_held_command(WaitsFor reason);
   // Moves the first `count` writes that wait for admission behind the others.
-  void rotate_held(size_t count);
+  void rotate_admission_queue(size_t count);
 
   // Returns one command of each connection of another node that has waited since `arrived_by`. Returns none if the
   // queues have stood still since the last call: no command has left, works in the background or awaits a lock.
@@ -133,9 +136,9 @@ class CommandQueues {
   // Returns the commands that must not run because their clients have closed, in the order of arrival. If a client has
   // only closed its side, these are its commands that wait for admission, for the log while others wait for admission,
   // or behind such a command. If it is gone, they are all its commands that have written nothing.
-  std::vector<uint64_t> abandoned_by(const ClosedClients& clients) const;
+  std::vector<uint64_t> commands_of_closed_clients(const ClosedClients& clients) const;
   // Drops the ids of removed commands from the queues for admission and the log. Until then held() counts them.
-  void forget_removed();
+  void prune_removed_command_ids();
 
  private:
   LazyQueue<uint64_t>& line(WaitsFor reason) {

@@ -8,7 +8,7 @@
 
 namespace cairn::server {
 
-bool KeyChangeWaiters::add(const CommandCall& call, Instant until) {
+bool KeyChangeWaiters::register_or_replace_waiter(const CommandCall& call, Instant until) {
   const TransactionStep step = TransactionStep::of(call.argv);
   const std::string client(step.id);
   std::erase_if(reservations_, [&](const auto& one) { return one.second.client == client; });
@@ -27,7 +27,7 @@ bool KeyChangeWaiters::add(const CommandCall& call, Instant until) {
 void KeyChangeWaiters::wake_waiters_of_written_keys(std::string_view operations, Instant reserved_until) {
   storage::BatchReader reader(operations);
   for (storage::Op op{}; !change_waiters_.empty() && reader.next(op);) {
-    if (op.kind == storage::OpKind::kClear) expire(kNever);
+    if (op.kind == storage::OpKind::kClear) expire_waiters_and_reservations(kNever);
     const std::pair<std::string, std::string> first{sharding::changed_key_of(op.key), ""};
     for (auto at = by_keys_.lower_bound(first); at != by_keys_.end() && at->first == first.first;
          at = by_keys_.lower_bound(first)) {
@@ -39,7 +39,7 @@ void KeyChangeWaiters::wake_waiters_of_written_keys(std::string_view operations,
   }
 }
 
-void KeyChangeWaiters::expire(Instant now) {
+void KeyChangeWaiters::expire_waiters_and_reservations(Instant now) {
   for (auto next = change_waiters_.begin(); next != change_waiters_.end();) {
     if (const auto at = next++; now >= at->second.until) wake(at->first);
   }

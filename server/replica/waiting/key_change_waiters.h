@@ -27,11 +27,12 @@ class KeyChangeWaiters {
 
   // Registers a kListenStep. It ends the client's reservations, and wakes and replaces the client's earlier step. A
   // step that names no keys only ends the reservations and is not kept, and then the result is false.
-  bool add(const CommandCall& call, Instant until);
+  bool register_or_replace_waiter(const CommandCall& call, Instant until);
   // Wakes the clients whose keys the operations change, and reserves these keys until `reserved_until` unless that is
   // 0.
   void wake_waiters_of_written_keys(std::string_view operations, Instant reserved_until);
-  void expire(Instant now);  // Wakes the clients, and ends the reservations, whose time is over.
+  // Wakes the clients, and ends the reservations, whose time is over.
+  void expire_waiters_and_reservations(Instant now);
   std::vector<Woken> take_woken() { return std::exchange(woken_, {}); }
 
   bool any_reserved() const { return !reservations_.empty(); }

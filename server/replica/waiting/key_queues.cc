@@ -13,27 +13,27 @@ namespace {
 template <class Fn>
 void for_each_held_key(const CommandCall& call, Fn fn) {
   for_each_key(*call.spec, call.argv, fn);
-  if (call.spec == &kFlushGenerationCommand || changes_databases(*call.spec, call.argv)) fn(kDatabasesRow);
+  if (call.spec == &kFlushGenerationCommand || is_database_swap_or_flush(*call.spec, call.argv)) fn(kDatabasesRow);
 }
 }  // namespace
 
-bool KeyQueues::conflicts(const CommandCall& call) const {
+bool KeyQueues::has_conflicting_command(const CommandCall& call) const {
   bool found = ordering_.contains(connection_of(call));
-  for_each_held_key(call, [&](std::string_view key) { found = found || !is_free(key); });
+  for_each_held_key(call, [&](std::string_view key) { found = found || !is_key_free(key); });
   return found;
 }
 
-bool KeyQueues::is_free(std::string_view key) const {
+bool KeyQueues::is_key_free(std::string_view key) const {
   return !queues_.contains(key) &&
          std::ranges::none_of(many_, [&](const auto& many) { return many.second->contains(key); });
 }
 
-bool KeyQueues::holds(uint64_t id, std::string_view key) const {
+bool KeyQueues::is_queued_on_key(uint64_t id, std::string_view key) const {
   const Place& place = places_.at(id);
   return std::ranges::binary_search(place.keys, key, std::less<>()) || (place.many && place.many->contains(key));
 }
 
-bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken) {
+bool KeyQueues::claim_additional_keys(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken) {
   Place& place = places_.at(id);
   const size_t before = place.before;
   const auto overtake = [&](uint64_t later) {
@@ -42,7 +42,7 @@ bool KeyQueues::claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& 
   };
   std::vector<std::string> added;
   for (const std::string& key : keys) {
-    if (holds(id, key)) continue;
+    if (is_queued_on_key(id, key)) continue;
     std::list<uint64_t>& queue = queues_[added.emplace_back(key)];
     const auto at = std::ranges::upper_bound(queue, id);
     if (at != queue.begin()) {
@@ -116,17 +116,17 @@ void KeyQueues::wait_behind(uint64_t id, uint64_t earlier) {
   ++places_.at(id).before;
 }
 
-bool KeyQueues::is_next(uint64_t id) const {
+bool KeyQueues::is_first_in_all_queues(uint64_t id) const {
   const auto found = places_.find(id);
   return found != places_.end() && found->second.before == 0;
 }
 
-void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
+void KeyQueues::remove_and_collect_unblocked(uint64_t id, std::vector<uint64_t>& unblocked) {
   const auto found = places_.find(id);
   if (found == places_.end()) return;
   const Place place = std::move(found->second);
   places_.erase(found);
-  const size_t first = next.size();
+  const size_t first = unblocked.size();
   for (const std::string& key : place.keys) {
     const auto at = queues_.find(key);
     CAIRN_ASSERT(at != queues_.end());
@@ -137,7 +137,7 @@ void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
     if (queue.empty()) {
       queues_.erase(at);
     } else if (front && --places_.at(queue.front()).before == 0) {
-      next.push_back(queue.front());
+      unblocked.push_back(queue.front());
     }
   }
   many_.erase(id);
@@ -147,9 +147,9 @@ void KeyQueues::remove(uint64_t id, std::vector<uint64_t>& next) {
   for (const uint64_t successor : place.successors) {
     const auto later = places_.find(successor);
     CAIRN_ASSERT(later == places_.end() || later->second.before > 0);
-    if (later != places_.end() && --later->second.before == 0) next.push_back(successor);
+    if (later != places_.end() && --later->second.before == 0) unblocked.push_back(successor);
   }
-  std::sort(next.begin() + static_cast<std::ptrdiff_t>(first), next.end());
+  std::sort(unblocked.begin() + static_cast<std::ptrdiff_t>(first), unblocked.end());
 }
 
 }  // namespace cairn::server

@@ -51,19 +51,19 @@ class KeyQueues {
   explicit KeyQueues(size_t keys_max) : keys_max_(keys_max) {}
 
   // True: the call shares a key with a waiting command, or a script or message of its connection waits.
-  bool conflicts(const CommandCall& call) const;
+  bool has_conflicting_command(const CommandCall& call) const;
   // Puts a command behind all that share a key with it. Requires: `id` is above that of every earlier command.
   void add(uint64_t id, const CommandCall& call);
-  bool holds(uint64_t id, std::string_view key) const;  // True: the command stands in the queue of the key.
-  bool is_free(std::string_view key) const;
+  bool is_queued_on_key(uint64_t id, std::string_view key) const;  // True: the command stands in the queue of the key.
+  bool is_key_free(std::string_view key) const;
   // Adds keys to a command, which takes its place in their queues by its id. `overtaken` gets the later commands that
   // may have begun with one of these keys. False: the command now waits for an earlier one.
-  bool claim(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken);
+  bool claim_additional_keys(uint64_t id, const KeyNames& keys, std::vector<uint64_t>& overtaken);
   void wait_behind(uint64_t id, uint64_t earlier);  // Makes a command wait for another one. Requires: earlier < id.
-  bool is_next(uint64_t id) const;                  // True: the command waits for no other command.
-  // Removes a command that is done or given up. Appends to `next` the ids of the commands that now wait for no other
-  // one, in rising order.
-  void remove(uint64_t id, std::vector<uint64_t>& next);
+  bool is_first_in_all_queues(uint64_t id) const;   // True: the command waits for no other command.
+  // Removes a command that is done or given up. Appends to `unblocked` the ids of the commands that now wait for no
+  // other one, in rising order.
+  void remove_and_collect_unblocked(uint64_t id, std::vector<uint64_t>& unblocked);
 
   // Returns the keys of the command, sorted, without those that are in a KeySet.
   const std::vector<std::string>& keys(uint64_t id) const { return places_.at(id).keys; }

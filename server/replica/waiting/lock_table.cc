@@ -22,12 +22,12 @@ const LockTable::Holder* LockTable::conflicting_holder(std::string_view key, boo
   return nullptr;
 }
 
-bool LockTable::has(const Holder& holder, std::string_view key) const {
+bool LockTable::has_lock_on_key(const Holder& holder, std::string_view key) const {
   const auto found = by_key_.find(key);
   return found != by_key_.end() && std::ranges::find(found->second, &holder) != found->second.end();
 }
 
-LockTable::Holder& LockTable::add(Holder holder) {
+LockTable::Holder& LockTable::add_holder(Holder holder) {
   CAIRN_ASSERT(!holders_.contains(holder.id) && holder.keys.empty());
   CAIRN_ASSERT(holder.mode != LockMode::kWholeRange || holders_.empty());
   std::string id = holder.id;
@@ -50,7 +50,7 @@ void LockTable::downgrade_to_key_locks(Holder& holder) {
   holder.mode = LockMode::kExclusive;
 }
 
-void LockTable::remove(const Holder& holder) {
+void LockTable::remove_holder_and_locks(const Holder& holder) {
   CAIRN_ASSERT_MSG(holder.intent_order == 0 || holder.mode == LockMode::kExclusive,
                    "an intent has only exclusive locks, which no write or cut may break");
   for (const std::string& key : holder.keys) {

@@ -58,13 +58,13 @@ class LockTable {
   // Returns a holder other than `asking` whose lock blocks the use of the key, or null. With `reads`, shared locks do
   // not block.
   const Holder* conflicting_holder(std::string_view key, bool reads, const Holder* asking = nullptr) const;
-  bool has(const Holder& holder, std::string_view key) const;
+  bool has_lock_on_key(const Holder& holder, std::string_view key) const;
 
-  Holder& add(Holder holder);                           // Requires: the holder's id is new, and it has no keys yet.
+  Holder& add_holder(Holder holder);                    // Requires: the holder's id is new, and it has no keys yet.
   void lock_key(Holder& holder, std::string_view key);  // Locks the key. Requires: no other holder is in the way.
   // Turns a lock on the whole range into exclusive locks on the keys that the holder has taken.
   void downgrade_to_key_locks(Holder& holder);
-  void remove(const Holder& holder);  // Releases all locks of the holder, and destroys it.
+  void remove_holder_and_locks(const Holder& holder);  // Releases all locks of the holder, and destroys it.
 
  private:
   Holders holders_;

@@ -14,16 +14,16 @@ constexpr size_t kIdleBytesMax = 64U << 10U;
 constexpr size_t kGroupOverhead = 64;
 
 uint64_t zigzag_delta_between(uint64_t from, uint64_t to) { return to >= from ? (to - from) * 2 : (from - to) * 2 - 1; }
-uint64_t apply_zigzag_delta(uint64_t from, uint64_t step) {
-  return step % 2 == 0 ? from + step / 2 : from - (step + 1) / 2;
+uint64_t apply_zigzag_delta(uint64_t from, uint64_t delta) {
+  return delta % 2 == 0 ? from + delta / 2 : from - (delta + 1) / 2;
 }
 
-std::optional<std::string_view> reply_in(std::string_view receipts, uint64_t wanted) {
+std::optional<std::string_view> find_reply_in_receipts(std::string_view receipts, uint64_t request_id) {
   uint64_t request = 0;
   for (Decoder in(receipts); in.ok() && !in.at_end();) {
     request = apply_zigzag_delta(request, in.varint());
     const std::string_view reply = in.bytes();
-    if (in.ok() && request == wanted) return reply.empty() ? kPlainOk : reply;
+    if (in.ok() && request == request_id) return reply.empty() ? kPlainOk : reply;
   }
   return std::nullopt;
 }
@@ -37,7 +37,7 @@ struct EncodedGroup {
 
 // False: the bytes are malformed.
 template <class Visit>
-bool for_each_group(Decoder& in, Visit visit) {
+bool for_each_receipt_group(Decoder& in, Visit visit) {
   while (in.ok() && !in.at_end()) {
     const EncodedGroup group{in.number<NodeIdTag>(), in.varint(), in.varint(), in.bytes()};
     if (in.ok()) visit(group);
@@ -53,7 +53,7 @@ bool WriteReceipts::admit(NodeId origin, uint64_t request, uint64_t floor) {
   return request > known.fence && request >= known.floor;
 }
 
-void WriteReceipts::add(NodeId origin, uint64_t request, std::string_view reply) {
+void WriteReceipts::add_to_next_entry(NodeId origin, uint64_t request, std::string_view reply) {
   Origin& known = origins_[origin];
   std::string& out = known.open.receipts;
   const size_t before = out.size();
@@ -67,7 +67,7 @@ void WriteReceipts::add(NodeId origin, uint64_t request, std::string_view reply)
 void WriteReceipts::add_for_noop_write(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
                                        size_t reply_max) {
   if (!entry_follows && open_bytes_ > kIdleBytesMax) drop_unproposed();
-  if (reply.size() <= reply_max && open_bytes_ <= kReplyMax) add(origin, request, reply);
+  if (reply.size() <= reply_max && open_bytes_ <= kReplyMax) add_to_next_entry(origin, request, reply);
 }
 
 std::string WriteReceipts::take_unproposed(Term term) {
@@ -93,25 +93,26 @@ void WriteReceipts::drop_unproposed() {
   open_bytes_ = 0;
 }
 
-void WriteReceipts::proposed(LogIndex index, std::string receipts) {
+void WriteReceipts::record_proposed_receipts(LogIndex index, std::string receipts) {
   CAIRN_ASSERT(proposed_.empty() || proposed_.back().first < index);
   Decoder in(receipts);
   (void)in.varint();
   if (in.ok() && !in.at_end()) proposed_.emplace_back(index, std::move(receipts));
 }
 
-void WriteReceipts::forget_pending() {
+void WriteReceipts::drop_unapplied_receipts() {
   drop_unproposed();
   proposed_.clear();
 }
 
 bool WriteReceipts::is_pending(NodeId origin, uint64_t request) const {
-  bool found = reply_in(origins_.at(origin).open.receipts, request).has_value();
+  bool found = find_reply_in_receipts(origins_.at(origin).open.receipts, request).has_value();
   for (const auto& [index, receipts] : proposed_) {
     Decoder in(receipts);
     (void)in.varint();
-    for_each_group(in, [&](const EncodedGroup& group) {
-      found = found || (group.origin == origin && group.highest >= request && reply_in(group.receipts, request));
+    for_each_receipt_group(in, [&](const EncodedGroup& group) {
+      found = found ||
+              (group.origin == origin && group.highest >= request && find_reply_in_receipts(group.receipts, request));
     });
   }
   return found;
@@ -131,18 +132,19 @@ WriteReceipts::Answer WriteReceipts::settle(NodeId origin, const InDoubtWrite& w
   known.fence = std::max(known.fence, write.request);
   for (const Group& group : known.kept) {
     if (group.highest < write.request) continue;
-    if (const auto reply = reply_in(group.receipts, write.request)) return {WriteStatus::kApplied, *reply};
+    if (const auto reply = find_reply_in_receipts(group.receipts, write.request))
+      return {WriteStatus::kApplied, *reply};
   }
   if (is_pending(origin, write.request)) return {WriteStatus::kNotYet};
   return {complete && write.request > known.forgotten ? WriteStatus::kNotApplied : WriteStatus::kCannotTell};
 }
 
-void WriteReceipts::applied(LogIndex index, uint64_t time_ms, std::string_view receipts) {
+void WriteReceipts::store_applied_receipts(LogIndex index, uint64_t time_ms, std::string_view receipts) {
   while (!proposed_.empty() && proposed_.front().first <= index) proposed_.pop_front();
   if (receipts.empty()) return;
   Decoder in(receipts);
   record_last_index_of_term(in.number<TermTag>(), index);
-  const bool whole = for_each_group(in, [&](const EncodedGroup& group) {
+  const bool whole = for_each_receipt_group(in, [&](const EncodedGroup& group) {
     Origin& origin = origins_[group.origin];
     origin.floor = std::max(origin.floor, group.floor);
     origin.kept.push_back({group.highest, time_ms, std::string(group.receipts)});

@@ -48,21 +48,24 @@ class WriteReceipts {
   // The leader asks this before it runs a forwarded write. `floor`: the origin needs no reply of a lower request.
   // False: the request must not run, because its origin has asked about it or has given it up.
   bool admit(NodeId origin, uint64_t request, uint64_t floor);
-  void add(NodeId origin, uint64_t request, std::string_view reply);  // The receipt goes into the next entry.
+  // The receipt goes into the next entry.
+  void add_to_next_entry(NodeId origin, uint64_t request, std::string_view reply);
   // Adds the receipt of a command that has changed nothing. Such a receipt forces no log entry, so it may be dropped
   // unless `entry_follows`. A reply above `reply_max` gets no receipt.
   void add_for_noop_write(NodeId origin, uint64_t request, std::string_view reply, bool entry_follows,
                           size_t reply_max = kIdleReplyMax);
-  size_t open_bytes() const { return open_bytes_; }     // The size of the receipts that wait for the next entry.
-  std::string take_unproposed(Term term);               // Encodes the term and the waiting receipts for the next entry.
-  void proposed(LogIndex index, std::string receipts);  // The log has taken the result of take_unproposed() at `index`.
-  void forget_pending();  // Drops the receipts that are not applied, when the leader gives up its pending writes.
+  size_t open_bytes() const { return open_bytes_; }  // The size of the receipts that wait for the next entry.
+  std::string take_unproposed(Term term);            // Encodes the term and the waiting receipts for the next entry.
+  // The log has taken the result of take_unproposed() at `index`.
+  void record_proposed_receipts(LogIndex index, std::string receipts);
+  // Drops the receipts that are not applied, when the leader gives up its pending writes.
+  void drop_unapplied_receipts();
   // Tells what became of a write, and makes sure that its request is never admitted from now on. Requires: all entries
   // of earlier terms are applied.
   Answer settle(NodeId origin, const InDoubtWrite& write);
 
   // Every replica calls this for each entry that it applies.
-  void applied(LogIndex index, uint64_t time_ms, std::string_view receipts);
+  void store_applied_receipts(LogIndex index, uint64_t time_ms, std::string_view receipts);
   // Notes that receipts of entries up to `index` may be missing here, as after a snapshot.
   void missed_up_to(LogIndex index) { missed_to_ = std::max(missed_to_, index); }
   size_t bytes() const { return bytes_; }

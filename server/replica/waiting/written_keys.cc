@@ -7,18 +7,18 @@
 
 namespace cairn::server {
 namespace {
-uint64_t hash_of_written(std::string_view key_prefix) {
+uint64_t hash_key_ignoring_database(std::string_view key_prefix) {
   const uint64_t hash = hash64(sharding::in_first_database(key_prefix));
   return CAIRN_PLANTED("unrelated-writes-conflict") ? hash % 64 : hash;
 }
 }  // namespace
 
-WrittenKeys::Run WrittenKeys::begin_run() {
+WrittenKeys::Run WrittenKeys::begin_tracking_writes() {
   runs_.insert(++newest_);
   return newest_;
 }
 
-void WrittenKeys::end_run(Run run) {
+void WrittenKeys::end_tracking_writes(Run run) {
   runs_.erase(run);
   if (runs_.empty()) written_ = decltype(written_)();
 }
@@ -31,12 +31,12 @@ void WrittenKeys::record_write(std::string_view key_prefix) {
 void WrittenKeys::record_staged_write(std::string_view key_prefix) {
   CAIRN_ASSERT(has_runs());
   if (written_.size() >= keys_max_) prune_old_writes();
-  written_[hash_of_written(key_prefix)] = newest_;
+  written_[hash_key_ignoring_database(key_prefix)] = newest_;
 }
 
-bool WrittenKeys::was_written(std::string_view key_prefix, Run run) const {
+bool WrittenKeys::was_written_since(std::string_view key_prefix, Run run) const {
   if (run <= forgotten_) return true;
-  const auto found = written_.find(hash_of_written(key_prefix));
+  const auto found = written_.find(hash_key_ignoring_database(key_prefix));
   return found != written_.end() && found->second >= run;
 }
 

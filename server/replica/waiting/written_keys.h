@@ -17,8 +17,8 @@ class WrittenKeys {
 
   explicit WrittenKeys(size_t keys_max = 1U << 20U) : keys_max_(keys_max) {}
 
-  Run begin_run();
-  void end_run(Run run);
+  Run begin_tracking_writes();
+  void end_tracking_writes(Run run);
   bool has_runs() const { return !runs_.empty(); }
 
   // `key_prefix` is what all rows of the key begin with. Keys of one name count as one, whatever their databases are.
@@ -26,7 +26,7 @@ class WrittenKeys {
   // Notes staged rows of the key, which are not visible yet. They invalidate a run that used the key, but not one that
   // only listed keys.
   void record_staged_write(std::string_view key_prefix);
-  bool was_written(std::string_view key_prefix, Run run) const;
+  bool was_written_since(std::string_view key_prefix, Run run) const;
   bool any_was_written(Run run) const { return last_write_ >= run; }
 
  private:

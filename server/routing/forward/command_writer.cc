@@ -14,7 +14,7 @@ bool CommandWriter::large_command_fits_frame(const OwnedCommand& command) {
 
 // The packed arguments are sent as they are. They are unpacked only if the command may contain scripts, or has no
 // packed form.
-void CommandWriter::send(const ForwardWay& way, const OwnedCommand& command, const Sending& sending) {
+void CommandWriter::send(const ForwardWay& route, const OwnedCommand& command, const Sending& sending) {
   const bool may_have_scripts = (command.spec()->flags & (kRunsScripts | kCarriesTransaction)) != 0;
   const bool packed = !command.packed_words().empty() && !may_have_scripts;
   frame_.argv.clear();
@@ -38,10 +38,10 @@ void CommandWriter::send(const ForwardWay& way, const OwnedCommand& command, con
   frame_.trace = command.target().trace;
 
   std::vector<std::string> without_texts;
-  if (may_have_scripts && relay_.supports_script_names(way))
-    without_texts = texts_.frames_of(way.to, *command.spec(), frame_);
-  if (without_texts.empty()) relay_.send_command(way, frame_);
-  for (std::string& frame : without_texts) relay_.send_command(way, std::move(frame));
+  if (may_have_scripts && relay_.can_omit_script_texts(route))
+    without_texts = texts_.encode_with_cached_texts(route.to, *command.spec(), frame_);
+  if (without_texts.empty()) relay_.send_command(route, frame_);
+  for (std::string& frame : without_texts) relay_.send_command(route, std::move(frame));
   if (frame_.argv.capacity() > kFrameWordsKept) frame_.argv = std::vector<std::string_view>();
 }
 

@@ -24,7 +24,7 @@ class CommandWriter {
     return command.words() <= kForwardArgumentsMax &&
            (command.size() <= kLargeFrameBytes || large_command_fits_frame(command));
   }
-  void send(const ForwardWay& way, const OwnedCommand& command, const Sending& sending);  // Requires: fits().
+  void send(const ForwardWay& route, const OwnedCommand& command, const Sending& sending);  // Requires: fits().
   void forget_texts(NodeId peer) { texts_.forget(peer); }  // The peer may lack the texts of scripts that it was sent.
 
  private:

@@ -31,7 +31,8 @@ void ConnectionOrder::route_all() {
   for (const uint64_t session : overdue) withdraw(session);
   std::erase_if(outdated_, [this](const SessionRange& key) { return !has_pending_(key.first, key.second); });
   const auto is_held = [this](uint64_t session) {
-    return has_script(session) || (has_pending_in_outdated_range(session) && !CAIRN_PLANTED("reroute-without-drain"));
+    return has_pending_script(session) ||
+           (has_pending_in_outdated_range(session) && !CAIRN_PLANTED("reroute-without-drain"));
   };
   unrouted_.resume_in_order(is_held,
                             [this](const CommandCall& call, Instant deadline) { return host_.resume(call, deadline); });
@@ -39,7 +40,7 @@ void ConnectionOrder::route_all() {
 
 void ConnectionOrder::expire() {
   const auto is_behind_others = [this](uint64_t session) {
-    return has_script(session) || has_pending_in_outdated_range(session);
+    return has_pending_script(session) || has_pending_in_outdated_range(session);
   };
   for (const ReplyTarget& target : unrouted_.take_expired(loop_.now(), is_behind_others)) {
     metrics_.expired.add_owned();
@@ -56,12 +57,12 @@ bool ConnectionOrder::has_pending_in_outdated_range(uint64_t session) const {
   return false;
 }
 
-bool ConnectionOrder::has_script(uint64_t session) const {
+bool ConnectionOrder::has_pending_script(uint64_t session) const {
   const auto script = scripts_.lower_bound({session, 0});
   return script != scripts_.end() && script->first == session;
 }
 
-bool ConnectionOrder::has_script_before(const ReplyTarget& target) const {
+bool ConnectionOrder::has_earlier_pending_script(const ReplyTarget& target) const {
   if (target.kind != ReplyTarget::Kind::kSession) return false;
   const auto script = scripts_.lower_bound({target.id, 0});
   return script != scripts_.end() && script->first == target.id && script->second < target.sequence;
@@ -80,7 +81,7 @@ bool ConnectionOrder::may_wait_after_close(uint64_t session) {
 
 void ConnectionOrder::withdraw(uint64_t session) {
   grace_ends_.erase(session);
-  for (const ReplyTarget& target : unrouted_.take(session)) {
+  for (const ReplyTarget& target : unrouted_.take_all_of_session(session)) {
     metrics_.withdrawn.add_owned();
     host_.deliver(target, error_reply(kClientClosed));
   }
@@ -90,7 +91,7 @@ std::vector<ReplyTarget> ConnectionOrder::forget(uint64_t session) {
   closed_.erase(session);
   grace_ends_.erase(session);
   scripts_.erase(scripts_.lower_bound({session, 0}), scripts_.lower_bound({session + 1, 0}));
-  return unrouted_.take(session);
+  return unrouted_.take_all_of_session(session);
 }
 
 }  // namespace cairn::server

@@ -50,7 +50,7 @@ class ConnectionOrder {
   size_t queued() const { return unrouted_.size(); }
   // Lets no queued command of the connection time out before `deadline`.
   [[gnu::always_inline]] void postpone(uint64_t session, Instant deadline) {
-    if (unrouted_.size() > 0) unrouted_.postpone(session, deadline);
+    if (unrouted_.size() > 0) unrouted_.extend_session_deadline(session, deadline);
   }
   void route_all();  // Passes the commands that need not wait any longer to ForwardingHost::resume().
   void expire();     // Fails the commands whose range has stayed unknown until their deadline.
@@ -72,7 +72,9 @@ class ConnectionOrder {
   [[gnu::always_inline]] bool release(const ReplyAddress& answered) {
     return !scripts_.empty() && scripts_.erase({answered.id, answered.sequence}) != 0;
   }
-  bool follows_script(const ReplyTarget& target) const { return !scripts_.empty() && has_script_before(target); }
+  bool follows_script(const ReplyTarget& target) const {
+    return !scripts_.empty() && has_earlier_pending_script(target);
+  }
 
   // The client has closed its side. Its queued commands fail at once, or after kClosedClientGrace if ranges are new.
   void client_closed(uint64_t session);
@@ -85,8 +87,8 @@ class ConnectionOrder {
 
  private:
   bool has_pending_in_outdated_range(uint64_t session) const;
-  bool has_script(uint64_t session) const;
-  bool has_script_before(const ReplyTarget& target) const;
+  bool has_pending_script(uint64_t session) const;
+  bool has_earlier_pending_script(const ReplyTarget& target) const;
   bool may_wait_after_close(uint64_t session);
 
   const Loop& loop_;

@@ -16,7 +16,7 @@ bool reply_has_write_status(const ReplyHead& head, WriteStatus status) {
 }
 }  // namespace
 
-void InDoubtResolver::begin(InDoubtQuery query) {
+void InDoubtResolver::schedule_outcome_query(InDoubtQuery query) {
   loop_.run_later(
       [this, shared = std::make_shared<const InDoubtQuery>(std::move(query))] { query_write_outcome(shared); });
 }
@@ -26,10 +26,10 @@ void InDoubtResolver::query_write_outcome(const Shared& query) {
   const std::string write = query->doubt.encode();
   const std::array<std::string_view, 2> argv{kOutcomeCommand.name, write};
   ask_({&kOutcomeCommand, argv, {}, 2, {{}, query->consistency}}, query->range, query->deadline,
-       [this, query](std::string_view reply) { on_outcome_reply(query, reply); });
+       [this, query](std::string_view reply) { report_outcome_or_retry(query, reply); });
 }
 
-void InDoubtResolver::on_outcome_reply(const Shared& query, std::string_view reply) {
+void InDoubtResolver::report_outcome_or_retry(const Shared& query, std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   if (outcome == Outcome::kShortOfCopies) return query->done(WriteStatus::kApplied, reply);
   const ReplyHead head = take_head(reply);

@@ -31,12 +31,12 @@ class InDoubtResolver {
   using Ask = std::function<void(const CommandCall&, RangeId, Instant deadline, std::function<void(std::string_view)>)>;
 
   InDoubtResolver(const Loop& loop, Ask ask) : loop_(loop), ask_(std::move(ask)) {}
-  void begin(InDoubtQuery query);
+  void schedule_outcome_query(InDoubtQuery query);
 
  private:
   using Shared = std::shared_ptr<const InDoubtQuery>;
   void query_write_outcome(const Shared& query);
-  void on_outcome_reply(const Shared& query, std::string_view reply);
+  void report_outcome_or_retry(const Shared& query, std::string_view reply);
 
   const Loop& loop_;
   const Ask ask_;

@@ -7,13 +7,13 @@
 
 namespace cairn::server {
 
-void LargeReplySender::add(NodeId peer, uint64_t session, uint64_t request, std::string reply) {
+void LargeReplySender::queue_reply(NodeId peer, uint64_t session, uint64_t request, std::string reply) {
   bytes_ += reply.size();
   replies_[peer].push_back({session, request, std::move(reply), 0});
 }
 
-void LargeReplySender::send_next(const std::function<uint64_t(NodeId)>& queued,
-                                 const std::function<void(NodeId, std::string)>& send) {
+void LargeReplySender::send_next_fragments(const std::function<uint64_t(NodeId)>& queued,
+                                           const std::function<void(NodeId, std::string)>& send) {
   for (auto peer = replies_.begin(); peer != replies_.end();) {
     std::deque<Reply>& replies = peer->second;
     for (uint64_t ahead = queued(peer->first); ahead < kAheadMax && !replies.empty(); ahead += kPieceBytes) {
@@ -37,8 +37,8 @@ void LargeReplySender::send_next(const std::function<uint64_t(NodeId)>& queued,
   }
 }
 
-void LargeReplySender::drop(const std::map<NodeId, std::deque<Reply>>::iterator& peer,
-                            const std::function<bool(const Reply&)>& which) {
+void LargeReplySender::drop_replies_if(const std::map<NodeId, std::deque<Reply>>::iterator& peer,
+                                       const std::function<bool(const Reply&)>& which) {
   if (peer == replies_.end()) return;
   std::erase_if(peer->second, [&](const Reply& reply) {
     if (!which(reply)) return false;
@@ -48,12 +48,12 @@ void LargeReplySender::drop(const std::map<NodeId, std::deque<Reply>>::iterator&
   if (peer->second.empty()) replies_.erase(peer);
 }
 
-void LargeReplySender::forget(NodeId peer) {
-  drop(replies_.find(peer), [](const Reply&) { return true; });
+void LargeReplySender::drop_replies_to_peer(NodeId peer) {
+  drop_replies_if(replies_.find(peer), [](const Reply&) { return true; });
 }
 
-void LargeReplySender::forget(NodeId peer, uint64_t session) {
-  drop(replies_.find(peer), [session](const Reply& reply) { return reply.session == session; });
+void LargeReplySender::drop_replies_to_session(NodeId peer, uint64_t session) {
+  drop_replies_if(replies_.find(peer), [session](const Reply& reply) { return reply.session == session; });
 }
 
 }  // namespace cairn::server

@@ -20,11 +20,13 @@ class LargeReplySender {
   static constexpr uint64_t kAheadMax = 4u << 20;
 
   // Queues the reply to the peer's `request`, which came from the peer's connection `session`.
-  void add(NodeId peer, uint64_t session, uint64_t request, std::string reply);
+  void queue_reply(NodeId peer, uint64_t session, uint64_t request, std::string reply);
   // Sends the next pieces. `queued` returns the bytes that still wait for a peer, and `send` sends it one frame.
-  void send_next(const std::function<uint64_t(NodeId)>& queued, const std::function<void(NodeId, std::string)>& send);
-  void forget(NodeId peer);                    // Drops all replies for a peer whose connection is gone.
-  void forget(NodeId peer, uint64_t session);  // Drops the replies for a client of the peer that is gone.
+  void send_next_fragments(const std::function<uint64_t(NodeId)>& queued,
+                           const std::function<void(NodeId, std::string)>& send);
+  void drop_replies_to_peer(NodeId peer);  // Drops all replies for a peer whose connection is gone.
+  // Drops the replies for a client of the peer that is gone.
+  void drop_replies_to_session(NodeId peer, uint64_t session);
   bool empty() const { return replies_.empty(); }
   uint64_t bytes() const { return bytes_; }  // The size of all replies that have not left wholly.
 
@@ -35,7 +37,8 @@ class LargeReplySender {
     std::string bytes;
     size_t sent = 0;
   };
-  void drop(const std::map<NodeId, std::deque<Reply>>::iterator& peer, const std::function<bool(const Reply&)>& which);
+  void drop_replies_if(const std::map<NodeId, std::deque<Reply>>::iterator& peer,
+                       const std::function<bool(const Reply&)>& which);
 
   // The queued replies for each peer. The next fragment is taken from the first one.
   std::map<NodeId, std::deque<Reply>> replies_;

@@ -22,7 +22,7 @@ void RefusedForwardStreams::mark_stream_refused(const ReplyTarget& target, Range
   known = std::max(known, Refusal{target.id >> kRequestBits, target.epoch});
 }
 
-void RefusedForwardStreams::forget(NodeId node) {
+void RefusedForwardStreams::clear_refusals_of_node(NodeId node) {
   std::erase_if(refusals_, [&](const auto& entry) { return entry.first.node == node; });
 }
 

@@ -21,7 +21,7 @@ class RefusedForwardStreams {
   // True: an earlier command of this stream and epoch was refused. Requires: the target's kind is kPeer.
   bool is_stream_refused(const ReplyTarget& target, RangeId range);
   void mark_stream_refused(const ReplyTarget& target, RangeId range);
-  void forget(NodeId node);
+  void clear_refusals_of_node(NodeId node);
 
  private:
   static constexpr size_t kMax = 100'000;

@@ -17,12 +17,12 @@ struct EncodedFrame {
   char* write(char* out) const { return write_raw(out, bytes); }
 };
 
-bool is_answer_frame(std::string_view frame) {
+bool is_forward_reply_frame(std::string_view frame) {
   const auto kind = static_cast<FrameKind>(frame_kind(frame));
   return kind == FrameKind::kForwardReply || kind == FrameKind::kForwardPiece || kind == FrameKind::kKnownLog;
 }
 
-bool may_be_passed_on(std::string_view frame) {
+bool is_relayable_frame(std::string_view frame) {
   switch (static_cast<FrameKind>(frame_kind(frame))) {
     case FrameKind::kForward:
     case FrameKind::kForwardWrite:
@@ -58,7 +58,7 @@ std::optional<RelayFrame> RelayFrame::decode(const SharedBytes& frame) {
   if (!in.ok()) return std::nullopt;
   const std::string_view inner = in.rest();
   relay.inner = frame.slice(frame.size() - inner.size(), inner.size());
-  if (relay.origin.node.value == 0 || relay.to.value == 0 || !may_be_passed_on(inner)) return std::nullopt;
+  if (relay.origin.node.value == 0 || relay.to.value == 0 || !is_relayable_frame(inner)) return std::nullopt;
   return relay;
 }
 
@@ -89,7 +89,7 @@ NodeId Relay::hop_to(NodeId to) const {
   return quick.value != 0 ? quick : choose_relay_node(to, true);
 }
 
-NodeId Relay::hop_for_notices(NodeId to) const {
+NodeId Relay::first_hop_for_notices(NodeId to) const {
   if (const NodeId hop = hop_to(to); hop.value != 0) return hop;
   const auto report = node_.liveness.find(to);
   return report != node_.liveness.end() && report->second.contact == PeerReport::Contact::kShunned ? to : NodeId{};
@@ -97,7 +97,7 @@ NodeId Relay::hop_for_notices(NodeId to) const {
 
 NodeId Relay::choose_relay_node(NodeId to, bool may_be_slow) const {
   for (const auto& [id, report] : node_.liveness) {
-    if (id == to || !report.liveness.reachable || !understands(id, UnderstandsFrame::kRelays)) continue;
+    if (id == to || !report.liveness.reachable || !supports_feature(id, UnderstandsFrame::kRelays)) continue;
     if (!may_be_slow && (node_.is_slow(node_.identity.node, id) || node_.is_slow(id, to))) continue;
     if (std::ranges::find(report.reachable, to) != report.reachable.end()) return id;
   }
@@ -110,42 +110,43 @@ NodeId Relay::first_hop_for_reply(NodeId to) const {
   return through != back_through_.end() && node_.peer(through->second).reachable ? through->second : to;
 }
 
-void Relay::send(const ForwardWay& way, std::string frame) {
-  if (way.hop != way.to) frame = RelayFrame::encode({node_.identity.node, node_.identity.incarnation}, way.to, frame);
-  sender_.send(way.hop, std::move(frame), way.large);
+void Relay::send(const ForwardWay& route, std::string frame) {
+  if (route.hop != route.to)
+    frame = RelayFrame::encode({node_.identity.node, node_.identity.incarnation}, route.to, frame);
+  sender_.send(route.hop, std::move(frame), route.large);
 }
 
-void Relay::announce_features(const ForwardWay& way) {
-  if (told_.insert(way).second) send(way, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
+void Relay::announce_features(const ForwardWay& route) {
+  if (told_.insert(route).second) send(route, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
 }
 
-[[gnu::always_inline]] inline bool Relay::may_bundle(const ForwardWay& way, size_t bytes) const {
-  return bytes <= kBundledFrameBytesMax && way.hop == way.to && !way.large &&
+[[gnu::always_inline]] inline bool Relay::may_bundle(const ForwardWay& route, size_t bytes) const {
+  return bytes <= kBundledFrameBytesMax && route.hop == route.to && !route.large &&
          node_.directory.level() >= kForwardBatchesLevel;
 }
 
-bool Relay::supports_script_names(const ForwardWay& way) const {
-  return way.hop == way.to && !way.large && node_.directory.level() >= kScriptNamesLevel;
+bool Relay::can_omit_script_texts(const ForwardWay& route) const {
+  return route.hop == route.to && !route.large && node_.directory.level() >= kScriptNamesLevel;
 }
 
 // An open bundle shows that the features were announced, because it ends with its connection.
-[[gnu::always_inline]] inline std::string& Relay::command_bundle(const ForwardWay& way) {
-  if (std::string* open = sender_.find_bundle(way.to, FrameKind::kCommandBundle)) return *open;
-  announce_features(way);
-  return sender_.open_bundle(way.to, FrameKind::kCommandBundle);
+[[gnu::always_inline]] inline std::string& Relay::find_or_open_command_bundle(const ForwardWay& route) {
+  if (std::string* open = sender_.find_bundle(route.to, FrameKind::kCommandBundle)) return *open;
+  announce_features(route);
+  return sender_.open_bundle(route.to, FrameKind::kCommandBundle);
 }
 
-void Relay::send_command(const ForwardWay& way, std::string frame) {
-  if (may_bundle(way, frame.size()))
-    return FrameSender::add_to_bundle(command_bundle(way), EncodedFrame{frame}, frame.size());
-  announce_features(way);
-  send(way, std::move(frame));
+void Relay::send_command(const ForwardWay& route, std::string frame) {
+  if (may_bundle(route, frame.size()))
+    return FrameSender::add_to_bundle(find_or_open_command_bundle(route), EncodedFrame{frame}, frame.size());
+  announce_features(route);
+  send(route, std::move(frame));
 }
 
-void Relay::send_command(const ForwardWay& way, const ForwardFrame& frame) {
+void Relay::send_command(const ForwardWay& route, const ForwardFrame& frame) {
   const size_t bytes = frame.bytes_max();
-  may_bundle(way, bytes) ? FrameSender::add_to_bundle(command_bundle(way), frame, bytes)
-                         : send_command(way, frame.encode());
+  may_bundle(route, bytes) ? FrameSender::add_to_bundle(find_or_open_command_bundle(route), frame, bytes)
+                           : send_command(route, frame.encode());
 }
 
 void Relay::send_reply(NodeId to, const ForwardReplyFrame& frame) {
@@ -156,13 +157,13 @@ void Relay::send_reply(NodeId to, const ForwardReplyFrame& frame) {
   FrameSender::add_to_bundle(open != nullptr ? *open : sender_.open_bundle(to, FrameKind::kReplyBundle), frame, bytes);
 }
 
-void Relay::connection_lost(NodeId hop, Channel channel) {
+void Relay::reset_feature_announcements(NodeId hop, Channel channel) {
   if (!carries_forwards(channel)) return;
   std::erase_if(told_,
                 [&](const ForwardWay& way) { return way.hop == hop && way.large == (channel == Channel::kLarge); });
 }
 
-bool Relay::understands(NodeId node, uint64_t feature) const {
+bool Relay::supports_feature(NodeId node, uint64_t feature) const {
   const auto known = features_.find(node);
   return known != features_.end() && known->second.first == node_.peer(node).incarnation &&
          (known->second.second & feature) != 0;
@@ -195,7 +196,7 @@ void Relay::forward_to_destination(NodeId from, const RelayFrame& relay, const S
       // Notices always use the same channel, to stay in order.
       frame_kind(relay.inner.view()) == static_cast<uint8_t>(FrameKind::kNotices);
   const bool large = frame.size() > kLargeFrameBytes && !notices;
-  const bool answer = is_answer_frame(relay.inner.view());
+  const bool answer = is_forward_reply_frame(relay.inner.view());
   const uint64_t queued = sender_.queued(relay.to, large ? Channel::kLarge : Channel::kData);
   // A node that waits for an answer lives, even if its heartbeats have not come through again yet.
   if (queued > kQueueMax || (!answer && !node_.peer(relay.to).reachable)) {
@@ -216,7 +217,7 @@ void Relay::set_reachable(NodeId peer, bool reachable) {
   }
 }
 
-void Relay::peer_lost(NodeId peer) {
+void Relay::notify_origins_of_lost_peer(NodeId peer) {
   const auto passed = passed_.find(peer);
   if (passed == passed_.end()) return;
   const std::set<NodeId> origins = std::move(passed->second);

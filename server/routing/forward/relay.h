@@ -46,29 +46,29 @@ class Relay : DataPlanePart {
   NodeId hop_to(NodeId to) const;
   // Like hop_to(), for Pub/Sub messages and invalidations. These must also reach a slow node that is briefly treated as
   // dead to force an election.
-  NodeId hop_for_notices(NodeId to) const;
+  NodeId first_hop_for_notices(NodeId to) const;
   // Returns where an answer for `to` goes first. It takes the route by which the last command of `to` has come.
   NodeId first_hop_for_reply(NodeId to) const;
   // Sends a frame of a command or of its answer.
-  void send(const ForwardWay& way, std::string frame);
+  void send(const ForwardWay& route, std::string frame);
   // Sends a command. Before the first command on a route, it tells the receiver which features this node has. Small
   // commands on a direct route share a bundle, and so do small replies.
-  void send_command(const ForwardWay& way, std::string frame);
-  void send_command(const ForwardWay& way, const ForwardFrame& frame);
+  void send_command(const ForwardWay& route, std::string frame);
+  void send_command(const ForwardWay& route, const ForwardFrame& frame);
   void send_reply(NodeId to, const ForwardReplyFrame& frame);
-  bool supports_script_names(const ForwardWay& way) const;  // Whether scripts may travel without their texts.
-  void connection_lost(NodeId hop, Channel channel);
+  bool can_omit_script_texts(const ForwardWay& route) const;  // Whether scripts may travel without their texts.
+  void reset_feature_announcements(NodeId hop, Channel channel);
 
   // Records which optional kinds of frames a peer has said that it understands (see UnderstandsFrame).
   void heard_features(const PeerIdentity& from, uint64_t features) {
     features_[from.node] = {from.incarnation, features};
   }
-  bool understands(NodeId node, uint64_t feature) const;
+  bool supports_feature(NodeId node, uint64_t feature) const;
   // Call it for each command that a peer forwards. If the peer has restarted since it announced which kinds of frames
   // it understands, that announcement is dropped, because the peer may run another version now.
   void forget_features_if_restarted(const PeerIdentity& from);
-  bool supports_reply_pieces(
-      NodeId node) const;  // Whether the node understands a long reply that is split into several frames.
+  // Whether the node understands a long reply that is split into several frames.
+  bool supports_reply_pieces(NodeId node) const;
 
   // Returns the frame if it is for this node, and passes it on if it is for another one.
   std::optional<RelayFrame> unwrap_or_forward_frame(const PeerIdentity& from, const SharedBytes& frame);
@@ -77,12 +77,13 @@ class Relay : DataPlanePart {
   }
   // Reports that the reachability of a peer has changed, or is known for the first time.
   void set_reachable(NodeId peer, bool reachable);
-  void peer_lost(NodeId peer);  // Tells the nodes whose frames were passed on to `peer` that these may be lost.
+  // Tells the nodes whose frames were passed on to `peer` that these may be lost.
+  void notify_origins_of_lost_peer(NodeId peer);
 
  private:
-  bool may_bundle(const ForwardWay& way, size_t bytes) const;
-  std::string& command_bundle(const ForwardWay& way);
-  void announce_features(const ForwardWay& way);
+  bool may_bundle(const ForwardWay& route, size_t bytes) const;
+  std::string& find_or_open_command_bundle(const ForwardWay& route);
+  void announce_features(const ForwardWay& route);
   NodeId choose_relay_node(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
   void forward_to_destination(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 

@@ -18,7 +18,7 @@ struct PlacedText {
 };
 
 // Finds the script texts that are worth caching, in a script command or in the commands of an EXEC.
-std::vector<PlacedText> texts_of(const CommandSpec& spec, Argv argv) {
+std::vector<PlacedText> find_cacheable_script_texts(const CommandSpec& spec, Argv argv) {
   std::vector<PlacedText> texts;
   const auto add = [&texts](size_t word, Argv script) {
     const auto call = ScriptCall::parse(script);
@@ -26,12 +26,13 @@ std::vector<PlacedText> texts_of(const CommandSpec& spec, Argv argv) {
       texts.emplace_back(word, call->program.sha, call->program.text);
   };
   if (!is_exec(spec)) {
-    if (carries_script(argv.front())) add(ScriptCall::kTextAt, argv);
+    if (is_internal_script_command(argv.front())) add(ScriptCall::kTextAt, argv);
     return texts;
   }
   std::vector<std::string_view> words;
   for (size_t at = 2; at < argv.size(); ++at) {
-    if (argv[at].size() >= kNamedTextBytesMin && read_words(argv[at], words) && carries_script(words.front()))
+    if (argv[at].size() >= kNamedTextBytesMin && read_words(argv[at], words) &&
+        is_internal_script_command(words.front()))
       add(at, words);
   }
   return texts;
@@ -76,8 +77,9 @@ std::optional<ForwardWithoutTextsFrame> ForwardWithoutTextsFrame::decode(std::st
   return in.ok() ? std::optional(std::move(f)) : std::nullopt;
 }
 
-std::vector<std::string> SentScriptTexts::frames_of(NodeId peer, const CommandSpec& spec, const ForwardFrame& command) {
-  const std::vector<PlacedText> texts = texts_of(spec, command.argv);
+std::vector<std::string> SentScriptTexts::encode_with_cached_texts(NodeId peer, const CommandSpec& spec,
+                                                                   const ForwardFrame& command) {
+  const std::vector<PlacedText> texts = find_cacheable_script_texts(spec, command.argv);
   if (texts.empty()) return {};
   Peer& sent = peers_[peer];
   size_t new_bytes = 0;
@@ -106,8 +108,8 @@ std::vector<std::string> SentScriptTexts::frames_of(NodeId peer, const CommandSp
   return frames;
 }
 
-void ReceivedScriptTexts::add(NodeId peer, const ScriptTextFrame& frame) {
-  if (frame.forgets_others || peers_[peer].bytes + frame.text.size() > kPeerTextBytesMax) forget(peer);
+void ReceivedScriptTexts::cache_script_text(NodeId peer, const ScriptTextFrame& frame) {
+  if (frame.forgets_others || peers_[peer].bytes + frame.text.size() > kPeerTextBytesMax) drop_texts_of_peer(peer);
   Peer& kept = peers_[peer];
   if (!kept.texts.try_emplace(std::string(frame.sha), std::string(frame.text)).second) return;
   kept.bytes += frame.text.size();
@@ -141,7 +143,7 @@ std::shared_ptr<LongCommand> ReceivedScriptTexts::restore_script_texts(
   return gaps.empty() ? command : nullptr;
 }
 
-void ReceivedScriptTexts::forget(NodeId peer) {
+void ReceivedScriptTexts::drop_texts_of_peer(NodeId peer) {
   if (const auto kept = peers_.extract(peer)) bytes_ -= kept.mapped().bytes;
 }
 

@@ -46,7 +46,7 @@ class SentScriptTexts {
  public:
   // Returns the frames that bring the command to `peer`: the texts that it lacks, then the command without them.
   // Returns none if the command has no text that is worth it. Requires: `command.argv` has the words.
-  std::vector<std::string> frames_of(NodeId peer, const CommandSpec& spec, const ForwardFrame& command);
+  std::vector<std::string> encode_with_cached_texts(NodeId peer, const CommandSpec& spec, const ForwardFrame& command);
   void forget(NodeId peer) { peers_.erase(peer); }
 
  private:
@@ -60,12 +60,12 @@ class SentScriptTexts {
 // The texts that each peer has sent to this node.
 class ReceivedScriptTexts {
  public:
-  void add(NodeId peer, const ScriptTextFrame& frame);
+  void cache_script_text(NodeId peer, const ScriptTextFrame& frame);
   // Returns the arguments with the cached script texts put back. A text that is a whole argument is shared, not copied.
   // Returns null if a text is missing or a gap is malformed.
   std::shared_ptr<LongCommand> restore_script_texts(NodeId peer, Argv words,
                                                     std::span<const ForwardWithoutTextsFrame::Gap> gaps) const;
-  void forget(NodeId peer);
+  void drop_texts_of_peer(NodeId peer);
   size_t bytes() const { return bytes_; }
 
  private:

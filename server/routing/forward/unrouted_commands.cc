@@ -9,7 +9,7 @@ void UnroutedCommands::add(uint64_t session, const CommandCall& call, Instant de
   ++size_;
 }
 
-void UnroutedCommands::postpone(uint64_t session, Instant deadline) {
+void UnroutedCommands::extend_session_deadline(uint64_t session, Instant deadline) {
   if (const auto found = queues_.find(session); found != queues_.end()) found->second.postponed_to = deadline;
 }
 
@@ -39,11 +39,11 @@ void UnroutedCommands::resume_in_order(const std::function<bool(uint64_t session
 }
 
 std::vector<ReplyTarget> UnroutedCommands::take_expired(Instant now,
-                                                        const std::function<bool(uint64_t session)>& is_spared) {
+                                                        const std::function<bool(uint64_t session)>& is_exempt) {
   std::vector<ReplyTarget> expired;
   for (auto at = queues_.begin(); at != queues_.end();) {
     std::deque<Command>& queue = at->second.commands;
-    const bool spared = is_spared(at->first);
+    const bool spared = is_exempt(at->first);
     for (; !spared && !queue.empty() && now >= at->second.deadline_of(queue.front()); queue.pop_front())
       expired.push_back(queue.front().command.target());
     at = queue.empty() ? queues_.erase(at) : std::next(at);
@@ -53,7 +53,7 @@ std::vector<ReplyTarget> UnroutedCommands::take_expired(Instant now,
   return expired;
 }
 
-std::vector<ReplyTarget> UnroutedCommands::take(uint64_t session) {
+std::vector<ReplyTarget> UnroutedCommands::take_all_of_session(uint64_t session) {
   std::vector<ReplyTarget> taken;
   if (const auto queue = queues_.extract(session)) {
     for (const Command& waiting : queue.mapped().commands) taken.push_back(waiting.command.target());

@@ -21,7 +21,7 @@ class UnroutedCommands {
   }
   void add(uint64_t session, const CommandCall& call, Instant deadline);
   // Lets no command in the queue of the connection expire before `deadline`.
-  void postpone(uint64_t session, Instant deadline);
+  void extend_session_deadline(uint64_t session, Instant deadline);
 
   // Offers the commands of each connection to `resume` in order, until `resume` returns false or `is_held` is true for
   // the connection. A `resume` that returns true may add and take commands.
@@ -29,8 +29,8 @@ class UnroutedCommands {
                        const std::function<bool(const CommandCall&, Instant deadline)>& resume);
 
   // The three take functions remove commands, and return where their replies have to go.
-  std::vector<ReplyTarget> take_expired(Instant now, const std::function<bool(uint64_t session)>& is_spared);
-  std::vector<ReplyTarget> take(uint64_t session);
+  std::vector<ReplyTarget> take_expired(Instant now, const std::function<bool(uint64_t session)>& is_exempt);
+  std::vector<ReplyTarget> take_all_of_session(uint64_t session);
   std::vector<ReplyTarget> take_all() {
     return take_expired(kNever, [](uint64_t /*session*/) { return false; });
   }

@@ -18,7 +18,7 @@ namespace cairn::server {
 namespace {
 
 // Returns false after answering an error.
-bool log_in(const ConnectionCall& call, std::string_view user, std::string_view password) {
+bool log_in_or_reply_error(const ConnectionCall& call, std::string_view user, std::string_view password) {
   const std::shared_ptr<const acl::User> before = call.client.login.user;
   if (!guard_of(call.client, call.sink).log_in(user, password)) {
     const std::string name(user.substr(0, acl::UserTable::kNameBytesMax));
@@ -36,12 +36,14 @@ bool log_in(const ConnectionCall& call, std::string_view user, std::string_view 
 
 void auth(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(kSyntaxError);
-  if (call.argv.size() == 2 && call.hub.users.table()->default_user()->is_open(node_passwords(call.sink))) {
+  if (call.argv.size() == 2 &&
+      call.hub.users.table()->default_user()->accepts_any_password(node_passwords(call.sink))) {
     return call.reply.error(
         "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
         "configuration is correct?");
   }
-  if (log_in(call, call.argv.size() == 3 ? call.argv[1] : acl::kDefaultName, call.argv.back())) call.reply.ok();
+  if (log_in_or_reply_error(call, call.argv.size() == 3 ? call.argv[1] : acl::kDefaultName, call.argv.back()))
+    call.reply.ok();
 }
 
 void hello(const ConnectionCall& call) {
@@ -66,7 +68,7 @@ void hello(const ConnectionCall& call) {
       return call.reply.error(quoted_error("ERR Syntax error in HELLO option '", argv[i]));
     }
   }
-  if (credentials && !log_in(call, credentials->first, credentials->second)) return;
+  if (credentials && !log_in_or_reply_error(call, credentials->first, credentials->second)) return;
   if (!call.session.login().authenticated()) {
     return call.reply.error(
         "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> "
@@ -142,7 +144,7 @@ void select(const ConnectionCall& call) {
 void swapdb(const ConnectionCall& call) {
   if (!call.sink.whole()) return call.reply.error("ERR SWAPDB is not allowed in cluster mode");
   uint8_t first = 0, second = 0;
-  const std::string_view error = parse_swap(call.argv, 1, first, second);
+  const std::string_view error = parse_swapdb_arguments(call.argv, 1, first, second);
   error.empty() ? call.reply.ok() : call.reply.error(error);
 }
 
@@ -169,7 +171,7 @@ void unwatch(const ConnectionCall& call) {
 constexpr std::string_view kUnknownLevel =
     "ERR the consistency is one of DEFAULT, STRONG, ALL, QUORUM, LOCAL, THREE, TWO, ONE and SESSION";
 
-void answer_consistency(const ConnectionCall& call) {
+void get_or_set_client_consistency(const ConnectionCall& call) {
   if (call.argv.size() == 1) {
     call.reply.array(2);
     call.reply.bulk(to_string(call.client.reads));
@@ -180,7 +182,8 @@ void answer_consistency(const ConnectionCall& call) {
   if (!reads || !writes) return call.reply.error(kUnknownLevel);
   // Prefix rules may give the keys of this connection to any keyspace. Each command is checked again.
   for (const Consistency level : {*reads, *writes}) {
-    const std::string_view refusal = consistency_refusal(consensus::protocol_of(call.client.selected.keyspace), level);
+    const std::string_view refusal =
+        unsupported_consistency_error(consensus::protocol_of(call.client.selected.keyspace), level);
     if (!refusal.empty() && call.hub.keyspaces.rules.empty()) return call.reply.error(refusal);
   }
   call.client.reads = *reads;
@@ -189,17 +192,17 @@ void answer_consistency(const ConnectionCall& call) {
 }
 
 // Only an invalid CAIRN.WITH gets here. For a valid one, the session runs the command that follows it.
-void refuse_invalid_with_prefix(const ConnectionCall& call) {
+void refuse_invalid_cairn_with(const ConnectionCall& call) {
   if (!parse_consistency(call.argv[1])) return call.reply.error(kUnknownLevel);
   call.reply.error("ERR CAIRN.WITH stands once before a command; in a transaction only before EXEC");
 }
 
-void refuse_misplaced_once_prefix(const ConnectionCall& call) {
+void refuse_misplaced_cairn_once(const ConnectionCall& call) {
   call.reply.error("ERR CAIRN.ONCE stands once before a command, and behind CAIRN.WITH");
 }
 
-void refuse_trace(const ConnectionCall& call) {
-  const std::string_view error = trace_objection({&call.spec, nullptr, call.argv}, call.client, call.sink);
+void refuse_invalid_cairn_trace(const ConnectionCall& call) {
+  const std::string_view error = untraceable_command_error({&call.spec, nullptr, call.argv}, call.client, call.sink);
   call.reply.error(error.empty() ? kMisplacedTrace : error);
 }
 
@@ -216,10 +219,10 @@ constexpr ConnectionCommand kConnectionAnswers[] = {
     {"SELECT", select},
     {"SWAPDB", swapdb},
     {"UNWATCH", unwatch},
-    {"CAIRN.CONSISTENCY", answer_consistency},
-    {"CAIRN.ONCE", refuse_misplaced_once_prefix},
-    {"CAIRN.TRACE", refuse_trace},
-    {"CAIRN.WITH", refuse_invalid_with_prefix},
+    {"CAIRN.CONSISTENCY", get_or_set_client_consistency},
+    {"CAIRN.ONCE", refuse_misplaced_cairn_once},
+    {"CAIRN.TRACE", refuse_invalid_cairn_trace},
+    {"CAIRN.WITH", refuse_invalid_cairn_with},
 };
 
 }  // namespace

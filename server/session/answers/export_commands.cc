@@ -20,7 +20,7 @@ void answer_replconf(const ConnectionCall& call) {
       if (value != "0" && value != "1") return call.reply.error(kNotAnInteger);
       (is("RDB-ONLY") ? page_request.only_file : page_request.lossy) = value == "1";
     } else if (is("CAIRN-FOR")) {
-      page_request.dialect = value.empty() ? nullptr : rdb::find_dialect(value);
+      page_request.dialect = value.empty() ? nullptr : rdb::find_rdb_dialect(value);
       if (page_request.dialect == nullptr) return call.reply.error("ERR this node writes no file for that server");
     } else {
       return call.reply.error("ERR Unrecognized REPLCONF option: " + std::string(call.argv[at].substr(0, 128)));
@@ -30,18 +30,19 @@ void answer_replconf(const ConnectionCall& call) {
   call.reply.ok();
 }
 
-void answer_sync(const ConnectionCall& call) {
+void start_rdb_export_for_sync(const ConnectionCall& call) {
   const ExportOptions& page_request = call.client.file;
   if (!page_request.only_file || (!page_request.takes_end_mark && page_request.dialect == nullptr) ||
       call.hub.exporter == nullptr)
     return call.reply.error(*find_refusal("PSYNC"));
   if (call.client.listens() || call.client.replies_off || call.hub.listeners.tracking.find(call.client.id) != nullptr)
     return call.reply.error("ERR SYNC needs a connection that gets replies, and nothing else");
-  call.answer_later(
-      [&exporter = *call.hub.exporter, id = call.client.id](ReplyDone done) { exporter.begin(id, std::move(done)); });
+  call.answer_later([&exporter = *call.hub.exporter, id = call.client.id](ReplyDone done) {
+    exporter.start_export(id, std::move(done));
+  });
 }
 
-constexpr ConnectionCommand kExportAnswers[] = {{"REPLCONF", answer_replconf}, {"SYNC", answer_sync}};
+constexpr ConnectionCommand kExportAnswers[] = {{"REPLCONF", answer_replconf}, {"SYNC", start_rdb_export_for_sync}};
 
 }  // namespace
 

@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kImportIdBytesMax = 128;
 
 // `edit` returns an error, or nothing.
-void change_imports(SessionHub& hub, std::function<std::string(Imports&)> edit, ReplyDone done) {
+void edit_cluster_import_table(SessionHub& hub, std::function<std::string(Imports&)> edit, ReplyDone done) {
   const auto change = [edit = std::move(edit)](std::string_view row) -> Result<std::string> {
     Imports imports = decode_imports(row);
     if (std::string error = edit(imports); !error.empty()) return Error{ErrorCode::kInvalidArgument, std::move(error)};
@@ -22,7 +22,7 @@ void change_imports(SessionHub& hub, std::function<std::string(Imports&)> edit, 
 }
 
 // For each database: its number, the number of its keyspace, and the id of its import or an empty text.
-std::string list_imports(CommandSink& sink) {
+std::string encode_import_list_reply(CommandSink& sink) {
   const KeyspaceChoices& choices = sink.hub().keyspaces;
   std::map<uint32_t, KeyspaceId> all = choices.by_number;
   for (uint32_t number = 0; number < (has_databases(sink) ? kDatabases : 1U); ++number) all[number] = {};
@@ -76,17 +76,17 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
   const auto edit = [=](Imports& imports) {
     return imports.emplace(keyspace, id).first->second == id ? "" : "ERR the keyspace follows another import";
   };
-  change_imports(hub, edit, done);
+  edit_cluster_import_table(hub, edit, done);
 }
 
-// With an empty `next` the import ends.
-void rename_or_end_import(SessionHub& hub, const std::string& id, const std::string& next, ReplyDone done) {
+// With an empty `new_id` the import ends.
+void rename_or_end_import(SessionHub& hub, const std::string& id, const std::string& new_id, ReplyDone done) {
   const auto edit = [=](Imports& imports) {
-    for (auto& [keyspace, followed] : imports) followed = followed == id ? next : followed;
+    for (auto& [keyspace, followed] : imports) followed = followed == id ? new_id : followed;
     std::erase_if(imports, [](const auto& one) { return one.second.empty(); });
     return "";
   };
-  change_imports(hub, edit, std::move(done));
+  edit_cluster_import_table(hub, edit, std::move(done));
 }
 }  // namespace
 
@@ -101,7 +101,7 @@ void answer_import(const ConnectionCall& call) {
   if (is("LIST", 2)) {
     return call.answer_later([&sink = call.sink](ReplyDone done) {
       sink.hub().shared->refresh_keyspaces([&sink, done = std::move(done)](std::string_view reply) {
-        reply.starts_with('-') ? done(reply) : done(list_imports(sink));
+        reply.starts_with('-') ? done(reply) : done(encode_import_list_reply(sink));
       });
     });
   }

@@ -14,7 +14,7 @@ namespace {
 // and obeys the connection's reply settings.
 constexpr std::string_view kAnyCommand = "*2\r\n$3\r\nGET\r\n$1\r\nx\r\n";
 
-bool answers_while_loading(const Invocation& command) {
+bool is_allowed_while_loading(const Invocation& command) {
   return (command.flags() & kLoading) != 0 && ((command.spec->flags | command.flags()) & kNeedsNode) == 0;
 }
 
@@ -25,7 +25,7 @@ bool must_wait_until_loaded(Argv argv, const ClientState& client) {
   if (command.spec == nullptr) return false;
   if (command.spec->session == SessionCommand::kSelect) return argv.size() == 2 && argv[1] != "0";
   // The ACL rules would be checked against the placeholder, and not against the real command.
-  if (client.login.restricted && command.known() && !answers_while_loading(command)) return true;
+  if (client.login.restricted && command.known() && !is_allowed_while_loading(command)) return true;
   return (client.transaction.open() && command.spec->form == CommandForm::kFunction) ||
          (command.flags() & kListens) != 0;
 }
@@ -61,7 +61,7 @@ InfoSections LoadingSink::info_sections() const {
 LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
     : session_(id, sink, options), parser_(non_consuming_limits(options.limits.parser)) {}
 
-void LoadingSession::on_input(std::string_view bytes) {
+void LoadingSession::run_or_hold_client_input(std::string_view bytes) {
   input_ += bytes;
   while (!waits_ && !session_.wants_close()) {
     parser_.set_authenticated(session_.login().authenticated());
@@ -93,7 +93,7 @@ void LoadingSession::run_or_refuse_command(std::string_view command) {
   // A transaction would queue the stand-in, but it does not queue WATCH, or the EXEC behind a CAIRN.WITH.
   const bool as_it_is = valid && transaction.open() &&
                         (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
-  const bool refused = valid && !as_it_is && session_.login().authenticated() && !answers_while_loading(asked);
+  const bool refused = valid && !as_it_is && session_.login().authenticated() && !is_allowed_while_loading(asked);
   forward_to_inner_session(refused ? kAnyCommand : command);
   if (transaction.commands().size() > queued_.size()) {
     queued_.emplace_back(argv.begin(), argv.end());
@@ -111,7 +111,7 @@ void LoadingSession::forward_to_inner_session(std::string_view command) {
   session_.on_output_sent();
 }
 
-LoadingSession::Rest LoadingSession::take() {
+LoadingSession::Rest LoadingSession::take_state_for_handover() {
   Rest rest{session_.client(), std::move(queued_), std::move(input_), std::move(output_)};
   const Transaction before = std::exchange(rest.client.transaction, {});
   if (before.open()) rest.client.transaction.begin();
@@ -119,10 +119,10 @@ LoadingSession::Rest LoadingSession::take() {
   return rest;
 }
 
-void LoadingSession::go_on(Rest rest, Session& next) {
-  next.take_over(std::move(rest.client), rest.queued);
-  if (!rest.output.empty()) next.output().append(std::move(rest.output));
-  next.on_input(rest.input);
+void LoadingSession::go_on(Rest state, Session& next) {
+  next.take_over(std::move(state.client), state.queued);
+  if (!state.output.empty()) next.output().append(std::move(state.output));
+  next.on_input(state.input);
 }
 
 }  // namespace cairn::server

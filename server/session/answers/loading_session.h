@@ -62,7 +62,7 @@ class LoadingSession {
  public:
   LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options);
 
-  void on_input(std::string_view bytes);
+  void run_or_hold_client_input(std::string_view bytes);
   std::string& output() { return output_; }  // The bytes for the client. The owner removes what it has sent.
   // Whether the owner should stop reading from the client for now.
   bool paused() const { return waits_ || input_.size() + queued_bytes_ >= kHeld || output_.size() >= kHeld; }
@@ -78,9 +78,9 @@ class LoadingSession {
     std::string input;       // Requests that are not answered yet.
     std::string output;      // Replies that are not sent yet.
   };
-  Rest take();
+  Rest take_state_for_handover();
   // The connection continues in `next`, a new session of the node.
-  static void go_on(Rest rest, Session& next);
+  static void go_on(Rest state, Session& next);
 
  private:
   static constexpr size_t kHeld = 1u << 20;

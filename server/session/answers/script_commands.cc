@@ -16,7 +16,7 @@ namespace {
 constexpr uint16_t kLibrariesRdbVersion = 10;
 constexpr std::string_view kLibrariesTooLarge = "ERR the libraries take more than 8388608 bytes together";
 
-std::string bulk_text(std::string_view bytes) {
+std::string encode_as_resp_bulk(std::string_view bytes) {
   std::string text;
   RespWriter(text, 2).bulk(bytes);
   return text;
@@ -27,8 +27,8 @@ std::string bulk_text(std::string_view bytes) {
 void script_load(const ConnectionCall& call) {
   const auto script = call.hub.scripts.load(call.argv[2]);
   if (!script) return call.reply.error(script.error().message);
-  call.hub.peers->tell({}, {.kind = Notice::Kind::kScript, .data = std::string((*script)->text.view())});
-  call.answer_after_peers_acknowledge(bulk_text((*script)->sha), false);
+  call.hub.peers->queue_notice({}, {.kind = Notice::Kind::kScript, .data = std::string((*script)->text.view())});
+  call.answer_after_peers_acknowledge(encode_as_resp_bulk((*script)->sha), false);
 }
 
 void script_exists(const ConnectionCall& call) {
@@ -39,13 +39,13 @@ void script_exists(const ConnectionCall& call) {
 void script_flush(const ConnectionCall& call) {
   if (!is_flush_mode(call.argv.subspan(2))) return call.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   call.hub.scripts.clear();
-  call.hub.peers->tell({}, {.kind = Notice::Kind::kScriptsFlushed});
+  call.hub.peers->queue_notice({}, {.kind = Notice::Kind::kScriptsFlushed});
   call.answer_after_peers_acknowledge("+OK\r\n", true);
 }
 
 void script_kill(const ConnectionCall& call) {
   call.answer_later([&peers = *call.hub.peers](ReplyDone done) {
-    peers.kill_scripts([done = std::move(done)](std::string_view reply) {
+    peers.kill_scripts_on_all_ranges([done = std::move(done)](std::string_view reply) {
       done(reply == ":0\r\n" ? "-NOTBUSY No scripts in execution right now.\r\n" : reply[0] == ':' ? "+OK\r\n" : reply);
     });
   });
@@ -61,8 +61,8 @@ void script_debug(const ConnectionCall& call) {
 // ---- FUNCTION ----
 
 // `success`: the reply, once all nodes have the change.
-void change_libraries(const ConnectionCall& call, std::function<Result<void>(FunctionLibraries&)> edit,
-                      std::string success = "+OK\r\n") {
+void edit_cluster_function_libraries(const ConnectionCall& call, std::function<Result<void>(FunctionLibraries&)> edit,
+                                     std::string success = "+OK\r\n") {
   const auto change = [edit = std::move(edit)](std::string_view row) -> Result<std::string> {
     FunctionLibraries libraries = FunctionLibraries::decode(row);
     CAIRN_TRY_VOID(edit(libraries));
@@ -77,18 +77,19 @@ void change_libraries(const ConnectionCall& call, std::function<Result<void>(Fun
   });
 }
 
-Result<StoredLibrary> checked_library(std::string_view text) {
+Result<StoredLibrary> parse_and_validate_library(std::string_view text) {
   if (text.size() > ScriptCache::kTextBytesMax)
     return Error{ErrorCode::kInvalidArgument, std::string(ScriptCache::kTooLong)};
-  CAIRN_TRY(lua::Library declared, lua::check_library(text));
+  CAIRN_TRY(lua::Library declared, lua::load_library_for_validation(text));
   return StoredLibrary{std::move(declared), std::string(text), lua::sha1_hex(text)};
 }
 
 // A cluster client sends each change to every node. So it may make the same change twice.
-Result<void> add_library(FunctionLibraries& libraries, const StoredLibrary& library, bool replace, bool repeats) {
+Result<void> add_library(FunctionLibraries& libraries, const StoredLibrary& library, bool replace,
+                         bool accept_identical) {
   const auto known = libraries.all().find(library.declared.name);
-  return libraries.add(library,
-                       replace || (repeats && known != libraries.all().end() && known->second.text == library.text));
+  return libraries.add(
+      library, replace || (accept_identical && known != libraries.all().end() && known->second.text == library.text));
 }
 
 void function_load(const ConnectionCall& call) {
@@ -97,15 +98,15 @@ void function_load(const ConnectionCall& call) {
     if (!equals_ignoring_case(option, "REPLACE"))
       return call.reply.error(quoted_error("ERR Unknown option given: ", option, ""));
   }
-  const auto library = checked_library(call.argv.back());
+  const auto library = parse_and_validate_library(call.argv.back());
   if (!library) return call.reply.error(library.error().message);
   const auto add = [library = *library, replace = !options.empty(), repeats = call.session.of_cluster_client()](
                        FunctionLibraries& libraries) { return add_library(libraries, library, replace, repeats); };
-  change_libraries(call, add, bulk_text(library->declared.name));
+  edit_cluster_function_libraries(call, add, encode_as_resp_bulk(library->declared.name));
 }
 
 void function_delete(const ConnectionCall& call) {
-  change_libraries(
+  edit_cluster_function_libraries(
       call, [name = std::string(call.argv[2]), repeats = call.session.of_cluster_client()](FunctionLibraries& all) {
         return all.remove(name) || repeats ? Result<void>() : Error{ErrorCode::kNotFound, std::string(kNoSuchLibrary)};
       });
@@ -115,7 +116,7 @@ void function_flush(const ConnectionCall& call) {
   if (call.argv.size() > 3) return call.reply.error(odd_arguments("FUNCTION", call.argv[1]));
   if (!is_flush_mode(call.argv.subspan(2)))
     return call.reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
-  change_libraries(call, [](FunctionLibraries& libraries) {
+  edit_cluster_function_libraries(call, [](FunctionLibraries& libraries) {
     libraries = {};
     return Result<void>();
   });
@@ -128,29 +129,30 @@ void function_restore(const ConnectionCall& call) {
   if (!flush && !replace && !equals_ignoring_case(policy, "APPEND"))
     return call.reply.error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
   if (call.argv[2].size() > FunctionLibraries::kBytesMax) return call.reply.error(kLibrariesTooLarge);
-  const auto payload = rdb::check_footer(call.argv[2]);
+  const auto payload = rdb::verify_and_strip_dump_footer(call.argv[2]);
   if (!payload) return call.reply.error("ERR DUMP payload version or checksum are wrong");
-  const auto texts = rdb::read_libraries(payload->body, FunctionLibraries::kBytesMax);
+  const auto texts = rdb::parse_function_dump_libraries(payload->body, FunctionLibraries::kBytesMax);
   if (!texts) return call.reply.error("ERR given type is not a function");
   FunctionLibraries restored;
   for (const std::string& text : *texts) {
-    auto library = checked_library(text);
+    auto library = parse_and_validate_library(text);
     const Result<void> added = library ? restored.add(std::move(*library), false) : library.error();
     if (!added) return call.reply.error(added.error().message);
   }
-  change_libraries(call, [=, repeats = call.session.of_cluster_client()](FunctionLibraries& libraries) -> Result<void> {
-    if (flush) libraries = {};
-    for (const auto& [name, library] : restored.all()) {
-      if (replace) libraries.remove(name);
-    }
-    for (const auto& [name, library] : restored.all()) {
-      const bool known = libraries.all().contains(name);
-      if (known && !(repeats && libraries.all().at(name).text == library.text))
-        return Error{ErrorCode::kAlreadyExists, "ERR Library " + name + " already exists"};
-      CAIRN_TRY_VOID(libraries.add(library, known));
-    }
-    return {};
-  });
+  edit_cluster_function_libraries(
+      call, [=, repeats = call.session.of_cluster_client()](FunctionLibraries& libraries) -> Result<void> {
+        if (flush) libraries = {};
+        for (const auto& [name, library] : restored.all()) {
+          if (replace) libraries.remove(name);
+        }
+        for (const auto& [name, library] : restored.all()) {
+          const bool known = libraries.all().contains(name);
+          if (known && !(repeats && libraries.all().at(name).text == library.text))
+            return Error{ErrorCode::kAlreadyExists, "ERR Library " + name + " already exists"};
+          CAIRN_TRY_VOID(libraries.add(library, known));
+        }
+        return {};
+      });
 }
 
 void function_dump(const ConnectionCall& call) {
@@ -159,11 +161,11 @@ void function_dump(const ConnectionCall& call) {
     put_u8(payload, rdb::kLibrary);
     rdb::put_string(payload, library.text);
   }
-  rdb::put_footer(payload, kLibrariesRdbVersion);
+  rdb::append_version_and_crc_footer(payload, kLibrariesRdbVersion);
   call.reply.bulk(payload);
 }
 
-void write_library(const StoredLibrary& library, bool with_code, RespWriter& reply) {
+void write_function_list_entry(const StoredLibrary& library, bool with_code, RespWriter& reply) {
   reply.map(with_code ? 4 : 3);
   for (const std::string_view word : {"library_name", library.declared.name.c_str(), "engine", "LUA", "functions"})
     reply.bulk(word);
@@ -201,7 +203,7 @@ void function_list(const ConnectionCall& call) {
     if (!pattern || glob_matches(*pattern, name, true)) listed.push_back(&library);
   }
   call.reply.array(listed.size());
-  for (const StoredLibrary* library : listed) write_library(*library, with_code, call.reply);
+  for (const StoredLibrary* library : listed) write_function_list_entry(*library, with_code, call.reply);
 }
 
 void function_stats(const ConnectionCall& call) {

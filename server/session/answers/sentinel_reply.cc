@@ -35,7 +35,7 @@ SentinelView sentinel_view_for(const SessionHub& hub, const ClientState& client)
 
 // Without a master the replies describe this node, as a master that is down.
 SentinelNode master_or_self(const SentinelView& view) {
-  const SentinelNode* master = view.master();
+  const SentinelNode* master = view.advertised_master();
   const SentinelNode* described = master != nullptr ? master : view.find(view.self);
   SentinelNode node = described != nullptr ? *described : SentinelNode{view.self};
   // A shared master that only other nodes reach still serves its clients.
@@ -44,14 +44,14 @@ SentinelNode master_or_self(const SentinelView& view) {
   return node;
 }
 
-void write_instance(std::string name, const SentinelNode& node, std::string flags, const SentinelFields& further,
-                    RespWriter& reply) {
+void write_sentinel_instance_fields(std::string name, const SentinelNode& node, std::string flags,
+                                    const SentinelFields& extra_fields, RespWriter& reply) {
   SentinelFields fields{{"name", std::move(name)},
                         {"ip", node.host},
                         {"port", std::to_string(node.port)},
                         {"runid", node.run_id},
                         {"flags", std::move(flags)}};
-  fields.insert(fields.end(), further.begin(), further.end());
+  fields.insert(fields.end(), extra_fields.begin(), extra_fields.end());
   reply.map(fields.size());
   for (const auto& [field, value] : fields) {
     reply.bulk(field);
@@ -59,41 +59,42 @@ void write_instance(std::string name, const SentinelNode& node, std::string flag
   }
 }
 
-void write_master(const SentinelView& view, std::string_view name, RespWriter& reply) {
+void write_sentinel_master_reply(const SentinelView& view, std::string_view name, RespWriter& reply) {
   const SentinelNode master = master_or_self(view);
   const std::string others = std::to_string(std::max<size_t>(view.nodes.size(), 1) - 1);
-  write_instance(std::string(name), master, master.serves() ? "master" : "master,s_down,o_down",
-                 {{"role-reported", "master"},
-                  {"config-epoch", "0"},
-                  {"num-slaves", others},
-                  {"num-other-sentinels", others},
-                  {"quorum", std::to_string((view.nodes.size() / 2) + 1)}},
-                 reply);
+  write_sentinel_instance_fields(std::string(name), master, master.serves() ? "master" : "master,s_down,o_down",
+                                 {{"role-reported", "master"},
+                                  {"config-epoch", "0"},
+                                  {"num-slaves", others},
+                                  {"num-other-sentinels", others},
+                                  {"quorum", std::to_string((view.nodes.size() / 2) + 1)}},
+                                 reply);
 }
 
 // Predis asks by the older name SLAVES, and insists that the ROLE of what it gets is "slave". The flag `disconnected`
 // sends it to the master instead, while redis-py still spreads its reads.
-void write_replicas(const SentinelView& view, bool by_older_name, RespWriter& reply) {
-  const char* flags_if_up = by_older_name ? "slave,disconnected" : "slave";
+void write_sentinel_replicas_reply(const SentinelView& view, bool asked_as_slaves, RespWriter& reply) {
+  const char* flags_if_up = asked_as_slaves ? "slave,disconnected" : "slave";
   const SentinelNode master = master_or_self(view);
   reply.array(view.nodes.size() - static_cast<size_t>(std::ranges::count(view.nodes, master.id, &SentinelNode::id)));
   for (const SentinelNode& node : view.nodes) {
     if (node.id == master.id) continue;
     const bool up = node.state == SentinelNode::State::kUp;
-    write_instance(fmt::format("{}:{}", node.host, node.port), node, up ? flags_if_up : "slave,s_down,disconnected",
-                   {{"role-reported", "slave"},
-                    {"master-link-down-time", "0"},
-                    {"master-link-status", up ? "ok" : "err"},
-                    {"master-host", master.host},
-                    {"master-port", std::to_string(master.port)},
-                    {"slave-priority", "100"},
-                    {"slave-repl-offset", "0"}},
-                   reply);
+    write_sentinel_instance_fields(fmt::format("{}:{}", node.host, node.port), node,
+                                   up ? flags_if_up : "slave,s_down,disconnected",
+                                   {{"role-reported", "slave"},
+                                    {"master-link-down-time", "0"},
+                                    {"master-link-status", up ? "ok" : "err"},
+                                    {"master-host", master.host},
+                                    {"master-port", std::to_string(master.port)},
+                                    {"slave-priority", "100"},
+                                    {"slave-repl-offset", "0"}},
+                                   reply);
   }
 }
 
 // The nodes do not tell each other their Sentinel ports. Each lies as far from its client port as this node's does.
-int64_t distance_of_sentinel_ports(const SentinelView& view, const ClientState& client) {
+int64_t sentinel_port_offset(const SentinelView& view, const ClientState& client) {
   const SentinelNode* self = view.find(view.self);
   const std::string_view address = client.local_address;
   int64_t port = 0;
@@ -101,12 +102,13 @@ int64_t distance_of_sentinel_ports(const SentinelView& view, const ClientState& 
   return has_own_port && self != nullptr ? port - self->port : 0;
 }
 
-void write_sentinels(const SentinelView& view, int64_t port_distance, RespWriter& reply) {
+void write_other_sentinels_reply(const SentinelView& view, int64_t port_distance, RespWriter& reply) {
   reply.array(view.nodes.size() - static_cast<size_t>(std::ranges::count(view.nodes, view.self, &SentinelNode::id)));
   for (SentinelNode node : view.nodes) {
     if (node.id == view.self) continue;
     node.port = static_cast<uint16_t>(node.port + port_distance);
-    write_instance(node.run_id, node, node.serves() ? "sentinel" : "sentinel,s_down,disconnected", {}, reply);
+    write_sentinel_instance_fields(node.run_id, node, node.serves() ? "sentinel" : "sentinel,s_down,disconnected", {},
+                                   reply);
   }
 }
 
@@ -126,7 +128,7 @@ struct SentinelQuestion {
 void write_sentinel_answer(const SessionHub& hub, const ClientState& client, const SentinelView& view,
                            const SentinelQuestion& question, RespWriter& reply) {
   const std::string_view subcommand = question.subcommand;
-  const std::vector<std::string_view> names = sentinel_names(hub.settings.sentinel_names);
+  const std::vector<std::string_view> names = parse_sentinel_master_names(hub.settings.sentinel_names);
   if (subcommand == "MYID") {
     const SentinelNode* self = view.find(view.self);
     if (self == nullptr || view.self.value == 0)
@@ -138,18 +140,21 @@ void write_sentinel_answer(const SessionHub& hub, const ClientState& client, con
     if (hub.settings.sentinel_names.empty() && !client.sentinel_port)
       return reply.error("ERR this node lists no masters until cluster.sentinel_names is set, for example to mymaster");
     reply.array(names.size());
-    for (const std::string_view name : names) write_master(view, name, reply);
+    for (const std::string_view name : names) write_sentinel_master_reply(view, name, reply);
     return;
   }
   const bool known = std::ranges::find(names, question.master_name) != names.end();
-  if (subcommand == "GET-MASTER-ADDR-BY-NAME") return write_master_address(known ? view.master() : nullptr, reply);
+  if (subcommand == "GET-MASTER-ADDR-BY-NAME")
+    return write_master_address(known ? view.advertised_master() : nullptr, reply);
   if (!known) return reply.error("ERR No such master with that name; add it to cluster.sentinel_names");
-  if (subcommand == "MASTER") return write_master(view, question.master_name, reply);
-  if (subcommand == "SENTINELS") return write_sentinels(view, distance_of_sentinel_ports(view, client), reply);
-  write_replicas(view, subcommand == "SLAVES", reply);
+  if (subcommand == "MASTER") return write_sentinel_master_reply(view, question.master_name, reply);
+  if (subcommand == "SENTINELS") return write_other_sentinels_reply(view, sentinel_port_offset(view, client), reply);
+  write_sentinel_replicas_reply(view, subcommand == "SLAVES", reply);
 }
 
-bool expects_failover(const SentinelView& view) { return view.master() != nullptr && !view.master()->serves(); }
+bool is_sentinel_master_down(const SentinelView& view) {
+  return view.advertised_master() != nullptr && !view.advertised_master()->serves();
+}
 
 // A client that has lost its master asks at once, before the successor is recorded. If it got the old master again, it
 // would back off for much longer than the failover takes: node-redis waits for a second.
@@ -160,7 +165,7 @@ void answer_after_failover(SessionHub& hub, uint64_t id, const SentinelQuestion&
     const Session* session = hub.find(id);
     if (session == nullptr) return;
     const SentinelView view = sentinel_view_for(hub, session->client());
-    if (expects_failover(view) && waited < kWaitMax)
+    if (is_sentinel_master_down(view) && waited < kWaitMax)
       return answer_after_failover(hub, id, question, waited + kLookEvery, done);
     std::string text;
     RespWriter reply(text, question.proto);
@@ -176,7 +181,7 @@ void answer_sentinel(const ConnectionCall& call) {
   const SentinelQuestion question{std::string(call.subcommand_name()),
                                   std::string(call.argv.size() > 2 ? call.argv[2] : ""), call.reply.proto()};
   const bool asks_for_master = question.subcommand.contains("MASTER");
-  if (!asks_for_master || call.late == nullptr || !expects_failover(view))
+  if (!asks_for_master || call.late == nullptr || !is_sentinel_master_down(view))
     return write_sentinel_answer(call.hub, call.client, view, question, call.reply);
   call.answer_later([&hub = call.hub, id = call.client.id, question](const ReplyDone& done) {
     answer_after_failover(hub, id, question, 0, done);
@@ -192,7 +197,7 @@ void answer_sentinel_info(const ConnectionCall& call) {
 
   const SentinelView view = sentinel_view_for(call.hub, call.client);
   const SentinelNode master = master_or_self(view);
-  const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
+  const std::vector<std::string_view> names = parse_sentinel_master_names(call.hub.settings.sentinel_names);
   auto& masters = sections.emplace_back("sentinel", InfoSections::value_type::second_type()).second;
   masters.emplace_back("sentinel_masters", std::to_string(names.size()));
   for (size_t i = 0; i < names.size(); ++i) {
@@ -215,7 +220,7 @@ void answer_sentinel_info(const ConnectionCall& call) {
 }
 
 void answer_sentinel_role(const ConnectionCall& call) {
-  const std::vector<std::string_view> names = sentinel_names(call.hub.settings.sentinel_names);
+  const std::vector<std::string_view> names = parse_sentinel_master_names(call.hub.settings.sentinel_names);
   call.reply.array(2);
   call.reply.bulk("sentinel");
   call.reply.array(names.size());

@@ -55,8 +55,8 @@ void unsubscribe(const ConnectionCall& call) {
 
 // A cluster client adds up what all nodes say, or asks the owner of a shard channel's slot. Subscribers stay on their
 // node when the slot moves, so the owner counts them all.
-uint64_t subscribers_of(const ConnectionCall& call, Topic topic, std::string_view name) {
-  const auto count_on = [&](NodeId node) { return call.hub.peers->audience().count(topic, name, node); };
+uint64_t subscriber_count_for_client(const ConnectionCall& call, Topic topic, std::string_view name) {
+  const auto count_on = [&](NodeId node) { return call.hub.peers->audience().count_subscribers(topic, name, node); };
   if (!call.session.of_cluster_client()) return count_on({});
   if (topic != Topic::kShardChannel) return count_on(call.hub.peers->self());
   const bool is_owner = call.sink.advertised_here({{}, sharding::key_slot(name)}, call.client.listener_kind(), nullptr);
@@ -64,7 +64,8 @@ uint64_t subscribers_of(const ConnectionCall& call, Topic topic, std::string_vie
 }
 
 void pubsub(const ConnectionCall& call) {
-  answer_pubsub(call.hub.peers->audience(), call.argv, call.reply, std::bind_front(subscribers_of, std::cref(call)));
+  answer_pubsub_subcommand(call.hub.peers->audience(), call.argv, call.reply,
+                           std::bind_front(subscriber_count_for_client, std::cref(call)));
 }
 
 void monitor(const ConnectionCall& call) {

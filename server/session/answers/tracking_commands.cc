@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::string_view kNoTarget = "ERR The client ID you want redirect to does not exist";
 
-bool is_of_same_user(const ClientState& client, const Session* other) {
+bool belongs_to_same_user(const ClientState& client, const Session* other) {
   return other != nullptr && other->client().login.user->name == client.login.user->name;
 }
 
@@ -35,9 +35,9 @@ std::string_view parse_tracking_options(const ConnectionCall& call, ClientTracki
       mode.redirect = static_cast<uint64_t>(id);
       const auto& nodes = call.sink.topology().nodes;
       const bool may_exist =
-          call.hub.listeners.tracking.is_remote(mode.redirect)
+          call.hub.listeners.tracking.is_session_on_other_node(mode.redirect)
               ? std::ranges::count(nodes, NodeId{mode.redirect >> kSessionBits}, &TopologyNode::id) > 0
-              : is_of_same_user(call.client, call.hub.find(mode.redirect));
+              : belongs_to_same_user(call.client, call.hub.find(mode.redirect));
       if (!may_exist) return kNoTarget;
     } else {
       return kSyntaxError;
@@ -62,7 +62,7 @@ std::string_view tracking_mode_error(const ClientTracking::Mode& mode, const Cli
   return {};
 }
 
-std::string check_prefixes(Argv prefixes, const ClientTracking::Mode* earlier) {
+std::string tracking_prefixes_error(Argv prefixes, const ClientTracking::Mode* earlier) {
   const auto known = earlier != nullptr ? earlier->prefixes : decltype(earlier->prefixes)();
   if (known.size() + prefixes.size() > ClientTracking::kPrefixesMax) return "ERR a connection may track 1000 prefixes";
   for (size_t i = 0; i < prefixes.size(); ++i) {
@@ -82,12 +82,12 @@ std::string check_prefixes(Argv prefixes, const ClientTracking::Mode* earlier) {
 }
 
 // Reads are tracked once every leader tells this node of its writes.
-void confirm_tracking(const ConnectionCall& call) {
+void confirm_tracking_after_peer_acks(const ConnectionCall& call) {
   const auto confirm = [&tracking = call.hub.listeners.tracking, id = call.client.id](const ReplyDone& done) {
     ClientTracking::Mode* mode = tracking.find(id);
     const bool broken = mode != nullptr && mode->redirect_broken;
     if (mode != nullptr) mode->confirmed = true;
-    if (broken) tracking.stop(id);
+    if (broken) tracking.disable_for_session(id);
     done(broken ? error_reply(kNoTarget) : "+OK\r\n");
   };
   if (call.late == nullptr) return confirm([&](std::string_view reply) { call.reply.raw(reply); });
@@ -105,7 +105,7 @@ void client_tracking(const ConnectionCall& call) {
   std::vector<std::string_view> prefixes;
   if (const auto error = parse_tracking_options(call, mode, prefixes); !error.empty()) return call.reply.error(error);
   if (equals_ignoring_case(call.argv[2], "OFF")) {
-    tracking.stop(call.client.id);
+    tracking.disable_for_session(call.client.id);
     return call.reply.ok();
   }
   if (!equals_ignoring_case(call.argv[2], "ON")) return call.reply.error(kSyntaxError);
@@ -113,11 +113,11 @@ void client_tracking(const ConnectionCall& call) {
   const ClientTracking::Mode* earlier = tracking.find(call.client.id);
   if (const auto error = tracking_mode_error(mode, earlier, !prefixes.empty()); !error.empty())
     return call.reply.error(error);
-  if (const auto error = check_prefixes(prefixes, earlier); !error.empty()) return call.reply.error(error);
+  if (const auto error = tracking_prefixes_error(prefixes, earlier); !error.empty()) return call.reply.error(error);
   mode.prefixes.insert(prefixes.begin(), prefixes.end());
   if (mode.broadcast && prefixes.empty()) mode.prefixes.emplace();
-  tracking.start(call.client.id, std::move(mode));
-  confirm_tracking(call);
+  tracking.enable_for_session(call.client.id, std::move(mode));
+  confirm_tracking_after_peer_acks(call);
 }
 
 void client_caching(const ConnectionCall& call) {

@@ -17,59 +17,63 @@
 namespace cairn::server {
 namespace {
 
-const acl::UserTable& users_of(const ConnectionCall& call) { return *call.hub.users.table(); }
+const acl::UserTable& acl_user_table_of(const ConnectionCall& call) { return *call.hub.users.table(); }
 
-void write_bulks(const acl::Words& words, RespWriter& reply) {
+void write_words_as_bulk_strings(const acl::Words& words, RespWriter& reply) {
   for (const std::string& word : words) reply.bulk(word);
 }
 
 // The ACLs of Redis 7.0 have no database rules, so that field appears only if it restricts the user.
-void write_rights(const acl::Selector& selector, size_t other_fields, RespWriter& reply) {
+void write_acl_selector_fields(const acl::Selector& selector, size_t other_fields, RespWriter& reply) {
   if (other_fields == 0) reply.map(selector.databases() ? 4 : 3);
-  write_bulks({"commands", acl::joined(selector.commands().words()), "keys", acl::joined(selector.key_rule_words()),
-               "channels", acl::joined(selector.channel_rule_words())},
-              reply);
-  if (selector.databases()) write_bulks({"databases", selector.database_rule_word()}, reply);
+  write_words_as_bulk_strings({"commands", acl::join_with_spaces(selector.commands().to_rule_strings()), "keys",
+                               acl::join_with_spaces(selector.key_rule_strings()), "channels",
+                               acl::join_with_spaces(selector.channel_rule_strings())},
+                              reply);
+  if (selector.databases()) write_words_as_bulk_strings({"databases", selector.database_rule_string()}, reply);
 }
 
 void acl_getuser(const ConnectionCall& call) {
-  const auto user = users_of(call).find(call.argv[2]);
+  const auto user = acl_user_table_of(call).find(call.argv[2]);
   RespWriter& reply = call.reply;
   if (user == nullptr) return reply.null();
-  const acl::Words flags = user->flags(node_passwords(call.sink)), hashes = user->hashes(node_passwords(call.sink));
+  const acl::Words flags = user->acl_flag_names(node_passwords(call.sink)),
+                   hashes = user->all_password_hashes(node_passwords(call.sink));
   reply.map(user->selectors.front().databases() ? 7 : 6);
   reply.bulk("flags");
   reply.set(flags.size());
-  write_bulks(flags, reply);
+  write_words_as_bulk_strings(flags, reply);
   reply.bulk("passwords");
   reply.array(hashes.size());
-  write_bulks(hashes, reply);
-  write_rights(user->selectors.front(), 3, reply);
+  write_words_as_bulk_strings(hashes, reply);
+  write_acl_selector_fields(user->selectors.front(), 3, reply);
   reply.bulk("selectors");
   reply.array(user->selectors.size() - 1);
-  for (const acl::Selector& selector : acl::Selectors(user->selectors).subspan(1)) write_rights(selector, 0, reply);
+  for (const acl::Selector& selector : acl::Selectors(user->selectors).subspan(1))
+    write_acl_selector_fields(selector, 0, reply);
 }
 
 void acl_list(const ConnectionCall& call) {
-  call.reply.array(users_of(call).users().size());
-  for (const auto& [name, user] : users_of(call).users())
-    call.reply.bulk(fmt::format("user {} {}", name, acl::joined(user->words(node_passwords(call.sink)))));
+  call.reply.array(acl_user_table_of(call).users().size());
+  for (const auto& [name, user] : acl_user_table_of(call).users())
+    call.reply.bulk(
+        fmt::format("user {} {}", name, acl::join_with_spaces(user->to_rule_strings(node_passwords(call.sink)))));
 }
 
 void acl_users(const ConnectionCall& call) {
-  call.reply.array(users_of(call).users().size());
-  for (const auto& [name, user] : users_of(call).users()) call.reply.bulk(name);
+  call.reply.array(acl_user_table_of(call).users().size());
+  for (const auto& [name, user] : acl_user_table_of(call).users()) call.reply.bulk(name);
 }
 
 void acl_dryrun(const ConnectionCall& call) {
-  const auto user = users_of(call).find(call.argv[2]);
+  const auto user = acl_user_table_of(call).find(call.argv[2]);
   if (user == nullptr) return call.reply.error(quoted_error("ERR User '", call.argv[2], "' not found"));
   const Invocation asked = look_up(call.argv.subspan(3));
   if (!asked.known()) return call.reply.error(quoted_error("ERR Command '", call.argv[3], "' not found"));
   if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
   const auto denial = guard_of(call.client, call.sink).find_denial(*user, asked, call.client.selected);
   if (!denial || denial->reason == acl::Denial::Reason::kUnknownIndex) return call.reply.ok();
-  call.reply.bulk(denial->dry_run_reply());
+  call.reply.bulk(denial->acl_dryrun_text());
 }
 
 void acl_cat(const ConnectionCall& call) {
@@ -79,7 +83,7 @@ void acl_cat(const ConnectionCall& call) {
       call.argv.size() == 2 ? acl::Words(categories.begin(), categories.end()) : commands_of_category(call.argv[2]);
   if (!names) return call.reply.error(quoted_error("ERR Unknown category '", call.argv[2]));
   call.reply.array(names->size());
-  write_bulks(*names, call.reply);
+  write_words_as_bulk_strings(*names, call.reply);
 }
 
 void acl_genpass(const ConnectionCall& call) {
@@ -112,26 +116,26 @@ void acl_log(const ConnectionCall& call) {
     call.reply.map(7);
     call.reply.bulk("count");
     call.reply.integer(static_cast<int64_t>(entry.count));
-    write_bulks({"reason", entry.reason, "context", entry.context, "object", entry.object, "username", entry.user,
-                 "age-seconds"},
-                call.reply);
+    write_words_as_bulk_strings({"reason", entry.reason, "context", entry.context, "object", entry.object, "username",
+                                 entry.user, "age-seconds"},
+                                call.reply);
     const uint64_t age_ms = (call.sink.now() - entry.at) / kMillisecond;
     write_score(call.reply, static_cast<double>(age_ms) / 1000);
-    write_bulks({"client-info", entry.client}, call.reply);
+    write_words_as_bulk_strings({"client-info", entry.client}, call.reply);
   }
 }
 
-// `reply` is what the client gets in place of +OK. `may_open` says that the command plainly asks to let people in
-// without a login.
-void edit_users(const ConnectionCall& call, UserStore::Edit edit, bool may_open,
-                std::shared_ptr<std::string> reply = nullptr) {
+// `reply` is what the client gets in place of +OK. `may_allow_anonymous` says that the command plainly asks to let
+// people in without a login.
+void edit_user_table_and_reply(const ConnectionCall& call, UserStore::Edit edit, bool may_allow_anonymous,
+                               std::shared_ptr<std::string> reply = nullptr) {
   UserStore* store = call.hub.users.store;
   if (store == nullptr) return call.reply.error(kLoadingError);
-  call.answer_later([store, may_open, edit = std::move(edit), reply = std::move(reply)](ReplyDone done) {
+  call.answer_later([store, may_allow_anonymous, edit = std::move(edit), reply = std::move(reply)](ReplyDone done) {
     const auto answer = [reply, done = std::move(done)](std::string_view text) {
       done(reply == nullptr || text.starts_with('-') ? text : *reply);
     };
-    store->edit(edit, answer, {.may_open = may_open});
+    store->edit_user_table(edit, answer, {.may_open = may_allow_anonymous});
   });
 }
 
@@ -142,7 +146,8 @@ void acl_setuser(const ConnectionCall& call) {
     const std::vector<std::string_view> rules(words.begin() + 1, words.end());
     return table.set_user(words.front(), rules, role, level);
   };
-  edit_users(call, edit, call.argv[2] != acl::kDefaultName || std::ranges::any_of(call.argv.subspan(3), is_nopass));
+  edit_user_table_and_reply(call, edit,
+                            call.argv[2] != acl::kDefaultName || std::ranges::any_of(call.argv.subspan(3), is_nopass));
 }
 
 void acl_deluser(const ConnectionCall& call) {
@@ -157,7 +162,7 @@ void acl_deluser(const ConnectionCall& call) {
     *reply = fmt::format(":{}\r\n", deleted);
     return {};
   };
-  edit_users(call, edit, true, reply);
+  edit_user_table_and_reply(call, edit, true, reply);
 }
 
 constexpr auto kUserAnswers = std::to_array<ConnectionCommand>({

@@ -11,7 +11,7 @@ class CrossSlotScripts {
  public:
   enum class Kind : uint8_t { kUnknown, kOwnSlot, kAnySlot };
 
-  // In these functions, `script` is a ScriptCall::identity().
+  // In these functions, `script` is a ScriptCall::program_identity_hash().
   Kind of(uint64_t script) const {
     const auto found = known_.find(script);
     return found == known_.end() ? Kind::kUnknown : found->second;

@@ -14,13 +14,13 @@ constexpr std::string_view kSeveralKeyspaces = "CROSSSLOT the keys are in differ
 constexpr std::string_view kKeysApart =
     "CROSSSLOT the keys are in different keyspaces, or they are several keys of an ordered keyspace";
 
-bool covers(const KeyspaceChoices::Published& index, KeyspaceId keyspace, std::string_view key) {
+bool index_covers_key(const KeyspaceChoices::Published& index, KeyspaceId keyspace, std::string_view key) {
   const auto begins = [key](const std::string& prefix) { return key.starts_with(prefix); };
   return index.keyspace == keyspace && (index.prefixes.empty() || std::ranges::any_of(index.prefixes, begins));
 }
 
 // Returns the arguments that name the fields which the command sets, as every second one.
-Argv fields_set_by(const CommandSpec& spec, Argv argv) {
+Argv hash_field_value_arguments(const CommandSpec& spec, Argv argv) {
   static constexpr std::array<std::string_view, 5> kPlain{"HSET", "HMSET", "HSETNX", "HINCRBY", "HINCRBYFLOAT"};
   if (std::ranges::find(kPlain, spec.name) != kPlain.end()) return argv.subspan(2);
   if (spec.name == "JSON.SET") return argv.subspan(2, 1);  // An index of JSON documents lists the path of the root.
@@ -61,9 +61,9 @@ std::optional<KeyPlace> KeyLocator::common_place_of_keys(const CommandSpec& spec
 // Whether the command sets a field of a global index. The leader would most likely return it to be run as a transaction
 // across ranges. Starting it as one lets the writes of a pipeline run as one group.
 bool KeyLocator::sets_global_index_field(const CommandSpec& spec, Argv argv, KeyspaceId keyspace) const {
-  const Argv fields = fields_set_by(spec, argv);
+  const Argv fields = hash_field_value_arguments(spec, argv);
   return !fields.empty() && std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
-    if (!covers(index, keyspace, argv[1])) return false;
+    if (!index_covers_key(index, keyspace, argv[1])) return false;
     for (size_t i = 0; i < fields.size(); i += 2) {
       if (std::ranges::find(index.fields, fields[i]) != index.fields.end()) return true;
     }
@@ -84,7 +84,7 @@ bool KeyLocator::may_create_unique_indexed_key(const CommandSpec& spec, Argv arg
   bool found = false;
   for_each_key(spec, argv, [&](std::string_view key) {
     found = found || std::ranges::any_of(choices_.published, [&](const KeyspaceChoices::Published& index) {
-              return index.unique && covers(index, place.keyspace, key);
+              return index.unique && index_covers_key(index, place.keyspace, key);
             });
   });
   return found;
@@ -102,7 +102,7 @@ bool KeyLocator::joins_ranges(KeyspaceId keyspace) const {
 
 // A keyspace with a synchronous global index never counts, because only a transaction's coordinator can update such an
 // index.
-bool KeyLocator::has_sole_range(KeyspaceId keyspace) const {
+bool KeyLocator::can_run_in_single_range(KeyspaceId keyspace) const {
   return sink_.has_sole_range(keyspace) && joins_ranges(keyspace) &&
          std::ranges::count(choices_.published, keyspace, &KeyspaceChoices::Published::keyspace) == 0;
 }

@@ -44,7 +44,7 @@ class KeyLocator {
   bool joins_ranges(KeyspaceId keyspace) const;
   // Whether the keyspace has only one range, whose leader can run what would otherwise be a transaction across ranges
   // (docs/design/transactions.md#single-range-keyspaces).
-  bool has_sole_range(KeyspaceId keyspace) const;
+  bool can_run_in_single_range(KeyspaceId keyspace) const;
   std::string_view apart_error(const CommandSpec& spec, Argv argv) const;
   bool by_slot_alone() const { return choices_.rules.empty() && !is_ordered(selection().keyspace); }
   bool is_whole(KeyspaceId keyspace) const {

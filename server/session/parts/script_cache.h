@@ -45,8 +45,8 @@ class ScriptCache {
   };
 
   Kind& kind(bool loaded) { return loaded ? loaded_ : evaluated_; }
-  Result<const Script*> add(std::string_view text, bool loaded);
-  const Script* move_to_front(Place script, bool loaded);
+  Result<const Script*> add(std::string_view text, bool by_script_load);
+  const Script* move_to_front_and_evict(Place script, bool loaded);
 
   Kind loaded_, evaluated_;
   std::unordered_map<std::string_view, Place> by_sha_, by_text_;

@@ -13,7 +13,8 @@ std::string describe_replica(const SentinelNode& replica, const SentinelNode& ma
   return fmt::format("slave {0}:{1} {0} {1} @ {2} {3} {4}", replica.host, replica.port, name, master.host, master.port);
 }
 
-SentinelEvents::Message switch_master(const SentinelNode& from, const SentinelNode& to, std::string_view name) {
+SentinelEvents::Message make_switch_master_event(const SentinelNode& from, const SentinelNode& to,
+                                                 std::string_view name) {
   return {"+switch-master", fmt::format("{} {} {} {} {}", name, from.host, from.port, to.host, to.port)};
 }
 
@@ -24,21 +25,21 @@ const SentinelNode* SentinelView::find(NodeId id) const {
   return found != nodes.end() ? &*found : nullptr;
 }
 
-const SentinelNode* SentinelView::best_candidate() const {
+const SentinelNode* SentinelView::best_master_candidate() const {
   const auto best = std::ranges::min_element(nodes, {}, [this](const SentinelNode& node) {
     return std::tuple(node.state, shared_master.value != 0 ? node.id != shared_master : node.id < self, node.id);
   });
   return best != nodes.end() && best->serves() ? &*best : nullptr;
 }
 
-const SentinelNode* SentinelView::master() const {
-  if (shared_master.value == 0) return best_candidate();
+const SentinelNode* SentinelView::advertised_master() const {
+  if (shared_master.value == 0) return best_master_candidate();
   if (record == Record::kStale) return nullptr;
   const SentinelNode* shared = find(shared_master);
-  return shared == nullptr || record == Record::kOverdue ? best_candidate() : shared;
+  return shared == nullptr || record == Record::kOverdue ? best_master_candidate() : shared;
 }
 
-std::vector<std::string_view> sentinel_names(std::string_view configured) {
+std::vector<std::string_view> parse_sentinel_master_names(std::string_view configured) {
   constexpr std::string_view kSeparators = ", \t\r\n";
   std::vector<std::string_view> names;
   for (size_t begin = configured.find_first_not_of(kSeparators); begin != std::string_view::npos;) {
@@ -51,9 +52,9 @@ std::vector<std::string_view> sentinel_names(std::string_view configured) {
   return names;
 }
 
-std::vector<SentinelEvents::Message> SentinelEvents::follow(const SentinelView& view,
-                                                            const std::vector<std::string_view>& names) {
-  const SentinelNode* master = view.master();
+std::vector<SentinelEvents::Message> SentinelEvents::update_view_and_collect_events(
+    const SentinelView& view, const std::vector<std::string_view>& names) {
+  const SentinelNode* master = view.advertised_master();
   if (master == nullptr || master->state == SentinelNode::State::kDown) return {};
   // A node that is being cut off loses its peers one by one. If it announced the loss of a peer that others still
   // hear, it would call clients to itself just before it fails.
@@ -69,7 +70,7 @@ std::vector<SentinelEvents::Message> SentinelEvents::follow(const SentinelView& 
   const bool is_shared = view.shared_master.value != 0;
   if (is_shared && !announced_.empty() &&
       std::tie(master_.host, master_.port) != std::tie(master->host, master->port)) {
-    for (const std::string_view name : names) messages.push_back(switch_master(master_, *master, name));
+    for (const std::string_view name : names) messages.push_back(make_switch_master_event(master_, *master, name));
   }
   for (const auto& [id, before] : announced_) {
     const auto found = present.find(id);
@@ -77,7 +78,7 @@ std::vector<SentinelEvents::Message> SentinelEvents::follow(const SentinelView& 
     for (const std::string_view name : names) {
       if (now > before.state && id != master->id) {
         messages.push_back({"+sdown", describe_replica(before, *master, name)});
-        if (!is_shared) messages.push_back(switch_master(before, *master, name));
+        if (!is_shared) messages.push_back(make_switch_master_event(before, *master, name));
       } else if (now < before.state && now == SentinelNode::State::kUp) {
         messages.push_back({"-sdown", describe_replica(before, *master, name)});
       }

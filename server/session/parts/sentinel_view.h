@@ -48,14 +48,14 @@ struct SentinelView {
   // Chooses among the nodes of the best state. Null: no node serves. A shared master is succeeded by the lowest id, so
   // that it does not move ahead of a rolling restart. Without one, this node is succeeded by the next id, so that the
   // clients of different nodes go to different places.
-  const SentinelNode* best_candidate() const;
+  const SentinelNode* best_master_candidate() const;
   // The node that clients should use. Like Redis Sentinel, a node continues naming a failed shared master until the
   // failover, because clients take every other answer for one. Null: the client should ask another sentinel.
-  const SentinelNode* master() const;
+  const SentinelNode* advertised_master() const;
 };
 
 // Splits the value of cluster.sentinel_names. Without any name it gives "mymaster", as Redis' example file has it.
-std::vector<std::string_view> sentinel_names(std::string_view configured);
+std::vector<std::string_view> parse_sentinel_master_names(std::string_view configured);
 
 // Turns the changes from one view to the next into the messages that a sentinel publishes.
 class SentinelEvents {
@@ -67,7 +67,8 @@ class SentinelEvents {
 
   // With a shared master, +switch-master announces each change of it. Otherwise a client may have any node as its
   // master, so the message is sent whenever some node stops serving. While there is no master, all are held back.
-  std::vector<Message> follow(const SentinelView& view, const std::vector<std::string_view>& names);
+  std::vector<Message> update_view_and_collect_events(const SentinelView& view,
+                                                      const std::vector<std::string_view>& names);
   void forget() { announced_.clear(); }  // The next view is taken as it is, without messages.
 
  private:

@@ -2,7 +2,7 @@
 
 namespace cairn::server {
 namespace {
-size_t cost_of_name(std::string_view name) { return name.size() + 16; }
+size_t subscription_name_bytes(std::string_view name) { return name.size() + 16; }
 }  // namespace
 
 bool Subscriptions::add(uint64_t session, Topic topic, std::string_view name) {
@@ -11,9 +11,10 @@ bool Subscriptions::add(uint64_t session, Topic topic, std::string_view name) {
   Names& all = names_[static_cast<size_t>(topic)];
   auto entry = all.find(name);
   if (entry == all.end()) {
-    if (name_bytes_ + cost_of_name(name) > kNameBytesMax || (topic == Topic::kPattern && all.size() == kPatternsMax))
+    if (name_bytes_ + subscription_name_bytes(name) > kNameBytesMax ||
+        (topic == Topic::kPattern && all.size() == kPatternsMax))
       return false;
-    name_bytes_ += cost_of_name(name);
+    name_bytes_ += subscription_name_bytes(name);
     entry = all.try_emplace(std::string(name)).first;
   }
   ++count_;
@@ -31,11 +32,11 @@ void Subscriptions::remove(uint64_t session, Topic topic, std::string_view name)
   const auto entry = all.find(name);
   entry->second.erase(session);
   if (!entry->second.empty()) return;
-  name_bytes_ -= cost_of_name(name);
+  name_bytes_ -= subscription_name_bytes(name);
   all.erase(entry);
 }
 
-size_t Subscriptions::listeners(Topic topic, std::string_view name) const {
+size_t Subscriptions::subscriber_count(Topic topic, std::string_view name) const {
   const auto found = names(topic).find(name);
   return found == names(topic).end() ? 0 : found->second.size();
 }

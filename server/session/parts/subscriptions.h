@@ -28,7 +28,7 @@ class Subscriptions {
   void remove(uint64_t session, Topic topic, std::string_view name);
 
   const Names& names(Topic topic) const { return names_[static_cast<size_t>(topic)]; }
-  size_t listeners(Topic topic, std::string_view name) const;
+  size_t subscriber_count(Topic topic, std::string_view name) const;
   const OwnNames& of(uint64_t session, Topic topic) const;
 
  private:

@@ -47,7 +47,7 @@ class ConnectionContext final : public acl::AccessContext {
       add(known != keyspaces_.index_prefixes.end() ? known->second : acl::Words());
     };
     if (name != "FT.CREATE") {
-      add_those_of(acl::index_named_by(name, command.argv));
+      add_those_of(acl::search_index_name_argument(name, command.argv));
     } else {
       // The folding of case changes the size of a definition, so the command may parse with only one of the two.
       for (const auto folding : {search::CaseFolding::kFixedTable, search::CaseFolding::kUnicode}) {
@@ -69,7 +69,7 @@ class ConnectionContext final : public acl::AccessContext {
 std::optional<acl::Denial> find_denial_in_keyspaces(const KeyspaceChoices& keyspaces,
                                                     std::span<const acl::Selector> selectors, const Invocation& command,
                                                     const Selection& selected) {
-  return acl::find_denial(selectors, command, ConnectionContext(keyspaces, selected));
+  return acl::find_command_acl_denial(selectors, command, ConnectionContext(keyspaces, selected));
 }
 
 void AccessGuard::switch_user(std::shared_ptr<const acl::User> user, bool authenticated) {
@@ -85,13 +85,13 @@ void AccessGuard::begin() {
   const auto named = login.certificate_name.empty() ? nullptr : users_.table()->find(login.certificate_name);
   const auto& usual = users_.table()->default_user();
   named != nullptr && named->enabled ? switch_user(named, true)
-                                     : switch_user(usual, usual->enabled && usual->is_open(passwords_));
+                                     : switch_user(usual, usual->enabled && usual->accepts_any_password(passwords_));
   login.password_hash.clear();
   login.provisional = users_.store == nullptr || (users_.in_doubt() && !users_.store->has_lease());
 }
 
 bool AccessGuard::log_in(std::string_view name, std::string_view password) {
-  if (!log_in_with_hash(name, acl::hash_of_secret(password))) return false;
+  if (!log_in_with_hash(name, acl::sha256_hex_of_secret(password))) return false;
   client_.login.provisional = users_.store == nullptr || users_.starts;
   return true;
 }
@@ -99,14 +99,15 @@ bool AccessGuard::log_in(std::string_view name, std::string_view password) {
 bool AccessGuard::log_in_with_hash(std::string_view name, const std::string& password_hash) {
   const auto user = users_.table()->find(name);
   // An unknown user takes as long as `default`, so that the time does not tell which ones exist.
-  if (!(user != nullptr ? user : users_.table()->default_user())->accepts(password_hash, passwords_) || user == nullptr)
+  if (!(user != nullptr ? user : users_.table()->default_user())->accepts_password_hash(password_hash, passwords_) ||
+      user == nullptr)
     return false;
   switch_user(user, true);
   client_.login.password_hash = password_hash;
   return true;
 }
 
-bool AccessGuard::follow_table() {
+bool AccessGuard::refresh_user_from_table() {
   const Login& login = client_.login;
   auto user = client_.of_node ? login.user : users_.table()->find(login.user->name);
   if (user == nullptr || user->born != login.user->born) return false;

@@ -31,7 +31,7 @@ class AccessGuard {
   // Returns false, and keeps the present login, if the name or password is wrong.
   bool log_in(std::string_view name, std::string_view password);
   // Takes the connection's user from the newest table. Returns false if the user was deleted.
-  bool follow_table();
+  bool refresh_user_from_table();
   // Call this once the table is known to be current. It checks again a login that was made under a possibly outdated
   // table of users, and resets the connection's user if that fails.
   void recheck_provisional_login();

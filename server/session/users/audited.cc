@@ -7,7 +7,7 @@ namespace {
 
 // Returns what the audit log shows of the arguments: only names of users, parameters, libraries and databases. A
 // refused command may have a secret in the place of a name.
-std::string audited_object(const Invocation& command, bool refused) {
+std::string redacted_command_for_audit(const Invocation& command, bool refused) {
   std::string object(command.spec->name);
   if (command.subcommand != nullptr) object.append(" ").append(command.subcommand->name);
   const auto has = [&](CommandFlag flag) { return !refused && (command.flags() & flag) != 0; };
@@ -34,7 +34,7 @@ void audit_command(const Users& users, const ClientState& client, const Invocati
   const std::string_view action = audited_action(*command.spec, command.subcommand);
   if (action.empty()) return;
   const bool refused = result.starts_with('-');
-  std::string object = audited_object(command, refused);
+  std::string object = redacted_command_for_audit(command, refused);
   if (flushes_selected(*command.spec)) object += " " + std::to_string(client.selected.number);
   if (refused) result = result.substr(1, result.find_first_of(" \r") - 1);
   // Any other reply is a success, also the mark that ends the file of SYNC.

@@ -41,12 +41,12 @@ class UserStore {
   using Edit = std::function<Result<void>(acl::UserTable&)>;
 
   virtual ~UserStore() = default;
-  virtual Standing standing() = 0;
-  // Whether the table is known to be current. Unlike standing(), this never asks the system range.
+  virtual Standing user_table_freshness() = 0;
+  // Whether the table is known to be current. Unlike user_table_freshness(), this never asks the system range.
   virtual bool has_lease() const = 0;
   // Applies all of the edit or nothing. `done` gets an error, or +OK once no node begins a command under the earlier
   // table. The edited table must pass acl::check_access_change().
-  virtual void edit(Edit edit, ReplyDone done, const acl::Intent& intent = {}) = 0;
+  virtual void edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent = {}) = 0;
 };
 
 // This node's copy of the table of users, with its log and counters of denials. A change replaces the whole table, so

@@ -14,14 +14,14 @@ constexpr int kFurtherLooks = 5, kQuietLooks = 3;
 // Waits for running imports to catch up. The source lists an import as a replica without a port, whose offset is what
 // the cluster has applied.
 Result<void> wait_until_imports_catch_up(const LiveJob& job) {
-  CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(job.source, job.source.address));
+  CAIRN_TRY(const std::vector<SourceShard> shards, discover_source_shards(job.source, job.source.address));
   const Instant deadline = job.clock.now() + job.source.patience_s * kSecond;
   for (const SourceShard& shard : shards) {
-    CAIRN_TRY(SourceClient client, SourceClient::open(job.source, shard.addresses[0]));
+    CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(job.source, shard.addresses[0]));
     CAIRN_TRY(std::string info, client.info("replication"));
-    const auto is_behind = [wanted = info_number(info, "master_repl_offset:")](const auto& part) {
+    const auto is_behind = [wanted = parse_number_after_label(info, "master_repl_offset:")](const auto& part) {
       const std::string_view line(part);
-      return line.contains(",port=0,state=online") && info_number(line, "offset=") < wanted;
+      return line.contains(",port=0,state=online") && parse_number_after_label(line, "offset=") < wanted;
     };
     while (std::ranges::any_of(std::views::split(info, '\n'), is_behind)) {
       if (job.clock.now() >= deadline) return Error{ErrorCode::kUnavailable, "the import is too far behind to compare"};
@@ -37,10 +37,10 @@ class LiveComparison {
   explicit LiveComparison(const LiveJob& job) : job_(job) {}
 
   Result<LiveVerdict> run() {
-    CAIRN_TRY(Scanned scanned, scan_source(job_.source, job_.spool, job_.clock));
+    CAIRN_TRY(Scanned scanned, scan_source_into_temp_file(job_.source, job_.spool, job_.clock));
     if (!scanned.exact_expiries)
       job_.tell("warning: expiries are not compared, for the source is older than Redis 7.0");
-    CAIRN_TRY(const std::string warning, check_functions(scanned, job_.choices));
+    CAIRN_TRY(const std::string warning, check_for_unreadable_functions(scanned, job_.choices));
     if (!warning.empty()) job_.tell("warning: " + warning);
     CAIRN_TRY_VOID(compare(scanned, nullptr));
     std::map<KeyName, int> quiet;
@@ -48,7 +48,7 @@ class LiveComparison {
       std::vector<KeyName> names;
       for (const auto& [key, line] : differing_) names.emplace_back(of_source_.at(key.first), key.second);
       std::map<KeyName, uint64_t> before = std::move(scanned.prints);
-      CAIRN_TRY(scanned, scan_source(job_.source, job_.spool, job_.clock, &names));
+      CAIRN_TRY(scanned, scan_source_into_temp_file(job_.source, job_.spool, job_.clock, &names));
       for (const KeyName& name : names) {
         const auto now = scanned.prints.find(name);
         const bool same = look > 0 && before[name] == (now != scanned.prints.end() ? now->second : 0);
@@ -66,11 +66,13 @@ class LiveComparison {
 
  private:
   Result<void> compare(Scanned& scanned, const std::vector<KeyName>* only) {
-    const auto pass = [&](Sink& sink) { return scanned.file.read(job_.facts.piece_bytes(), sink, [](double) {}); };
+    const auto pass = [&](Sink& sink) {
+      return scanned.file.read_all_into_sink(job_.facts.max_piece_bytes(), sink, [](double) {});
+    };
     CAIRN_TRY_VOID(wait_until_imports_catch_up(job_));
     ImportSurvey survey(job_.target, job_.facts, job_.choices, job_.clock);
     CAIRN_TRY_VOID(pass(survey));
-    CAIRN_TRY(Plan plan, survey.finish());
+    CAIRN_TRY(Plan plan, survey.validate_and_take_plan());
     plan.exact_expiries = scanned.exact_expiries;
     plan.exact_reads = false;  // Redis 7.0 does not tell its replicas.
     const Comparison::Differing before = std::exchange(differing_, {});
@@ -84,14 +86,14 @@ class LiveComparison {
       for (const auto& [text, times] : plan.warnings) job_.tell("warning: " + text);
       verdict_.keys = plan.keys;
       verdict_.left_out = plan.left_out_keys;
-      return comparison.finish();
+      return comparison.compare_extra_keys_and_libraries();
     }
     CAIRN_TRY_VOID(comparison.expect_left_out_keys_absent());
     for (const auto& [key, line] : before) {
       if (!scanned.prints.contains({of_source_.at(key.first), key.second}))
-        CAIRN_TRY_VOID(comparison.expect_absent(key));
+        CAIRN_TRY_VOID(comparison.report_if_key_exists(key));
     }
-    return job_.target.wait();
+    return job_.target.wait_for_all_replies();
   }
 
   const LiveJob& job_;
@@ -101,6 +103,6 @@ class LiveComparison {
 };
 }  // namespace
 
-Result<LiveVerdict> compare_live(const LiveJob& job) { return LiveComparison(job).run(); }
+Result<LiveVerdict> compare_with_running_source(const LiveJob& job) { return LiveComparison(job).run(); }
 
 }  // namespace cairn::server::transfer

@@ -13,6 +13,6 @@ struct LiveVerdict {
   LeftOutKeys left_out;
 };
 
-Result<LiveVerdict> compare_live(const LiveJob& job);
+Result<LiveVerdict> compare_with_running_source(const LiveJob& job);
 
 }  // namespace cairn::server::transfer

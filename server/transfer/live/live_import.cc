@@ -25,7 +25,7 @@ Result<void> suppress_full_resync(Result<void> done) {
   return done;
 }
 
-bool flushes_slots(const Command& command) {
+bool is_slot_flush_command(const Command& command) {
   const auto is = [&](size_t at, std::string_view word) {
     return at < command.words.size() && equals_ignoring_case(command.words[at], word);
   };
@@ -42,7 +42,7 @@ class ShardFeed final : private Sink {
         spool_(spool),
         left_out_(spool.rewind_to_checkpoint()),
         survey_(job.target, job.facts, job.choices, job.clock),
-        replay_(job.target, following, survey_.plan(), left_out_, shard.slots, spool.refused()),
+        replay_(job.target, following, survey_.plan(), left_out_, shard.slots, spool.refused_writes()),
         link_(job.source, shard.addresses, spool, job.clock) {}
 
   // An import that resumes no longer has the full copy, which states the version too.
@@ -54,7 +54,7 @@ class ShardFeed final : private Sink {
     job_.tell(fmt::format("checking a full copy of {} bytes", spool_.state().copy_bytes));
     CAIRN_TRY_VOID(read_copy(survey_));
     for (const auto& [own, database] : survey_.plan().databases)
-      CAIRN_TRY_VOID(following_.check_database_can_attach(database));
+      CAIRN_TRY_VOID(following_.check_keyspace_empty_and_unclaimed(database));
     return {};
   }
 
@@ -63,35 +63,37 @@ class ShardFeed final : private Sink {
     if (spool_.state().applied.offset != 0) return {};
     CAIRN_TRY_VOID(ClusterSink(job_.target, plan, Existing::kReplace, job_.clock, "").load_scripts_and_functions());
     CAIRN_TRY_VOID(read_copy(replay_));
-    CAIRN_TRY_VOID(job_.target.wait());
-    spool_.set_applied({spool_.state().copy_bytes, plan.selected});
+    CAIRN_TRY_VOID(job_.target.wait_for_all_replies());
+    spool_.set_applied_position({spool_.state().copy_bytes, plan.selected});
     job_.tell(fmt::format("imported {} keys", plan.keys + plan.due));
     left_out_ = plan.left_out_keys;
     return checkpoint();
   }
 
-  Result<void> checkpoint() { return spool_.checkpoint(left_out_); }  // Requires: settle() has followed send_some().
+  Result<void> checkpoint() {
+    return spool_.save_checkpoint_and_trim(left_out_);
+  }  // Requires: settle() has followed send_some().
   const LeftOutKeys& left_out() const { return left_out_; }
 
   // True: it has sent something. When the cluster has answered, call settle().
   Result<bool> send_some() {
     for (const auto& [text, times] : survey_.plan().warnings) warn(text);
     if (std::exchange(reasons_told_, left_out_.reasons().size()) != left_out_.reasons().size()) {
-      for (const std::string& line : left_out_.summary()) warn(line);
+      for (const std::string& line : left_out_.summary_lines_by_reason()) warn(line);
     }
     sent_ = spool_.state().applied;
     const uint64_t from = sent_.offset, size = spool_.size();
     if (size > (arrivals_.empty() ? from : arrivals_.back().first)) arrivals_.emplace_back(size, job_.clock.now());
     Result<void> read;
-    rdb::Input in(spool_.reader(from, size, read));
-    const Result<void> done = read_commands(in, sent_, from + kRoundBytes, *this);
+    rdb::Input in(spool_.make_byte_range_reader(from, size, read));
+    const Result<void> done = read_aof_commands_into_sink(in, sent_, from + kRoundBytes, *this);
     CAIRN_TRY_VOID(read ? done : read);
     if (sent_.offset == from) CAIRN_TRY_VOID(link_.outcome());
     return sent_.offset != from;
   }
 
   void settle(Lag& lag) {
-    spool_.set_applied(sent_);
+    spool_.set_applied_position(sent_);
     while (!arrivals_.empty() && arrivals_.front().first <= sent_.offset) arrivals_.pop_front();
     lag.bytes += spool_.size() - sent_.offset;
     if (!arrivals_.empty()) lag.time = std::max(lag.time, job_.clock.now() - arrivals_.front().second);
@@ -102,22 +104,22 @@ class ShardFeed final : private Sink {
   Result<void> read_copy(Sink& sink) {
     Result<void> read;
     const Result<void> done =
-        read_rdb(spool_.reader(0, spool_.state().copy_bytes, read), job_.facts.piece_bytes(), sink);
+        read_rdb(spool_.make_byte_range_reader(0, spool_.state().copy_bytes, read), job_.facts.max_piece_bytes(), sink);
     return suppress_full_resync(read ? done : read);
   }
 
-  Result<void> take(const Piece& /*piece*/) override { return {}; }  // only commands come here
+  Result<void> take_key_piece(const Piece& /*piece*/) override { return {}; }  // only commands come here
   void warn(std::string_view text) override {
     if (warned_.emplace(text).second) job_.tell(fmt::format("warning: {}", text));
   }
   Result<void> take_command(const Command& command) override {
     using enum ReplayAction::Kind;
     const ReplayAction replay_action = replay_action_of(command);
-    if (replay_action.kind == kSwap || flushes_slots(command) ||
+    if (replay_action.kind == kSwap || is_slot_flush_command(command) ||
         (!whole_source_ && (replay_action.kind == kFlush || replay_action.kind == kFlushAll)))
-      return Error{ErrorCode::kNotFound, "the source has run " + shown(command.words[0])};
-    CAIRN_TRY_VOID(suppress_full_resync(survey_.check(command, replay_action)));
-    return suppress_full_resync(replay_.apply(command, replay_action, kCommandPositions + command.offset));
+      return Error{ErrorCode::kNotFound, "the source has run " + quote_and_truncate_name(command.words[0])};
+    CAIRN_TRY_VOID(suppress_full_resync(survey_.check_command_and_extend_plan(command, replay_action)));
+    return suppress_full_resync(replay_.replay_command(command, replay_action, kCommandPositions + command.offset));
   }
 
   const LiveJob& job_;
@@ -141,14 +143,14 @@ class LiveImport {
       : job_(job), pause_s_(pause_s), pause_(pause), show_(show) {}
 
   Result<LeftOutKeys> run() {
-    CAIRN_TRY(shards_, shards_of(job_.source, job_.source.address));
+    CAIRN_TRY(shards_, discover_source_shards(job_.source, job_.source.address));
     CAIRN_TRY(version_, ask_version());
     CAIRN_TRY_VOID(make_spool_directory(job_.spool));
     for (size_t i = 0; i < shards_.size(); ++i) {
       CAIRN_TRY(spools_.emplace_back(), ReplicationSpool::open(fmt::format("{}/shard-{}", job_.spool, i)));
     }
-    CAIRN_TRY(ImportProgress following, ImportProgress::open(job_.target, name()));
-    CAIRN_TRY_VOID(following.flush({}, 1));  // Completes a restart that was interrupted.
+    CAIRN_TRY(ImportProgress following, ImportProgress::resume_or_prepare_import(job_.target, name()));
+    CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
     bool fits = true;
     for (size_t i = 0; i < shards_.size(); ++i) fits = fits && spools_[i]->state().run == spool_run_id(following, i);
@@ -159,17 +161,17 @@ class LiveImport {
         CAIRN_TRY_VOID(following.flush_and_restart_import());
       }
       for (size_t i = 0; !fits && i < shards_.size(); ++i)
-        CAIRN_TRY_VOID(spools_[i]->reset(spool_run_id(following, i)));
+        CAIRN_TRY_VOID(spools_[i]->truncate_for_new_run(spool_run_id(following, i)));
       const Result<void> done = follow_past_refusals(following);
       if (done) break;
       if (done.error().code != ErrorCode::kNotFound) return done.error();
       why = done.error().message;
-      if (const std::string state = pause_.lift(); !state.empty()) job_.tell(state);
+      if (const std::string state = pause_.unpause_unless_kept(); !state.empty()) job_.tell(state);
     }
     CAIRN_TRY_VOID(following.check_databases_still_attached());
     CAIRN_TRY_VOID(pause_.keep_source_paused());
-    CAIRN_TRY_VOID(following.end());
-    for (const auto& spool : spools_) spool->remove();
+    CAIRN_TRY_VOID(following.end_import_on_cluster());
+    for (const auto& spool : spools_) spool->delete_files();
     ::rmdir(job_.spool.c_str());
     return std::move(left_out_);
   }
@@ -184,25 +186,25 @@ class LiveImport {
 
   // Returns the major version of Redis that the source states, or an empty text.
   Result<std::string> ask_version() const {
-    CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
+    CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(job_.source, job_.source.address));
     CAIRN_TRY(const std::string info, client.info("server"));
-    const uint64_t major = info_number(info, "redis_version:");
+    const uint64_t major = parse_number_after_label(info, "redis_version:");
     return major != 0 ? std::to_string(major) : "";
   }
 
   // Checks the target databases early, before the source spends work on a full copy.
   Result<void> check_databases(ImportProgress& following) const {
-    CAIRN_TRY(SourceClient client, SourceClient::open(job_.source, job_.source.address));
-    CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
+    CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(job_.source, job_.source.address));
+    CAIRN_TRY(const std::vector<uint64_t> databases, client.fetch_nonempty_databases());
     const auto& chosen = job_.choices.databases;
     for (const uint64_t own : databases)
-      CAIRN_TRY_VOID(following.check_database_can_attach(chosen.contains(own) ? chosen.at(own) : own));
+      CAIRN_TRY_VOID(following.check_keyspace_empty_and_unclaimed(chosen.contains(own) ? chosen.at(own) : own));
     return {};
   }
 
   // The id includes every setting on which the numbering of the writes depends.
   std::string spool_run_id(const ImportProgress& following, size_t shard) const {
-    std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.piece_bytes());
+    std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.max_piece_bytes());
     const TargetFacts &limits = job_.facts, usual;
     if (limits.argument_bytes != usual.argument_bytes || limits.command_bytes != usual.command_bytes)
       facts += fmt::format(" {} {}", limits.argument_bytes, limits.command_bytes);  // They decide what is left out.
@@ -213,14 +215,14 @@ class LiveImport {
 
   // The words of a command do not always tell that the cluster will refuse it: an APPEND may make a string too long.
   Result<void> follow_past_refusals(ImportProgress& following) {
-    for (;; following.rewind()) {
+    for (;; following.drain_writes_and_reset_tracking()) {
       Result<void> done = follow(following);
       const std::optional<WriteId> refused = following.refused();
       if (done || !refused || refused->position < kCommandPositions) return done;
       const auto shard =
           std::ranges::find_if(shards_, [&](const SourceShard& one) { return one.slots[refused->slot]; });
       ReplicationSpool& spool = *spools_.at(static_cast<size_t>(shard - shards_.begin()));
-      if (spool.refused().contains(*refused)) return done;
+      if (spool.refused_writes().contains(*refused)) return done;
       if (!job_.facts.is_upgraded) {
         done.error().message +=
             ". When the import began, the cluster was older than this cairnd or denied INFO, so it may accept the "
@@ -233,7 +235,7 @@ class LiveImport {
         return done;
       }
       job_.tell(fmt::format("warning: {}. Its keys are left out", done.error().message));
-      CAIRN_TRY_VOID(spool.note_refused(*refused));
+      CAIRN_TRY_VOID(spool.persist_refused_write(*refused));
     }
   }
 
@@ -250,7 +252,7 @@ class LiveImport {
         CAIRN_TRY(const bool sent, feed.send_some());
         busy = busy || sent;
       }
-      CAIRN_TRY_VOID(job_.target.wait());
+      CAIRN_TRY_VOID(job_.target.wait_for_all_replies());
       Lag lag;
       for (ShardFeed& feed : feeds) feed.settle(lag);
       show_(lag);
@@ -275,7 +277,7 @@ class LiveImport {
     Result<std::vector<SourceShard>> present = Error{};
     for (const SourceShard& shard : shards_) {
       for (size_t i = 0; i < shard.addresses.size() && !present; ++i)
-        present = shards_of(job_.source, shard.addresses[i]);
+        present = discover_source_shards(job_.source, shard.addresses[i]);
     }
     CAIRN_TRY_VOID(present);
     if (!std::ranges::equal(*present, shards_, {}, &SourceShard::slots, &SourceShard::slots))
@@ -285,12 +287,12 @@ class LiveImport {
   }
 
   Result<std::string> replication_of(const SourceShard& shard, bool pauses) {
-    CAIRN_TRY(SourceClient master, SourceClient::open(job_.source, shard.addresses[0]));
+    CAIRN_TRY(SourceClient master, SourceClient::connect_and_log_in(job_.source, shard.addresses[0]));
     CAIRN_TRY(std::string info, master.info("replication"));
     if (!info.contains("role:master"))
       return Error{ErrorCode::kInvalidArgument, shard.addresses[0] + " is a replica. --switch needs its master"};
     if (!pauses) return info;
-    CAIRN_TRY_VOID(pause_.begin(master, shard.addresses[0], pause_s_.value_or(0)));
+    CAIRN_TRY_VOID(pause_.pause_writes_on_master(master, shard.addresses[0], pause_s_.value_or(0)));
     return master.info("replication");
   }
 
@@ -301,7 +303,7 @@ class LiveImport {
     pause_ends_ = seconds == 0 ? kNever : job_.clock.now() + seconds * kSecond;
     for (const SourceShard& shard : shards_) {
       CAIRN_TRY(const std::string info, replication_of(shard, seconds != 0));
-      last_offsets_.push_back(info_number(info, "master_repl_offset:"));
+      last_offsets_.push_back(parse_number_after_label(info, "master_repl_offset:"));
     }
     if (seconds != 0) job_.tell(fmt::format("the source takes no writes until {:%F %T} UTC", fmt::gmtime(until)));
     return {};
@@ -340,10 +342,11 @@ class LiveImport {
 };
 }  // namespace
 
-Result<LeftOutKeys> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
-                                const std::function<void(Lag)>& show) {
+Result<LeftOutKeys> copy_and_follow_running_source(const LiveJob& job, std::optional<uint64_t> pause_s,
+                                                   SourcePause& pause, const std::function<void(Lag)>& show) {
   Result<LeftOutKeys> done = LiveImport(job, pause_s, pause, show).run();
-  if (const std::string state = done ? "" : pause.lift(); !state.empty()) done.error().message += ". " + state;
+  if (const std::string state = done ? "" : pause.unpause_unless_kept(); !state.empty())
+    done.error().message += ". " + state;
   return done;
 }
 

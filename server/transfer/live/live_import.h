@@ -26,7 +26,7 @@ struct Lag {
 // Copies the source, and then follows its writes. Without `pause_s` it ends only with an error. With `pause_s` it
 // catches up, pauses the source's writes for this many seconds, applies the rest, and ends the import. A `pause_s` of 0
 // means that the operator has stopped the writes. Returns the keys that were left out.
-Result<LeftOutKeys> import_live(const LiveJob& job, std::optional<uint64_t> pause_s, SourcePause& pause,
-                                const std::function<void(Lag)>& show);
+Result<LeftOutKeys> copy_and_follow_running_source(const LiveJob& job, std::optional<uint64_t> pause_s,
+                                                   SourcePause& pause, const std::function<void(Lag)>& show);
 
 }  // namespace cairn::server::transfer

@@ -13,17 +13,17 @@
 
 namespace cairn::server::transfer {
 
-Error file_error(const std::string& path) {
+Error errno_error_for_path(const std::string& path) {
   return {ErrorCode::kIoError, fmt::format("{}: {}", path, std::generic_category().message(errno))};
 }
 
 Result<void> make_spool_directory(const std::string& path) {
-  return ::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST ? Result<void>() : file_error(path);
+  return ::mkdir(path.c_str(), 0700) == 0 || errno == EEXIST ? Result<void>() : errno_error_for_path(path);
 }
 
 Result<std::unique_ptr<ReplicationSpool>> ReplicationSpool::open(const std::string& path) {
   const int fd = ::open(path.c_str(), O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-  if (fd < 0) return file_error(path);
+  if (fd < 0) return errno_error_for_path(path);
   std::unique_ptr<ReplicationSpool> spool(new ReplicationSpool(path, fd));
   if (::flock(fd, LOCK_EX | LOCK_NB) != 0)
     return Error{ErrorCode::kInUse, path + ": another import uses this spool. Stop it, or name another with --spool"};
@@ -59,52 +59,52 @@ ReplicationSpool::State ReplicationSpool::state() const {
   return state_;
 }
 
-Result<void> ReplicationSpool::reset(const std::string& run) {
+Result<void> ReplicationSpool::truncate_for_new_run(const std::string& run_id) {
   {
     const std::lock_guard lock(mutex_);
-    state_ = {run};
+    state_ = {run_id};
     checkpoint_ = {};
     left_out_.clear();
     refused_.clear();
   }
   CAIRN_TRY_VOID(save_state_file());
   size_ = 0;
-  return ::ftruncate(fd_, 0) == 0 ? Result<void>() : file_error(path_);
+  return ::ftruncate(fd_, 0) == 0 ? Result<void>() : errno_error_for_path(path_);
 }
 
 Result<void> ReplicationSpool::append(std::string_view bytes) {
   while (!bytes.empty()) {
     const ssize_t written = ::write(fd_, bytes.data(), bytes.size());
-    if (written < 0) return file_error(path_);
+    if (written < 0) return errno_error_for_path(path_);
     bytes.remove_prefix(static_cast<size_t>(written));
     size_ += static_cast<uint64_t>(written);
   }
   return {};
 }
 
-Result<void> ReplicationSpool::mark_rdb_complete(const std::string& history, uint64_t source_offset) {
-  if (::fdatasync(fd_) != 0) return file_error(path_);
+Result<void> ReplicationSpool::mark_rdb_complete(const std::string& replication_id, uint64_t source_offset) {
+  if (::fdatasync(fd_) != 0) return errno_error_for_path(path_);
   {
     const std::lock_guard lock(mutex_);
-    state_ = {state_.run, history, size_, source_offset};
+    state_ = {state_.run, replication_id, size_, source_offset};
   }
   return save_state_file();
 }
 
-Result<void> ReplicationSpool::set_replication_id(const std::string& history) {
+Result<void> ReplicationSpool::set_replication_id(const std::string& replication_id) {
   {
     const std::lock_guard lock(mutex_);
-    state_.history = history;
+    state_.history = replication_id;
   }
   return save_state_file();
 }
 
-void ReplicationSpool::set_applied(CommandsRead applied) {
+void ReplicationSpool::set_applied_position(CommandsRead applied) {
   const std::lock_guard lock(mutex_);
   state_.applied = applied;
 }
 
-Result<void> ReplicationSpool::checkpoint(const LeftOutKeys& left_out) {
+Result<void> ReplicationSpool::save_checkpoint_and_trim(const LeftOutKeys& left_out) {
   {
     const std::lock_guard lock(mutex_);
     checkpoint_ = state_.applied;
@@ -120,7 +120,7 @@ LeftOutKeys ReplicationSpool::rewind_to_checkpoint() {
   return LeftOutKeys::decode(left_out_).value_or(LeftOutKeys());
 }
 
-Result<void> ReplicationSpool::note_refused(WriteId write) {
+Result<void> ReplicationSpool::persist_refused_write(WriteId write) {
   {
     const std::lock_guard lock(mutex_);
     refused_.insert(write);
@@ -128,7 +128,7 @@ Result<void> ReplicationSpool::note_refused(WriteId write) {
   return save_state_file();
 }
 
-std::set<WriteId> ReplicationSpool::refused() const {
+std::set<WriteId> ReplicationSpool::refused_writes() const {
   const std::lock_guard lock(mutex_);
   return refused_;
 }
@@ -146,7 +146,8 @@ Result<void> ReplicationSpool::save_state_file() {
   text += left_out_;
   const int fd = ::open(next.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
   const bool written = fd >= 0 && ::write(fd, text.data(), text.size()) == std::ssize(text) && ::fsync(fd) == 0;
-  const Result<void> done = written && ::rename(next.c_str(), path.c_str()) == 0 ? Result<void>() : file_error(path);
+  const Result<void> done =
+      written && ::rename(next.c_str(), path.c_str()) == 0 ? Result<void>() : errno_error_for_path(path);
   if (fd >= 0) ::close(fd);
   // A file system without holes keeps these bytes until the import ends.
   if (done && checkpoint_.offset != 0)
@@ -154,16 +155,16 @@ Result<void> ReplicationSpool::save_state_file() {
   return done;
 }
 
-void ReplicationSpool::remove() const {
+void ReplicationSpool::delete_files() const {
   ::unlink((path_ + ".state").c_str());
   ::unlink(path_.c_str());
 }
 
-rdb::Input::More ReplicationSpool::reader(uint64_t from, uint64_t to, Result<void>& outcome) const {
+rdb::Input::More ReplicationSpool::make_byte_range_reader(uint64_t from, uint64_t to, Result<void>& outcome) const {
   return [this, from, to, &outcome, space = std::string(std::min<uint64_t>(to - from, 256U << 10), '\0')]() mutable {
     const ssize_t got =
         ::pread(fd_, space.data(), std::min<uint64_t>(space.size(), to - from), static_cast<off_t>(from));
-    if (got < 0) outcome = file_error(path_);
+    if (got < 0) outcome = errno_error_for_path(path_);
     const auto bytes = static_cast<size_t>(std::max<ssize_t>(got, 0));
     from += bytes;
     return std::string_view(space).substr(0, bytes);

@@ -13,7 +13,7 @@
 namespace cairn::server::transfer {
 
 Result<void> make_spool_directory(const std::string& path);  // Makes a directory that only its owner may read.
-Error file_error(const std::string& path);  // Returns an error that names `path` and the present errno.
+Error errno_error_for_path(const std::string& path);  // Returns an error that names `path` and the present errno.
 
 // An import numbers its writes with positions. A command's position is this number plus its offset in the spool file,
 // and the writes of the initial full copy have lower positions.
@@ -44,23 +44,24 @@ class ReplicationSpool {
 
   State state() const;
   uint64_t size() const { return size_; }
-  Result<void> reset(const std::string& run);
+  Result<void> truncate_for_new_run(const std::string& run_id);
   Result<void> append(std::string_view bytes);
-  Result<void> mark_rdb_complete(const std::string& history, uint64_t source_offset);
-  Result<void> set_replication_id(const std::string& history);
-  void set_applied(CommandsRead applied);  // Changes only the state in memory; checkpoint() saves it.
+  Result<void> mark_rdb_complete(const std::string& replication_id, uint64_t source_offset);
+  Result<void> set_replication_id(const std::string& replication_id);
+  // Changes only the state in memory; save_checkpoint_and_trim() saves it.
+  void set_applied_position(CommandsRead applied);
 
   // Saves how far the spool is applied, and frees the disk space below that point. `left_out` must be the keys that are
   // left out at that point. An interrupted import resumes there.
-  Result<void> checkpoint(const LeftOutKeys& left_out);
+  Result<void> save_checkpoint_and_trim(const LeftOutKeys& left_out);
   LeftOutKeys rewind_to_checkpoint();
   // Records on disk that the cluster has refused a write, before the import acts on that. So every replay from the
   // checkpoint leaves out the same keys as the first one did.
-  Result<void> note_refused(WriteId write);
-  std::set<WriteId> refused() const;
-  void remove() const;
+  Result<void> persist_refused_write(WriteId write);
+  std::set<WriteId> refused_writes() const;
+  void delete_files() const;
 
-  rdb::Input::More reader(uint64_t from, uint64_t to, Result<void>& outcome) const;
+  rdb::Input::More make_byte_range_reader(uint64_t from, uint64_t to, Result<void>& outcome) const;
 
  private:
   ReplicationSpool(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}

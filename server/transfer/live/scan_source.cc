@@ -26,12 +26,12 @@ class SourceScan {
   }
 
   Result<void> take_shard(SourceClient& client, const Slots& slots, bool first) {
-    CAIRN_TRY(const std::string probe, client.try_call({"PEXPIRETIME"}));
+    CAIRN_TRY(const std::string probe, client.call_for_raw_reply({"PEXPIRETIME"}));
     exact_ = !is_error(probe, kUnknownCommand);
     scanned.exact_expiries = scanned.exact_expiries && exact_;
     if (only_ != nullptr) return take_named(client, slots);
     if (first && exact_) CAIRN_TRY_VOID(take_functions(client));
-    CAIRN_TRY(const std::vector<uint64_t> databases, client.databases());
+    CAIRN_TRY(const std::vector<uint64_t> databases, client.fetch_nonempty_databases());
     for (const uint64_t database : databases) CAIRN_TRY_VOID(take_database(client, database));
     return {};
   }
@@ -49,14 +49,14 @@ class SourceScan {
 
  private:
   Result<std::string_view> body_of(std::string_view dump) {
-    const auto payload = rdb::check_footer(dump);
+    const auto payload = rdb::verify_and_strip_dump_footer(dump);
     if (!payload) return Error{ErrorCode::kCorruption, "a payload of the source has a wrong checksum"};
     version_ = std::max(version_, payload->version);
     return payload->body;
   }
 
   Result<void> take_functions(SourceClient& client) {
-    const auto dump = client.call({"FUNCTION", "DUMP"});
+    const auto dump = client.call_and_flatten_reply({"FUNCTION", "DUMP"});
     if (dump) {
       CAIRN_TRY(const std::string_view libraries, body_of(dump->front()));
       out_ << libraries;
@@ -65,13 +65,14 @@ class SourceScan {
     if (dump.error().code != ErrorCode::kUnsupported) return dump.error();
     constexpr std::string_view kCount = "number_of_libraries:";
     const std::string memory = client.info("memory").value_or("");
-    scanned.has_functions = info_number(memory, kCount) != 0;
+    scanned.has_functions = parse_number_after_label(memory, kCount) != 0;
     if (scanned.has_functions || !memory.contains(kCount)) scanned.functions_refused = dump.error().message;
     return {};
   }
 
   Result<void> select(SourceClient& client, uint64_t database) {
-    if (database != selected_) CAIRN_TRY_VOID(client.call({"SELECT", std::to_string(selected_ = database)}));
+    if (database != selected_)
+      CAIRN_TRY_VOID(client.call_and_flatten_reply({"SELECT", std::to_string(selected_ = database)}));
     std::string record = "\xfe";
     rdb::put_length(record, database);
     out_ << record;
@@ -96,7 +97,8 @@ class SourceScan {
     std::unordered_set<std::string> seen;  // SCAN may name a key twice
     std::string cursor = "0";
     do {
-      CAIRN_TRY(std::vector<std::string> page, client.call({"SCAN", cursor, "COUNT", std::to_string(kKeysAtOnce)}));
+      CAIRN_TRY(std::vector<std::string> page,
+                client.call_and_flatten_reply({"SCAN", cursor, "COUNT", std::to_string(kKeysAtOnce)}));
       cursor = page[0];
       page.erase(page.begin());
       std::erase_if(page, [&](const std::string& key) { return !seen.insert(key).second; });
@@ -107,14 +109,16 @@ class SourceScan {
 
   Result<void> take_keys(SourceClient& client, std::span<const std::string> keys) {
     Request request;
-    for (const std::string& key : keys) request.add({"DUMP", key}).add({exact_ ? "PEXPIRETIME" : "PTTL", key});
+    for (const std::string& key : keys)
+      request.add_command({"DUMP", key}).add_command({exact_ ? "PEXPIRETIME" : "PTTL", key});
     CAIRN_TRY_VOID(client.send(request.bytes));
     for (const std::string& key : keys) {
-      CAIRN_TRY(const std::string_view dump_bytes, client.receive());
-      const std::string dump(dump_bytes);  // The next receive() ends the view.
-      CAIRN_TRY(const std::string_view time, client.receive());
+      CAIRN_TRY(const std::string_view dump_bytes, client.receive_error_or_last_reply());
+      const std::string dump(dump_bytes);  // The next receive_error_or_last_reply() ends the view.
+      CAIRN_TRY(const std::string_view time, client.receive_error_or_last_reply());
       if (dump.starts_with('-') || time.starts_with('-'))
-        return client.refusal("DUMP or the expiry of " + shown(key), dump.starts_with('-') ? dump : time);
+        return client.unexpected_reply_error("DUMP or the expiry of " + quote_and_truncate_name(key),
+                                             dump.starts_with('-') ? dump : time);
       ReplyHead value, expiry;
       (void)read_reply_head(dump, value);
       (void)read_reply_head(time, expiry);
@@ -141,31 +145,31 @@ class SourceScan {
 
 Result<Scanned> scan_source_into_file(const std::string& path, const SourceAccess& access, const Clock& clock,
                                       const std::vector<KeyName>* only) {
-  CAIRN_TRY(const std::vector<SourceShard> shards, shards_of(access, access.address));
+  CAIRN_TRY(const std::vector<SourceShard> shards, discover_source_shards(access, access.address));
   SourceScan scan(path, clock, only);
   for (const SourceShard& shard : shards) {
-    CAIRN_TRY(SourceClient client, SourceClient::open(access, shard.addresses[0]));
+    CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(access, shard.addresses[0]));
     CAIRN_TRY_VOID(scan.take_shard(client, shard.slots, &shard == shards.data()));
   }
-  if (!scan.finish()) return file_error(path);
+  if (!scan.finish()) return errno_error_for_path(path);
   CAIRN_TRY(scan.scanned.file, SourceFile::open(path));
   return std::move(scan.scanned);
 }
 }  // namespace
 
-Result<std::string> check_functions(const Scanned& scanned, const Choices& choices) {
+Result<std::string> check_for_unreadable_functions(const Scanned& scanned, const Choices& choices) {
   if (scanned.functions_refused.empty()) return std::string();
   if (!scanned.has_functions) return "left out: functions, if there are any; " + scanned.functions_refused;
   if (choices.skip_unsupported) return "left out: the functions; " + scanned.functions_refused;
   return Error{ErrorCode::kUnsupported, scanned.functions_refused + ". --skip-unsupported leaves its functions out"};
 }
 
-Result<Scanned> scan_source(const SourceAccess& access, const std::string& directory, const Clock& clock,
-                            const std::vector<KeyName>* only) {
+Result<Scanned> scan_source_into_temp_file(const SourceAccess& access, const std::string& directory, const Clock& clock,
+                                           const std::vector<KeyName>* only) {
   CAIRN_TRY_VOID(make_spool_directory(directory));
   std::string name = directory + "/scan-XXXXXX";
   const int fd = ::mkstemp(name.data());
-  if (fd < 0) return file_error(name);
+  if (fd < 0) return errno_error_for_path(name);
   ::unlink(name.c_str());  // Unlinked at once, so that no file is left however the process ends.
   ::rmdir(directory.c_str());
   Result<Scanned> scanned = scan_source_into_file(fmt::format("/proc/self/fd/{}", fd), access, clock, only);

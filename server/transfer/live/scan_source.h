@@ -21,10 +21,10 @@ struct Scanned {
 };
 
 // Returns a warning or nothing. It fails if functions would be lost and the user has not allowed that.
-Result<std::string> check_functions(const Scanned& scanned, const Choices& choices);
+Result<std::string> check_for_unreadable_functions(const Scanned& scanned, const Choices& choices);
 
 // Scans all keys and libraries, or only the keys in `only` if that is not null. The file is made in `directory`.
-Result<Scanned> scan_source(const SourceAccess& access, const std::string& directory, const Clock& clock,
-                            const std::vector<KeyName>* only = nullptr);
+Result<Scanned> scan_source_into_temp_file(const SourceAccess& access, const std::string& directory, const Clock& clock,
+                                           const std::vector<KeyName>* only = nullptr);
 
 }  // namespace cairn::server::transfer

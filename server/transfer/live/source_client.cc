@@ -12,17 +12,18 @@
 
 namespace cairn::server::transfer {
 
-Result<SourceClient> SourceClient::open(const SourceAccess& access, const std::string& address, std::stop_token stop) {
+Result<SourceClient> SourceClient::connect_and_log_in(const SourceAccess& access, const std::string& address,
+                                                      std::stop_token stop) {
   constexpr int kDialS = 5;
   SourceClient client(
       Options{"the source " + address, "it does not speak as Redis does", kDialS, kPollMs, std::move(stop)});
   CAIRN_TRY_VOID(client.dial(address, access));
   CAIRN_TRY(const std::string_view reply, client.log_in(access));
-  if (reply.starts_with('-')) return client.refusal("AUTH", reply);
+  if (reply.starts_with('-')) return client.unexpected_reply_error("AUTH", reply);
   return client;
 }
 
-Error SourceClient::refusal(std::string_view command, std::string_view reply) const {
+Error SourceClient::unexpected_reply_error(std::string_view command, std::string_view reply) const {
   if (reply.starts_with("-NOAUTH"))
     return failure(ErrorCode::kInvalidArgument,
                    "it wants a password. Give it in CAIRN_SOURCE_PASSWORD or with --from-password-file");
@@ -31,10 +32,10 @@ Error SourceClient::refusal(std::string_view command, std::string_view reply) co
   return failure(passing             ? ErrorCode::kUnavailable
                  : command == "AUTH" ? ErrorCode::kInvalidArgument
                                      : ErrorCode::kUnsupported,
-                 fmt::format("it answers {} with {}", command, shown(first_line_of(reply))));
+                 fmt::format("it answers {} with {}", command, quote_and_truncate_name(first_line_of(reply))));
 }
 
-Result<std::string> SourceClient::line() {
+Result<std::string> SourceClient::read_line() {
   for (std::string& bytes = received();;) {
     bytes.erase(0, bytes.find_first_not_of('\n'));
     if (const size_t end = bytes.find("\r\n"); end != std::string::npos) {
@@ -42,50 +43,51 @@ Result<std::string> SourceClient::line() {
       bytes.erase(0, end + 2);
       return text;
     }
-    CAIRN_TRY_VOID(fill());
+    CAIRN_TRY_VOID(read_more_into_buffer());
   }
 }
 
-Result<std::string> SourceClient::try_call(std::initializer_list<std::string_view> words) {
-  CAIRN_TRY_VOID(send(Request().add(words).bytes));
-  CAIRN_TRY(const std::string_view reply, receive());
+Result<std::string> SourceClient::call_for_raw_reply(std::initializer_list<std::string_view> words) {
+  CAIRN_TRY_VOID(send(Request().add_command(words).bytes));
+  CAIRN_TRY(const std::string_view reply, receive_error_or_last_reply());
   return std::string(reply);
 }
 
-Result<std::vector<std::string>> SourceClient::call(std::initializer_list<std::string_view> words) {
-  CAIRN_TRY(const std::string answer, try_call(words));
-  if (answer.starts_with('-')) return refusal(*words.begin(), answer);
+Result<std::vector<std::string>> SourceClient::call_and_flatten_reply(std::initializer_list<std::string_view> words) {
+  CAIRN_TRY(const std::string answer, call_for_raw_reply(words));
+  if (answer.starts_with('-')) return unexpected_reply_error(*words.begin(), answer);
   CAIRN_TRY(std::vector<std::string> leaves, flatten_reply(answer));
-  if (leaves.empty()) return refusal(*words.begin(), answer);
+  if (leaves.empty()) return unexpected_reply_error(*words.begin(), answer);
   return leaves;
 }
 
 Result<std::string> SourceClient::info(std::string_view section) {
-  CAIRN_TRY(std::vector<std::string> text, call({"INFO", section}));
+  CAIRN_TRY(std::vector<std::string> text, call_and_flatten_reply({"INFO", section}));
   return std::move(text[0]);
 }
 
-Result<std::vector<uint64_t>> SourceClient::databases() {
+Result<std::vector<uint64_t>> SourceClient::fetch_nonempty_databases() {
   CAIRN_TRY(const std::string text, info("keyspace"));
   std::vector<uint64_t> numbers;
   for (const auto line : std::views::split(text, '\n')) {
-    if (std::string_view(line).starts_with("db")) numbers.push_back(info_number(std::string_view(line), "db"));
+    if (std::string_view(line).starts_with("db"))
+      numbers.push_back(parse_number_after_label(std::string_view(line), "db"));
   }
   return numbers;
 }
 
-uint64_t info_number(std::string_view info, std::string_view name) {
+uint64_t parse_number_after_label(std::string_view info, std::string_view name) {
   uint64_t number = 0;
   if (const size_t at = info.find(name); at != std::string_view::npos)
     std::from_chars(info.data() + at + name.size(), info.data() + info.size(), number);
   return number;
 }
 
-Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std::string& address) {
-  CAIRN_TRY(SourceClient client, SourceClient::open(access, address));
+Result<std::vector<SourceShard>> discover_source_shards(const SourceAccess& access, const std::string& address) {
+  CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(access, address));
   CAIRN_TRY(const std::string info, client.info("cluster"));
   if (!info.contains("cluster_enabled:1")) return std::vector<SourceShard>{{Slots().set(), {address}}};
-  CAIRN_TRY(const std::string reply, client.try_call({"CLUSTER", "SLOTS"}));
+  CAIRN_TRY(const std::string reply, client.call_for_raw_reply({"CLUSTER", "SLOTS"}));
   std::string_view rest = reply;
   const auto next = [&] {
     ReplyHead head;
@@ -109,11 +111,11 @@ Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std
   }
   std::vector<SourceShard> shards;
   for (const auto& [first, run] : runs) {
-    if (run.addresses.empty()) return client.refusal("CLUSTER SLOTS", reply);
+    if (run.addresses.empty()) return client.unexpected_reply_error("CLUSTER SLOTS", reply);
     const auto known = std::ranges::find(shards, run.addresses[0], [](const auto& one) { return one.addresses[0]; });
     known == shards.end() ? shards.push_back(run) : void(known->slots |= run.slots);
   }
-  if (shards.empty()) return client.refusal("CLUSTER SLOTS", reply);
+  if (shards.empty()) return client.unexpected_reply_error("CLUSTER SLOTS", reply);
   return shards;
 }
 

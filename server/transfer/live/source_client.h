@@ -14,31 +14,32 @@ struct SourceAccess : ServerAccess {
 // kUnavailable its user may try again with a new one.
 class SourceClient : public RespConnection {
  public:
-  static constexpr uint64_t kPollMs = 100;  // fill() waits at most so long.
+  static constexpr uint64_t kPollMs = 100;  // read_more_into_buffer() waits at most so long.
   using RespConnection::RespConnection;
   // Dials `address` and logs in.
-  static Result<SourceClient> open(const SourceAccess& access, const std::string& address, std::stop_token stop = {});
+  static Result<SourceClient> connect_and_log_in(const SourceAccess& access, const std::string& address,
+                                                 std::stop_token stop = {});
 
   // Sends one command and returns its reply as it came, even if the reply is an error.
-  Result<std::string> try_call(std::initializer_list<std::string_view> words);
+  Result<std::string> call_for_raw_reply(std::initializer_list<std::string_view> words);
   // Sends one command and returns flatten_reply() its reply, which are at least one. An error reply becomes a
-  // refusal().
-  Result<std::vector<std::string>> call(std::initializer_list<std::string_view> words);
+  // unexpected_reply_error().
+  Result<std::vector<std::string>> call_and_flatten_reply(std::initializer_list<std::string_view> words);
   Result<std::string> info(std::string_view section);
-  Result<std::vector<uint64_t>> databases();  // Returns the numbers of the databases that have keys.
-  Result<std::string> line();                 // Returns the next line without its end, and skips bare newlines.
+  Result<std::vector<uint64_t>> fetch_nonempty_databases();  // Returns the numbers of the databases that have keys.
+  Result<std::string> read_line();  // Returns the next line without its end, and skips bare newlines.
   // Returns the error to report when the source has answered `command` with an unwanted `reply`.
-  Error refusal(std::string_view command, std::string_view reply) const;
+  Error unexpected_reply_error(std::string_view command, std::string_view reply) const;
 };
 
 // Returns the number that follows the first `name` in the text of INFO, or 0 if there is none.
-uint64_t info_number(std::string_view info, std::string_view name);
+uint64_t parse_number_after_label(std::string_view info, std::string_view name);
 
 struct SourceShard {
   Slots slots;
   std::vector<std::string> addresses;  // The master comes first, then its replicas.
 };
 // Returns the shards of the source in the order of their first slots. A server that is no cluster is one shard.
-Result<std::vector<SourceShard>> shards_of(const SourceAccess& access, const std::string& address);
+Result<std::vector<SourceShard>> discover_source_shards(const SourceAccess& access, const std::string& address);
 
 }  // namespace cairn::server::transfer

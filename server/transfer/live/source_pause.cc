@@ -8,11 +8,11 @@ namespace {
 Error switch_interrupted_error() { return {ErrorCode::kUnavailable, "the switch was interrupted"}; }
 }  // namespace
 
-Result<void> SourcePause::begin(SourceClient& master, const std::string& address, uint64_t seconds) {
+Result<void> SourcePause::pause_writes_on_master(SourceClient& master, const std::string& address, uint64_t seconds) {
   const std::lock_guard lock(mutex_);
   if (abandoned_) return switch_interrupted_error();
   paused_.push_back(address);
-  auto paused = master.call({"CLIENT", "PAUSE", std::to_string(seconds * 1000), "WRITE"});
+  auto paused = master.call_and_flatten_reply({"CLIENT", "PAUSE", std::to_string(seconds * 1000), "WRITE"});
   if (paused) return {};
   if (paused.error().code == ErrorCode::kUnsupported) paused_.pop_back();  // The source has refused it.
   paused.error().message += ". Stop its writes yourself, and add --pause 0";
@@ -25,18 +25,18 @@ Result<void> SourcePause::keep_source_paused() {
   return kept_ ? Result<void>() : switch_interrupted_error();
 }
 
-std::string SourcePause::lift() {
+std::string SourcePause::unpause_unless_kept() {
   const std::lock_guard lock(mutex_);
-  return lift_under_lock();
+  return unpause_unless_kept_locked();
 }
 
-std::string SourcePause::abandon() {
+std::string SourcePause::unpause_and_forbid_pausing() {
   const std::lock_guard lock(mutex_);
   abandoned_ = true;
-  return lift_under_lock();
+  return unpause_unless_kept_locked();
 }
 
-std::string SourcePause::lift_under_lock() {
+std::string SourcePause::unpause_unless_kept_locked() {
   if (paused_.empty()) return {};
   if (kept_) {
     return "The source stays paused, because the cluster may have begun to take writes. If it does, the switch is "
@@ -44,8 +44,8 @@ std::string SourcePause::lift_under_lock() {
   }
   std::vector<std::string> still_paused;
   for (const std::string& address : std::exchange(paused_, {})) {
-    auto master = SourceClient::open(access_, address);
-    if (!master || !master->call({"CLIENT", "UNPAUSE"})) still_paused.push_back(address);
+    auto master = SourceClient::connect_and_log_in(access_, address);
+    if (!master || !master->call_and_flatten_reply({"CLIENT", "UNPAUSE"})) still_paused.push_back(address);
   }
   return still_paused.empty() ? "The source takes writes again"
                               : fmt::format("The source may still be paused: send CLIENT UNPAUSE to {}",

@@ -13,16 +13,18 @@ class SourcePause {
  public:
   explicit SourcePause(const SourceAccess& access) : access_(access) {}
 
-  Result<void> begin(SourceClient& master, const std::string& address, uint64_t seconds);
-  // From now on the cluster may take writes, so the pause stays. It fails if abandon() was called first.
+  Result<void> pause_writes_on_master(SourceClient& master, const std::string& address, uint64_t seconds);
+  // From now on the cluster may take writes, so the pause stays. It fails if unpause_and_forbid_pausing() was called
+  // first.
   Result<void> keep_source_paused();
   // Ends the pause unless it is kept. It returns a sentence on the state of the source, or nothing if there was no
   // pause.
-  std::string lift();
-  std::string abandon();  // Does what lift() does, and also keeps any later pause from beginning.
+  std::string unpause_unless_kept();
+  // Does what unpause_unless_kept() does, and also keeps any later pause from beginning.
+  std::string unpause_and_forbid_pausing();
 
  private:
-  std::string lift_under_lock();
+  std::string unpause_unless_kept_locked();
 
   const SourceAccess& access_;
   std::mutex mutex_;

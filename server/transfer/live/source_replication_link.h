@@ -24,10 +24,10 @@ class SourceReplicationLink {
   Result<void> outcome() const { return ended_ ? outcome_ : Result<void>(); }
 
  private:
-  void run(const std::stop_token& stop);
+  void replicate_with_reconnects(const std::stop_token& stop);
   Result<void> handshake_and_psync(SourceClient& client);
-  Result<void> receive_rdb(SourceClient& client);
-  Result<void> receive_commands(SourceClient& client);
+  Result<void> receive_rdb_into_spool(SourceClient& client);
+  Result<void> spool_commands_and_send_acks(SourceClient& client);
 
   const SourceAccess& access_;
   const std::vector<std::string> addresses_;

@@ -14,49 +14,53 @@ std::string make_import_run_id(std::string_view name) {
   std::random_device chance;
   return fmt::format("{}-{:08x}{:08x}", name, chance(), chance());
 }
-uint64_t number_at(const std::string& text, size_t at = 0) { return std::strtoull(text.c_str() + at, nullptr, 10); }
+uint64_t parse_decimal_at_offset(const std::string& text, size_t at = 0) {
+  return std::strtoull(text.c_str() + at, nullptr, 10);
+}
 }  // namespace
 
-Result<std::map<uint64_t, ImportProgress::Database>> ImportProgress::databases_of(Target& target) {
-  CAIRN_TRY(const std::string reply, target.call(0, {"CAIRN.IMPORT", "LIST"}));
+Result<std::map<uint64_t, ImportProgress::Database>> ImportProgress::fetch_database_imports(Target& target) {
+  CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"CAIRN.IMPORT", "LIST"}));
   CAIRN_TRY(const std::vector<std::string> words, flatten_reply(reply));
   std::map<uint64_t, Database> all;
-  for (size_t i = 0; i + 2 < words.size(); i += 3) all[number_at(words[i])] = {number_at(words[i + 1]), words[i + 2]};
+  for (size_t i = 0; i + 2 < words.size(); i += 3)
+    all[parse_decimal_at_offset(words[i])] = {parse_decimal_at_offset(words[i + 1]), words[i + 2]};
   return all;
 }
 
-Result<size_t> ImportProgress::abort_all(Target& target) {
-  CAIRN_TRY(const auto all, databases_of(target));
+Result<size_t> ImportProgress::end_all_imports(Target& target) {
+  CAIRN_TRY(const auto all, fetch_database_imports(target));
   std::set<std::string> ids;
   for (const auto& [number, database] : all) {
     if (!database.import.empty() && ids.insert(database.import).second)
-      CAIRN_TRY_VOID(ImportProgress(target, "").call_checked(0, {"CAIRN.IMPORT", "END", database.import}));
+      CAIRN_TRY_VOID(ImportProgress(target, "").call_and_require_success(0, {"CAIRN.IMPORT", "END", database.import}));
   }
   return ids.size();
 }
 
-Result<ImportProgress> ImportProgress::open(Target& target, const std::string& name) {
+Result<ImportProgress> ImportProgress::resume_or_prepare_import(Target& target, const std::string& name) {
   ImportProgress own(target, name);
   own.id_ = make_import_run_id(name) + "@1";
-  CAIRN_TRY(own.databases_, databases_of(target));
+  CAIRN_TRY(own.databases_, fetch_database_imports(target));
   for (const auto& [number, database] : own.databases_) {
     if (!database.import.starts_with(name + "-") || !database.import.contains('@')) continue;
     own.id_ = database.import;
     own.resumes_ = true;
   }
   own.run_ = own.id_.substr(0, own.id_.rfind('@'));
-  own.passed_ = number_at(own.id_, own.run_.size() + 1);
+  own.passed_ = parse_decimal_at_offset(own.id_, own.run_.size() + 1);
   return own;
 }
 
-Result<void> ImportProgress::call_checked(uint64_t database, std::initializer_list<std::string_view> words) {
-  CAIRN_TRY(const std::string reply, target_->call(database, words));
+Result<void> ImportProgress::call_and_require_success(uint64_t database,
+                                                      std::initializer_list<std::string_view> words) {
+  CAIRN_TRY(const std::string reply, target_->send_and_await_reply(database, words));
   CAIRN_TRY_VOID(flatten_reply(reply));
   return {};
 }
 
-Result<void> ImportProgress::check_database_can_attach(uint64_t database) {
-  CAIRN_TRY(databases_, databases_of(*target_));
+Result<void> ImportProgress::check_keyspace_empty_and_unclaimed(uint64_t database) {
+  CAIRN_TRY(databases_, fetch_database_imports(*target_));
   const auto own = databases_.find(database);
   if (own == databases_.end() || own->second.import == id_) return {};  // A vacant number gets a new keyspace.
   if (!own->second.import.empty()) {
@@ -66,7 +70,7 @@ Result<void> ImportProgress::check_database_can_attach(uint64_t database) {
   }
   for (const auto& [number, other] : databases_) {
     if (other.keyspace != own->second.keyspace) continue;
-    CAIRN_TRY(const std::string reply, target_->call(number, {"DBSIZE"}));
+    CAIRN_TRY(const std::string reply, target_->send_and_await_reply(number, {"DBSIZE"}));
     CAIRN_TRY_VOID(flatten_reply(reply));
     if (reply != ":0\r\n") {
       return Error{ErrorCode::kAlreadyExists,
@@ -77,86 +81,90 @@ Result<void> ImportProgress::check_database_can_attach(uint64_t database) {
   return {};
 }
 
-Result<void> ImportProgress::attach(uint64_t database) {
+Result<void> ImportProgress::attach_database(uint64_t database) {
   if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
-  CAIRN_TRY_VOID(check_database_can_attach(database));
-  CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
-  CAIRN_TRY(databases_, databases_of(*target_));
+  CAIRN_TRY_VOID(check_keyspace_empty_and_unclaimed(database));
+  CAIRN_TRY_VOID(call_and_require_success(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
+  CAIRN_TRY(databases_, fetch_database_imports(*target_));
   return {};
 }
 
-void ImportProgress::note_error(WriteId write, std::string_view error) {
+void ImportProgress::record_if_write_refused(WriteId write, std::string_view error) {
   if (error.starts_with("ERR ") || error.starts_with("WRONGTYPE ") || error.starts_with("NOGROUP ")) refused_ = write;
 }
 
-void ImportProgress::rewind() {
-  target_->abandon();
+void ImportProgress::drain_writes_and_reset_tracking() {
+  target_->drain_and_discard_replies();
   previous_.clear();
   refused_.reset();
 }
 
-Result<void> ImportProgress::apply(uint64_t database, WriteId write, std::span<const std::string> words,
-                                   std::function<std::string()> what) {
+Result<void> ImportProgress::send_write_at_position(uint64_t database, WriteId write,
+                                                    std::span<const std::string> words,
+                                                    std::function<std::string()> describe_command) {
   const auto [position, slot] = write;
   if (has_passed(position)) return {};
-  CAIRN_TRY_VOID(attach(database));
+  CAIRN_TRY_VOID(attach_database(database));
   const uint64_t previous = std::exchange(previous_[database * sharding::kSlots + slot], position);
   Request request;
-  request.add(
+  request.add_command(
       {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), std::to_string(previous), std::to_string(position)},
       words);
-  request.done = [this, write, what = std::move(what)](std::string_view reply, bool /*repeated*/) -> Result<void> {
+  request.done = [this, write, describe_command = std::move(describe_command)](std::string_view reply,
+                                                                               bool /*repeated*/) -> Result<void> {
     const std::optional<std::string_view> error = first_error_in(reply);
     if (!error) return {};
-    note_error(write, *error);
-    return with_context(flatten_reply(reply).error(), what());
+    record_if_write_refused(write, *error);
+    return with_context(flatten_reply(reply).error(), describe_command());
   };
   return target_->send(0, std::move(request));
 }
 
 Result<std::string> ImportProgress::read_ignoring_expiry(uint64_t database, std::string_view command,
                                                          std::string_view key) {
-  CAIRN_TRY_VOID(attach(database));
+  CAIRN_TRY_VOID(attach_database(database));
   CAIRN_TRY(const std::string reply,
-            target_->call(0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
+            target_->send_and_await_reply(
+                0, {"CAIRN.IMPORT", "APPLY", id_, std::to_string(database), "0", "0", command, key}));
   CAIRN_TRY(std::vector<std::string> words, flatten_reply(reply));
   return words.empty() ? std::string() : std::move(words[0]);
 }
 
-Result<std::string> ImportProgress::change_index(uint64_t database, std::span<const std::string> words) {
-  CAIRN_TRY_VOID(attach(database));
-  return target_->call(database, std::move(Request().add({"CAIRN.IMPORT", "INDEX", id_}, words)));
+Result<std::string> ImportProgress::run_index_command(uint64_t database, std::span<const std::string> words) {
+  CAIRN_TRY_VOID(attach_database(database));
+  return target_->send_and_await_reply(database,
+                                       std::move(Request().add_command({"CAIRN.IMPORT", "INDEX", id_}, words)));
 }
 
 // Changes the import's id. That invalidates the stored position of every slot, and commands still in flight are
 // refused.
-Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed) {
-  std::string id = fmt::format("{}@{}", run, passed);
-  CAIRN_TRY_VOID(call_checked(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
+Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed_position) {
+  std::string id = fmt::format("{}@{}", run, passed_position);
+  CAIRN_TRY_VOID(call_and_require_success(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
   for (auto& [number, database] : databases_) database.import = database.import == id_ ? id : database.import;
-  std::tie(run_, id_, passed_) = std::tuple(std::move(run), std::move(id), passed);
+  std::tie(run_, id_, passed_) = std::tuple(std::move(run), std::move(id), passed_position);
   previous_.clear();
   return {};
 }
 
 // A flush also deletes the stored positions of the slots, so the progress is recorded in the import's id instead.
-Result<void> ImportProgress::flush(std::optional<uint64_t> database, uint64_t position) {
+Result<void> ImportProgress::flush_databases_at_position(std::optional<uint64_t> database, uint64_t position) {
   if (has_passed(position)) return {};
   CAIRN_TRY_VOID(change_import_id(run_, position - 1));
   for (const auto& [number, one] : databases_) {
     if (one.import == id_ && database.value_or(number) == number)
-      CAIRN_TRY_VOID(call_checked(number, {"CAIRN.IMPORT", "FLUSH", id_}));
+      CAIRN_TRY_VOID(call_and_require_success(number, {"CAIRN.IMPORT", "FLUSH", id_}));
   }
   return change_import_id(run_, position);
 }
 
 Result<void> ImportProgress::flush_and_restart_import() {
   CAIRN_TRY_VOID(change_import_id(make_import_run_id(name_), 0));
-  return flush({}, 1);
+  return flush_databases_at_position({}, 1);
 }
 
 Result<void> ImportProgress::check_databases_still_attached() {
-  CAIRN_TRY(auto present, databases_of(*target_));
+  CAIRN_TRY(auto present, fetch_database_imports(*target_));
   for (const auto& [number, database] : databases_) {
     if (database.import == id_ && present[number].import != id_)
       return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster has stopped following", number)};
@@ -164,6 +172,8 @@ Result<void> ImportProgress::check_databases_still_attached() {
   return {};
 }
 
-Result<void> ImportProgress::end() { return call_checked(0, {"CAIRN.IMPORT", "END", id_}); }
+Result<void> ImportProgress::end_import_on_cluster() {
+  return call_and_require_success(0, {"CAIRN.IMPORT", "END", id_});
+}
 
 }  // namespace cairn::server::transfer

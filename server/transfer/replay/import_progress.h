@@ -27,45 +27,45 @@ class ImportProgress {
     uint64_t keyspace = 0;
     std::string import;  // The id of the import that writes into the database, or empty.
   };
-  static Result<std::map<uint64_t, Database>> databases_of(Target& target);
+  static Result<std::map<uint64_t, Database>> fetch_database_imports(Target& target);
   // Ends every import of the cluster, and returns how many there were.
-  static Result<size_t> abort_all(Target& target);
+  static Result<size_t> end_all_imports(Target& target);
 
   // Resumes the import called `name` if the cluster has one, and otherwise prepares a new one. It writes nothing.
-  static Result<ImportProgress> open(Target& target, const std::string& name);
+  static Result<ImportProgress> resume_or_prepare_import(Target& target, const std::string& name);
   bool resumes() const { return resumes_; }
   // The run identifies this attempt at the import. flush_and_restart_import() changes it.
   const std::string& run() const { return run_; }
 
   // Fails unless the database is assigned to this import already, or is empty and assigned to no import.
-  Result<void> check_database_can_attach(uint64_t database);
-  // Assigns the database to this import. apply() and read_ignoring_expiry() call this themselves.
-  Result<void> attach(uint64_t database);
+  Result<void> check_keyspace_empty_and_unclaimed(uint64_t database);
+  // Assigns the database to this import. send_write_at_position() and read_ignoring_expiry() call this themselves.
+  Result<void> attach_database(uint64_t database);
   bool has_passed(uint64_t position) const { return position <= passed_; }
 
-  // `what` names the command in an error.
-  Result<void> apply(uint64_t database, WriteId write, std::span<const std::string> words,
-                     std::function<std::string()> what);
+  // `describe_command` names the command in an error.
+  Result<void> send_write_at_position(uint64_t database, WriteId write, std::span<const std::string> words,
+                                      std::function<std::string()> describe_command);
   // Runs a reading command on a key, even if the key has expired, and returns the first value of the reply.
   Result<std::string> read_ignoring_expiry(uint64_t database, std::string_view command, std::string_view key);
   // Runs a command that changes an index or an alias, and returns its reply. It has no position, and may run twice.
-  Result<std::string> change_index(uint64_t database, std::span<const std::string> words);
+  Result<std::string> run_index_command(uint64_t database, std::span<const std::string> words);
   // Empties one database, or all that are assigned to this import if `database` has no value.
-  Result<void> flush(std::optional<uint64_t> database, uint64_t position);
+  Result<void> flush_databases_at_position(std::optional<uint64_t> database, uint64_t position);
   Result<void> flush_and_restart_import();
   Result<void> check_databases_still_attached();
-  Result<void> end();
+  Result<void> end_import_on_cluster();
 
   // After an error, this names the write that the cluster has refused because of its arguments or its keys.
   std::optional<WriteId> refused() const { return refused_; }
   // After an error, this lets the importer send again from an earlier position.
-  void rewind();
+  void drain_writes_and_reset_tracking();
 
  private:
   ImportProgress(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
-  Result<void> call_checked(uint64_t database, std::initializer_list<std::string_view> words);
-  Result<void> change_import_id(std::string run, uint64_t passed);
-  void note_error(WriteId write, std::string_view error);
+  Result<void> call_and_require_success(uint64_t database, std::initializer_list<std::string_view> words);
+  Result<void> change_import_id(std::string run, uint64_t passed_position);
+  void record_if_write_refused(WriteId write, std::string_view error);
 
   Target* target_;
   std::string name_, run_, id_;

@@ -11,7 +11,7 @@ namespace cairn::server::transfer {
 namespace {
 constexpr std::string_view kMadeFromLeftOut = "a value that was made from a key that is left out";
 
-bool is_one_of(std::string_view name, std::initializer_list<std::string_view> names) {
+bool equals_any_ignoring_case(std::string_view name, std::initializer_list<std::string_view> names) {
   return std::ranges::any_of(names, [&](std::string_view one) { return equals_ignoring_case(name, one); });
 }
 
@@ -22,14 +22,14 @@ struct KeyUse {
   bool writes = true;
 };
 
-std::vector<KeyUse> key_uses(const CommandSpec& spec, const Words& words) {
+std::vector<KeyUse> classify_key_reads_and_writes(const CommandSpec& spec, const Words& words) {
   const std::vector<std::string_view> argv(words.begin(), words.end());
   const auto has_word = [&](size_t from, std::string_view word) {
     const auto is_it = [&](std::string_view one) { return equals_ignoring_case(one, word); };
     return from < argv.size() && std::ranges::any_of(Argv(argv).subspan(from), is_it);
   };
   // A source passes these on only if their conditions have held. KEEPTTL needs the expiry that the key had.
-  const bool replaces_all = is_one_of(spec.name, {"SET", "GETSET", "MSETEX"}) && !has_word(3, "KEEPTTL");
+  const bool replaces_all = equals_any_ignoring_case(spec.name, {"SET", "GETSET", "MSETEX"}) && !has_word(3, "KEEPTTL");
   const std::string_view first = spec.key_flags, others = first.substr(first.rfind('|') + 1);
   std::vector<KeyUse> uses;
   for_each_key(spec, argv, [&](std::string_view key) {
@@ -43,11 +43,13 @@ std::vector<KeyUse> key_uses(const CommandSpec& spec, const Words& words) {
 }
 
 // The cluster lacks the old value, so it could not judge a condition on it.
-void drop_conditions(const CommandSpec& spec, Words& words) {
+void strip_set_condition_options(const CommandSpec& spec, Words& words) {
   if (spec.name != "SET" && spec.name != "MSETEX") return;
   size_t at = spec.name == "SET" ? 3 : 2 + 2 * std::strtoull(words[1].c_str(), nullptr, 10);
   while (at < words.size()) {
-    const size_t count = is_one_of(words[at], {"IFEQ", "IFNE", "IFDEQ", "IFDNE"}) ? 2 : is_one_of(words[at], {"XX"});
+    const size_t count = equals_any_ignoring_case(words[at], {"IFEQ", "IFNE", "IFDEQ", "IFDNE"})
+                             ? 2
+                             : equals_any_ignoring_case(words[at], {"XX"});
     const auto from = words.begin() + static_cast<ptrdiff_t>(at);
     words.erase(from, from + static_cast<ptrdiff_t>(std::min(count, words.size() - at)));
     at += count == 0;
@@ -61,13 +63,14 @@ class Omission {
         database_(database),
         spec_(spec),
         words_(std::move(words)),
-        uses_(key_uses(spec, words_)) {}
+        uses_(classify_key_reads_and_writes(spec, words_)) {}
 
   Words run(const std::string& objection) {
     forget_vanished_foreign_keys();
-    if (is_one_of(spec_.name, {"DEL", "UNLINK", "GETDEL", "DELEX", "DELIFEQ"})) return pass_on();
+    if (equals_any_ignoring_case(spec_.name, {"DEL", "UNLINK", "GETDEL", "DELEX", "DELIFEQ"})) return pass_on();
     if (deletes_document() && (is_left_out(words_[1]) || !objection.empty())) return forget_document();
-    if (is_one_of(spec_.name, {"RENAME", "RENAMENX", "COPY"}) && (!objection.empty() || is_left_out(words_[1])))
+    if (equals_any_ignoring_case(spec_.name, {"RENAME", "RENAMENX", "COPY"}) &&
+        (!objection.empty() || is_left_out(words_[1])))
       return leave_out_destination(objection);
     if (!objection.empty()) return leave_out_written_keys(objection);
     if (!reads_left_out_key()) return pass_on();
@@ -77,10 +80,10 @@ class Omission {
   }
 
  private:
-  bool is_left_out(std::string_view key) const { return left_out_.reason(database_, key) != nullptr; }
+  bool is_left_out(std::string_view key) const { return left_out_.find_skip_reason(database_, key) != nullptr; }
 
   bool deletes_document() const {
-    return is_one_of(spec_.name, {"JSON.DEL", "JSON.FORGET"}) &&
+    return equals_any_ignoring_case(spec_.name, {"JSON.DEL", "JSON.FORGET"}) &&
            (words_.size() == 2 || words_[2] == "$" || words_[2] == ".");
   }
   Words forget_document() {
@@ -97,7 +100,7 @@ class Omission {
     constexpr uint64_t kOfAnyOrModuleType = kAclKeyspace | kAclScripting | kAclTimeSeries | kAclJson;
     if ((spec_.categories & kOfAnyOrModuleType) != 0 || reads_by_pattern(spec_)) return;
     for (const KeyUse& use : uses_) {
-      const std::string* reason = left_out_.reason(database_, use.key);
+      const std::string* reason = left_out_.find_skip_reason(database_, use.key);
       if (use.reads && reason != nullptr && (reason->starts_with(rdb::kModuleData) || *reason == kRedisArray) &&
           !sets_any_type())
         left_out_.remove(database_, use.key);
@@ -116,13 +119,13 @@ class Omission {
     for (const KeyUse& use : uses_) {
       if (!is_left_out(use.key)) continue;
       left_out_.remove(database_, use.key);
-      drop_conditions(spec_, words_);
+      strip_set_condition_options(spec_, words_);
     }
     return std::move(words_);
   }
 
   Words leave_out_destination(const std::string& objection) {
-    const std::string* known = left_out_.reason(database_, words_[1]);
+    const std::string* known = left_out_.find_skip_reason(database_, words_[1]);
     std::string reason = known != nullptr ? *known : objection;
     if (spec_.name != "COPY") left_out_.remove(database_, words_[1]);
     left_out_.add(database_, words_[2], std::move(reason));
@@ -169,7 +172,7 @@ class Omission {
 };
 
 // Returns the reason for the keys of a command in lower case, or nothing if its family is unknown.
-std::string foreign_type_of(std::string_view command) {
+std::string unsupported_type_of_command(std::string_view command) {
   constexpr auto kModules = std::to_array<std::pair<std::string_view, std::string_view>>({{"json.", "ReJSON-RL"},
                                                                                           {"bf.", "MBbloom--"},
                                                                                           {"cf.", "MBbloomCF"},
@@ -180,21 +183,22 @@ std::string foreign_type_of(std::string_view command) {
   for (const auto& [prefix, type] : kModules) {
     if (command.starts_with(prefix)) return std::string(rdb::kModuleData).append(type);
   }
-  return is_one_of(command, {"ARSET", "ARMSET", "ARINSERT", "ARRING"}) ? std::string(kRedisArray) : "";
+  return equals_any_ignoring_case(command, {"ARSET", "ARMSET", "ARINSERT", "ARRING"}) ? std::string(kRedisArray) : "";
 }
 }  // namespace
 
 Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const CommandSpec& spec, Words words,
-                         const std::string& objection) {
-  if (objection.empty() && left_out.empty()) return words;
-  return Omission(left_out, database, spec, std::move(words)).run(objection);
+                         const std::string& unsupported_reason) {
+  if (unsupported_reason.empty() && left_out.empty()) return words;
+  return Omission(left_out, database, spec, std::move(words)).run(unsupported_reason);
 }
 
 Words omit_key_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words) {
-  const std::string name = ascii_lower(words[0]), type = foreign_type_of(name);
-  if (type.empty() || words.size() < 2 || left_out.reason(database, words[1]) != nullptr) return {};
+  const std::string name = ascii_lower(words[0]), type = unsupported_type_of_command(name);
+  if (type.empty() || words.size() < 2 || left_out.find_skip_reason(database, words[1]) != nullptr) return {};
   const bool of_document = name.starts_with("json.");
-  left_out.add(database, words[1], of_document ? "a JSON document that was changed by " + shown(words[0]) : type);
+  left_out.add(database, words[1],
+               of_document ? "a JSON document that was changed by " + quote_and_truncate_name(words[0]) : type);
   return of_document ? Words{"DEL", words[1]} : Words();
 }
 

@@ -19,10 +19,10 @@ namespace cairn::server::transfer {
 using Words = std::vector<std::string>;
 
 // Notes the effect of a command of one database on `left_out`, and returns the words that the cluster runs in its
-// place. No words mean that it runs nothing. `objection` says why the cluster cannot take this very command, and is
-// usually empty.
+// place. No words mean that it runs nothing. `unsupported_reason` says why the cluster cannot take this very command,
+// and is usually empty.
 Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const CommandSpec& spec, Words words,
-                         const std::string& objection);
+                         const std::string& unsupported_reason);
 
 // Notes the key of a command that Cairn lacks, if the command belongs to a known module or to the arrays of Redis.
 // Returns the command that deletes the key if the cluster may have it, and otherwise no words.

@@ -14,32 +14,33 @@ uint64_t& Replay::target_database_of(uint64_t database) {
   return places_.try_emplace(database, plan_.databases.at(database)).first->second;
 }
 
-Result<void> Replay::send(uint64_t database, std::string_view key, uint64_t position,
-                          std::span<const std::string> words, What what) {
+Result<void> Replay::send_write_at_position(uint64_t database, std::string_view key, uint64_t position,
+                                            std::span<const std::string> words, What what) {
   const uint16_t slot = sharding::key_slot(key);
   if (!slots_[slot]) return Error{ErrorCode::kInUse, std::string(kSlotHasMoved)};
-  return following_.apply(target_database_of(database), {position, slot}, words, std::move(what));
+  return following_.send_write_at_position(target_database_of(database), {position, slot}, words, std::move(what));
 }
 
 // An expired key is written too, because a later command may change its expiry.
-Result<void> Replay::take(const Piece& piece) {
+Result<void> Replay::take_key_piece(const Piece& piece) {
   const Key& key = piece.key;
-  if (plan_.database_of(key) == nullptr) return {};
+  if (plan_.target_database_for(key) == nullptr) return {};
   const auto put = [&](const std::vector<std::string>& words) {
-    return send(key.database, key.name, position_++, words, [key] { return key.text(); });
+    return send_write_at_position(key.database, key.name, position_++, words,
+                                  [key] { return key.describe_with_location(); });
   };
   if (!piece.whole.empty()) {
     std::string payload(piece.whole);
-    rdb::put_footer(payload, piece.version);
+    rdb::append_version_and_crc_footer(payload, piece.version);
     return put({"RESTORE", key.name, std::to_string(key.expire_ms), std::move(payload), "ABSTTL"});
   }
   if (const auto groups = plan_.groups.find(key.offset); groups != plan_.groups.end() && piece.first())
     CAIRN_TRY_VOID(put({"RESTORE", key.name, "0", groups->second}));
-  for (const Request& command : commands_for(piece)) CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
+  for (const Request& command : write_commands_for_piece(piece)) CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
   for (const Request& command : stream_metadata_requests(piece, plan_))
     CAIRN_TRY_VOID(put(*flatten_reply(command.bytes)));
   if (piece.last && piece.value.type == ValueType::kJson)
-    return put(finish_document_command(piece, std::to_string(key.expire_ms)));
+    return put(make_json_finalize_command(piece, std::to_string(key.expire_ms)));
   if (!piece.last || key.expire_ms == 0) return {};
   return put({"PEXPIREAT", key.name, std::to_string(key.expire_ms)});
 }
@@ -48,40 +49,45 @@ Result<void> Replay::take_definition(const Command& definition) {
   // The survey has named what is left out, unless a later SWAPDB gives the keys of a rule to another keyspace.
   if (const std::string objection = plan_.unsupported_reason(definition); !objection.empty())
     return plan_.skips_unsupported ? Result<void>() : Error{ErrorCode::kUnsupported, "Cairn cannot take " + objection};
-  if (!is_rule(definition)) return change_index(definition, position_++);
-  CAIRN_TRY_VOID(target_.wait());  // The destination may lie in another slot.
-  CAIRN_TRY_VOID(send(definition.database, definition.words[1], position_++, definition.words,
-                      [text = definition_text(definition)] { return text; }));
-  return target_.wait();
+  if (!is_rule(definition)) return replay_index_command(definition, position_++);
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());  // The destination may lie in another slot.
+  CAIRN_TRY_VOID(send_write_at_position(definition.database, definition.words[1], position_++, definition.words,
+                                        [text = describe_index_or_rule(definition)] { return text; }));
+  return target_.wait_for_all_replies();
 }
 
 // Index commands have no slot that could record their position. Replaying a sequence of them gives the same final
 // state.
-Result<void> Replay::change_index(const Command& command, uint64_t position) {
+Result<void> Replay::replay_index_command(const Command& command, uint64_t position) {
   if (following_.has_passed(position) || !plan_.takes_modules) return {};
-  CAIRN_TRY(const std::string reply, following_.change_index(target_database_of(command.database), command.words));
+  CAIRN_TRY(const std::string reply, following_.run_index_command(target_database_of(command.database), command.words));
   return plan_.check_definition_reply(command, reply);
 }
 
 Result<void> Replay::take_command(const Command& command) {
-  return ++commands_ > plan_.commands ? Result<void>() : apply(command, replay_action_of(command), position_++);
+  return ++commands_ > plan_.commands ? Result<void>()
+                                      : replay_command(command, replay_action_of(command), position_++);
 }
 
-Result<void> Replay::apply(const Command& command, const ReplayAction& replay_action, uint64_t position) {
-  const What what = [head = Command{command.database, {command.words[0]}, command.offset}] { return head.text(); };
+Result<void> Replay::replay_command(const Command& command, const ReplayAction& replay_action, uint64_t position) {
+  const What what = [head = Command{command.database, {command.words[0]}, command.offset}] {
+    return head.describe_with_location();
+  };
   switch (replay_action.kind) {
     case ReplayAction::Kind::kUnknown: {  // The survey has let it pass.
       const Words deletion = omit_key_of_unsupported_command(left_out_, command.database, command.words);
       if (deletion.empty()) break;
-      return send(command.database, deletion[1], position, deletion, what);
+      return send_write_at_position(command.database, deletion[1], position, deletion, what);
     }
-    case ReplayAction::Kind::kIndex: return change_index(command, position);
+    case ReplayAction::Kind::kIndex: return replay_index_command(command, position);
     case ReplayAction::Kind::kNothing: break;
-    case ReplayAction::Kind::kCode: return load_scripts_and_functions(command);
-    case ReplayAction::Kind::kFlushAll: left_out_.flush({}); return following_.flush({}, position);
+    case ReplayAction::Kind::kCode: return replay_script_admin_command(command);
+    case ReplayAction::Kind::kFlushAll:
+      left_out_.clear_database_or_all({});
+      return following_.flush_databases_at_position({}, position);
     case ReplayAction::Kind::kFlush:
-      left_out_.flush(replay_action.database);
-      return following_.flush(target_database_of(replay_action.database), position);
+      left_out_.clear_database_or_all(replay_action.database);
+      return following_.flush_databases_at_position(target_database_of(replay_action.database), position);
     case ReplayAction::Kind::kSwap:
       std::swap(target_database_of(replay_action.database), target_database_of(replay_action.other.value_or(0)));
       left_out_.swap_databases(replay_action.database, replay_action.other.value_or(0));
@@ -91,23 +97,25 @@ Result<void> Replay::apply(const Command& command, const ReplayAction& replay_ac
     case ReplayAction::Kind::kSplit: return write_split_by_slot(command, replay_action, position, what);
     case ReplayAction::Kind::kApply:
       if (replay_action.spec->name == "TS.CREATERULE" || replay_action.spec->name == "TS.DELETERULE")
-        return change_rule(command, *replay_action.spec, position, what);
-      return write(replay_action.database, *replay_action.spec, command.words, position, what);
+        return replay_compaction_rule_command(command, *replay_action.spec, position, what);
+      return replay_write_command(replay_action.database, *replay_action.spec, command.words, position, what);
   }
   return {};
 }
 
 // A rule that the cluster cannot have is left out alone, as that of an RDB file is. Its two series stay.
-Result<void> Replay::change_rule(const Command& command, const CommandSpec& spec, uint64_t position, const What& what) {
+Result<void> Replay::replay_compaction_rule_command(const Command& command, const CommandSpec& spec, uint64_t position,
+                                                    const What& what) {
   const std::string &source = command.words[1], &destination = command.words[2];
-  const bool can_have = plan_.can_have_rule(target_database_of(command.database), source, destination);
-  const bool has_keys = left_out_.reason(command.database, source) == nullptr &&
-                        left_out_.reason(command.database, destination) == nullptr;
+  const bool can_have = plan_.can_have_compaction_rule(target_database_of(command.database), source, destination);
+  const bool has_keys = left_out_.find_skip_reason(command.database, source) == nullptr &&
+                        left_out_.find_skip_reason(command.database, destination) == nullptr;
   if (!plan_.skips_unsupported || (can_have && has_keys))
-    return write(command.database, spec, command.words, position, what);
+    return replay_write_command(command.database, spec, command.words, position, what);
   // The survey has named a rule between two slots, unless a SWAPDB gives its keys to another keyspace.
-  const bool is_named = !plan_.can_have_rule(plan_.databases.at(command.database), source, destination) && !can_have;
-  if (is_rule(command) && !is_named) plan_.warn("left out: " + definition_text(command));
+  const bool is_named =
+      !plan_.can_have_compaction_rule(plan_.databases.at(command.database), source, destination) && !can_have;
+  if (is_rule(command) && !is_named) plan_.warn("left out: " + describe_index_or_rule(command));
   return {};
 }
 
@@ -118,8 +126,8 @@ std::string Replay::unsupported_reason(const CommandSpec& spec, const Words& wor
   return plan_.skips_unsupported ? plan_.unsupported_reason(spec, words) : "";
 }
 
-Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position,
-                           const What& what) {
+Result<void> Replay::replay_write_command(uint64_t database, const CommandSpec& spec, Words words, uint64_t position,
+                                          const What& what) {
   std::vector<std::string_view> argv(words.begin(), words.end());
   const std::string first(first_key(spec, argv)), objection = unsupported_reason(spec, words, position, first);
   words = omit_left_out_keys(left_out_, database, spec, std::move(words), objection);
@@ -134,9 +142,9 @@ Result<void> Replay::write(uint64_t database, const CommandSpec& spec, Words wor
   bool alone = sent.place == CommandPlace::kScript || reads_by_pattern(sent);
   for_each_key(sent, argv,
                [&](std::string_view key) { alone = alone || sharding::key_slot(key) != sharding::key_slot(noting); });
-  if (alone) CAIRN_TRY_VOID(target_.wait());
-  CAIRN_TRY_VOID(send(database, noting, position, words, what));
-  return alone ? target_.wait() : Result<void>();
+  if (alone) CAIRN_TRY_VOID(target_.wait_for_all_replies());
+  CAIRN_TRY_VOID(send_write_at_position(database, noting, position, words, what));
+  return alone ? target_.wait_for_all_replies() : Result<void>();
 }
 
 Result<void> Replay::write_split_by_slot(const Command& command, const ReplayAction& replay_action, uint64_t position,
@@ -149,7 +157,7 @@ Result<void> Replay::write_split_by_slot(const Command& command, const ReplayAct
     std::ranges::copy(words.subspan(at, step), std::back_inserter(part));
   }
   for (auto& [slot, part] : parts)
-    CAIRN_TRY_VOID(write(replay_action.database, *replay_action.spec, std::move(part), position, what));
+    CAIRN_TRY_VOID(replay_write_command(replay_action.database, *replay_action.spec, std::move(part), position, what));
   return {};
 }
 
@@ -160,7 +168,7 @@ Result<void> Replay::move_or_copy_across_keyspaces(const Command& command, const
   const bool moves = replay_action.kind == ReplayAction::Kind::kMove;
   const std::string &key = command.words[1], &copy = command.words[moves ? 1 : 2];
   const uint64_t other = replay_action.other.value_or(0);
-  const std::string* known = left_out_.reason(replay_action.database, key);
+  const std::string* known = left_out_.find_skip_reason(replay_action.database, key);
   const std::string reason =
       known != nullptr ? *known : unsupported_reason(*replay_action.spec, command.words, position, copy);
   if (moves) left_out_.remove(replay_action.database, key);
@@ -182,24 +190,25 @@ Result<void> Replay::move_or_copy_across_keyspaces(const Command& command, const
     change = {"RESTORE", copy,     expiry.starts_with('-') ? "0" : expiry, std::move(payload).value_or(""),
               "ABSTTL",  "REPLACE"};
   }
-  CAIRN_TRY_VOID(send(other, copy, position, change, failed));
-  CAIRN_TRY_VOID(target_.wait());
-  return moves ? send(replay_action.database, key, position, std::vector<std::string>{"DEL", key}, what)
-               : Result<void>();
+  CAIRN_TRY_VOID(send_write_at_position(other, copy, position, change, failed));
+  CAIRN_TRY_VOID(target_.wait_for_all_replies());
+  return moves
+             ? send_write_at_position(replay_action.database, key, position, std::vector<std::string>{"DEL", key}, what)
+             : Result<void>();
 }
 
 // FUNCTION and SCRIPT commands have no slot that could record their position. They are sent in a form that is safe to
 // replay.
-Result<void> Replay::load_scripts_and_functions(const Command& command) {
+Result<void> Replay::replay_script_admin_command(const Command& command) {
   std::vector<std::string> words = command.words;
   const auto is = [&](size_t at, std::string_view word) { return equals_ignoring_case(words[at], word); };
   if (is(1, "LOAD") && words.size() > 4)  // Before its release, Redis 7.0 named the engine and the library here.
     words.back().insert(0, fmt::format("#!{} name={}\n", words[2], words[3]));
   if (is(0, "FUNCTION") && is(1, "LOAD")) words = {"FUNCTION", "LOAD", "REPLACE", words.back()};
   if (is(1, "RESTORE") && !is(words.size() - 1, "FLUSH")) words = {"FUNCTION", "RESTORE", words[2], "REPLACE"};
-  CAIRN_TRY(const std::string reply, target_.call(0, std::move(Request().add({}, words))));
+  CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, std::move(Request().add_command({}, words))));
   if (!reply.starts_with('-') || is_error(reply, kNoSuchLibrary)) return {};
-  return with_context(flatten_reply(reply).error(), command.text());
+  return with_context(flatten_reply(reply).error(), command.describe_with_location());
 }
 
 }  // namespace cairn::server::transfer

@@ -17,7 +17,7 @@ inline constexpr std::string_view kSlotHasMoved =
 
 // The second pass of an import with commands. It numbers the writes in the order in which it takes them, and
 // ImportProgress skips those that are applied already. So an import that resumes must either feed it the source from
-// the beginning, or give the positions itself through apply().
+// the beginning, or give the positions itself through replay_command().
 class Replay final : public Sink {
  public:
   // The commands keep `left_out` current. `slots` are those that the source may write. The cluster has refused the
@@ -31,26 +31,28 @@ class Replay final : public Sink {
         slots_(slots),
         refused_(std::move(refused)) {}
 
-  Result<void> take(const Piece& piece) override;
+  Result<void> take_key_piece(const Piece& piece) override;
   Result<void> take_definition(const Command& definition) override;
   // Ignores commands beyond the number that the first pass over the source has seen.
   Result<void> take_command(const Command& command) override;
-  Result<void> apply(const Command& command, const ReplayAction& replay_action, uint64_t position);
+  Result<void> replay_command(const Command& command, const ReplayAction& replay_action, uint64_t position);
 
  private:
   using What = std::function<std::string()>;
-  Result<void> send(uint64_t database, std::string_view key, uint64_t position, std::span<const std::string> words,
-                    What what);
-  Result<void> write(uint64_t database, const CommandSpec& spec, Words words, uint64_t position, const What& what);
+  Result<void> send_write_at_position(uint64_t database, std::string_view key, uint64_t position,
+                                      std::span<const std::string> words, What what);
+  Result<void> replay_write_command(uint64_t database, const CommandSpec& spec, Words words, uint64_t position,
+                                    const What& what);
   std::string unsupported_reason(const CommandSpec& spec, const Words& words, uint64_t position,
                                  std::string_view key) const;
   Result<void> write_split_by_slot(const Command& command, const ReplayAction& replay_action, uint64_t position,
                                    const What& what);
   Result<void> move_or_copy_across_keyspaces(const Command& command, const ReplayAction& replay_action,
                                              uint64_t position, const What& what);
-  Result<void> load_scripts_and_functions(const Command& command);
-  Result<void> change_rule(const Command& command, const CommandSpec& spec, uint64_t position, const What& what);
-  Result<void> change_index(const Command& command, uint64_t position);
+  Result<void> replay_script_admin_command(const Command& command);
+  Result<void> replay_compaction_rule_command(const Command& command, const CommandSpec& spec, uint64_t position,
+                                              const What& what);
+  Result<void> replay_index_command(const Command& command, uint64_t position);
   uint64_t& target_database_of(uint64_t database);
 
   Target& target_;

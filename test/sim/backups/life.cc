@@ -50,7 +50,9 @@ class BackupLife {
     copy();
     if (cancels_) {
       ++report_.faults["cancel"];
-      change_book([](BackupCatalog& catalog) { catalog.end(Error{ErrorCode::kInUse, "it was cancelled"}, 0); });
+      change_book([](BackupCatalog& catalog) {
+        catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, "it was cancelled"}, 0);
+      });
     } else {
       prove();
     }
@@ -158,8 +160,9 @@ class BackupLife {
   server::Cut take_cut(uint32_t database) {
     std::optional<Result<server::Cut>> cut;
     repeat_until("a cut", [&] {
-      cut = answer_of<Result<server::Cut>>(
-          awake_machine(), [](server::DataPlane& data_plane, auto done) { data_plane.cuts().take(done); });
+      cut = answer_of<Result<server::Cut>>(awake_machine(), [](server::DataPlane& data_plane, auto done) {
+        data_plane.cuts().take_cluster_snapshot(done);
+      });
       return cut && *cut;
     });
     std::erase_if((*cut)->parts, [&](const server::CutPart& part) { return part.range.number != database; });
@@ -169,15 +172,15 @@ class BackupLife {
   // The pages are small, so they end inside keys.
   SavedRange read_image(const storage::TabletImage& image, const sharding::RangeDescriptor& range) {
     SavedRange saved;
-    server::ExportPageRequest page_request = server::census_request(backup_ms_);
+    server::ExportPageRequest page_request = server::make_count_and_digest_request(backup_ms_);
     page_request.only_counts = false;
     page_request.bytes = random_.between(1, 400);
     std::string records;
     do {
-      Result<server::KeyPage> page = server::read_key_page(*image.rows(), range, page_request);
+      Result<server::KeyPage> page = server::read_key_page(*image.make_row_reader(), range, page_request);
       if (!page) throw Violation(page.error().message);
       records += page->bytes;
-      saved.census.add(page->census);
+      saved.census.merge_from(page->census);
       page_request.place = page->place;
     } while (!page_request.place.empty());
     uint64_t expire_ms = 0;
@@ -193,13 +196,13 @@ class BackupLife {
 
   Words command_for(server::rdb::Input& in, uint8_t type, uint64_t expire_ms) const {
     constexpr uint16_t kRdbVersion = 12;
-    const std::string key = in.text();
+    const std::string key = in.read_string();
     in.start_capture(static_cast<char>(type), SIZE_MAX);
     const server::rdb::Value value =
-        server::rdb::read_pieces(in, static_cast<server::rdb::Type>(type), kRdbVersion, {});
+        server::rdb::read_rdb_value_in_pieces(in, static_cast<server::rdb::Type>(type), kRdbVersion, {});
     std::string payload(in.finish_capture());
     if (!in.ok()) throw Violation("the record of " + key + " is malformed");
-    server::rdb::put_footer(payload, kRdbVersion);
+    server::rdb::append_version_and_crc_footer(payload, kRdbVersion);
     if (convergent_) return {"SET", key, value.items.at(0)};
     return {"RESTORE", key, std::to_string(expire_ms), payload, "ABSTTL", "REPLACE"};
   }
@@ -239,7 +242,7 @@ class BackupLife {
       if (faults().chance(0.3) && catalog_.job->attempt == 1) {
         ++report_.faults["a backup loses its cut"];
         cluster_.run_for(100 * kMillisecond);
-        change_job([](BackupJob& job) { job.begin_again("the cut is lost"); });
+        change_job([](BackupJob& job) { job.start_next_attempt("the cut is lost"); });
         continue;
       }
       change_job([](BackupJob& job) { job.stage = JobStage::kCopy; });
@@ -249,13 +252,13 @@ class BackupLife {
         const BackupJob::Share share = catalog_.job->shares.at(at);
         if (share.ranges.empty()) continue;
         save_share(cut, share)
-            ? change_job([at](BackupJob& job) { job.finish_share(at, 0, 0); }, at)
+            ? change_job([at](BackupJob& job) { job.mark_node_share_done(at, 0, 0); }, at)
             : change_job([share](BackupJob& job) { job.reassign_ranges_of_node(share.node, "it lacks the cut"); }, at);
       }
       Census census;
-      for (const auto& [range, saved] : saved_) census.add(saved.census);
-      if (catalog_.job->stage == JobStage::kFinish && at_cut && !census.difference_from(*at_cut).empty())
-        throw Violation("the backup is not of its cut: " + census.difference_from(*at_cut));
+      for (const auto& [range, saved] : saved_) census.merge_from(saved.census);
+      if (catalog_.job->stage == JobStage::kFinish && at_cut && !census.describe_difference_from(*at_cut).empty())
+        throw Violation("the backup is not of its cut: " + census.describe_difference_from(*at_cut));
     }
     end_job(std::string("complete"));
     cluster_.settle();
@@ -263,7 +266,7 @@ class BackupLife {
 
   void end_job(const Result<std::string>& outcome) {
     change_book([outcome, then = *catalog_.job](BackupCatalog& catalog) {
-      if (catalog.job_still_awaits_step(then, std::nullopt)) catalog.end(outcome, 0);
+      if (catalog.job_still_awaits_step(then, std::nullopt)) catalog.finish_job_and_start_next(outcome, 0);
     });
   }
 
@@ -330,14 +333,14 @@ class BackupLife {
   Result<Census> count(const server::Cut& cut) {
     const auto census = answer_of<Result<Census>>(awake_machine(),
                                                   [cut, now_ms = backup_ms_](server::DataPlane& data_plane, auto done) {
-                                                    data_plane.cuts().count(cut, now_ms, done);
+                                                    data_plane.cuts().count_and_digest_snapshot_keys(cut, now_ms, done);
                                                   });
     return census.value_or(Error{ErrorCode::kUnavailable, "no answer"});
   }
 
   void finish_measuring() {
     change_job([](BackupJob& job) {
-      for (size_t share = 0; share < job.shares.size(); ++share) job.finish_share(share, 0, 0);
+      for (size_t share = 0; share < job.shares.size(); ++share) job.mark_node_share_done(share, 0, 0);
     });
   }
 
@@ -356,8 +359,8 @@ class BackupLife {
     change_job([parts](BackupJob& job) { job.start_measuring_parts(0, parts); });
     finish_measuring();
     change_job([](BackupJob& job) {
-      job.admit_restore({kTargetNumber});
-      if (job.must_save_first()) job.pause_for_backup("main", 0);
+      job.fence_databases_and_begin_copy({kTargetNumber});
+      if (job.must_save_first()) job.pause_restore_for_safety_backup("main", 0);
     });
   }
 
@@ -514,10 +517,10 @@ class BackupLife {
   void finish_share(size_t share) {
     std::map<RangeId, Census> written;
     for (const RangeId range : catalog_.job->shares.at(share).ranges)
-      written[range] = saved_.at(range).census.renumbered({{kSourceNumber, kTargetNumber}});
+      written[range] = saved_.at(range).census.select_and_renumber_databases({{kSourceNumber, kTargetNumber}});
     const auto finish = [written, share](BackupJob& job) {
-      for (const auto& [range, census] : written) job.note_restored(range, census);
-      job.finish_share(share, 0, 0);
+      for (const auto& [range, census] : written) job.record_restored_range(range, census);
+      job.mark_node_share_done(share, 0, 0);
     };
     change_job(finish, share);
   }
@@ -527,11 +530,11 @@ class BackupLife {
     if (faults().chance(0.5)) wake_late_flush("before the proof");
     Result<Census> found;
     repeat_until("the census", [&] { return (found = count(take_cut(kTargetNumber))).has_value(); });
-    if (found->keys() == 0 || !found->difference_from(catalog_.job->restored.census).empty())
+    if (found->total_keys() == 0 || !found->describe_difference_from(catalog_.job->restored.census).empty())
       throw Violation("the restore is not equal to its backup: " +
-                      found->difference_from(catalog_.job->restored.census));
-    change_job([](BackupJob& job) { job.end_verification(); });
-    change_book([](BackupCatalog& catalog) { catalog.end(std::string("restored"), 0); });
+                      found->describe_difference_from(catalog_.job->restored.census));
+    change_job([](BackupJob& job) { job.unfence_and_enter_finish_stage(); });
+    change_book([](BackupCatalog& catalog) { catalog.finish_job_and_start_next(std::string("restored"), 0); });
   }
 
   void outlast_late_workers() {

@@ -34,7 +34,7 @@ void Worker::prepare_batch() {
   const server::BackupCatalog catalog = server::BackupCatalog::of(machine_.node()->directory());
   if (!catalog.job_still_awaits_step(job_, share_)) return;
   server::LocalSession::RestoreBatch batch{.commands = {},
-                                           .import = server::import_number(catalog.job->fence().import)};
+                                           .import = server::import_number(catalog.job->restore_write_fence().import)};
   for (const crossing::Words& command : batches_.front()) batch.commands += command_bytes(command);
   sent_++ == stands_still_at_ ? void(held_ = std::move(batch)) : send(batch);
 }

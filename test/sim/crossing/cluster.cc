@@ -201,7 +201,8 @@ std::shared_ptr<std::string> Cluster::ask(const server::Request& request) {
   auto reply = std::make_shared<std::string>();
   SimMachine& machine = first_node();
   machine.run_on_loop([&machine, request, reply] {
-    machine.node()->admin().request(request, false, [reply](std::string text) { *reply = std::move(text); });
+    machine.node()->admin().submit_operator_request(request, false,
+                                                    [reply](std::string text) { *reply = std::move(text); });
   });
   return reply;
 }

@@ -21,10 +21,10 @@ Connection::Connection(Cluster& cluster, SimMachine& machine, const std::vector<
   server::SessionOptions options;
   options.peer_address = "early:1";
   server::LoadingSession loading(1, sink, options);
-  for (const Words& command : early) loading.on_input(command_bytes(unanswered_.emplace_back(command)));
+  for (const Words& command : early) loading.run_or_hold_client_input(command_bytes(unanswered_.emplace_back(command)));
   cluster_.start(machine_);
   open();
-  server::LoadingSession::go_on(loading.take(), *session_);
+  server::LoadingSession::go_on(loading.take_state_for_handover(), *session_);
   output_ready(machine_, session_->id());
 }
 

@@ -28,7 +28,7 @@ SimMachine* draw_entry(Stage& stage, RangeId range) {
   std::vector<SimMachine*> fit;
   for (const auto& machine : cluster.machines()) {
     const auto doubts_it = [&](const auto& other) {
-      return other->node()->health().is_poor_leader(machine->node()->identity().node);
+      return other->node()->health().should_avoid_as_leader(machine->node()->identity().node);
     };
     if (machine.get() != cluster.leader_of(range) && std::ranges::none_of(cluster.machines(), doubts_it))
       fit.push_back(machine.get());

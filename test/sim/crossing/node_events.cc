@@ -251,7 +251,9 @@ std::optional<Happening> take_cut(const Scene& scene) {
     }
     if (progress->awaited == 0) cuts.release(cut->id);
   };
-  return Happening{[origin, check] { origin->run_on_loop([=] { origin->node()->data_plane().cuts().take(check); }); },
+  return Happening{[origin, check] {
+                     origin->run_on_loop([=] { origin->node()->data_plane().cuts().take_cluster_snapshot(check); });
+                   },
                    [progress] { return progress->awaited == 0; },
                    [progress] {
                      if (!progress->fault.empty()) throw Violation("the cut has failed: " + progress->fault);

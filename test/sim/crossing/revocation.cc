@@ -6,7 +6,7 @@ namespace cairn::sim::crossing {
 namespace {
 constexpr int kRevocations = 3;
 
-bool is_stale(SimMachine& machine) { return machine.node()->data_plane().user_store().facts().stale; }
+bool is_stale(SimMachine& machine) { return machine.node()->data_plane().user_store().version_and_staleness().stale; }
 
 // A change may be in doubt while the leader of group 0 is away.
 void change_user(Connection& admin, const std::string& rule) {

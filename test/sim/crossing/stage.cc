@@ -114,7 +114,8 @@ void Stage::open_place() {
     SimMachine& machine = *subject_.machines().front();
     const auto error = std::make_shared<std::optional<std::string>>();
     machine.run_on_loop([&machine, record, error] {
-      machine.node()->admin().change_keyspace(record, [error](std::string text) { *error = std::move(text); });
+      machine.node()->admin().store_default_keyspace_settings(record,
+                                                              [error](std::string text) { *error = std::move(text); });
     });
     if (!subject_.run_until([&] { return error->has_value(); }, Cluster::kPatience) || !(*error)->empty())
       throw Violation("the keyspace default is not changed: " + error->value_or(""));

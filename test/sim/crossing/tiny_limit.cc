@@ -69,9 +69,9 @@ class TinyLimit {
     };
     const auto answers = std::make_shared<Answers>();
     const auto visit = [answers, only_expiring = is_volatile(policy_)](std::string_view key, std::string_view value) {
-      if (server::row_has_weight(key)) answers->rows.bytes += std::ssize(key) + std::ssize(value);
+      if (server::is_counted_in_size_limit(key)) answers->rows.bytes += std::ssize(key) + std::ssize(value);
       server::MetaRow meta;
-      if (server::classify_row(key, value).counted && server::decode_meta_row(value, meta))
+      if (server::classify_row_for_key_stats(key, value).counted && server::decode_meta_row(value, meta))
         answers->rows.victims += !only_expiring || meta.expire_ms != 0 ? 1 : 0;
       return true;
     };

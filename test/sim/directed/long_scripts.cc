@@ -121,7 +121,7 @@ void commands_during_a_write_hold(SpreadCluster& nodes) {
 
     if (event == kCut) {
       door.run_on_loop([&cuts = door.node()->data_plane().cuts()] {
-        cuts.take([&cuts](const Result<server::Cut>& cut) { cut ? cuts.release(cut->id) : void(); });
+        cuts.take_cluster_snapshot([&cuts](const Result<server::Cut>& cut) { cut ? cuts.release(cut->id) : void(); });
       });
     }
     if (event == kSplit) cluster.ask(next_reshape(cluster));

@@ -178,7 +178,7 @@ void snapshot_loses_its_first_lock(SpreadCluster& nodes) {
   server::ConsistentCutCoordinator& cuts = nodes.bystander->node()->data_plane().cuts();
   delay_steps(nodes, *nodes.high.leader, 80 * kMillisecond);
   nodes.bystander->run_on_loop(
-      [&cuts, taken] { cuts.take([taken](Result<server::Cut> cut) { *taken = std::move(cut); }); });
+      [&cuts, taken] { cuts.take_cluster_snapshot([taken](Result<server::Cut> cut) { *taken = std::move(cut); }); });
   require_situation(cluster.run_until([&] { return last_index(cluster, nodes.low) > low_before; }, kSecond),
                     "the low range has its mark");
   cluster.run_for(10 * kMillisecond);

@@ -139,7 +139,7 @@ std::string SizedCluster::run(SimMachine& machine, const std::string& commands) 
   std::optional<std::string> replies;
   machine.run_on_loop([&] {
     session.open({.limits = {}, .peer_address = "client:1", .local_address = machine.address()});
-    session.run(commands, [&](std::string text, bool /*answered*/) { replies = std::move(text); });
+    session.run_commands(commands, [&](std::string text, bool /*answered*/) { replies = std::move(text); });
   });
   if (!cluster_.run_until([&] { return replies.has_value(); }, crossing::Cluster::kPatience))
     throw Violation("a client has got no answer");

@@ -136,8 +136,8 @@ void Cluster::ask_for_keyspace() {
     if (shape_.names_zones) keyspace.leader_zones.push_back(machine(node).options().zone);
   }
   machine(0).run_on_loop([this, text = keyspace.encode()] {
-    machine(0).node()->admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = text}, false,
-                                       [](const std::string&) {});
+    machine(0).node()->admin().submit_operator_request({.kind = server::Request::Kind::kCreateKeyspace, .text = text},
+                                                       false, [](const std::string&) {});
   });
 }
 
@@ -156,14 +156,14 @@ void Cluster::form() {
   if (shape_.has_feed) {
     machine(0).run_on_loop([&node = *machine(0).node()] {
       const server::Feed feed{.keep_ms = 10'000, .classes = *server::parse_event_classes("A"), .stream = "feed"};
-      node.admin().request({.kind = server::Request::Kind::kSetFeed,
-                            .slot = node.directory().keyspace_named(kKeyspaceName)->value,
-                            .text = feed.encode()},
-                           false, [](const std::string&) {});
+      node.admin().submit_operator_request({.kind = server::Request::Kind::kSetFeed,
+                                            .slot = node.directory().keyspace_named(kKeyspaceName)->value,
+                                            .text = feed.encode()},
+                                           false, [](const std::string&) {});
     });
     await("the feed", [](server::Node& node) {
       const KeyspaceId id = *node.directory().keyspace_named(kKeyspaceName);
-      return !node.directory().feed(id).empty() && server::ranges_enforce_rules(node.directory(), id)
+      return !node.directory().feed(id).empty() && server::are_rules_applied_to_all_ranges(node.directory(), id)
                  ? ""
                  : "a range lacks it";
     });

@@ -132,7 +132,8 @@ void stall_compactions(Injector& in) {
       });
     }
     // The daemon's admin service collects these facts, without which a report does not tell of compactions.
-    node->admin().set_facts({.version = {}, .load = server::LoadFacts(), .disk = node->admin().disk_facts()});
+    node->admin().set_reported_node_facts(
+        {.version = {}, .load = server::LoadFacts(), .disk = node->admin().disk_facts()});
   });
   in.every(20 * kMillisecond, [node](const Injector& self) {
     self.machine().run_on_loop([node] {

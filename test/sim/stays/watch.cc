@@ -20,7 +20,7 @@ std::map<RangeId, Sample::Range> ranges_of(const server::Node& node) {
 
 NodeId master_of(server::Node& node) {
   const server::SentinelView view = node.data_plane().router().hub().sentinel_view({});
-  return view.master() == nullptr ? NodeId() : view.master()->id;
+  return view.advertised_master() == nullptr ? NodeId() : view.advertised_master()->id;
 }
 
 }  // namespace

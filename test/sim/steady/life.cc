@@ -157,7 +157,9 @@ class SteadyLife {
     if (plan_.clients != Clients::kFullLoop) return;
     server::NodeFacts facts;
     facts.load = {.uptime_ms = cluster_.world().now() / kMillisecond, .busy_us = cluster_.world().now() / kMicrosecond};
-    machine(plan_.later).run_on_loop([node = machine(plan_.later).node(), facts] { node->admin().set_facts(facts); });
+    machine(plan_.later).run_on_loop([node = machine(plan_.later).node(), facts] {
+      node->admin().set_reported_node_facts(facts);
+    });
   }
 
   void begin_on_one_node() {

@@ -68,7 +68,7 @@ void Ambush::ask_for_change(server::Node& node) {
     request.kind = Kind::kMove;
     request.from = key_of_one(range.members);
   }
-  node.admin().request(request, false, [this, name](const std::string& reply) {
+  node.admin().submit_operator_request(request, false, [this, name](const std::string& reply) {
     if (reply.starts_with('+')) note(name);
   });
 }

@@ -26,14 +26,14 @@ std::optional<Sets> sets_in_file(std::string_view file) {
   for (uint8_t first = in.u8(); in.ok() && first != rdb::kEndRecord; first = in.u8()) {
     if (first == rdb::kDatabaseRecord) {
       in.length();  // The nemesis writes to another one.
-    } else if (const std::string name = in.text(); first == rdb::kNoteRecord) {
-      in.text();
+    } else if (const std::string name = in.read_string(); first == rdb::kNoteRecord) {
+      in.read_string();
     } else {
-      const rdb::Value value = rdb::read_pieces(in, static_cast<rdb::Type>(first), 10, {});
-      in.need(sets.try_emplace(name, value.items.begin(), value.items.end()).second);
+      const rdb::Value value = rdb::read_rdb_value_in_pieces(in, static_cast<rdb::Type>(first), 10, {});
+      in.fail_unless(sets.try_emplace(name, value.items.begin(), value.items.end()).second);
     }
   }
-  const uint64_t checksum = in.checksum();
+  const uint64_t checksum = in.checksum_of_bytes_read();
   return in.u64() == checksum && in.ok() && in.at_end() ? std::optional(sets) : std::nullopt;
 }
 

@@ -60,7 +60,7 @@ TEST_CASE("work that waits for memory begins in its order, and two pieces always
     });
   }
   for (size_t ended = 0; ended + at_once <= 10; begun.at(ended++) = {}) {
-    budget->admit_waiting();
+    budget->start_queued_work();
     CHECK(begun.size() == ended + at_once);
   }
   CHECK(budget->waits(kCommands) == 10 - at_once);
@@ -77,10 +77,10 @@ TEST_CASE("turns wait for each other and for unread replies, and one alone may e
   budget->reserve(replies, kConnections, 30 * kBudgetMiB);
   first = {};
   CHECK(budget->grow_command_reservation(first, 10 * kBudgetMiB) == kMustWait);  // It would fit, but came later.
-  budget->admit_waiting();
+  budget->start_queued_work();
   CHECK(second.bytes() == 0);
   replies = {};
-  budget->admit_waiting();
+  budget->start_queued_work();
   CHECK((second.bytes() == 50 * kBudgetMiB && !budget->has_waiting_turns()));
 }
 
@@ -116,7 +116,7 @@ TEST_CASE("waiting turns fail only when none has begun for long") {
   for (int i = 0; i < 3; ++i)
     budget->queue_for_command_memory(50 * kBudgetMiB,
                                      [&](MemoryReservation turn) { turns.push_back(std::move(turn)); });
-  budget->admit_waiting();
+  budget->start_queued_work();
   budget->resolve_stalled_memory_waits(60 * kSecond);
   budget->resolve_stalled_memory_waits(60 * kSecond + MemoryBudget::kTurnWaitMax - 1);
   CHECK(turns.size() == 1);
@@ -132,7 +132,7 @@ TEST_CASE("a turn that fits passes one that has stalled") {
   budget->resolve_stalled_memory_waits(60 * kSecond);
   budget->queue_for_command_memory(50 * kBudgetMiB, [&](MemoryReservation turn) { large = std::move(turn); });
   budget->queue_for_command_memory(5 * kBudgetMiB, [&](MemoryReservation turn) { small = std::move(turn); });
-  budget->admit_waiting();
+  budget->start_queued_work();
   CHECK(small.bytes() == 0);
   budget->resolve_stalled_memory_waits(61 * kSecond);
   CHECK((large.bytes() == 0 && small.bytes() == 5 * kBudgetMiB && budget->has_waiting_turns()));

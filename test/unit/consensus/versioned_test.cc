@@ -18,16 +18,16 @@ std::vector<Versioned> random_states(SeededRandom& random) {
   while (states.size() < 40) {
     const uint64_t actor = random.below(3);
     Versioned& own = replicas.at(actor);
-    clocks.at(actor).observe(own.newest());
+    clocks.at(actor).observe(own.newest_stamp_time());
     const Stamp stamp{clocks.at(actor).next(random.below(3) + states.size() / 8), actor + 1};
     const std::string name = std::to_string(random.below(3));
     switch (random.below(10)) {
-      case 0: own.replace(stamp, name); break;
+      case 0: own.replace_with_string(stamp, name); break;
       case 1: own = {own.replaced, stamp, own.seen, {}}; break;
-      case 2: own.add({stamp, Part::Kind::kMember, name}); break;
-      case 3: own.add({.dot = stamp, .kind = Part::Kind::kExpiry, .number = random.next()}); break;
-      case 4: own.add({.dot = stamp, .value = name}); break;
-      case 5: own.count(stamp, Part::Kind::kFieldCount, name, random.next()); break;
+      case 2: own.add_part({stamp, Part::Kind::kMember, name}); break;
+      case 3: own.add_part({.dot = stamp, .kind = Part::Kind::kExpiry, .number = random.next()}); break;
+      case 4: own.add_part({.dot = stamp, .value = name}); break;
+      case 5: own.increment_counter(stamp, Part::Kind::kFieldCount, name, random.next()); break;
       case 6: std::erase_if(own.parts, [&](const Part& part) { return part.name == name; }); break;
       default: own = merge(own, replicas.at(random.below(3)));
     }
@@ -79,12 +79,12 @@ TEST_CASE("a text with a name is no version") {
 
 TEST_CASE("an add outlives a concurrent removal, and a removed count does not come back with an increment") {
   Versioned east;
-  east.add({{1, 1}, Part::Kind::kMember, "m"});
-  east.count({2, 1}, Part::Kind::kCount, {}, 100);
+  east.add_part({{1, 1}, Part::Kind::kMember, "m"});
+  east.increment_counter({2, 1}, Part::Kind::kCount, {}, 100);
   Versioned west = east;
   west.parts.clear();
-  east.count({3, 1}, Part::Kind::kCount, {}, 1);
-  east.add({{4, 1}, Part::Kind::kMember, "m"});
+  east.increment_counter({3, 1}, Part::Kind::kCount, {}, 1);
+  east.add_part({{4, 1}, Part::Kind::kMember, "m"});
   CHECK(merge(east, west).parts == std::vector<Part>{{{4, 1}, Part::Kind::kMember, "m"}});
 }
 
@@ -104,15 +104,15 @@ TEST_CASE("a Merkle tree tells where two replicas differ, whatever the order of 
 TEST_CASE("during a move a quorum is one of the old replicas and one of the new") {
   const ReplicaSet replicas{{{1}, {2}, {3}}, {{1}, {2}, {4}}, {{1}, {2}, {3}, {4}}, 2};
   const Quorum majority(replicas, Quorum::kMajority);
-  CHECK(majority.met_by(0b0011));
-  CHECK(majority.met_by(0b1101));
-  CHECK_FALSE(majority.met_by(0b0101));
-  CHECK_FALSE(majority.met_by(0b1001));
-  CHECK_FALSE(Quorum(replicas, Quorum::kAll).met_by(0b0111));
+  CHECK(majority.is_satisfied_by(0b0011));
+  CHECK(majority.is_satisfied_by(0b1101));
+  CHECK_FALSE(majority.is_satisfied_by(0b0101));
+  CHECK_FALSE(majority.is_satisfied_by(0b1001));
+  CHECK_FALSE(Quorum(replicas, Quorum::kAll).is_satisfied_by(0b0111));
   // A site that loses its last replica needs the others.
   const Quorum leaving(replicas, Quorum::kMajority, [](NodeId node) { return node.value == 3; });
-  CHECK_FALSE(leaving.met_by(0b0100));
-  CHECK(leaving.met_by(0b0111));
+  CHECK_FALSE(leaving.is_satisfied_by(0b0100));
+  CHECK(leaving.is_satisfied_by(0b0111));
 }
 
 }  // namespace

@@ -36,9 +36,9 @@ TEST_CASE("only a write that was answered OK can be lost", "[bench]") {
   const size_t gone = answered_write(history, FaultSide::kStruck, 3, 4);
   history.miss_at_end(gone);
   history.miss_at_end(history.begin_write(FaultSide::kStruck, 5));
-  CHECK(history.acknowledged() == std::vector{kept, gone});
-  CHECK(history.counts().writes == 2);
-  CHECK(history.counts().lost == 1);
+  CHECK(history.acknowledged_write_numbers() == std::vector{kept, gone});
+  CHECK(history.count_operations_and_anomalies().writes == 2);
+  CHECK(history.count_operations_and_anomalies().lost == 1);
 }
 
 TEST_CASE("a read is stale if it misses an earlier write that is not lost", "[bench]") {
@@ -47,12 +47,12 @@ TEST_CASE("a read is stale if it misses an earlier write that is not lost", "[be
   history.read(write, 15, false);  // the write was under way
   history.read(write, 30, true);
   history.read(history.begin_write(FaultSide::kSpared, 10), 30, false);
-  CHECK(history.counts().stale == 0);
+  CHECK(history.count_operations_and_anomalies().stale == 0);
   history.read(write, 25, false);
-  CHECK(history.counts().stale == 1);
+  CHECK(history.count_operations_and_anomalies().stale == 1);
   history.miss_at_end(write);
-  CHECK(history.counts().stale == 0);
-  CHECK(history.counts().reads == 4);
+  CHECK(history.count_operations_and_anomalies().stale == 0);
+  CHECK(history.count_operations_and_anomalies().reads == 4);
 }
 
 TEST_CASE("a side has taken the writes that began and ended during the fault", "[bench]") {
@@ -62,22 +62,22 @@ TEST_CASE("a side has taken the writes that began and ended during the fault", "
   answered_write(history, FaultSide::kSpared, 110, 150);
   answered_write(history, FaultSide::kStruck, 110, 201);
   history.begin_write(FaultSide::kStruck, 120);
-  CHECK(history.acknowledged_between(FaultSide::kSpared, 100, 200).count == 2);
-  CHECK(history.acknowledged_between(FaultSide::kSpared, 100, 200).first_after == 50);
-  CHECK(!history.acknowledged_between(FaultSide::kStruck, 100, 200).first_after);
-  CHECK(history.acknowledged_between(FaultSide::kStruck, 100, kNever).count == 1);
+  CHECK(history.count_writes_acked_between(FaultSide::kSpared, 100, 200).count == 2);
+  CHECK(history.count_writes_acked_between(FaultSide::kSpared, 100, 200).first_after == 50);
+  CHECK(!history.count_writes_acked_between(FaultSide::kStruck, 100, 200).first_after);
+  CHECK(history.count_writes_acked_between(FaultSide::kStruck, 100, kNever).count == 1);
 }
 
 TEST_CASE("a table of figures leaves out empty rows and columns", "[bench]") {
   const std::array<FigureColumn, 4> columns{{{"name", "name"}, {"n", "n"}, {"none", "none"}, {"x", "share", 2}}};
   const auto rows = nlohmann::json::parse(R"([{"name": "a", "n": 1234567, "x": 0.126}, {"name": "b"},
                                               {"name": "longer", "n": 123}])");
-  CHECK(figure_table(rows, columns) ==
+  CHECK(render_markdown_figure_table(rows, columns) ==
         "| name   |         n | share |\n"
         "| ------ | --------: | ----: |\n"
         "| a      | 1,234,567 |  0.13 |\n"
         "| longer |       123 |       |\n");
-  CHECK(figure_table(nlohmann::json::parse(R"([{"name": "b"}])"), columns).empty());
+  CHECK(render_markdown_figure_table(nlohmann::json::parse(R"([{"name": "b"}])"), columns).empty());
 }
 
 TEST_CASE("quantiles lie between neighbours", "[bench]") {
@@ -91,16 +91,16 @@ TEST_CASE("a range is at rest when it is healthy and its owner leads it", "[benc
   auto rows = nlohmann::json::parse(R"([{"slots": null},
       {"keyspace": "k", "slots": [70, 71], "advertised_owner": 2, "state": "healthy", "replicas": [
        {"node": 1, "role": "follower", "reachable": true}, {"node": 2, "role": "leader", "reachable": true}]}])");
-  const BenchRange range = bench_ranges(rows.dump()).at(0);
+  const BenchRange range = parse_bench_ranges(rows.dump()).at(0);
   CHECK(range.at_rest);
   CHECK(range.nodes == std::vector<uint64_t>{1, 2});
-  CHECK(sharding::key_slot(hash_tag_in(range) + "any") / 2 == 35);
+  CHECK(sharding::key_slot(find_hash_tag_in_range(range) + "any") / 2 == 35);
   SECTION("another owner") { rows[1]["advertised_owner"] = 1; }
   SECTION("degraded") { rows[1]["state"] = "degraded"; }
   SECTION("a silent replica") { rows[1]["replicas"][0]["reachable"] = false; }
   SECTION("a learner") { rows[1]["replicas"][0]["role"] = "learner"; }
-  CHECK(!bench_ranges(rows.dump()).at(0).at_rest);
-  for (const char* other : {"", R"({"status": 503})", "[{}]"}) CHECK(bench_ranges(other).empty());
+  CHECK(!parse_bench_ranges(rows.dump()).at(0).at_rest);
+  for (const char* other : {"", R"({"status": 503})", "[{}]"}) CHECK(parse_bench_ranges(other).empty());
 }
 
 TEST_CASE("the total of a metric has all its series and no others", "[bench]") {
@@ -109,19 +109,22 @@ TEST_CASE("the total of a metric has all its series and no others", "[bench]") {
 
 TEST_CASE("the options of a benchmark are checked", "[bench]") {
   using Catch::Contains;
-  CHECK(protocols_plan({}).value().keyspaces.size() == kBenchKeyspaces.size());
-  CHECK(protocols_plan(bench_input("--only", "cuts,speed,cuts")).value().parts ==
+  CHECK(parse_protocol_bench_plan({}).value().keyspaces.size() == kBenchKeyspaces.size());
+  CHECK(parse_protocol_bench_plan(bench_input("--only", "cuts,speed,cuts")).value().parts ==
         std::vector<std::string_view>{"speed", "cuts"});
-  CHECK(protocols_plan(bench_input("--seconds", "0.25")).value().round == 250 * kMillisecond);
+  CHECK(parse_protocol_bench_plan(bench_input("--seconds", "0.25")).value().round == 250 * kMillisecond);
   for (const char* seconds : {"nan", "inf", "0", "-1", "1s", ""})
-    CHECK_THAT(refusal_of_plan(protocols_plan(bench_input("--seconds", seconds))), Contains("from 0.05 to 60"));
+    CHECK_THAT(refusal_of_plan(parse_protocol_bench_plan(bench_input("--seconds", seconds))),
+               Contains("from 0.05 to 60"));
   for (const char* names : {"paxos", "raft,", ""})
-    CHECK_THAT(refusal_of_plan(protocols_plan(bench_input("--keyspaces", names))), Contains("some of raft,multipaxos"));
-  CHECK_THAT(refusal_of_plan(compaction_plan(bench_input("--memtables", "0"))), Contains("--memtables takes"));
+    CHECK_THAT(refusal_of_plan(parse_protocol_bench_plan(bench_input("--keyspaces", names))),
+               Contains("some of raft,multipaxos"));
+  CHECK_THAT(refusal_of_plan(parse_compaction_bench_plan(bench_input("--memtables", "0"))),
+             Contains("--memtables takes"));
 }
 
 TEST_CASE("a report has the tables of the parts that ran", "[bench]") {
-  BenchPlan plan = protocols_plan(bench_input("--only", "kills")).value();
+  BenchPlan plan = parse_protocol_bench_plan(bench_input("--only", "kills")).value();
   plan.delay_ms = 50;
   const BenchReport report = protocols_report(plan, {.cores = 2, .in_memory = true},
                                               {{"zab", {{"lost", 3}}}, {"sites", {{"first_write_ms", 1.234567}}}});

@@ -29,9 +29,9 @@ struct TwoReporters {
   const ClusterHistory::Point* look(size_t times, const std::vector<uint64_t>& working = {1, 2}) {
     for (; times > 0; --times) {
       for (const uint64_t node : working) work(node);
-      history.record(now += ClusterHistory::kLookPeriod, members);
+      history.record_load_sample(now += ClusterHistory::kLookPeriod, members);
     }
-    return history.latest();
+    return history.latest_point();
   }
 };
 
@@ -61,12 +61,12 @@ TEST_CASE("the history names a node that is unreachable or silent, and leaves it
     CHECK(cluster.look(2, {1})->missing.empty());
     cluster.look(1, {1});
   }
-  CHECK(cluster.history.latest()->missing == std::vector{NodeId{2}});
-  CHECK(cluster.history.latest()->cluster.commands_per_s == Approx(100));
+  CHECK(cluster.history.latest_point()->missing == std::vector{NodeId{2}});
+  CHECK(cluster.history.latest_point()->cluster.commands_per_s == Approx(100));
 
   cluster.members[{2}] = TwoReporters::started(2);
   CHECK(cluster.look(1)->missing.empty());
-  CHECK(cluster.history.latest()->cluster.commands_per_s == Approx(110));
+  CHECK(cluster.history.latest_point()->cluster.commands_per_s == Approx(110));
   const auto hour = cluster.history.points(1);
   REQUIRE(hour.size() == 2);
   CHECK(hour[0].missing.empty());
@@ -86,8 +86,8 @@ TEST_CASE("the history waits longer for a node of a cluster whose idle nodes rep
   cluster.look(10);
   const auto missing_after_silence = [&](int looks) {
     for (; looks > 0; --looks)
-      cluster.history.record(cluster.now += ClusterHistory::kLookPeriod, cluster.members, 11 * kSecond);
-    return cluster.history.latest()->missing.size();
+      cluster.history.record_load_sample(cluster.now += ClusterHistory::kLookPeriod, cluster.members, 11 * kSecond);
+    return cluster.history.latest_point()->missing.size();
   };
   CHECK(missing_after_silence(7) == 0);
   CHECK(missing_after_silence(1) == 2);

@@ -45,21 +45,22 @@ TEST_CASE("keys of the configuration are set aside") {
 
 TEST_CASE("every command has one entry, in a group that has one") {
   const CliTable table = all_commands();
-  size_t reached = commands_in(table, "").size();
+  size_t reached = direct_subcommands_of(table, "").size();
   for (const CliCommand& command : table) {
     CHECK(std::ranges::count(table, command.name, &CliCommand::name) == 1);
-    CHECK(commands_in(table, command.name).empty() == static_cast<bool>(command.run));
-    reached += commands_in(table, command.name).size();
+    CHECK(direct_subcommands_of(table, command.name).empty() == static_cast<bool>(command.run));
+    reached += direct_subcommands_of(table, command.name).size();
   }
   CHECK(reached == table.size());
 }
 
 TEST_CASE("an admin address may be a URL") {
-  CHECK(admin_address("http://[::1]:8379/v1/cluster?x").value() == "[::1]:8379");
-  CHECK(admin_address("http://db1").value() == "db1:80");
-  CHECK(admin_address("https://db1").value() == "db1:443");
-  CHECK(admin_address("db1:8379").value() == "db1:8379");
-  for (const char* wrong : {"db1", "http://", "https://", "redis://db1:6379"}) CHECK_FALSE(admin_address(wrong));
+  CHECK(normalize_admin_address("http://[::1]:8379/v1/cluster?x").value() == "[::1]:8379");
+  CHECK(normalize_admin_address("http://db1").value() == "db1:80");
+  CHECK(normalize_admin_address("https://db1").value() == "db1:443");
+  CHECK(normalize_admin_address("db1:8379").value() == "db1:8379");
+  for (const char* wrong : {"db1", "http://", "https://", "redis://db1:6379"})
+    CHECK_FALSE(normalize_admin_address(wrong));
 }
 
 TEST_CASE("nothing that steers a terminal gets through") {
@@ -67,8 +68,8 @@ TEST_CASE("nothing that steers a terminal gets through") {
   CHECK(terminal_text("\x1b[2J\r\x7f") == R"(\x1b[2J\x0d\x7f)");
   CHECK(terminal_text("\xc2\x9b|\x9b|\xc0\x9b|\xe2\x80\xae|\xe2\x80") ==
         R"(\xc2\x9b|\x9b|\xc0\x9b|\xe2\x80\xae|\xe2\x80)");
-  CHECK(json_text("\xc2\x9b\x7f") == "\"\\u009b\\u007f\"\n");
-  CHECK(aligned_text({{"\xc3\xbc", "a"}, {"\t", "b"}}) == "\xc3\xbc     a\n\\x09  b\n");
+  CHECK(pretty_json_text("\xc2\x9b\x7f") == "\"\\u009b\\u007f\"\n");
+  CHECK(format_aligned_columns({{"\xc3\xbc", "a"}, {"\t", "b"}}) == "\xc3\xbc     a\n\\x09  b\n");
 }
 
 TEST_CASE("progress as a bar and as a line") {

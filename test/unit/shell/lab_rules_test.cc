@@ -25,7 +25,7 @@ std::string disturbed_links(const LinkFaultRules& rules) {
   std::string text;
   for (uint64_t a = 1; a <= 5; ++a) {
     for (uint64_t b = a + 1; b <= 5; ++b) {
-      const LabLink link = rules.between(a, b), back = rules.between(b, a);
+      const LabLink link = rules.faults_between(a, b), back = rules.faults_between(b, a);
       CHECK((link.cut == back.cut && link.delay_ms == back.delay_ms));
       if (!link.cut && link.delay_ms == 0) continue;
       text += (text.empty() ? "" : ", ") + std::to_string(a) + "-" + std::to_string(b) + (link.cut ? " cut" : "");
@@ -51,7 +51,7 @@ TEST_CASE("lab: a cut concerns the links between its two sides, and no others") 
   SECTION("a node and all others") {
     CHECK(switched(rules, {LinkKind::kCut, "2"}) == "cut 3 links between node 2 and the others");
     CHECK(disturbed_links(rules) == "1-2 cut, 2-3 cut, 2-4 cut");
-    CHECK_FALSE(rules.between(0, 2).cut);  // a node that has not joined
+    CHECK_FALSE(rules.faults_between(0, 2).cut);  // a node that has not joined
   }
   SECTION("two sites") {
     CHECK(switched(rules, {LinkKind::kPart, "east", "west"}) == "cut 4 links between site east and site west");
@@ -67,8 +67,8 @@ TEST_CASE("lab: a cut in one direction leaves the other, and healing ends it fro
   LinkFaultRules rules = lab_of({"east", "west", "north"});
   CHECK(switched(rules, {LinkKind::kCut, "2", "", 0, true}) ==
         "cut 2 links in the direction from node 2 to the others");
-  CHECK((rules.between(2, 1).cut && rules.between(2, 3).cut));
-  CHECK_FALSE((rules.between(1, 2).cut || rules.between(3, 2).cut));
+  CHECK((rules.faults_between(2, 1).cut && rules.faults_between(2, 3).cut));
+  CHECK_FALSE((rules.faults_between(1, 2).cut || rules.faults_between(3, 2).cut));
   REQUIRE(rules.apply({LinkKind::kCut, "3", "2", 0, true}));
   REQUIRE(rules.apply({LinkKind::kHeal, "1", "2"}));
   CHECK(disturbed_links(rules) == "2-3 cut");
@@ -125,13 +125,13 @@ TEST_CASE("lab: bytes and the end of their connection leave when their delay is 
   queue.push(110, "b");
   queue.end(120);
   CHECK(queue.next_due(50) == 150);
-  CHECK(queue.take(149, 50).empty());
-  CHECK(queue.take(150, 50) == "a");
-  CHECK_FALSE(queue.is_over(1000, 50));
-  CHECK(queue.take(150, 0) == "b");  // the link is healed
+  CHECK(queue.pop_due_bytes(149, 50).empty());
+  CHECK(queue.pop_due_bytes(150, 50) == "a");
+  CHECK_FALSE(queue.is_end_of_stream_due(1000, 50));
+  CHECK(queue.pop_due_bytes(150, 0) == "b");  // the link is healed
   CHECK(queue.next_due(50) == 170);
-  CHECK_FALSE(queue.is_over(169, 50));
-  CHECK(queue.is_over(170, 50));
+  CHECK_FALSE(queue.is_end_of_stream_due(169, 50));
+  CHECK(queue.is_end_of_stream_due(170, 50));
 }
 
 TEST_CASE("lab: bytes keep their order while the delay changes") {
@@ -142,10 +142,10 @@ TEST_CASE("lab: bytes keep their order while the delay changes") {
     const std::string piece = std::to_string(now) + " ";
     queue.push(now, piece);
     sent += piece;
-    received += queue.take(now, random.next() % 100);
+    received += queue.pop_due_bytes(now, random.next() % 100);
   }
-  CHECK(received + queue.take(2000, 0) == sent);
-  CHECK_FALSE(queue.is_over(2000, 0));
+  CHECK(received + queue.pop_due_bytes(2000, 0) == sent);
+  CHECK_FALSE(queue.is_end_of_stream_due(2000, 0));
 }
 
 TEST_CASE("lab: a delay queue becomes full, of small pieces too") {
@@ -154,7 +154,7 @@ TEST_CASE("lab: a delay queue becomes full, of small pieces too") {
   size_t pieces = 0;
   for (; !queue.full() && pieces < DelayQueue::kBytesMax; ++pieces) queue.push(pieces, piece);
   CHECK((pieces - 1) * (piece.size() + DelayQueue::kPieceOverhead) < DelayQueue::kBytesMax);
-  CHECK(queue.take(0, 0) == piece);
+  CHECK(queue.pop_due_bytes(0, 0) == piece);
   CHECK_FALSE(queue.full());
 }
 

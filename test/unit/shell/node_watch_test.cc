@@ -51,7 +51,7 @@ TEST_CASE("/v1/nodes tells how the answering node fares, and since when another 
   CHECK(facts.at("disk_bytes").get<uint64_t>() >= first.log.first_segment_bytes);
   CHECK(members[1].at("facts").is_null());  // nobody looks after them there
   CHECK(members[1].at("down_since").is_null());
-  other.admin().set_facts({.version = "other", .memory_bytes = 7});
+  other.admin().set_reported_node_facts({.version = "other", .memory_bytes = 7});
   nodes.run_for(3 * kSecond);
   CHECK(ask()[1].at("facts").at("version") == "other");
 

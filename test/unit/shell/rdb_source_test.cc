@@ -8,11 +8,11 @@ namespace {
 using namespace std::string_literals;
 
 struct PieceLog final : Sink {
-  Result<void> take(const Piece& piece) override {
+  Result<void> take_key_piece(const Piece& piece) override {
     text += piece.key.name + ":" + std::to_string(piece.elements_so_far()) + (piece.whole.empty() ? " " : "w ");
     return {};
   }
-  Result<void> unsupported(const Key* key, const std::string& what) override {
+  Result<void> skip_or_reject_unsupported(const Key* key, const std::string& what) override {
     text += (key != nullptr ? key->name : "") + "(" + what + ") ";
     return {};
   }

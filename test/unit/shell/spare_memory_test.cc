@@ -59,12 +59,12 @@ TEST_CASE("pages that the kernel filled again after a purge are given back") {
     holes.push_back(blocks[i].data() - reinterpret_cast<uintptr_t>(blocks[i].data()) % page_bytes);
     blocks[i] = std::vector<char>();
   }
-  give_memory_back();
+  release_unused_memory_to_os();
   const uint64_t purged = resident_bytes();
   for (char* hole : holes) REQUIRE(madvise(hole, kBlockBytes, MADV_POPULATE_WRITE) == 0);  // as khugepaged does
   REQUIRE(resident_bytes() > purged + kFreedBytes / 2);
 
-  give_refilled_pages_back();
+  release_refilled_pages_to_os();
   CHECK(resident_bytes() < purged + kFreedBytes / 4);
   for (size_t i = 1; i < kBlocks; i += 2) REQUIRE(std::ranges::count(blocks[i], 'x') == kBlockBytes);
   allow_huge_pages(true);

@@ -85,11 +85,12 @@ TEST_CASE("the status page shows zones, versions, jobs and notes") {
 }
 
 TEST_CASE("an error of the admin API in one line") {
-  CHECK(problem_text(R"({"detail": "no node 9", "hint": "/v1/nodes lists them."})") ==
+  CHECK(format_problem_json_for_cli(R"({"detail": "no node 9", "hint": "/v1/nodes lists them."})") ==
         "no node 9. `cairnd node list` lists them.");
-  CHECK(problem_text(R"({"detail": "the token is wrong", "hint": "Ask", "status": 401})") == "the token is wrong. Ask");
-  CHECK(problem_text("<html>").empty());
-  CHECK(problem_text(R"({"detail": 5})").empty());
+  CHECK(format_problem_json_for_cli(R"({"detail": "the token is wrong", "hint": "Ask", "status": 401})") ==
+        "the token is wrong. Ask");
+  CHECK(format_problem_json_for_cli("<html>").empty());
+  CHECK(format_problem_json_for_cli(R"({"detail": 5})").empty());
 }
 
 TEST_CASE("an environment file is read as systemd reads it") {

@@ -59,34 +59,34 @@ TEST_CASE("a first write counts as a new row until it was looked up") {
   RowCensus census(RowSum{10, 0}, 1);
   census.wrote(RowTag::kOther, RowTag::kExpiring);
   CHECK(census.total() == RowSum{11, 1});
-  census.lookup_begun(1);
+  census.record_lookup_started(1);
   CHECK_FALSE(census.all_lookups_done());
-  census.sealed(2);
-  census.flushed(1);
-  CHECK_FALSE(census.tables());
-  CHECK(census.on_lookup_finished(1, {1, 0}) == RowSum{-1, 0});
+  census.start_counting_new_memtable(2);
+  census.move_counts_to_sstables(1);
+  CHECK_FALSE(census.sstable_row_sum_if_known());
+  CHECK(census.apply_lookup_correction(1, {1, 0}) == RowSum{-1, 0});
   CHECK(census.total() == RowSum{10, 1});
   CHECK(census.all_lookups_done());
-  CHECK(census.tables() == RowSum{10, 1});
+  CHECK(census.sstable_row_sum_if_known() == RowSum{10, 1});
 }
 
 TEST_CASE("what a lookup finds after a clear or a count changes nothing") {
   RowCensus census(std::nullopt, 1);
   census.wrote(RowTag::kOther, RowTag::kCounted);
-  census.lookup_begun(1);
-  census.sealed(2);
+  census.record_lookup_started(1);
+  census.start_counting_new_memtable(2);
   census.count_begun();
   census.wrote(RowTag::kOther, RowTag::kCounted);
   CHECK_FALSE(census.known());
-  census.on_count_done({5, 0});  // the row of the first memtable had been there before
+  census.apply_full_scan_count({5, 0});  // the row of the first memtable had been there before
   CHECK(census.total() == RowSum{6, 0});
-  CHECK_FALSE(census.tables());
-  CHECK(census.on_lookup_finished(1, {1, 0}) == RowSum{});
+  CHECK_FALSE(census.sstable_row_sum_if_known());
+  CHECK(census.apply_lookup_correction(1, {1, 0}) == RowSum{});
   CHECK(census.total() == RowSum{6, 0});
-  CHECK(census.tables() == RowSum{5, 0});
-  census.lookup_begun(2);
-  census.cleared(3);
-  CHECK(census.on_lookup_finished(2, {1, 0}) == RowSum{});
+  CHECK(census.sstable_row_sum_if_known() == RowSum{5, 0});
+  census.record_lookup_started(2);
+  census.reset_after_clear(3);
+  CHECK(census.apply_lookup_correction(2, {1, 0}) == RowSum{});
   CHECK(census.total() == RowSum{});
 }
 
@@ -116,11 +116,11 @@ TEST_CASE("every row is taken once, soon after it has expired") {
     for (int i = 0; i < 3000; ++i) {
       const uint64_t expiry = now + (1ull << random.below(30)) + random.below(5000) - 1000;
       const std::string key = "key" + std::to_string(i);
-      due.add(key, expiry, now);
+      due.add_if_within_horizon(key, expiry, now);
       model.emplace(expiry, key);
       now += 1ull << random.below(16);
       taken.clear();
-      due.take(now, 1 + random.below(100), taken);
+      due.take_expired_keys(now, 1 + random.below(100), taken);
       for (const std::string& one : taken) {
         const auto at = std::ranges::find(model, one, &std::pair<const uint64_t, std::string>::second);
         REQUIRE(at != model.end());
@@ -129,14 +129,14 @@ TEST_CASE("every row is taken once, soon after it has expired") {
       }
     }
     taken.clear();
-    due.take(now, 1'000'000, taken);
+    due.take_expired_keys(now, 1'000'000, taken);
     for (const std::string& one : taken) {
       model.erase(std::ranges::find(model, one, &std::pair<const uint64_t, std::string>::second));
     }
     CHECK((model.empty() || model.begin()->first > now - DueRows::kPreciseMs));
     now += 1ull << 31;
     taken.clear();
-    due.take(now, 1'000'000, taken);
+    due.take_expired_keys(now, 1'000'000, taken);
     CHECK(taken.size() == model.size());
     CHECK(due.empty());
     CHECK(due.bytes() == 0);
@@ -145,25 +145,25 @@ TEST_CASE("every row is taken once, soon after it has expired") {
 
 TEST_CASE("an index of due rows that is full forgets the latest, and says so") {
   DueRows due(64 << 10);
-  for (uint64_t i = 0; i < 10'000; ++i) due.add("row " + std::to_string(i), 1000 + i * 1000, 0);
+  for (uint64_t i = 0; i < 10'000; ++i) due.add_if_within_horizon("row " + std::to_string(i), 1000 + i * 1000, 0);
   CHECK(due.bytes() <= 64 << 10);
   const uint64_t until = due.complete_until_ms();
   REQUIRE(until < 10'000'000);
   REQUIRE(until > 100'000);
   std::vector<std::string> taken;
-  due.take(until, 1'000'000, taken);
+  due.take_expired_keys(until, 1'000'000, taken);
   CHECK(taken.size() + 1 >= until / 1000 - 1);
 
   // Somebody goes through all rows; meanwhile others are written.
   due.fill_begun();
-  due.add("new", until + 500, until);
+  due.add_if_within_horizon("new", until + 500, until);
   DueRows rest(1 << 20);
   for (uint64_t i = 0; i < 10'000; ++i) {
-    if (1000 + i * 1000 >= until) rest.add("row " + std::to_string(i), 1000 + i * 1000, until);
+    if (1000 + i * 1000 >= until) rest.add_if_within_horizon("row " + std::to_string(i), 1000 + i * 1000, until);
   }
-  due.fill(std::move(rest));
+  due.merge_from(std::move(rest));
   taken.clear();
-  due.take(until + 5000, 1'000'000, taken);
+  due.take_expired_keys(until + 5000, 1'000'000, taken);
   CHECK(std::ranges::count(taken, "new") == 1);
   CHECK(taken.size() >= 5);
   CHECK(due.complete_until_ms() > until + 5000);
@@ -570,15 +570,15 @@ TEST_CASE("indexes of due rows that are too large together shrink to a common si
   const auto fill = [&](DueRows& index, uint64_t rows) {
     for (uint64_t i = 0; i < rows; ++i) {
       const size_t before = index.bytes();
-      index.add("row " + std::to_string(i), 1000 + (rows - i) * 10, 0);
-      shares.on_index_grown(index, before);
-      REQUIRE(shares.bytes() <= kBytes + kBytes / 16);
+      index.add_if_within_horizon("row " + std::to_string(i), 1000 + (rows - i) * 10, 0);
+      shares.charge_growth_and_trim_indexes(index, before);
+      REQUIRE(shares.total_index_bytes() <= kBytes + kBytes / 16);
     }
   };
   fill(indexes[0], 1000);
   fill(indexes[1], 40'000);
   CHECK(indexes[1].complete_until_ms() == DueRows::kForEver);
-  CHECK(shares.share_of(indexes[2]) == (kBytes - indexes[0].bytes()) / 2);
+  CHECK(shares.max_bytes_for_index(indexes[2]) == (kBytes - indexes[0].bytes()) / 2);
   fill(indexes[2], 40'000);
   CHECK(indexes[0].complete_until_ms() == DueRows::kForEver);
   for (const size_t large : {1, 2}) {
@@ -586,7 +586,7 @@ TEST_CASE("indexes of due rows that are too large together shrink to a common si
     CHECK((indexes[large].bytes() > kBytes / 3 && indexes[large].bytes() < kBytes * 6 / 10));
   }
   shares.leave(indexes[1]);
-  CHECK(shares.share_of(indexes[2]) == kBytes - indexes[0].bytes());
+  CHECK(shares.max_bytes_for_index(indexes[2]) == kBytes - indexes[0].bytes());
 }
 
 TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long one only for a while") {
@@ -599,17 +599,17 @@ TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long 
       return true;
     });
   };
-  REQUIRE(turns.try_take_idle_turn());
+  REQUIRE(turns.try_take_idle_scan_slot());
   ask(1000);
   ask(300);
   turns.enqueue_scan(1, [] { return false; });
   CHECK(begun.empty());
-  CHECK_FALSE(turns.try_take_idle_turn());
-  turns.end();
+  CHECK_FALSE(turns.try_take_idle_scan_slot());
+  turns.release_slot_and_start_next();
   while (begun.size() < 5) {
     ask(300);
     machine.clock.advance(kSecond);
-    turns.end();
+    turns.release_slot_and_start_next();
     REQUIRE(machine.loop.fire_timer());
   }
   for (size_t i = 0; i < begun.size(); ++i) {
@@ -626,7 +626,7 @@ TEST_CASE("scans that somebody waits for run two at a time, without a rest") {
     turns.enqueue_urgent_scan([&] { return ++asked != 3; });  // The third is no longer needed.
   CHECK(asked == 2);
   machine.clock.advance(kSecond);
-  turns.end_urgent();
+  turns.finish_urgent_and_start_next();
   CHECK(asked == 4);
 }
 
@@ -691,11 +691,11 @@ TEST_CASE("after a start, new rows expire in time while the first pass waits for
   f.machine.settle();
   REQUIRE(f.open());
   ScanTurns& turns = StoreCensus::of(*f.store)->scan_turns();
-  REQUIRE(turns.try_take_idle_turn());
+  REQUIRE(turns.try_take_idle_scan_slot());
   f.write("knew", f.now_ms + 100);
   f.tick(100 + DueRows::kPreciseMs);
   CHECK((f.expiries.contains("kold") && !f.expiries.contains("knew")));
-  turns.end();
+  turns.release_slot_and_start_next();
   f.machine.settle();
   f.tick(100);
   CHECK(f.expiries.empty());

@@ -18,7 +18,7 @@ struct SmallVolume {
     facts.used = used;
     facts.reserve = reserve;
     facts.free = 10'000 - used - reserve - foreign;
-    account.update(facts);
+    account.recompute_free_space(facts);
     return account;
   }
 
@@ -52,18 +52,18 @@ TEST_CASE("a refused write reveals a quota, until a larger reserve fits") {
   constexpr uint64_t kMiB = 1U << 20;
   DiskAccount account({.volume = 4000 * kMiB, .reserve_max = UINT64_MAX});
   const auto measure = [&](uint64_t used, uint64_t reserve, uint64_t free) {
-    account.update(
+    account.recompute_free_space(
         {.free = free * kMiB, .reserve = reserve * kMiB, .used = used * kMiB, .debts = {.merge = 20 * kMiB}});
   };
   measure(64, 16, 10);
-  account.note_refused_write();
+  account.infer_quota_from_refused_write();
   CHECK_FALSE(account.assumes_quota());  // The file system itself says that it is full.
 
   measure(64, 16, 3900);
-  account.note_refused_write();
+  account.infer_quota_from_refused_write();
   measure(64, 16, 3900);
   CHECK(account.full());
-  CHECK(account.size() == 80 * kMiB);
+  CHECK(account.effective_capacity_bytes() == 80 * kMiB);
   CHECK(account.reserve_size_to_probe_quota() == 80 * kMiB);
 
   SECTION("deletions make room within it") {
@@ -83,7 +83,7 @@ TEST_CASE("a budget bounds all files, but not a compaction that frees room") {
   CHECK(volume.with(3000, 1000).room() == 1000);
   CHECK(volume.with(6000).full());
   CHECK(volume.account.has_space_for(400, DiskUse::kFreeing));
-  CHECK(volume.account.reserve_wanted() == 100);
+  CHECK(volume.account.target_reserve_file_bytes() == 100);
 }
 
 TEST_CASE("claims share the room, and only freeing draws on the reserve") {
@@ -100,15 +100,15 @@ TEST_CASE("claims share the room, and only freeing draws on the reserve") {
 
 TEST_CASE("the reserve gives way piece by piece, and keeps what a start needs") {
   SmallVolume volume;
-  CHECK(volume.with(0).reserve_wanted() == 1024);
-  CHECK(volume.with(0, 2000).reserve_wanted() == 2000);
-  CHECK(volume.with(0, 3000).reserve_wanted() == 1024);
+  CHECK(volume.with(0).target_reserve_file_bytes() == 1024);
+  CHECK(volume.with(0, 2000).target_reserve_file_bytes() == 2000);
+  CHECK(volume.with(0, 3000).target_reserve_file_bytes() == 1024);
   // Another program has taken all free space. That alone takes nothing from the reserve.
-  CHECK(volume.with(0, 900, 9100).reserve_wanted() == 900);
-  CHECK(volume.account.reserve_beside_claims(300) == 550);
-  CHECK(volume.account.reserve_beside_claims(5000) == 100);
+  CHECK(volume.with(0, 900, 9100).target_reserve_file_bytes() == 900);
+  CHECK(volume.account.max_reserve_bytes_given_claims(300) == 550);
+  CHECK(volume.account.max_reserve_bytes_given_claims(5000) == 100);
   volume.facts.drawn = 300;
-  CHECK(volume.with(0, 550, 9100).reserve_wanted() == 550);
+  CHECK(volume.with(0, 550, 9100).target_reserve_file_bytes() == 550);
 }
 
 TEST_CASE("the invariants of the disk account hold after any update", "[disk-account-forgets-claims]") {
@@ -119,13 +119,13 @@ TEST_CASE("the invariants of the disk account hold after any update", "[disk-acc
         {.budget = run % 2 == 0 ? 0 : bytes(), .volume = bytes(), .reserve_max = bytes(), .slack = bytes()});
     for (int step = 0; step < 20; ++step) {
       REQUIRE(account.check_invariants() == nullptr);
-      if (random.chance(0.1)) account.note_refused_write();
-      account.update({.free = random.chance(0.1) ? UINT64_MAX : bytes(),
-                      .reserve = bytes(),
-                      .used = bytes(),
-                      .debts = {bytes(), bytes(), bytes(), bytes()},
-                      .claimed = bytes(),
-                      .drawn = bytes()});
+      if (random.chance(0.1)) account.infer_quota_from_refused_write();
+      account.recompute_free_space({.free = random.chance(0.1) ? UINT64_MAX : bytes(),
+                                    .reserve = bytes(),
+                                    .used = bytes(),
+                                    .debts = {bytes(), bytes(), bytes(), bytes()},
+                                    .claimed = bytes(),
+                                    .drawn = bytes()});
       if (random.chance(0.1)) account.forget_quota();
     }
   }

@@ -133,16 +133,16 @@ TEST_CASE("the filters of the oldest runs go first, and those of the newest neve
   const auto held = [](uint64_t bytes, bool is_oldest = false) { return RunMemory{0, bytes, bytes, is_oldest}; };
   using Holds = std::vector<bool>;
   std::vector<RunMemory> runs{held(100), held(300), held(600, true), held(50), held(400, true)};
-  CHECK(choose_filters(runs, 1450).holds == Holds{true, true, true, true, true});
-  CHECK(choose_filters(runs, 1449).holds == Holds{true, true, false, true, true});
-  CHECK(choose_filters(runs, 849).holds == Holds{true, true, false, true, false});
-  CHECK(choose_filters(runs, 0).holds == Holds{true, false, false, true, false});
-  CHECK(choose_filters(runs, 0).least_bytes == 150);
+  CHECK(choose_filters_within_budget(runs, 1450).holds == Holds{true, true, true, true, true});
+  CHECK(choose_filters_within_budget(runs, 1449).holds == Holds{true, true, false, true, true});
+  CHECK(choose_filters_within_budget(runs, 849).holds == Holds{true, true, false, true, false});
+  CHECK(choose_filters_within_budget(runs, 0).holds == Holds{true, false, false, true, false});
+  CHECK(choose_filters_within_budget(runs, 0).least_bytes == 150);
   runs[2].held_filter_bytes = 0;
-  CHECK_FALSE(choose_filters(runs, 1600).holds[2]);
-  CHECK(choose_filters(runs, 1700).holds[2]);
+  CHECK_FALSE(choose_filters_within_budget(runs, 1600).holds[2]);
+  CHECK(choose_filters_within_budget(runs, 1700).holds[2]);
   const std::vector<RunMemory> windows{held(10), held(10), held(10), held(10), held(10), held(10, true)};
-  CHECK(choose_filters(windows, 0).holds == Holds{true, true, true, false, false, false});
+  CHECK(choose_filters_within_budget(windows, 0).holds == Holds{true, true, true, false, false, false});
 }
 
 TEST_CASE("a choice of filters comes to rest once it is carried out") {
@@ -154,9 +154,9 @@ TEST_CASE("a choice of filters comes to rest once it is carried out") {
       run.held_filter_bytes = random.chance(0.5) ? run.filter_bytes : random.below(run.filter_bytes + 1);
     }
     const uint64_t limit = random.below(1500);
-    const std::vector<bool> holds = choose_filters(runs, limit).holds;
+    const std::vector<bool> holds = choose_filters_within_budget(runs, limit).holds;
     for (size_t i = 0; i < runs.size(); ++i) runs[i].held_filter_bytes = holds[i] ? runs[i].filter_bytes : 0;
-    REQUIRE(choose_filters(runs, limit).holds == holds);
+    REQUIRE(choose_filters_within_budget(runs, limit).holds == holds);
   }
 }
 

@@ -83,7 +83,8 @@ TEST_CASE("runs that are too many to be merged in the room that is left are merg
   }
   REQUIRE(tablet->stats().runs == kRuns);
   // The debt is that of four runs and the table that is written.
-  CHECK(f.store->space()->needs().merge_bytes < tablet->stats().sstable_bytes * 5 / kRuns + (64U << 10));
+  CHECK(f.store->space()->compaction_and_manifest_headroom().merge_bytes <
+        tablet->stats().sstable_bytes * 5 / kRuns + (64U << 10));
   std::optional<Result<void>> result;
   tablet->compact([&](Result<void> ended) { result = std::move(ended); });
   do f.machine.settle();
@@ -111,11 +112,11 @@ TEST_CASE("on a full disk the tables whose debt counts as avoidable are cut up")
   REQUIRE(f.open());
   REQUIRE(f.tablet()->stats().runs == 1);
   StoreSpace& space = *f.store->space();
-  CHECK((space.needs().merge_bytes > 4 * kLimit) == (halves_of_limit > 6));
-  space.on_disk_status({.full = true});
+  CHECK((space.compaction_and_manifest_headroom().merge_bytes > 4 * kLimit) == (halves_of_limit > 6));
+  space.update_status_and_reclaim_space({.full = true});
   do f.machine.settle();
   while (space.reclaims() && f.machine.loop.fire_timer());
-  CHECK(space.needs().merge_bytes <= 4 * kLimit);
+  CHECK(space.compaction_and_manifest_headroom().merge_bytes <= 4 * kLimit);
   CHECK(f.everything(f.tablet()).size() == kRows);
 }
 

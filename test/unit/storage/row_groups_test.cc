@@ -236,10 +236,10 @@ TEST_CASE_METHOD(GroupedTablet, "samples judge large rows without reading them")
   flush();
   restart();
   SampleJob job(dynamic_cast<TabletImpl&>(*tablet()).version());
-  while (job.step().more) {
+  while (job.sample_next_table().more) {
   }
   CHECK(reads == 0);
-  CHECK(job.samples.at(0).bytes_from(RowFate::kPrefixDeleted) == Approx(300'000).epsilon(0.1));
+  CHECK(job.samples.at(0).estimate_obsolete_bytes(RowFate::kPrefixDeleted) == Approx(300'000).epsilon(0.1));
 }
 
 TEST_CASE_METHOD(GroupedTablet, "a walk over the starts of values leaves a full cache as it is") {

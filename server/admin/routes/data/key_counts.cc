@@ -30,19 +30,19 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
         ends_at_(reader_->now() + kCountTime) {}
 
   void start(const std::string& cursor) {
-    if (!reader_->require_permission({"SCAN", "0"})) return;
+    if (!reader_->check_acl_or_reply_forbidden({"SCAN", "0"})) return;
     uint64_t number = 0;
     if (!cursor.empty() && !(in_order_ ? cursor.starts_with(wanted_.prefix) : parse_whole_text(cursor, number)))
       return reader_->fail(invalid_cursor_problem());
     const bool wants_all = wanted_.scan_pattern() == "*" && wanted_.type.empty() && separator_.empty();
-    if (wants_all && cursor.empty() && sees_all_ && reader_->allows({"DBSIZE"})) return ask_size();
+    if (wants_all && cursor.empty() && sees_all_ && reader_->is_allowed_by_acl({"DBSIZE"})) return ask_size();
     cursor_ = !cursor.empty() ? cursor : in_order_ ? wanted_.prefix : "0";
     ask();
   }
 
  private:
   void ask_size() {
-    reader_->read({{"DBSIZE"}}, [self = shared_from_this()](const KeyReader::Replies& replies) {
+    reader_->run_read_commands({{"DBSIZE"}}, [self = shared_from_this()](const KeyReader::Replies& replies) {
       self->keys_ = static_cast<uint64_t>(replies[0].number);
       self->finish();
     });
@@ -54,8 +54,8 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
         in_order_ ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
                   : KeyReader::Command{"SCAN", *cursor_, "MATCH", wanted_.scan_pattern(), "COUNT", count};
     if (!wanted_.type.empty()) command.insert(command.end(), {"TYPE", std::string(redis_type_name_for(wanted_.type))});
-    reader_->read({command},
-                  [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
+    reader_->run_read_commands(
+        {command}, [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
   }
 
   void take(const PartialReply& reply) {
@@ -86,7 +86,9 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
 
   // A group's prefix is part of a key, so only keys that the list would show are counted.
   void add(std::string_view key) {
-    if (!reader_->allows({"TYPE", std::string(key)}) || !reader_->allows({"PTTL", std::string(key)})) return;
+    if (!reader_->is_allowed_by_acl({"TYPE", std::string(key)}) ||
+        !reader_->is_allowed_by_acl({"PTTL", std::string(key)}))
+      return;
     ++keys_;
     const size_t at = separator_.empty() ? std::string_view::npos : key.find(separator_, wanted_.prefix.size());
     if (at == std::string_view::npos) return;
@@ -104,13 +106,13 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
     json groups = json::array();
     for (const auto& [prefix, keys] : groups_)
       set_json_text_or_escaped(groups.emplace_back(json{{"keys", keys}}), "prefix", prefix);
-    reader_->answer({{"keys", keys_},
-                     {"groups", std::move(groups)},
-                     {"in_other_groups", in_other_groups_},
-                     {"searched", !cursor_    ? json(1)
-                                  : in_order_ ? json(nullptr)
-                                              : scan_progress_fraction(*cursor_)},
-                     {"next", cursor_ ? json(percent_encode(*cursor_)) : json(nullptr)}});
+    reader_->send_json_reply({{"keys", keys_},
+                              {"groups", std::move(groups)},
+                              {"in_other_groups", in_other_groups_},
+                              {"searched", !cursor_    ? json(1)
+                                           : in_order_ ? json(nullptr)
+                                                       : scan_progress_fraction(*cursor_)},
+                              {"next", cursor_ ? json(percent_encode(*cursor_)) : json(nullptr)}});
   }
 
   const std::shared_ptr<KeyReader> reader_;
@@ -127,9 +129,10 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
 }  // namespace
 
 void answer_key_count(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
-  auto wanted = WantedKeys::of(*call);
+  auto wanted = WantedKeys::from_request_body(*call);
   if (!wanted) return done(wanted.error().reply());
-  const auto separator = decoded_member(*call, "separator"), cursor = decoded_member(*call, "cursor");
+  const auto separator = percent_decode_body_field(*call, "separator"),
+             cursor = percent_decode_body_field(*call, "cursor");
   if (!separator || !cursor) return done((separator ? cursor : separator).error().reply());
   const auto reader = KeyReader::open(sources, call, done, wanted->prefix);
   if (!reader) return done(reader.error().reply());

@@ -31,12 +31,12 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
         type_(redis_type_name_for(wanted.type)),
         limit_(limit),
         in_order_(is_ordered(reader_->keyspace()) ||
-                  (is_compound(reader_->keyspace()) && !tag_of_bounds(prefix_, "").empty())),
+                  (is_compound(reader_->keyspace()) && !common_hash_tag_of_bounds(prefix_, "").empty())),
         ends_at_(reader_->now() + kSearchTime),
         round_keys_(limit + (in_order_ ? 1 : 0)) {}
 
   void start(const std::string& cursor) {
-    if (!reader_->require_permission({"SCAN", "0"})) return;
+    if (!reader_->check_acl_or_reply_forbidden({"SCAN", "0"})) return;
     uint64_t number = 0;
     if (!cursor.empty() && !(in_order_ ? cursor.starts_with(prefix_) : parse_whole_text(cursor, number)))
       return reader_->fail(invalid_cursor_problem());
@@ -52,7 +52,7 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 
  private:
   bool may_see(const std::string& key) const {
-    return reader_->allows({"TYPE", key}) && reader_->allows({"PTTL", key});
+    return reader_->is_allowed_by_acl({"TYPE", key}) && reader_->is_allowed_by_acl({"PTTL", key});
   }
   bool matches(std::string_view key) const { return pattern_.empty() || glob_matches(pattern_, key); }
   bool is_full() const { return keys_.size() >= limit_ || key_bytes_ >= kPageKeyBytes; }
@@ -63,8 +63,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
                                      ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
                                      : KeyReader::Command{"SCAN", *cursor_, "MATCH", scan_pattern_, "COUNT", count};
     if (!in_order_ && !type_.empty()) command.insert(command.end(), {"TYPE", type_});
-    reader_->read({command},
-                  [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
+    reader_->run_read_commands(
+        {command}, [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
   }
 
   void take(const PartialReply& reply) {
@@ -125,17 +125,17 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
   }
 
   void finish() {
-    reader_->describe(std::move(keys_), [self = shared_from_this()](const std::vector<KeyDescription>& keys) {
+    reader_->fetch_key_metadata(std::move(keys_), [self = shared_from_this()](const std::vector<KeyDescription>& keys) {
       json list = json::array();
       for (const KeyDescription& key : keys) {
         if (self->type_.empty() ? key.type != "none" : key.type == self->type_)
-          list.push_back(self->reader_->json_of(key));
+          list.push_back(self->reader_->key_metadata_json(key));
       }
-      self->reader_->answer({{"keys", std::move(list)},
-                             {"ordered", self->in_order_},
-                             {"hidden", self->hidden_},
-                             {"searched", self->searched_share()},
-                             {"next", self->cursor_ ? json(percent_encode(*self->cursor_)) : json(nullptr)}});
+      self->reader_->send_json_reply({{"keys", std::move(list)},
+                                      {"ordered", self->in_order_},
+                                      {"hidden", self->hidden_},
+                                      {"searched", self->searched_share()},
+                                      {"next", self->cursor_ ? json(percent_encode(*self->cursor_)) : json(nullptr)}});
     });
   }
 
@@ -155,8 +155,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
 }  // namespace
 
 void answer_key_listing(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
-  auto wanted = WantedKeys::of(*call);
-  const auto cursor = decoded_member(*call, "cursor");
+  auto wanted = WantedKeys::from_request_body(*call);
+  const auto cursor = percent_decode_body_field(*call, "cursor");
   if (!wanted || !cursor) return done((wanted ? cursor.error() : wanted.error()).reply());
   const auto reader = KeyReader::open(sources, call, done, wanted->prefix);
   if (!reader) return done(reader.error().reply());

@@ -21,7 +21,7 @@ using nlohmann::json;
 constexpr std::string_view kSeriesTypeName = "TSDB-TYPE", kDocumentTypeName = "ReJSON-RL",
                            kFilterTypeName = "MBbloom--";
 
-std::string_view shown_type(std::string_view type) {
+std::string_view api_type_name_for(std::string_view type) {
   return type == kSeriesTypeName     ? "series"
          : type == kDocumentTypeName ? "json"
          : type == kFilterTypeName   ? "bloom"
@@ -45,7 +45,7 @@ std::optional<KeyReader::Command> length_command_of(const KeyDescription& key) {
   return std::nullopt;
 }
 
-std::optional<uint64_t> count_in(const PartialReply& reply) {
+std::optional<uint64_t> nonnegative_integer_in_reply(const PartialReply& reply) {
   return reply.type == ':' && reply.number >= 0 ? std::optional(static_cast<uint64_t>(reply.number)) : std::nullopt;
 }
 
@@ -54,7 +54,7 @@ json count_or_null(const std::optional<uint64_t>& count) { return count ? json(*
 }  // namespace
 
 // The recursion is shallow, because the replies are those of the browser's own commands.
-PartialReply PartialReply::take(std::string_view& bytes) {
+PartialReply PartialReply::consume_reply(std::string_view& bytes) {
   ReplyHead head;
   PartialReply reply;
   if (read_reply_head(bytes, head) != ReplyState::kComplete) {
@@ -72,7 +72,7 @@ PartialReply PartialReply::take(std::string_view& bytes) {
   reply.number = head.number;
   reply.text = head.text;
   while (reply.items.size() < head.children && !reply.cut) {
-    PartialReply item = take(bytes);
+    PartialReply item = consume_reply(bytes);
     reply.cut = item.cut;
     if (item.type != 0) reply.items.push_back(std::move(item));
   }
@@ -104,17 +104,19 @@ KeyReader::KeyReader(const AdminSources& sources, CallPointer call, AdminDone do
 
 Instant KeyReader::now() const { return sources_.node->now(); }
 
-bool KeyReader::allows(const Command& command) const { return acl_rules_allow(sources_, *call_, keyspace_, {command}); }
+bool KeyReader::is_allowed_by_acl(const Command& command) const {
+  return acl_rules_allow(sources_, *call_, keyspace_, {command});
+}
 
-bool KeyReader::require_permission(const Command& command) const {
+bool KeyReader::check_acl_or_reply_forbidden(const Command& command) const {
   const auto refused = problem_if_acl_denies(sources_, *call_, keyspace_, {command});
   if (refused) fail(*refused);
   return !refused;
 }
 
-void KeyReader::read(const std::vector<Command>& commands, std::function<void(const Replies&)> use) {
+void KeyReader::run_read_commands(const std::vector<Command>& commands, std::function<void(const Replies&)> use) {
   if (commands.empty()) return use({});
-  sources_.node->admin_commands().read(
+  sources_.node->admin_commands().run_read_pipeline(
       database_, commands, kReplyBytesKept,
       [self = shared_from_this(), count = commands.size(), use = std::move(use)](const Result<std::string>& bytes) {
         // The number of a deleted keyspace may belong to another one by now.
@@ -123,7 +125,7 @@ void KeyReader::read(const std::vector<Command>& commands, std::function<void(co
         if (!bytes) return self->fail({.status = 503, .detail = bytes.error().message});
         Replies replies;
         for (std::string_view rest = *bytes; replies.size() < count;) {
-          PartialReply& reply = replies.emplace_back(PartialReply::take(rest));
+          PartialReply& reply = replies.emplace_back(PartialReply::consume_reply(rest));
           if (reply.type != '-' || reply.text.starts_with("WRONGTYPE")) continue;
           if (reply.text != kReplyTooLong && reply.text != kListingTooLong)
             return self->fail({.status = 503, .detail = std::string(reply.text)});
@@ -133,21 +135,23 @@ void KeyReader::read(const std::vector<Command>& commands, std::function<void(co
       });
 }
 
-void KeyReader::describe(std::vector<std::string> keys, std::function<void(std::vector<KeyDescription>)> use) {
+void KeyReader::fetch_key_metadata(std::vector<std::string> keys,
+                                   std::function<void(std::vector<KeyDescription>)> use) {
   std::vector<Command> commands;
   for (const std::string& key : keys)
     commands.insert(commands.end(), {{"TYPE", key}, {"PTTL", key}, {"MEMORY", "USAGE", key}});
-  read(commands, [self = shared_from_this(), keys = std::move(keys), use = std::move(use)](const Replies& replies) {
-    std::vector<KeyDescription> described;
-    for (size_t i = 0; i < keys.size(); ++i) {
-      described.push_back({.key = keys[i],
-                           .type = std::string(replies[3 * i].text),
-                           .ttl_ms = count_in(replies[3 * i + 1]),
-                           .bytes = count_in(replies[3 * i + 2]),
-                           .length = std::nullopt});
-    }
-    self->fetch_value_lengths(std::move(described), use);
-  });
+  run_read_commands(commands,
+                    [self = shared_from_this(), keys = std::move(keys), use = std::move(use)](const Replies& replies) {
+                      std::vector<KeyDescription> described;
+                      for (size_t i = 0; i < keys.size(); ++i) {
+                        described.push_back({.key = keys[i],
+                                             .type = std::string(replies[3 * i].text),
+                                             .ttl_ms = nonnegative_integer_in_reply(replies[3 * i + 1]),
+                                             .bytes = nonnegative_integer_in_reply(replies[3 * i + 2]),
+                                             .length = std::nullopt});
+                      }
+                      self->fetch_value_lengths(std::move(described), use);
+                    });
 }
 
 void KeyReader::fetch_value_lengths(std::vector<KeyDescription> keys,
@@ -160,33 +164,34 @@ void KeyReader::fetch_value_lengths(std::vector<KeyDescription> keys,
     commands.push_back(std::move(*command));
     asked.push_back(i);
   }
-  read(commands, [keys = std::move(keys), asked, use = std::move(use)](const Replies& replies) mutable {
+  run_read_commands(commands, [keys = std::move(keys), asked, use = std::move(use)](const Replies& replies) mutable {
     for (size_t i = 0; i < asked.size(); ++i) {
       const PartialReply& reply = replies[i];
-      keys[asked[i]].length = count_in(reply[0].text == "totalSamples" ? reply[1] : reply);
+      keys[asked[i]].length = nonnegative_integer_in_reply(reply[0].text == "totalSamples" ? reply[1] : reply);
     }
     use(std::move(keys));
   });
 }
 
-json KeyReader::json_of(const KeyDescription& key) const {
+json KeyReader::key_metadata_json(const KeyDescription& key) const {
   const auto length_command = length_command_of(key);
   const auto range = sources_.node->directory().range_map().locate({keyspace_, sharding::key_slot(key.key)}, key.key);
-  json out = {{"type", shown_type(key.type)},
-              {"ttl_ms", count_or_null(key.ttl_ms)},
-              {"bytes", count_or_null(allows({"MEMORY", "USAGE", key.key}) ? key.bytes : std::nullopt)},
-              {"length", count_or_null(length_command && allows(*length_command) ? key.length : std::nullopt)},
-              {"range", range ? json(range->value) : json(nullptr)}};
+  json out = {
+      {"type", api_type_name_for(key.type)},
+      {"ttl_ms", count_or_null(key.ttl_ms)},
+      {"bytes", count_or_null(is_allowed_by_acl({"MEMORY", "USAGE", key.key}) ? key.bytes : std::nullopt)},
+      {"length", count_or_null(length_command && is_allowed_by_acl(*length_command) ? key.length : std::nullopt)},
+      {"range", range ? json(range->value) : json(nullptr)}};
   set_json_text_or_escaped(out, "key", key.key);
   return out;
 }
 
-void KeyReader::answer(json body) const {
+void KeyReader::send_json_reply(json body) const {
   body["keyspace"] = name_;
   done_(json_reply(body));
 }
 
-std::expected<std::string, Problem> decoded_member(const RouteCall& call, const std::string& name) {
+std::expected<std::string, Problem> percent_decode_body_field(const RouteCall& call, const std::string& name) {
   std::string bytes;
   if (percent_decode(call.body.value(name, ""), false, bytes)) return bytes;
   return std::unexpected(Problem{.status = 400,
@@ -195,8 +200,8 @@ std::expected<std::string, Problem> decoded_member(const RouteCall& call, const 
                                  .field = name});
 }
 
-std::expected<WantedKeys, Problem> WantedKeys::of(const RouteCall& call) {
-  const auto prefix = decoded_member(call, "prefix"), pattern = decoded_member(call, "pattern");
+std::expected<WantedKeys, Problem> WantedKeys::from_request_body(const RouteCall& call) {
+  const auto prefix = percent_decode_body_field(call, "prefix"), pattern = percent_decode_body_field(call, "pattern");
   if (!prefix || !pattern) return std::unexpected((prefix ? pattern : prefix).error());
   if (!pattern->empty() && !prefix->empty())
     return std::unexpected(
@@ -224,7 +229,7 @@ json scan_progress_fraction(const std::string& cursor) {
 
 std::string_view redis_type_name_for(std::string_view shown) {
   for (const std::string_view type : {kSeriesTypeName, kDocumentTypeName, kFilterTypeName}) {
-    if (shown_type(type) == shown) return type;
+    if (api_type_name_for(type) == shown) return type;
   }
   return shown;
 }

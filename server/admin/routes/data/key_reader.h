@@ -21,7 +21,7 @@ struct PartialReply {
   std::vector<PartialReply> items;
   bool cut = false;
 
-  static PartialReply take(std::string_view& bytes);
+  static PartialReply consume_reply(std::string_view& bytes);
   const PartialReply& operator[](size_t index) const;  // An item that is missing has the type 0.
 };
 
@@ -34,8 +34,8 @@ struct KeyDescription {
 };
 
 // Serves one request that reads keys. Its commands run with all rights, so the caller must judge each of them by the
-// rules of the request's user first: with allows() to leave something out, or with require_permission() to refuse the
-// request.
+// rules of the request's user first: with is_allowed_by_acl() to leave something out, or with
+// check_acl_or_reply_forbidden() to refuse the request.
 //
 // Invariant: after a failure the request has been answered, and no callback runs. Thread safety: on the range loop.
 class KeyReader : public std::enable_shared_from_this<KeyReader> {
@@ -51,16 +51,17 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
 
   KeyspaceId keyspace() const { return keyspace_; }
   Instant now() const;
-  bool allows(const Command& command) const;
-  bool require_permission(const Command& command) const;  // False: the request has been answered with 403.
+  bool is_allowed_by_acl(const Command& command) const;
+  bool check_acl_or_reply_forbidden(const Command& command) const;  // False: the request has been answered with 403.
 
   // `use` gets one reply for each command, valid during that call. A reply beyond kReplyBytesKept is `cut`, and so is
   // one that is too long to be sent at all. Of the errors, only WRONGTYPE is passed on; any other fails the request.
-  void read(const std::vector<Command>& commands, std::function<void(const Replies&)> use);
-  void describe(std::vector<std::string> keys, std::function<void(std::vector<KeyDescription>)> use);
-  nlohmann::json json_of(const KeyDescription& key) const;  // It leaves out the sizes that the user may not ask for.
+  void run_read_commands(const std::vector<Command>& commands, std::function<void(const Replies&)> use);
+  void fetch_key_metadata(std::vector<std::string> keys, std::function<void(std::vector<KeyDescription>)> use);
+  // It leaves out the sizes that the user may not ask for.
+  nlohmann::json key_metadata_json(const KeyDescription& key) const;
 
-  void answer(nlohmann::json body) const;  // Adds the name of the keyspace.
+  void send_json_reply(nlohmann::json body) const;  // Adds the name of the keyspace.
   void fail(const Problem& problem) const { done_(problem.reply()); }
 
  private:
@@ -75,7 +76,7 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
 };
 
 // Decodes a member of the request's body that is percent-encoded. A member that is absent is empty.
-std::expected<std::string, Problem> decoded_member(const RouteCall& call, const std::string& name);
+std::expected<std::string, Problem> percent_decode_body_field(const RouteCall& call, const std::string& name);
 // Returns what TYPE answers for a type as the API names it, such as "TSDB-TYPE" for "series".
 std::string_view redis_type_name_for(std::string_view shown);
 Problem invalid_cursor_problem();  // A 400 for a cursor that no page has given out.
@@ -86,7 +87,7 @@ struct WantedKeys {
   std::string pattern;  // Empty: all keys with the prefix are wanted.
   std::string type;     // The type as the API names it. Empty: any type.
 
-  static std::expected<WantedKeys, Problem> of(const RouteCall& call);
+  static std::expected<WantedKeys, Problem> from_request_body(const RouteCall& call);
   std::string scan_pattern() const;
 };
 // The share of a keyspace's slots that SCAN has passed at this cursor. Null: that is not known.

@@ -31,7 +31,7 @@ std::string_view reply_type_name(const ReplyHead& head) {
 }
 
 // Takes one reply from the front of `bytes`, which may end before it does.
-json take_reply_json(std::string_view& bytes, size_t depth) {
+json consume_resp_reply_as_json(std::string_view& bytes, size_t depth) {
   ReplyHead head;
   if (depth == kReplyDepthMax || read_reply_head(bytes, head) != ReplyState::kComplete) {
     const size_t line_end = bytes.starts_with('$') ? bytes.find('\n') : std::string_view::npos;
@@ -45,7 +45,8 @@ json take_reply_json(std::string_view& bytes, size_t depth) {
   json out = {{"type", type}};
   if (type == "array") {
     json& items = out["items"] = json::array();
-    while (items.size() < head.children && !bytes.empty()) items.push_back(take_reply_json(bytes, depth + 1));
+    while (items.size() < head.children && !bytes.empty())
+      items.push_back(consume_resp_reply_as_json(bytes, depth + 1));
     if (items.size() < head.children) out["cut"] = true;
   } else if (type != "nil") {
     set_json_text_or_escaped(out, "text", type == "integer" ? std::to_string(head.number) : std::string(head.text));
@@ -57,10 +58,10 @@ json command_reply_json(const AdminCommandReply& reply) {
   if (reply.state == AdminCommandReply::State::kNotRun) return {{"type", "not_run"}};
   if (reply.state == AdminCommandReply::State::kUnanswered) return {{"type", "unanswered"}};
   std::string_view bytes = reply.bytes;
-  return take_reply_json(bytes, 0);
+  return consume_resp_reply_as_json(bytes, 0);
 }
 
-Problem problem_of_commands(const Error& error) {
+Problem command_error_to_problem(const Error& error) {
   constexpr const char* kNoneRan = "No command was run.";
   if (error.code == ErrorCode::kInvalidArgument)
     return {.status = 400, .detail = error.message, .hint = kNoneRan, .field = "commands"};
@@ -72,7 +73,7 @@ Problem problem_of_commands(const Error& error) {
           .field = "password"};
 }
 
-void run_commands(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
+void run_commands_from_http_body(const AdminSources& s, const RouteCall& call, const AdminDone& done) {
   if (const auto refused = problem_if_token_required(s, call)) return done(refused->reply());
   const json& body = call.body;
   const Caller& caller = call.request.caller;
@@ -84,12 +85,13 @@ void run_commands(const AdminSources& s, const RouteCall& call, const AdminDone&
                                     .database = number,
                                     .stats = s.stats,
                                     .user = caller.user != nullptr ? name_of(caller) : ""};
-  s.node->admin_commands().run(request, [done](const Result<std::vector<AdminCommandReply>>& replies) {
-    if (!replies) return done(problem_of_commands(replies.error()).reply());
-    json list = json::array();
-    for (const AdminCommandReply& reply : *replies) list.push_back(command_reply_json(reply));
-    done(json_reply({{"replies", std::move(list)}}));
-  });
+  s.node->admin_commands().run_commands_in_new_session(
+      request, [done](const Result<std::vector<AdminCommandReply>>& replies) {
+        if (!replies) return done(command_error_to_problem(replies.error()).reply());
+        json list = json::array();
+        for (const AdminCommandReply& reply : *replies) list.push_back(command_reply_json(reply));
+        done(json_reply({{"replies", std::move(list)}}));
+      });
 }
 
 }  // namespace
@@ -107,7 +109,7 @@ void add_command_routes(RouteTable& table, const AdminSources& s) {
                    {403, kProblemJson, "Problem",
                     "Clients need a password: it is missing or wrong, or there is no token"},
                    {404, kProblemJson, "Problem", "No such keyspace"}},
-       .run = [&s](const CallPointer& call, const AdminDone& done) { run_commands(s, *call, done); }});
+       .run = [&s](const CallPointer& call, const AdminDone& done) { run_commands_from_http_body(s, *call, done); }});
 }
 
 }  // namespace cairn::server

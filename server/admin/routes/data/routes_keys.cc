@@ -32,7 +32,7 @@ std::string next_page_link_header(const RouteCall& call, std::string_view bound,
   return link + ">; rel=\"next\"";
 }
 
-AdminReply page_of_keys(const RouteCall& call, const Result<NodeAdmin::Elements>& reply) {
+AdminReply make_key_page_reply(const RouteCall& call, const Result<NodeAdmin::Elements>& reply) {
   if (!reply) return Problem{.status = 503, .detail = reply.error().message}.reply();
   const size_t step = is_parameter_true(call, "values") ? 2 : 1;
   json list = json::array();
@@ -66,7 +66,7 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
   }
   std::vector<std::string> words{"CAIRN.RANGE", parameter_text(*call, "start"), parameter_text(*call, "end"), "LIMIT",
                                  std::to_string(call->number("limit").value_or(kUsualKeys))};
-  if (is_compound(*id) && tag_of_bounds(words[1], words[2]).empty()) {
+  if (is_compound(*id) && common_hash_tag_of_bounds(words[1], words[2]).empty()) {
     return done(
         Problem{.status = 400,
                 .detail = "in a compound keyspace start and end need the same {tag}, or one of them is left out",
@@ -78,7 +78,7 @@ void list_keys(const AdminSources& s, const CallPointer& call, const AdminDone& 
   if (is_parameter_true(*call, "values")) words.emplace_back("WITHVALUES");
   if (const auto refused = problem_if_acl_denies(s, *call, *id, {words})) return done(refused->reply());
   s.node->run_key_range_command(
-      *id, words, [call, done](const Result<NodeAdmin::Elements>& reply) { done(page_of_keys(*call, reply)); });
+      *id, words, [call, done](const Result<NodeAdmin::Elements>& reply) { done(make_key_page_reply(*call, reply)); });
 }
 
 // These only read. They are POSTs because a key may be longer than a request line.

@@ -46,7 +46,7 @@ class RemoteCall {
     if (bytes > bytes_) flight_->bytes += bytes - std::exchange(bytes_, bytes);
   }
   void answer(AdminReply reply) const { done_(std::move(reply)); }
-  void fail(const Error& error) const { answer(problem_of(error).reply()); }
+  void fail(const Error& error) const { answer(series_error_to_problem(error).reply()); }
   void in_background(Task work) const {
     sources.background->submit(JobPriority::kHigh, [work = std::move(work)]() mutable {
       work();
@@ -70,14 +70,14 @@ class RemoteCall {
 };
 using RemotePointer = std::shared_ptr<RemoteCall>;
 
-bool is_write_of_version_two(const AdminRequest& request) {
+bool is_remote_write_v2(const AdminRequest& request) {
   return ascii_lower(*request.header("content-type")).contains("io.prometheus.write.v2.request");
 }
 
 // Version 2 forbids a success unless all samples, histograms and exemplars are stored, and wants them counted.
-AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteRequest& request, bool version_two,
-                          series::Refusals refusals) {
-  refusals.add(request.refusals.samples, request.refusals.why);
+AdminReply count_samples_and_build_reply(PrometheusMetrics& metrics, const prometheus::WriteRequest& request,
+                                         bool version_two, series::Refusals refusals) {
+  refusals.count_refused_samples(request.refusals.samples, request.refusals.why);
   metrics.stored.add(request.samples - refusals.samples);
   metrics.refused.add(refusals.samples);
   metrics.skipped.add(request.skipped);
@@ -98,9 +98,9 @@ AdminReply reply_to_write(PrometheusMetrics& metrics, const prometheus::WriteReq
   return reply;
 }
 
-void remote_write(const RemotePointer& call) {
-  const bool version_two = is_write_of_version_two(call->request());
-  auto decoded = prometheus::decode_write(
+void serve_remote_write(const RemotePointer& call) {
+  const bool version_two = is_remote_write_v2(call->request());
+  auto decoded = prometheus::decode_remote_write_request(
       call->body(), version_two ? prometheus::WriteVersion::kTwo : prometheus::WriteVersion::kOne);
   if (!decoded) return call->fail(decoded.error());
   size_t decoded_bytes = 0;
@@ -109,10 +109,11 @@ void remote_write(const RemotePointer& call) {
   const auto request = std::make_shared<const prometheus::WriteRequest>(std::move(*decoded));
   const auto stored = [call, request, version_two](const Result<series::Refusals>& refusals) {
     if (!refusals) return call->fail(refusals.error());
-    call->answer(reply_to_write(*call->sources.prometheus, *request, version_two, *refusals));
+    call->answer(count_samples_and_build_reply(*call->sources.prometheus, *request, version_two, *refusals));
   };
   call->with_keyspace({{"TS.ADD", "prom:", "0", "0"}, true}, [call, request, stored](KeyspaceId keyspace) {
-    call->sources.node->series().store(keyspace, {request, &request->sample_batches}, stored);
+    call->sources.node->time_series_runner().store_sample_batches(keyspace, {request, &request->sample_batches},
+                                                                  stored);
   });
 }
 
@@ -122,34 +123,39 @@ struct RemoteRead {
   size_t bytes_left = kReplyBytesMax;
 };
 
-void ask_next_query(const RemotePointer& call, KeyspaceId keyspace, const std::shared_ptr<RemoteRead>& read) {
+void run_next_remote_read_query(const RemotePointer& call, KeyspaceId keyspace,
+                                const std::shared_ptr<RemoteRead>& read) {
   if (read->results.size() == read->searches.size()) {
     return call->in_background([call, results = std::move(read->results)] {
-      call->answer({200, std::string(kProtobuf), prometheus::encode_read(results), {{"Content-Encoding", "snappy"}}});
+      call->answer({200,
+                    std::string(kProtobuf),
+                    prometheus::encode_remote_read_response(results),
+                    {{"Content-Encoding", "snappy"}}});
     });
   }
   const auto found = [call, keyspace, read](Result<series::SamplePages> pages) {
     if (!pages) return call->fail(pages.error());
     for (const std::string& page : *pages) read->bytes_left -= page.size();
     read->results.push_back(std::move(*pages));
-    ask_next_query(call, keyspace, read);
+    run_next_remote_read_query(call, keyspace, read);
   };
-  call->sources.node->series().search(keyspace, read->searches[read->results.size()], read->bytes_left, found);
+  call->sources.node->time_series_runner().find_series_and_samples(keyspace, read->searches[read->results.size()],
+                                                                   read->bytes_left, found);
 }
 
-void remote_read(const RemotePointer& call) {
-  auto searches = prometheus::decode_read(call->body());
+void serve_remote_read(const RemotePointer& call) {
+  auto searches = prometheus::decode_remote_read_request(call->body());
   if (!searches) return call->fail(searches.error());
   const auto read = std::make_shared<RemoteRead>(RemoteRead{std::move(*searches)});
   call->with_keyspace({{"TS.MRANGE", "-", "+", "FILTER", "a=b"}},
-                      [call, read](KeyspaceId keyspace) { ask_next_query(call, keyspace, read); });
+                      [call, read](KeyspaceId keyspace) { run_next_remote_read_query(call, keyspace, read); });
 }
 
 // Answers 415 for an unsupported protocol version or for zstd, which makes the sender fall back to a supported format.
 std::optional<Problem> problem_if_unsupported_format(const AdminRequest& request, bool writes) {
   const std::string type = ascii_lower(*request.header("content-type"));
   if (type.contains("proto=") && !type.contains("prometheus.writerequest") &&
-      !type.contains("prometheus.readrequest") && !(writes && is_write_of_version_two(request)))
+      !type.contains("prometheus.readrequest") && !(writes && is_remote_write_v2(request)))
     return Problem{.status = 415,
                    .detail = "only versions 1 and 2 of remote write, and version 1 of remote read, are served"};
   const std::string* encoding = request.header("content-encoding");
@@ -158,12 +164,13 @@ std::optional<Problem> problem_if_unsupported_format(const AdminRequest& request
   return std::nullopt;
 }
 
-Handler remote_handler(const AdminSources& sources, size_t requests_max, void (*work)(const RemotePointer&)) {
+Handler make_throttled_remote_handler(const AdminSources& sources, size_t requests_max,
+                                      void (*work)(const RemotePointer&)) {
   return [&sources, requests_max, work, flight = std::make_shared<InFlight>()](CallPointer call, AdminDone done) {
-    if (const auto refused = problem_if_unsupported_format(call->request, work == &remote_write))
+    if (const auto refused = problem_if_unsupported_format(call->request, work == &serve_remote_write))
       return done(refused->reply());
     const Result<size_t> bytes = prometheus::uncompressed_body_size(call->request.body);
-    if (!bytes) return done(problem_of(bytes.error()).reply());
+    if (!bytes) return done(series_error_to_problem(bytes.error()).reply());
     if (flight->requests >= requests_max || flight->bytes + *bytes > kRemoteBytesMax) {
       sources.prometheus->busy.add();
       AdminReply reply = Problem{.status = 503, .detail = "too many such requests are under way"}.reply();
@@ -192,9 +199,11 @@ void add_prometheus_routes(RouteTable& table, const AdminSources& sources) {
                      .run = std::move(run)});
   };
   add("/v1/keyspaces/{name}/prometheus/write", "writePrometheus", "Prometheus' remote write",
-      {204, "", "", "All samples are stored"}, remote_handler(sources, kRemoteWritesMax, &remote_write));
+      {204, "", "", "All samples are stored"},
+      make_throttled_remote_handler(sources, kRemoteWritesMax, &serve_remote_write));
   add("/v1/keyspaces/{name}/prometheus/read", "readPrometheus", "Prometheus' remote read",
-      {200, kProtobuf, "", "The samples of each query"}, remote_handler(sources, kRemoteReadsMax, &remote_read));
+      {200, kProtobuf, "", "The samples of each query"},
+      make_throttled_remote_handler(sources, kRemoteReadsMax, &serve_remote_read));
 }
 
 }  // namespace cairn::server

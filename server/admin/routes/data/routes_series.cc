@@ -27,8 +27,8 @@ json series_json(std::string_view key, const series::Labels& labels) {
   return object;
 }
 
-AdminReply list_of_series(const series::SamplePages& pages, uint64_t limit) {
-  const std::vector<series::Found> all = series::sorted_by_key(pages);
+AdminReply series_list_reply(const series::SamplePages& pages, uint64_t limit) {
+  const std::vector<series::Found> all = series::decode_series_sorted_by_key(pages);
   json list = json::array();
   series::Labels labels;
   for (size_t i = 0; i < all.size() && i < limit; ++i) {
@@ -44,14 +44,14 @@ void find_series(const AdminSources& s, const CallPointer& call, const AdminDone
   if (!error.empty()) return done(Problem{.status = 400, .detail = std::string(error), .field = "filter"}.reply());
   const auto found = [&s, done,
                       limit = call->number("limit").value_or(kUsualSeries)](Result<series::SamplePages> pages) {
-    if (!pages) return done(problem_of(pages.error()).reply());
+    if (!pages) return done(series_error_to_problem(pages.error()).reply());
     s.background->submit(JobPriority::kHigh, [done, limit, pages = std::move(*pages)] {
-      done(list_of_series(pages, limit));
+      done(series_list_reply(pages, limit));
       return false;
     });
   };
   open_series_keyspace(s, call, {{"TS.QUERYINDEX", *call->text("filter")}}, done, [&s, search, found](KeyspaceId id) {
-    s.node->series().search(id, search, kReplyBytesMax, found);
+    s.node->time_series_runner().find_series_and_samples(id, search, kReplyBytesMax, found);
   });
 }
 
@@ -71,19 +71,19 @@ AdminReply plot_reply(const std::string& key, const series::Plot& plot) {
 
 void plot_series(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const auto plotted = [&s, call, done](Result<std::optional<series::Plot>> plot) {
-    if (!plot) return done(problem_of(plot.error()).reply());
+    if (!plot) return done(series_error_to_problem(plot.error()).reply());
     if (!*plot) return done(Problem{.status = 404, .detail = "no time series has that key", .field = "key"}.reply());
     s.background->submit(JobPriority::kHigh, [call, done, plot = std::move(**plot)] {
       done(plot_reply(*call->text("key"), plot));
       return false;
     });
   };
-  open_series_keyspace(s, call, {{"TS.RANGE", *call->text("key"), "-", "+"}}, done,
-                       [&s, call, plotted](KeyspaceId keyspace) {
-                         s.node->series().plot(keyspace, *call->text("key"), call->number("from").value_or(0),
-                                               call->number("to").value_or(series::kTimeMax),
-                                               call->number("width").value_or(kUsualWidth), plotted);
-                       });
+  open_series_keyspace(
+      s, call, {{"TS.RANGE", *call->text("key"), "-", "+"}}, done, [&s, call, plotted](KeyspaceId keyspace) {
+        s.node->time_series_runner().fetch_plot_data(keyspace, *call->text("key"), call->number("from").value_or(0),
+                                                     call->number("to").value_or(series::kTimeMax),
+                                                     call->number("width").value_or(kUsualWidth), plotted);
+      });
 }
 }  // namespace
 

@@ -48,13 +48,13 @@ struct ValuePage {
   json groups = nullptr;  // The consumer groups, if the value is a stream.
 };
 
-// The first `most` bytes, or a few less so that no character of UTF-8 is torn apart.
-std::string_view truncate_at_utf8_boundary(std::string_view text, size_t most) {
-  if (text.size() <= most) return text;
-  for (size_t end = most; end + kUtf8TailMax >= most; --end) {
+// The first `max_bytes` bytes, or a few less so that no character of UTF-8 is torn apart.
+std::string_view truncate_at_utf8_boundary(std::string_view text, size_t max_bytes) {
+  if (text.size() <= max_bytes) return text;
+  for (size_t end = max_bytes; end + kUtf8TailMax >= max_bytes; --end) {
     if ((static_cast<uint8_t>(text[end]) & 0xC0) != 0x80) return text.substr(0, end);
   }
-  return text.substr(0, most);
+  return text.substr(0, max_bytes);
 }
 
 json excerpt_json(std::string_view text, uint64_t whole_bytes) {
@@ -93,12 +93,12 @@ KeyReader::Command stream_page_command(const ValueQuestion& q) {
 KeyReader::Command series_page_command(const ValueQuestion& q) {
   return {"TS.RANGE", q.key.key, std::to_string(q.at.first), "+", "COUNT", std::to_string(q.count + 1)};
 }
-KeyReader::Command document_page_command(const ValueQuestion& q) { return {"JSON.GET", q.key.key}; }
-KeyReader::Command filter_page_command(const ValueQuestion& q) { return {"BF.INFO", q.key.key}; }
+KeyReader::Command json_document_page_command(const ValueQuestion& q) { return {"JSON.GET", q.key.key}; }
+KeyReader::Command bloom_filter_page_command(const ValueQuestion& q) { return {"BF.INFO", q.key.key}; }
 
 // ---- how each type turns the reply into a page ----
 
-ValuePage page_of_string(const ValueQuestion& q, const PartialReply& reply) {
+ValuePage parse_string_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   const std::string_view part = truncate_at_utf8_boundary(reply.text, kStringPageBytes);
   page.items.push_back({{"offset", q.at.first}, {"value", excerpt_json(part, part.size())}});
@@ -106,7 +106,7 @@ ValuePage page_of_string(const ValueQuestion& q, const PartialReply& reply) {
   return page;
 }
 
-ValuePage page_by_index(const ValueQuestion& q, const PartialReply& reply) {
+ValuePage parse_list_or_zset_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   const bool scored = q.key.type == "zset";
   for (size_t at = 0; at < reply.items.size(); at += scored ? 2 : 1) {
@@ -121,7 +121,7 @@ ValuePage page_by_index(const ValueQuestion& q, const PartialReply& reply) {
 
 // HSCAN and SSCAN ignore COUNT for small values and in eventually consistent keyspaces. This function then divides the
 // reply into pages.
-ValuePage page_by_scan(const ValueQuestion& q, const PartialReply& reply) {
+ValuePage parse_hash_or_set_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   const PartialReply& found = reply[1];
   const size_t width = q.key.type == "hash" ? 2 : 1, all = (found.items.size() + width - 1) / width;
@@ -139,7 +139,7 @@ ValuePage page_by_scan(const ValueQuestion& q, const PartialReply& reply) {
   return page;
 }
 
-ValuePage page_of_stream(const ValueQuestion& q, const PartialReply& reply) {
+ValuePage parse_stream_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   const size_t shown = std::min<uint64_t>(q.count, reply.items.size());
   for (size_t i = 0; i < shown; ++i) {
@@ -155,7 +155,7 @@ ValuePage page_of_stream(const ValueQuestion& q, const PartialReply& reply) {
   return page;
 }
 
-ValuePage page_of_series(const ValueQuestion& q, const PartialReply& reply) {
+ValuePage parse_series_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   for (size_t i = 0; i < q.count && i < reply.items.size(); ++i)
     page.items.push_back({{"time", std::to_string(reply[i][0].number)}, {"value", element_json(reply[i][1])}});
@@ -164,7 +164,7 @@ ValuePage page_of_series(const ValueQuestion& q, const PartialReply& reply) {
 }
 
 // The pages show as much of the text as was kept of the reply. If more follows, the last page is cut.
-ValuePage page_of_document(const ValueQuestion& q, const PartialReply& reply) {
+ValuePage parse_json_document_page(const ValueQuestion& q, const PartialReply& reply) {
   ValuePage page;
   const std::string_view kept = reply.cut ? truncate_at_utf8_boundary(reply.text, reply.text.size() - 1) : reply.text;
   const std::string_view rest = kept.substr(std::min<uint64_t>(q.at.first, kept.size()));
@@ -175,7 +175,7 @@ ValuePage page_of_document(const ValueQuestion& q, const PartialReply& reply) {
   return page;
 }
 
-ValuePage page_of_filter(const ValueQuestion& /*q*/, const PartialReply& reply) {
+ValuePage parse_bloom_filter_page(const ValueQuestion& /*q*/, const PartialReply& reply) {
   ValuePage page;
   for (size_t at = 0; at + 1 < reply.items.size(); at += 2) {
     const std::string fact = reply[at + 1].type == ':' ? std::to_string(reply[at + 1].number) : "none";
@@ -185,7 +185,7 @@ ValuePage page_of_filter(const ValueQuestion& /*q*/, const PartialReply& reply) 
 }
 
 // Each item of the reply to XINFO GROUPS is a list of names and values.
-json groups_json(const PartialReply& reply) {
+json consumer_groups_json(const PartialReply& reply) {
   json groups = json::array();
   for (const PartialReply& group : reply.items) {
     if (group.cut || groups.size() == kGroupsShown) break;
@@ -209,49 +209,52 @@ struct ValuePager {
   ValuePage (*page)(const ValueQuestion&, const PartialReply&);
   uint64_t first_max = uint64_t{1} << 62;  // The highest ValuePosition::first that the command takes.
 };
-constexpr std::array<ValuePager, 9> kValuePagers{{{"string", string_page_command, page_of_string},
-                                                  {"list", list_page_command, page_by_index},
-                                                  {"zset", sorted_set_page_command, page_by_index},
-                                                  {"hash", scan_page_command, page_by_scan, UINT64_MAX},
-                                                  {"set", scan_page_command, page_by_scan, UINT64_MAX},
-                                                  {"stream", stream_page_command, page_of_stream, UINT64_MAX},
-                                                  {"TSDB-TYPE", series_page_command, page_of_series, INT64_MAX},
-                                                  {"ReJSON-RL", document_page_command, page_of_document},
-                                                  {"MBbloom--", filter_page_command, page_of_filter}}};
+constexpr std::array<ValuePager, 9> kValuePagers{{{"string", string_page_command, parse_string_page},
+                                                  {"list", list_page_command, parse_list_or_zset_page},
+                                                  {"zset", sorted_set_page_command, parse_list_or_zset_page},
+                                                  {"hash", scan_page_command, parse_hash_or_set_page, UINT64_MAX},
+                                                  {"set", scan_page_command, parse_hash_or_set_page, UINT64_MAX},
+                                                  {"stream", stream_page_command, parse_stream_page, UINT64_MAX},
+                                                  {"TSDB-TYPE", series_page_command, parse_series_page, INT64_MAX},
+                                                  {"ReJSON-RL", json_document_page_command, parse_json_document_page},
+                                                  {"MBbloom--", bloom_filter_page_command, parse_bloom_filter_page}}};
 
 void answer_with_page(const KeyReader& reader, const KeyDescription& key, ValuePage page) {
-  json body = {{"key", reader.json_of(key)},
+  json body = {{"key", reader.key_metadata_json(key)},
                {"items", std::move(page.items)},
                {"next", page.next ? json(page.next->text()) : json(nullptr)}};
   if (!page.groups.is_null()) body["groups"] = std::move(page.groups);
-  reader.answer(std::move(body));
+  reader.send_json_reply(std::move(body));
 }
 
 void add_stream_groups_and_answer(const std::shared_ptr<KeyReader>& reader, const KeyDescription& key, ValuePage page) {
   const KeyReader::Command command{"XINFO", "GROUPS", key.key};
-  if (key.type != "stream" || !reader->allows(command)) return answer_with_page(*reader, key, std::move(page));
-  reader->read({command}, [reader, key, page = std::move(page)](const KeyReader::Replies& replies) mutable {
-    page.groups = groups_json(replies[0]);
-    answer_with_page(*reader, key, std::move(page));
-  });
+  if (key.type != "stream" || !reader->is_allowed_by_acl(command))
+    return answer_with_page(*reader, key, std::move(page));
+  reader->run_read_commands({command},
+                            [reader, key, page = std::move(page)](const KeyReader::Replies& replies) mutable {
+                              page.groups = consumer_groups_json(replies[0]);
+                              answer_with_page(*reader, key, std::move(page));
+                            });
 }
 
 // A reply that is too long is asked for again with fewer elements. A single element is shown as far as it was kept.
 void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager& pager, ValueQuestion question) {
   const KeyReader::Command command = pager.ask(question);
-  if (!reader->require_permission(command)) return;
-  reader->read({command}, [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
-    const PartialReply& reply = replies[0];
-    if (reply.cut && reply.type != '$' && question.count > 1) {
-      question.count = (question.count + 3) / 4;
-      return read_value_page(reader, pager, std::move(question));
-    }
-    if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
-    add_stream_groups_and_answer(reader, question.key, pager.page(question, reply));
-  });
+  if (!reader->check_acl_or_reply_forbidden(command)) return;
+  reader->run_read_commands(
+      {command}, [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
+        const PartialReply& reply = replies[0];
+        if (reply.cut && reply.type != '$' && question.count > 1) {
+          question.count = (question.count + 3) / 4;
+          return read_value_page(reader, pager, std::move(question));
+        }
+        if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
+        add_stream_groups_and_answer(reader, question.key, pager.page(question, reply));
+      });
 }
 
-void begin_value_page(const std::shared_ptr<KeyReader>& reader, ValueQuestion question) {
+void choose_pager_and_read_page(const std::shared_ptr<KeyReader>& reader, ValueQuestion question) {
   const KeyDescription& key = question.key;
   if (key.type == "none") return answer_with_page(*reader, key, {});
   const auto* pager = std::ranges::find(kValuePagers, key.type, &ValuePager::type);
@@ -266,17 +269,18 @@ void begin_value_page(const std::shared_ptr<KeyReader>& reader, ValueQuestion qu
 }  // namespace
 
 void answer_value_page(const AdminSources& sources, const CallPointer& call, const AdminDone& done) {
-  const auto key = decoded_member(*call, "key");
+  const auto key = percent_decode_body_field(*call, "key");
   if (!key) return done(key.error().reply());
   const auto opened = KeyReader::open(sources, call, done, *key);
   if (!opened) return done(opened.error().reply());
   const std::shared_ptr<KeyReader>& reader = *opened;
-  if (!reader->require_permission({"TYPE", *key}) || !reader->require_permission({"PTTL", *key})) return;
+  if (!reader->check_acl_or_reply_forbidden({"TYPE", *key}) || !reader->check_acl_or_reply_forbidden({"PTTL", *key}))
+    return;
   const auto at = ValuePosition::parse(call->body.value("cursor", ""));
   if (!at) return reader->fail(invalid_cursor_problem());
   const uint64_t limit = call->body.value("limit", uint64_t{50});
-  reader->describe({*key}, [reader, at = *at, limit](std::vector<KeyDescription> keys) {
-    begin_value_page(reader, {std::move(keys.front()), at, limit});
+  reader->fetch_key_metadata({*key}, [reader, at = *at, limit](std::vector<KeyDescription> keys) {
+    choose_pager_and_read_page(reader, {std::move(keys.front()), at, limit});
   });
 }
 

@@ -17,9 +17,9 @@ namespace {
 constexpr uint32_t kBenchDelayMsMax = 100;
 
 template <class Number>
-Result<Number> parse_bench_number_option(const CliInput& input, std::string_view option, Number usual, Number low,
-                                         Number high) {
-  if (!input.has(option)) return usual;
+Result<Number> parse_bench_number_option(const CliInput& input, std::string_view option, Number default_value,
+                                         Number low, Number high) {
+  if (!input.has(option)) return default_value;
   const std::string text = input.text(option);
   Number number{};
   if (parse_whole_text(text, number) && number >= low && number <= high) return number;
@@ -57,7 +57,7 @@ std::vector<CliArgument> with_output_options(std::vector<CliArgument> arguments)
 
 }  // namespace
 
-std::vector<CliArgument> protocols_arguments() {
+std::vector<CliArgument> protocol_bench_arguments() {
   return with_output_options(
       {{"--delay", "MS", "of the links between sites, each way (0)"},
        {"--only", "PART,...", "of speed, neighbours, kills and cuts (all)", false, true},
@@ -67,7 +67,7 @@ std::vector<CliArgument> protocols_arguments() {
        {"--faults", "N", "number of kills, and of network partitions (3)"}});
 }
 
-Result<BenchPlan> protocols_plan(const CliInput& input) {
+Result<BenchPlan> parse_protocol_bench_plan(const CliInput& input) {
   BenchPlan plan;
   CAIRN_TRY(plan.parts, parse_bench_list_option<std::string_view>(input, "--only", kBenchParts, std::identity()));
   CAIRN_TRY(plan.keyspaces,
@@ -80,14 +80,14 @@ Result<BenchPlan> protocols_plan(const CliInput& input) {
   return plan;
 }
 
-std::vector<CliArgument> compaction_arguments() {
+std::vector<CliArgument> compaction_bench_arguments() {
   return with_output_options(
       {{"--workloads", "NAME,...", "of uniform, zipf, insert, delete and ttl (all)", false, true},
        {"--strategies", "NAME,...", "of stcs, lcs, twcs and ics (all)", false, true},
        {"--memtables", "N", "the keys would fill this many (512)"}});
 }
 
-Result<CompactionBenchPlan> compaction_plan(const CliInput& input) {
+Result<CompactionBenchPlan> parse_compaction_bench_plan(const CliInput& input) {
   const auto name_of = [](auto kind) { return storage::to_string(kind); };
   CompactionBenchPlan plan;
   CAIRN_TRY(plan.workloads,

@@ -16,10 +16,10 @@ struct CompactionBenchPlan {
   uint64_t memtables = 0;  // The keys would fill this many memtables.
 };
 
-std::vector<CliArgument> protocols_arguments();
-Result<BenchPlan> protocols_plan(const CliInput& input);
+std::vector<CliArgument> protocol_bench_arguments();
+Result<BenchPlan> parse_protocol_bench_plan(const CliInput& input);
 
-std::vector<CliArgument> compaction_arguments();
-Result<CompactionBenchPlan> compaction_plan(const CliInput& input);
+std::vector<CliArgument> compaction_bench_arguments();
+Result<CompactionBenchPlan> parse_compaction_bench_plan(const CliInput& input);
 
 }  // namespace cairn::server

@@ -34,7 +34,7 @@ class HeldSignals {
   sigset_t before_{};
 };
 
-HttpCall bench_call(std::string method, std::string path, std::string body = {}) {
+HttpCall make_bench_http_request(std::string method, std::string path, std::string body = {}) {
   return {.address = {},
           .method = std::move(method),
           .path = std::move(path),
@@ -51,8 +51,9 @@ Result<void> BenchCluster::start(const BenchLayout& layout) {
     started = start_nodes();
   CAIRN_TRY_VOID(started);
   const RigNode& first = rig_->nodes().front();
-  CAIRN_TRY_VOID(poll([&] { return rig_->ask(first, bench_call("GET", "/readyz")).status == 200; }, "the cluster"));
-  for (const BenchKeyspace& keyspace : layout_.keyspaces) CAIRN_TRY_VOID(create(keyspace));
+  CAIRN_TRY_VOID(poll_until([&] { return rig_->ask(first, make_bench_http_request("GET", "/readyz")).status == 200; },
+                            "the cluster"));
+  for (const BenchKeyspace& keyspace : layout_.keyspaces) CAIRN_TRY_VOID(create_keyspace(keyspace));
   return heal_links_and_wait();
 }
 
@@ -81,36 +82,37 @@ Result<void> BenchCluster::start_nodes() {
   return error;
 }
 
-unsigned BenchCluster::number_of(std::string_view keyspace) const {
+unsigned BenchCluster::database_number_of(std::string_view keyspace) const {
   const auto found = std::ranges::find(layout_.keyspaces, keyspace, &BenchKeyspace::name);
   return found == layout_.keyspaces.end() ? 0 : static_cast<unsigned>(found - layout_.keyspaces.begin()) + 1;
 }
 
-Result<void> BenchCluster::create(const BenchKeyspace& keyspace) {
+Result<void> BenchCluster::create_keyspace(const BenchKeyspace& keyspace) {
   nlohmann::json body = nlohmann::json::parse(keyspace.choices);
   body.update({{"name", keyspace.name},
-               {"number", number_of(keyspace.name)},
+               {"number", database_number_of(keyspace.name)},
                {"replication_factor", 3},
                {"rebalancing", "fixed"}});
   const RigNode& node = rig_->nodes().front();
   const auto exists = [&] {
-    const HttpAnswer answer = rig_->ask(node, bench_call("POST", "/v1/keyspaces", body.dump()));
+    const HttpAnswer answer = rig_->ask(node, make_bench_http_request("POST", "/v1/keyspaces", body.dump()));
     last_answer_ = answer.body;
     // An earlier request whose answer was lost may have created the keyspace already.
     return answer.status == 201 ||
-           rig_->ask(node, bench_call("GET", fmt::format("/v1/keyspaces/{}", keyspace.name))).status == 200;
+           rig_->ask(node, make_bench_http_request("GET", fmt::format("/v1/keyspaces/{}", keyspace.name))).status ==
+               200;
   };
-  CAIRN_TRY_VOID(poll(exists, fmt::format("the keyspace {}", keyspace.name)));
+  CAIRN_TRY_VOID(poll_until(exists, fmt::format("the keyspace {}", keyspace.name)));
   last_answer_.clear();
   return {};
 }
 
 Result<void> BenchCluster::heal_links_and_wait() {
   if (files_->options().lab) {
-    CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kHeal}));
-    CAIRN_TRY_VOID(rig_->change_links({.kind = LinkChange::Kind::kDelay, .delay_ms = layout_.delay_ms}));
+    CAIRN_TRY_VOID(rig_->apply_link_fault_change({.kind = LinkChange::Kind::kHeal}));
+    CAIRN_TRY_VOID(rig_->apply_link_fault_change({.kind = LinkChange::Kind::kDelay, .delay_ms = layout_.delay_ms}));
   }
-  return poll([this] { return all_ranges_are_stable(); }, "all ranges to be healthy and led by their owners");
+  return poll_until([this] { return all_ranges_are_stable(); }, "all ranges to be healthy and led by their owners");
 }
 
 bool BenchCluster::all_ranges_are_stable() {
@@ -118,12 +120,12 @@ bool BenchCluster::all_ranges_are_stable() {
     return std::ranges::count(ranges_, keyspace.name, &BenchRange::keyspace) > 0;
   };
   return std::ranges::all_of(rig_->nodes(), [&](const RigNode& node) {
-    ranges_ = bench_ranges(rig_->ask(node, bench_call("GET", "/v1/ranges?limit=1000")).body);
+    ranges_ = parse_bench_ranges(rig_->ask(node, make_bench_http_request("GET", "/v1/ranges?limit=1000")).body);
     return std::ranges::all_of(layout_.keyspaces, is_known) && std::ranges::all_of(ranges_, &BenchRange::at_rest);
   });
 }
 
-Result<BenchRange> BenchCluster::range_of(std::string_view keyspace, const RigNode& node) const {
+Result<BenchRange> BenchCluster::find_multi_site_range_owned_by(std::string_view keyspace, const RigNode& node) const {
   for (const BenchRange& range : ranges_) {
     std::set<std::string> sites;
     for (const RigNode& one : rig_->nodes()) {
@@ -135,10 +137,10 @@ Result<BenchRange> BenchCluster::range_of(std::string_view keyspace, const RigNo
                fmt::format("node {} owns no range of {} with a replica in each site", node.number, keyspace)};
 }
 
-Result<std::string> BenchCluster::metrics() {
+Result<std::string> BenchCluster::fetch_metrics_of_all_nodes() {
   std::string pages;
   for (const RigNode& node : rig_->nodes()) {
-    const HttpAnswer answer = rig_->ask(node, bench_call("GET", "/metrics"));
+    const HttpAnswer answer = rig_->ask(node, make_bench_http_request("GET", "/metrics"));
     if (answer.status != 200) return timeout_error(fmt::format("the metrics of node {}", node.number));
     pages += answer.body;
   }
@@ -151,9 +153,9 @@ Result<void> BenchCluster::wait_for(const std::function<bool()>& condition, std:
 }
 
 // Repeats a check that itself takes time, such as an HTTP request. Use it only while all nodes should be running.
-Result<void> BenchCluster::poll(const std::function<bool()>& question, std::string_view what) {
+Result<void> BenchCluster::poll_until(const std::function<bool()>& condition, std::string_view what) {
   const Instant end = rig_->now() + kBenchPatience;
-  while (!question()) {
+  while (!condition()) {
     if (rig_->now() > end || rig_->first_dead() != nullptr || !rig_->run_for(50 * kMillisecond))
       return timeout_error(what);
   }

@@ -35,16 +35,17 @@ class BenchCluster {
   Result<void> wait_for(const std::function<bool()>& condition, std::string_view what, Duration limit = kBenchPatience);
 
   LabCluster& rig() { return *rig_; }
-  unsigned number_of(std::string_view keyspace) const;  // Returns the number that SELECT takes for the keyspace.
+  // Returns the number that SELECT takes for the keyspace.
+  unsigned database_number_of(std::string_view keyspace) const;
   // A range that `node` owns, and leads if it has a leader. Each of its replicas is in another site.
-  Result<BenchRange> range_of(std::string_view keyspace, const RigNode& node) const;
-  Result<std::string> metrics();  // Returns the metrics pages of all nodes together.
+  Result<BenchRange> find_multi_site_range_owned_by(std::string_view keyspace, const RigNode& node) const;
+  Result<std::string> fetch_metrics_of_all_nodes();  // Returns the metrics pages of all nodes together.
 
  private:
   Result<void> start_nodes();
-  Result<void> create(const BenchKeyspace& keyspace);
+  Result<void> create_keyspace(const BenchKeyspace& keyspace);
   bool all_ranges_are_stable();
-  Result<void> poll(const std::function<bool()>& question, std::string_view what);
+  Result<void> poll_until(const std::function<bool()>& condition, std::string_view what);
   Error timeout_error(std::string_view what) const;
 
   BenchLayout layout_;

@@ -37,7 +37,7 @@ int report_bench_failure(const Error& error) {
 }
 
 // Checks that the output file is writable before the benchmark runs for minutes. The file stays unchanged.
-Result<void> check_out_file(const CliInput& input) {
+Result<void> check_output_file_writable(const CliInput& input) {
   if (!input.has("--out")) return {};
   const std::filesystem::path file = input.text("--out");
   const auto wrong = [&](std::string_view why) {
@@ -50,7 +50,7 @@ Result<void> check_out_file(const CliInput& input) {
   return {};
 }
 
-int show_report(const CliInput& input, const BenchReport& report) {
+int print_and_save_bench_report(const CliInput& input, const BenchReport& report) {
   bool saved = true;
   if (input.has("--out")) {
     std::ofstream file(input.text("--out"));
@@ -63,7 +63,7 @@ int show_report(const CliInput& input, const BenchReport& report) {
   return saved && printed && std::fflush(stdout) == 0 ? kExitClean : kExitRunTime;
 }
 
-BenchMachine this_machine() {
+BenchMachine detect_cores_and_tmpfs() {
   cpu_set_t cores{};
   ::sched_getaffinity(0, sizeof cores, &cores);
   std::error_code ignored;
@@ -81,11 +81,11 @@ void set_up_signals_for_cleanup() {
 }
 
 Result<BenchReport> bench_protocols(const CliInput& input) {
-  CAIRN_TRY(const BenchPlan plan, protocols_plan(input));
-  CAIRN_TRY_VOID(check_out_file(input));
+  CAIRN_TRY(const BenchPlan plan, parse_protocol_bench_plan(input));
+  CAIRN_TRY_VOID(check_output_file_writable(input));
   const std::map<std::string_view, decltype(&measure_speed)> parts{{"speed", measure_speed},
-                                                                   {"neighbours", measure_neighbours},
-                                                                   {"kills", measure_kills},
+                                                                   {"neighbours", measure_noisy_neighbour_impact},
+                                                                   {"kills", measure_impact_of_node_kills},
                                                                    {"cuts", measure_network_partitions}};
   set_up_signals_for_cleanup();
   BenchScores scores;
@@ -94,13 +94,13 @@ Result<BenchReport> bench_protocols(const CliInput& input) {
     const Result<void> measured = parts.at(plan.parts[i])(plan, scores);
     if (!measured) return with_context(measured.error(), plan.parts[i]);
   }
-  return protocols_report(plan, this_machine(), scores);
+  return protocols_report(plan, detect_cores_and_tmpfs(), scores);
 }
 
 Result<BenchReport> bench_compaction(const CliInput& input) {
   constexpr uint64_t kMemtableRows = 128, kRowBytes = 128;
-  CAIRN_TRY(const CompactionBenchPlan plan, compaction_plan(input));
-  CAIRN_TRY_VOID(check_out_file(input));
+  CAIRN_TRY(const CompactionBenchPlan plan, parse_compaction_bench_plan(input));
+  CAIRN_TRY_VOID(check_output_file_writable(input));
   const uint64_t keys = plan.memtables * kMemtableRows;
   nlohmann::json rows = nlohmann::json::array();
   for (const storage::Workload workload : plan.workloads) {
@@ -126,7 +126,7 @@ CliCommand bench_command(std::string_view name, std::string_view summary, std::v
                          Result<BenchReport> (*measure)(const CliInput&)) {
   return {.name = name, .summary = summary, .arguments = std::move(arguments), .run = [measure](const CliInput& input) {
             const Result<BenchReport> report = measure(input);
-            return report ? show_report(input, *report) : report_bench_failure(report.error());
+            return report ? print_and_save_bench_report(input, *report) : report_bench_failure(report.error());
           }};
 }
 
@@ -136,9 +136,9 @@ void add_bench_commands(CliTable& table) {
   table.push_back({.name = "bench", .summary = "compare the choices of a keyspace on this machine"});
   table.push_back(bench_command("bench protocols",
                                 "measure speed, failover, lost writes and stale reads, on temporary clusters",
-                                protocols_arguments(), bench_protocols));
+                                protocol_bench_arguments(), bench_protocols));
   table.push_back(bench_command("bench compaction", "compute the write, read and space amplification of each strategy",
-                                compaction_arguments(), bench_compaction));
+                                compaction_bench_arguments(), bench_compaction));
 }
 
 }  // namespace cairn::server

@@ -86,17 +86,17 @@ BenchConnection::~BenchConnection() {
   socket_->fail("closed");
 }
 
-bool BenchConnection::selecting() const { return socket_->selecting && failure().empty(); }
-const std::string& BenchConnection::failure() const { return socket_->failure; }
+bool BenchConnection::is_awaiting_select_reply() const { return socket_->selecting && failure_reason().empty(); }
+const std::string& BenchConnection::failure_reason() const { return socket_->failure; }
 
 void BenchConnection::send(std::initializer_list<std::string_view> words, OnReply on_reply) {
-  if (!failure().empty()) return;
+  if (!failure_reason().empty()) return;
   append_command(socket_->unsent, words);
   socket_->open.push_back(std::move(on_reply));
   socket_->write();
 }
 
-void BenchConnection::after(Duration delay, std::function<void()> task) {
+void BenchConnection::run_after(Duration delay, std::function<void()> task) {
   socket_->timer.expires_after(std::chrono::nanoseconds(delay));
   socket_->timer.async_wait([socket = socket_, task = std::move(task)](const Socket::Fault& fault) {
     if (!fault && socket->failure.empty()) task();

@@ -20,20 +20,20 @@ namespace cairn::server {
 // after it is destroyed.
 class BenchConnection {
  public:
-  // If the connection breaks, each open command gets an error, and failure() tells why.
+  // If the connection breaks, each open command gets an error, and failure_reason() tells why.
   using OnReply = std::function<void(const ReplyHead&)>;
   BenchConnection(boost::asio::io_context& context, const std::string& address, unsigned keyspace);
   ~BenchConnection();
   BenchConnection(const BenchConnection&) = delete;
   BenchConnection& operator=(const BenchConnection&) = delete;
 
-  bool selecting() const;
+  bool is_awaiting_select_reply() const;
   // Why the connection has failed, or empty. After a failure it takes no more commands and starts no task.
-  const std::string& failure() const;
+  const std::string& failure_reason() const;
 
   // The reply must be no array, and have at most 64 KiB.
   void send(std::initializer_list<std::string_view> words, OnReply on_reply);
-  void after(Duration delay, std::function<void()> task);  // Only one such task may wait at a time.
+  void run_after(Duration delay, std::function<void()> task);  // Only one such task may wait at a time.
 
   struct Socket;
 

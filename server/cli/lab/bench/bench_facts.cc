@@ -11,7 +11,7 @@
 namespace cairn::server {
 namespace {
 
-BenchRange bench_range(const nlohmann::json& row) {
+BenchRange parse_bench_range(const nlohmann::json& row) {
   const nlohmann::json& owner = row.at("advertised_owner");
   BenchRange range{.keyspace = row.at("keyspace").get<std::string>(),
                    .first_slot = row.at("slots").at(0).get<uint32_t>(),
@@ -31,11 +31,11 @@ BenchRange bench_range(const nlohmann::json& row) {
 
 }  // namespace
 
-std::vector<BenchRange> bench_ranges(std::string_view body) {
+std::vector<BenchRange> parse_bench_ranges(std::string_view body) {
   std::vector<BenchRange> ranges;
   try {
     for (const nlohmann::json& row : nlohmann::json::parse(body)) {
-      if (!row.at("slots").is_null()) ranges.push_back(bench_range(row));
+      if (!row.at("slots").is_null()) ranges.push_back(parse_bench_range(row));
     }
   } catch (const nlohmann::json::exception&) {
     return {};
@@ -43,7 +43,7 @@ std::vector<BenchRange> bench_ranges(std::string_view body) {
   return ranges;
 }
 
-std::string hash_tag_in(const BenchRange& range) {
+std::string find_hash_tag_in_range(const BenchRange& range) {
   for (uint64_t number = 0;; ++number) {
     std::string tag = fmt::format("{{{}}}", number);
     const uint32_t slot = sharding::key_slot(tag);

@@ -17,10 +17,10 @@ struct BenchRange {
 };
 
 // Returns the ranges that have slots, from the body of GET /v1/ranges. A malformed body yields none.
-std::vector<BenchRange> bench_ranges(std::string_view body);
+std::vector<BenchRange> parse_bench_ranges(std::string_view body);
 
 // Returns a hash tag "{N}" such that keys which begin with it lie in the range.
-std::string hash_tag_in(const BenchRange& range);
+std::string find_hash_tag_in_range(const BenchRange& range);
 
 // The sum of all series of a metric on a page of /metrics.
 double metric_total(std::string_view page, std::string_view name);

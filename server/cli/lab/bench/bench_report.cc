@@ -19,7 +19,7 @@ struct BenchSection {
   std::vector<FigureColumn> columns;
 };
 
-std::vector<BenchSection> protocol_sections() {
+std::vector<BenchSection> protocol_report_table_layouts() {
   const FigureColumn name{"name", "keyspace"};
   return {{"Without faults. Messages, round trips and syncs are those of all nodes, per SET.",
            {name,
@@ -69,8 +69,8 @@ nlohmann::json rounded_figure(const nlohmann::json& value) {
   return rounded == std::floor(rounded) ? nlohmann::json(std::llround(rounded)) : nlohmann::json(rounded);
 }
 
-BenchReport report_of(const std::string& setting, std::string_view member, nlohmann::json rows,
-                      const std::vector<BenchSection>& sections) {
+BenchReport build_text_and_json_report(const std::string& setting, std::string_view member, nlohmann::json rows,
+                                       const std::vector<BenchSection>& sections) {
   std::vector<std::string> lines;
   for (nlohmann::json& row : rows) {
     for (nlohmann::json& value : row) value = rounded_figure(value);
@@ -80,7 +80,7 @@ BenchReport report_of(const std::string& setting, std::string_view member, nlohm
                      .json = fmt::format("{{\"setting\": {}, \"{}\": [\n{}\n]}}\n", nlohmann::json(setting).dump(),
                                          member, fmt::join(lines, ",\n"))};
   for (const BenchSection& section : sections) {
-    const std::string table = figure_table(rows, section.columns);
+    const std::string table = render_markdown_figure_table(rows, section.columns);
     if (!table.empty()) report.text += fmt::format("\n{}\n\n{}", section.heading, table);
   }
   return report;
@@ -97,19 +97,21 @@ BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine,
     row["name"] = keyspace.name;
     rows.push_back(std::move(row));
   }
-  return report_of(describe_benchmark_setup(plan, machine), "protocols", std::move(rows), protocol_sections());
+  return build_text_and_json_report(describe_benchmark_setup(plan, machine), "protocols", std::move(rows),
+                                    protocol_report_table_layouts());
 }
 
 BenchReport compaction_report(const std::string& setting, const nlohmann::json& rows) {
-  return report_of(setting, "compaction", rows,
-                   {{"Bytes written per byte of the clients, runs that a read searches, and bytes kept per live byte.",
-                     {{"workload", "load"},
-                      {"name", "strategy"},
-                      {"write", "write", 2},
-                      {"read", "runs per key", 2},
-                      {"space", "space, mean", 2},
-                      {"space_peak", "space, peak", 2},
-                      {"temporary", "temporary", 2}}}});
+  return build_text_and_json_report(
+      setting, "compaction", rows,
+      {{"Bytes written per byte of the clients, runs that a read searches, and bytes kept per live byte.",
+        {{"workload", "load"},
+         {"name", "strategy"},
+         {"write", "write", 2},
+         {"read", "runs per key", 2},
+         {"space", "space, mean", 2},
+         {"space_peak", "space, peak", 2},
+         {"temporary", "temporary", 2}}}});
 }
 
 }  // namespace cairn::server

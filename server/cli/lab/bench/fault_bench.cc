@@ -30,7 +30,7 @@ class FaultRound {
   Result<void> run() {
     CAIRN_TRY_VOID(connect());
     const Instant began = rig_.now();
-    for (FaultProbes& clients : witnesses_) clients.start();
+    for (FaultProbes& clients : witnesses_) clients.start_probe_writers();
     CAIRN_TRY_VOID(run_cluster_for(kBeforeFault));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kStruck, began, kWritesBeforeFault, "before the fault"));
     CAIRN_TRY_VOID(wait_for_writes(FaultSide::kSpared, began, kWritesBeforeFault, "before the fault"));
@@ -48,9 +48,11 @@ class FaultRound {
   }
 
   // `keyspace` is an index into the plan's keyspaces.
-  HistoryCounts counts(size_t keyspace) const { return witnesses_[keyspace].history().counts(); }
+  HistoryCounts counts(size_t keyspace) const {
+    return witnesses_[keyspace].history().count_operations_and_anomalies();
+  }
   TakenWrites acknowledged_between(size_t keyspace, FaultSide side) const {
-    return witnesses_[keyspace].history().acknowledged_between(side, struck_at_, ended_at_);
+    return witnesses_[keyspace].history().count_writes_acked_between(side, struck_at_, ended_at_);
   }
 
  private:
@@ -61,19 +63,21 @@ class FaultRound {
 
   Result<void> connect() {
     for (const BenchKeyspace& keyspace : plan_.keyspaces) {
-      CAIRN_TRY(const BenchRange range, cluster_.range_of(keyspace.name, node(0)));
-      witnesses_.emplace_back(rig_, FaultProbes::Places{.struck = &node(0),
-                                                        .spared = &node(1),
-                                                        .keyspace = cluster_.number_of(keyspace.name),
-                                                        .prefix = fmt::format("{}{}:", hash_tag_in(range), number_)});
+      CAIRN_TRY(const BenchRange range, cluster_.find_multi_site_range_owned_by(keyspace.name, node(0)));
+      witnesses_.emplace_back(
+          rig_, FaultProbes::Places{.struck = &node(0),
+                                    .spared = &node(1),
+                                    .keyspace = cluster_.database_number_of(keyspace.name),
+                                    .prefix = fmt::format("{}{}:", find_hash_tag_in_range(range), number_)});
     }
-    return wait_for([this] { return std::ranges::none_of(witnesses_, &FaultProbes::connecting); }, "connections");
+    return wait_for([this] { return std::ranges::none_of(witnesses_, &FaultProbes::is_any_probe_connecting); },
+                    "connections");
   }
 
   Result<void> inject_fault() {
     CAIRN_TRY_VOID(fault_ == BenchFault::kKill
                        ? rig_.apply_node_process_action(NodeSwitch::kKill, node(0).number)
-                       : rig_.change_links({.kind = LinkChange::Kind::kPart, .a = node(0).place.site}));
+                       : rig_.apply_link_fault_change({.kind = LinkChange::Kind::kPart, .a = node(0).place.site}));
     struck_at_ = rig_.now();
     return {};
   }
@@ -87,7 +91,7 @@ class FaultRound {
     std::string failure;
     const auto is_over = [&] {
       for (const FaultProbes& clients : witnesses_) {
-        if (failure.empty()) failure = clients.failure();
+        if (failure.empty()) failure = clients.spared_node_connection_error();
       }
       return !failure.empty() || condition();
     };
@@ -99,9 +103,9 @@ class FaultRound {
   Result<void> wait_for_writes(FaultSide side, Instant since, uint64_t count, std::string_view when) {
     for (size_t i = 0; i < witnesses_.size(); ++i) {
       if (plan_.keyspaces[i].needs_all && struck_at_ != kNever) continue;
-      CAIRN_TRY_VOID(
-          wait_for([&] { return witnesses_[i].history().acknowledged_between(side, since, kNever).count >= count; },
-                   fmt::format("writes to {} {}", plan_.keyspaces[i].name, when)));
+      CAIRN_TRY_VOID(wait_for(
+          [&] { return witnesses_[i].history().count_writes_acked_between(side, since, kNever).count >= count; },
+          fmt::format("writes to {} {}", plan_.keyspaces[i].name, when)));
     }
     return {};
   }
@@ -150,7 +154,7 @@ Result<void> measure_faults(const BenchPlan& plan, BenchFault fault, BenchScores
 
 }  // namespace
 
-Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores) {
+Result<void> measure_impact_of_node_kills(const BenchPlan& plan, BenchScores& scores) {
   return measure_faults(plan, BenchFault::kKill, scores);
 }
 

@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 // Kills each of three nodes in turn with SIGKILL. What a node has on a delayed link is lost with it.
-Result<void> measure_kills(const BenchPlan& plan, BenchScores& scores);
+Result<void> measure_impact_of_node_kills(const BenchPlan& plan, BenchScores& scores);
 // Measures a network partition: one site loses its links to the two others. That site has a second node, which can
 // stand in for a replica.
 Result<void> measure_network_partitions(const BenchPlan& plan, BenchScores& scores);

@@ -10,7 +10,7 @@ namespace {
 constexpr Duration kWitnessPause = 10 * kMillisecond;  // The pause after each write.
 
 FaultSide other_side(FaultSide side) { return side == FaultSide::kStruck ? FaultSide::kSpared : FaultSide::kStruck; }
-bool has_value(const ReplyHead& reply) { return reply.type == '$' && reply.number >= 0; }
+bool is_non_nil_bulk_reply(const ReplyHead& reply) { return reply.type == '$' && reply.number >= 0; }
 
 }  // namespace
 
@@ -25,25 +25,25 @@ FaultProbes::FaultProbes(LabCluster& rig, Places places)
       latecomer_(rig.context(), places_.spared->place.client, places_.keyspace),
       auditor_(rig.context(), places_.spared->place.client, places_.keyspace) {}
 
-bool FaultProbes::connecting() const {
+bool FaultProbes::is_any_probe_connecting() const {
   const std::array all{&struck_.writer, &struck_.reader, &spared_.writer, &spared_.reader, &latecomer_, &auditor_};
-  return std::ranges::any_of(all, &BenchConnection::selecting);
+  return std::ranges::any_of(all, &BenchConnection::is_awaiting_select_reply);
 }
 
-std::string FaultProbes::failure() const {
+std::string FaultProbes::spared_node_connection_error() const {
   for (const BenchConnection* connection : {&spared_.writer, &spared_.reader, &latecomer_, &auditor_}) {
-    if (!connection->failure().empty()) return connection->failure();
+    if (!connection->failure_reason().empty()) return connection->failure_reason();
   }
   return "";
 }
 
-void FaultProbes::start() {
+void FaultProbes::start_probe_writers() {
   for (const FaultSide side : {FaultSide::kStruck, FaultSide::kSpared})
     write_probe_keys_repeatedly(side, at(side).writer);
 }
 
 void FaultProbes::write_probe_keys_repeatedly(FaultSide side, BenchConnection& connection) {
-  if (stopped_ || !connection.failure().empty()) return;
+  if (stopped_ || !connection.failure_reason().empty()) return;
   const size_t number = history_.begin_write(side, rig_.now());
   ++unanswered_;
   connection.send({"SET", key_of(number), "x"}, [this, side, number, &connection](const ReplyHead& reply) {
@@ -53,7 +53,7 @@ void FaultProbes::write_probe_keys_repeatedly(FaultSide side, BenchConnection& c
       at(other_side(side)).unread = number;
       read_back_latest_write(at(other_side(side)));
     }
-    connection.after(kWitnessPause, [this, side, &connection] { write_probe_keys_repeatedly(side, connection); });
+    connection.run_after(kWitnessPause, [this, side, &connection] { write_probe_keys_repeatedly(side, connection); });
   });
 }
 
@@ -63,14 +63,14 @@ void FaultProbes::read_back_latest_write(Side& side) {
   side.unread.reset();
   side.reading = true;
   side.reader.send({"GET", key_of(number)}, [this, &side, number, began = rig_.now()](const ReplyHead& reply) {
-    if (reply.type != '-') history_.read(number, began, has_value(reply));
+    if (reply.type != '-') history_.read(number, began, is_non_nil_bulk_reply(reply));
     side.reading = false;
     read_back_latest_write(side);
   });
 }
 
 void FaultProbes::verify_acknowledged_writes() {
-  for (const size_t number : history_.acknowledged()) {
+  for (const size_t number : history_.acknowledged_write_numbers()) {
     ++unanswered_;
     verify_write(number);
   }
@@ -79,12 +79,12 @@ void FaultProbes::verify_acknowledged_writes() {
 void FaultProbes::verify_write(size_t write) {
   auditor_.send({"CAIRN.WITH", "ALL", "GET", key_of(write)}, [this, write](const ReplyHead& reply) {
     if (reply.type != '-') {
-      if (!has_value(reply)) history_.miss_at_end(write);
+      if (!is_non_nil_bulk_reply(reply)) history_.miss_at_end(write);
       --unanswered_;
       return;
     }
     to_audit_again_.push_back(write);
-    auditor_.after(kWitnessPause, [this] {
+    auditor_.run_after(kWitnessPause, [this] {
       for (const size_t number : std::exchange(to_audit_again_, {})) verify_write(number);
     });
   });

@@ -22,9 +22,10 @@ class FaultProbes {
   };
   FaultProbes(LabCluster& rig, Places places);
 
-  bool connecting() const;
-  std::string failure() const;  // Why a connection to the node that the fault does not hit has failed, or empty.
-  void start();
+  bool is_any_probe_connecting() const;
+  // Why a connection to the node that the fault does not hit has failed, or empty.
+  std::string spared_node_connection_error() const;
+  void start_probe_writers();
   // Starts another writer at the node that the fault does not hit. Call it when the fault begins, because the first
   // writer may be stuck in the middle of a write.
   void add_writer() { write_probe_keys_repeatedly(FaultSide::kSpared, latecomer_); }

@@ -15,16 +15,17 @@ Result<void> SetLoadGenerator::connect() {
   LabCluster& rig = cluster_.rig();
   for (unsigned i = 0; i < kBenchClients; ++i)
     clients_.emplace_back(rig.context(), rig.nodes()[i % rig.nodes().size()].place.client,
-                          cluster_.number_of(keyspace_));
-  const auto selecting = [](const Client& client) { return client.connection.selecting(); };
+                          cluster_.database_number_of(keyspace_));
+  const auto selecting = [](const Client& client) { return client.connection.is_awaiting_select_reply(); };
   CAIRN_TRY_VOID(cluster_.wait_for([&] { return std::ranges::none_of(clients_, selecting); }, "connections"));
   return check_connections();
 }
 
 Result<void> SetLoadGenerator::check_connections() const {
   for (const Client& client : clients_) {
-    if (!client.connection.failure().empty())
-      return Error{ErrorCode::kUnavailable, fmt::format("a client of {}: {}", keyspace_, client.connection.failure())};
+    if (!client.connection.failure_reason().empty())
+      return Error{ErrorCode::kUnavailable,
+                   fmt::format("a client of {}: {}", keyspace_, client.connection.failure_reason())};
   }
   return {};
 }
@@ -33,11 +34,11 @@ void SetLoadGenerator::start(Duration time, double rate) {
   began_ = cluster_.rig().now();
   end_ = began_ + time;
   interval_ = rate > 0 ? static_cast<Duration>(kBenchClients * static_cast<double>(kSecond) / rate) : 0;
-  send(clients_.front(), began_);  // At least one SET is sent, however short the run is.
+  send_random_set(clients_.front(), began_);  // At least one SET is sent, however short the run is.
   clients_.front().due = began_;
   for (size_t i = 1; i < clients_.size(); ++i) {
     clients_[i].due = began_ + i * interval_ / clients_.size();
-    interval_ == 0 ? send(clients_[i], began_) : schedule_next_request(clients_[i]);
+    interval_ == 0 ? send_random_set(clients_[i], began_) : schedule_next_request(clients_[i]);
   }
 }
 
@@ -46,11 +47,11 @@ void SetLoadGenerator::schedule_next_request(Client& client) {
   const Instant due = interval_ == 0 ? now : client.due;
   client.done = std::max(due, now) >= end_;
   if (client.done) return;
-  if (due <= now) return send(client, due);
-  client.connection.after(due - now, [this, &client, due] { send(client, due); });
+  if (due <= now) return send_random_set(client, due);
+  client.connection.run_after(due - now, [this, &client, due] { send_random_set(client, due); });
 }
 
-void SetLoadGenerator::send(Client& client, Instant since) {
+void SetLoadGenerator::send_random_set(Client& client, Instant since) {
   constexpr uint64_t kKeys = 100'000;
   static const std::string value(kBenchValueBytes, 'x');
   client.connection.send({"SET", fmt::format("key:{:012}", random_.below(kKeys)), value},
@@ -68,8 +69,8 @@ void SetLoadGenerator::send(Client& client, Instant since) {
                          });
 }
 
-Result<SetFigures> SetLoadGenerator::finish() {
-  const auto is_over = [](const Client& client) { return client.done || !client.connection.failure().empty(); };
+Result<SetFigures> SetLoadGenerator::await_replies_and_summarize() {
+  const auto is_over = [](const Client& client) { return client.done || !client.connection.failure_reason().empty(); };
   CAIRN_TRY_VOID(cluster_.wait_for([&] { return std::ranges::all_of(clients_, is_over); },
                                    fmt::format("replies from {}", keyspace_), end_ - began_ + kBenchPatience));
   CAIRN_TRY_VOID(check_connections());

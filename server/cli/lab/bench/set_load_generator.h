@@ -24,7 +24,7 @@ class SetLoadGenerator {
   // Starts the load. Each client sends its next SET when the last one is answered. With a `rate`, in SETs a second, it
   // also waits until that SET is due. Latency then counts from the due time, so a stalled node shows in the figures.
   void start(Duration time, double rate = 0);
-  Result<SetFigures> finish();  // Waits for the last reply.
+  Result<SetFigures> await_replies_and_summarize();  // Waits for the last reply.
 
  private:
   struct Client {
@@ -36,7 +36,7 @@ class SetLoadGenerator {
     bool done = false;
   };
   void schedule_next_request(Client& client);
-  void send(Client& client, Instant since);
+  void send_random_set(Client& client, Instant since);
   Result<void> check_connections() const;
 
   BenchCluster& cluster_;

@@ -11,7 +11,7 @@ namespace {
 using RoundScores = std::map<std::string_view, std::map<std::string, std::vector<double>>>;  // by keyspace and field
 
 // Each round has another order, because a keyspace leaves flushes and compactions to the one behind it.
-std::vector<BenchKeyspace> order_for_round(std::vector<BenchKeyspace> keyspaces, unsigned round) {
+std::vector<BenchKeyspace> shuffle_keyspaces_for_round(std::vector<BenchKeyspace> keyspaces, unsigned round) {
   SeededRandom random(round);
   for (size_t i = keyspaces.size(); i > 1; --i) std::swap(keyspaces[i - 1], keyspaces[random.below(i)]);
   return keyspaces;
@@ -28,13 +28,14 @@ Result<SetFigures> measure_peak_throughput(BenchCluster& cluster, std::string_vi
   SetLoadGenerator load(cluster, keyspace, seed);
   CAIRN_TRY_VOID(load.connect());
   load.start(time);
-  return load.finish();
+  return load.await_replies_and_summarize();
 }
 
-Result<KeyspaceScores> speed_round(BenchCluster& cluster, const BenchKeyspace& keyspace, Duration time, uint64_t seed) {
-  CAIRN_TRY(const std::string before, cluster.metrics());
+Result<KeyspaceScores> measure_keyspace_speed_once(BenchCluster& cluster, const BenchKeyspace& keyspace, Duration time,
+                                                   uint64_t seed) {
+  CAIRN_TRY(const std::string before, cluster.fetch_metrics_of_all_nodes());
   CAIRN_TRY(const SetFigures figures, measure_peak_throughput(cluster, keyspace.name, time, seed));
-  CAIRN_TRY(const std::string after, cluster.metrics());
+  CAIRN_TRY(const std::string after, cluster.fetch_metrics_of_all_nodes());
   const auto per_set = [&](std::string_view metric) {
     return (metric_total(after, metric) - metric_total(before, metric)) / figures.sets;
   };
@@ -56,8 +57,8 @@ Result<double> measure_p99_with_neighbour(BenchCluster& cluster, std::string_vie
   CAIRN_TRY_VOID(neighbour.connect());
   neighbour.start(time, rate);
   watched.start(time, rate);
-  CAIRN_TRY(const SetFigures figures, watched.finish());
-  CAIRN_TRY_VOID(neighbour.finish());
+  CAIRN_TRY(const SetFigures figures, watched.await_replies_and_summarize());
+  CAIRN_TRY_VOID(neighbour.await_replies_and_summarize());
   return figures.p99_ms;
 }
 
@@ -68,8 +69,8 @@ Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores) {
   CAIRN_TRY_VOID(cluster.start({.delay_ms = plan.delay_ms, .keyspaces = plan.keyspaces}));
   RoundScores rounds;
   for (unsigned round = 0; round < plan.rounds; ++round) {
-    for (const BenchKeyspace& keyspace : order_for_round(plan.keyspaces, round)) {
-      CAIRN_TRY(const KeyspaceScores measured, speed_round(cluster, keyspace, plan.round, round));
+    for (const BenchKeyspace& keyspace : shuffle_keyspaces_for_round(plan.keyspaces, round)) {
+      CAIRN_TRY(const KeyspaceScores measured, measure_keyspace_speed_once(cluster, keyspace, plan.round, round));
       for (const auto& [field, value] : measured) rounds[keyspace.name][field].push_back(value);
     }
   }
@@ -88,7 +89,7 @@ Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores) {
   return {};
 }
 
-Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores) {
+Result<void> measure_noisy_neighbour_impact(const BenchPlan& plan, BenchScores& scores) {
   std::vector<BenchKeyspace> keyspaces = plan.keyspaces;
   if (std::ranges::count(keyspaces, kBenchBaseline.name, &BenchKeyspace::name) == 0)
     keyspaces.push_back(kBenchBaseline);
@@ -97,7 +98,7 @@ Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores) {
   CAIRN_TRY(const SetFigures highest, measure_peak_throughput(cluster, kBenchBaseline.name, plan.round, 0));
   std::map<std::string_view, std::vector<double>> p99s;
   for (unsigned round = 0; round < plan.rounds; ++round) {
-    for (const BenchKeyspace& keyspace : order_for_round(keyspaces, round)) {
+    for (const BenchKeyspace& keyspace : shuffle_keyspaces_for_round(keyspaces, round)) {
       CAIRN_TRY(const double p99,
                 measure_p99_with_neighbour(cluster, keyspace.name, plan.round, highest.per_second / 10, round));
       p99s[keyspace.name].push_back(p99);

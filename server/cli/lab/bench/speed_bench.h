@@ -11,6 +11,6 @@ namespace cairn::server {
 Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores);
 // The p99 of a Raft keyspace beside each keyspace, as a share of its p99 beside a second Raft keyspace. Both get a
 // tenth of Raft's highest load.
-Result<void> measure_neighbours(const BenchPlan& plan, BenchScores& scores);
+Result<void> measure_noisy_neighbour_impact(const BenchPlan& plan, BenchScores& scores);
 
 }  // namespace cairn::server

@@ -29,7 +29,7 @@ unsigned port_of(const std::string& address) {
   return static_cast<unsigned>(std::strtoul(address.c_str() + address.rfind(':') + 1, nullptr, 10));
 }
 
-void set_yaml(YAML::Node root, const std::string& key, const std::string& value) {
+void set_yaml_dotted_key(YAML::Node root, const std::string& key, const std::string& value) {
   const size_t dot = key.find('.');
   if (dot == std::string::npos) {
     root[key] = value;
@@ -37,11 +37,11 @@ void set_yaml(YAML::Node root, const std::string& key, const std::string& value)
   }
   const std::string group = key.substr(0, dot);
   if (!root[group] || !root[group].IsMap()) root[group] = YAML::Node(YAML::NodeType::Map);
-  set_yaml(root[group], key.substr(dot + 1), value);
+  set_yaml_dotted_key(root[group], key.substr(dot + 1), value);
 }
 
 // Whether a node could listen on the port.
-bool is_free(unsigned port) {
+bool is_loopback_port_free(unsigned port) {
   const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return true;  // If the port is taken, the node reports that when it starts.
   const int on = 1;
@@ -67,12 +67,12 @@ bool is_site_name(std::string_view name) {
 
 std::string on_loopback(unsigned port) { return fmt::format("127.0.0.1:{}", port); }
 
-std::optional<unsigned> taken_demo_port(unsigned first, unsigned nodes, bool lab) {
+std::optional<unsigned> first_demo_port_in_use(unsigned first, unsigned nodes, bool lab) {
   const std::pair<unsigned, unsigned> blocks[] = {
       {0, nodes}, {kDemoPeerPorts, nodes}, {kDemoAdminPorts, nodes}, {kDemoLabPorts, lab ? nodes + 1 : 0}};
   for (const auto& [distance, count] : blocks) {
     for (unsigned port = first + distance; port < first + distance + count; ++port) {
-      if (!is_free(port)) return port;
+      if (!is_loopback_port_free(port)) return port;
     }
   }
   return std::nullopt;
@@ -83,13 +83,15 @@ DemoClusterDirectory::~DemoClusterDirectory() {
   if (temporary_) fs::remove_all(dir_, ignored);
 }
 
-fs::path DemoClusterDirectory::file(unsigned i) const { return dir_ / fmt::format("node{}", i) / "cairn.yaml"; }
+fs::path DemoClusterDirectory::node_config_path(unsigned i) const {
+  return dir_ / fmt::format("node{}", i) / "cairn.yaml";
+}
 
 Result<void> DemoClusterDirectory::load_existing_cluster_settings() {
-  const auto first = config::load({file(1).string(), {}, {}});
+  const auto first = config::load({node_config_path(1).string(), {}, {}});
   if (!first) return demo_usage_error(first.error().message);
   count_ = 1;
-  while (fs::exists(file(count_ + 1))) ++count_;
+  while (fs::exists(node_config_path(count_ + 1))) ++count_;
   port_ = port_of(first->first_client_listen());
   sharding_ = first->node.whole ? "whole" : "hash";
   const auto same = [&](const char* what, const auto& asked, const auto& is) -> Result<void> {
@@ -101,7 +103,7 @@ Result<void> DemoClusterDirectory::load_existing_cluster_settings() {
   return same("sharding", options_.sharding, sharding_);
 }
 
-Result<void> DemoClusterDirectory::check_options() const {
+Result<void> DemoClusterDirectory::check_options_and_free_ports() const {
   if (count_ < 1 || count_ > 100) return demo_usage_error("--nodes must be in [1, 100]");
   if (options_.lab && count_ > kLabNodesMax)
     return demo_usage_error(fmt::format("a lab has at most {} nodes", kLabNodesMax));
@@ -115,14 +117,14 @@ Result<void> DemoClusterDirectory::check_options() const {
   const auto sets_scale = [](const auto& setting) { return setting.first == "storage.compaction_scale"; };
   if (options_.lab && std::ranges::any_of(options_.settings, sets_scale))
     return demo_usage_error("a lab sets storage.compaction_scale itself, for its experiments: leave it out, or --lab");
-  const std::optional<unsigned> taken = taken_demo_port(port_, count_, options_.lab);
+  const std::optional<unsigned> taken = first_demo_port_in_use(port_, count_, options_.lab);
   if (!taken) return {};
   const char* advice = resumed_ ? "end it, or start another demo with --dir and --port" : "end it, or choose --port";
   return Error{ErrorCode::kInUse, fmt::format("another process listens on {}: {}", on_loopback(*taken), advice)};
 }
 
 Result<void> DemoClusterDirectory::prepare() {
-  resumed_ = !options_.ephemeral && fs::exists(file(1));
+  resumed_ = !options_.ephemeral && fs::exists(node_config_path(1));
   if (resumed_) {
     CAIRN_TRY_VOID(load_existing_cluster_settings());
   } else {
@@ -131,7 +133,7 @@ Result<void> DemoClusterDirectory::prepare() {
     sharding_ = options_.sharding.value_or(sharding_);
     if (options_.lab && options_.sites.empty()) options_.sites = {"east", "west", "north"};
   }
-  CAIRN_TRY_VOID(check_options());
+  CAIRN_TRY_VOID(check_options_and_free_ports());
   if (options_.ephemeral) {
     std::error_code error;
     std::string pattern = (fs::temp_directory_path(error) / "cairn-demo-XXXXXX").string();
@@ -151,10 +153,10 @@ Result<void> DemoClusterDirectory::prepare() {
 }
 
 Result<void> DemoClusterDirectory::write_node_config(unsigned i) const {
-  const std::string path = file(i).string();
+  const std::string path = node_config_path(i).string();
   std::error_code error;
-  fs::create_directories(file(i).parent_path(), error);
-  if (error) return demo_usage_error(file(i).parent_path().string() + ": " + error.message());
+  fs::create_directories(node_config_path(i).parent_path(), error);
+  if (error) return demo_usage_error(node_config_path(i).parent_path().string() + ": " + error.message());
   YAML::Node root(YAML::NodeType::Map);
   if (resumed_) {
     try {
@@ -163,26 +165,27 @@ Result<void> DemoClusterDirectory::write_node_config(unsigned i) const {
       return demo_usage_error(path + ": " + e.what());
     }
   } else {
-    set_yaml(root, "data_dir", "data");
-    set_yaml(root, "client.listen", on_loopback(port_ + i - 1));
-    set_yaml(root, "peer.listen", on_loopback(port_ + kDemoPeerPorts + i - 1));
-    set_yaml(root, "admin.listen", on_loopback(port_ + kDemoAdminPorts + i - 1));
-    set_yaml(root, "cluster.sharding", sharding_);
+    set_yaml_dotted_key(root, "data_dir", "data");
+    set_yaml_dotted_key(root, "client.listen", on_loopback(port_ + i - 1));
+    set_yaml_dotted_key(root, "peer.listen", on_loopback(port_ + kDemoPeerPorts + i - 1));
+    set_yaml_dotted_key(root, "admin.listen", on_loopback(port_ + kDemoAdminPorts + i - 1));
+    set_yaml_dotted_key(root, "cluster.sharding", sharding_);
     // The lab shows what happens to many ranges, so it names their number, and they do not merge.
-    if (options_.lab) set_yaml(root, "cluster.ranges", std::to_string(config::NodeSettings().ranges));
-    set_yaml(root, "log.file", "log");
+    if (options_.lab) set_yaml_dotted_key(root, "cluster.ranges", std::to_string(config::NodeSettings().ranges));
+    set_yaml_dotted_key(root, "log.file", "log");
   }
   if (!std::as_const(root)["node"] && !std::as_const(root)["node.name"])
-    set_yaml(root, "node.name", fmt::format("node{}", i));
+    set_yaml_dotted_key(root, "node.name", fmt::format("node{}", i));
   if (options_.tls) {
-    set_yaml(root, "tls.dir", "../certs");
-    set_yaml(root, "client.listen", "off");
-    set_yaml(root, "client.tls_listen", on_loopback(port_ + i - 1));
-    set_yaml(root, "peer.tls", options_.lab ? "accept" : "require");
-    set_yaml(root, "admin.tls", "accept");
+    set_yaml_dotted_key(root, "tls.dir", "../certs");
+    set_yaml_dotted_key(root, "client.listen", "off");
+    set_yaml_dotted_key(root, "client.tls_listen", on_loopback(port_ + i - 1));
+    set_yaml_dotted_key(root, "peer.tls", options_.lab ? "accept" : "require");
+    set_yaml_dotted_key(root, "admin.tls", "accept");
   }
-  if (!options_.sites.empty()) set_yaml(root, "cluster.zone", options_.sites[(i - 1) % options_.sites.size()]);
-  for (const auto& [key, value] : options_.settings) set_yaml(root, key, value);
+  if (!options_.sites.empty())
+    set_yaml_dotted_key(root, "cluster.zone", options_.sites[(i - 1) % options_.sites.size()]);
+  for (const auto& [key, value] : options_.settings) set_yaml_dotted_key(root, key, value);
   std::ofstream out(path);
   out << root << "\n";
   out.close();
@@ -194,12 +197,12 @@ Result<void> DemoClusterDirectory::write_node_config(unsigned i) const {
   return {};
 }
 
-Result<DemoNode> DemoClusterDirectory::add_node() {
+Result<DemoNode> DemoClusterDirectory::create_config_for_new_node() {
   if (count_ >= kLabNodesMax)
     return Error{ErrorCode::kUnavailable, fmt::format("a lab has at most {} nodes", kLabNodesMax)};
   const unsigned port = port_ + count_, number = count_ + 1;
   for (const unsigned needed : {port, port + kDemoPeerPorts, port + kDemoAdminPorts, port + kDemoLabPorts + 1}) {
-    if (needed > UINT16_MAX || !is_free(needed))
+    if (needed > UINT16_MAX || !is_loopback_port_free(needed))
       return Error{ErrorCode::kInUse, fmt::format("a further node needs {}, which is not free", on_loopback(needed))};
   }
   const auto nodes_in_site = [this](const DemoNode& node) {
@@ -207,23 +210,23 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
   };
   const std::string site = std::ranges::min_element(nodes_, {}, nodes_in_site)->site;
   std::error_code error;
-  fs::create_directories(file(number).parent_path(), error);
-  Result<void> made = demo_usage_error(file(number).string() + ": cannot be written");
+  fs::create_directories(node_config_path(number).parent_path(), error);
+  Result<void> made = demo_usage_error(node_config_path(number).string() + ": cannot be written");
   try {
-    const YAML::Node root = YAML::LoadFile(file(1).string());
-    set_yaml(root, "data_dir", "data");
-    set_yaml(root, "log.file", "log");
-    set_yaml(root, "node.name", fmt::format("node{}", number));
-    set_yaml(root, nodes_.front().tls ? "client.tls_listen" : "client.listen", on_loopback(port));
-    set_yaml(root, "peer.listen", on_loopback(port + kDemoPeerPorts));
-    set_yaml(root, "admin.listen", on_loopback(port + kDemoAdminPorts));
-    if (!site.empty()) set_yaml(root, "cluster.zone", site);
-    if (std::ofstream(file(number)) << root << "\n" << std::flush) made = load_node_config(number);
+    const YAML::Node root = YAML::LoadFile(node_config_path(1).string());
+    set_yaml_dotted_key(root, "data_dir", "data");
+    set_yaml_dotted_key(root, "log.file", "log");
+    set_yaml_dotted_key(root, "node.name", fmt::format("node{}", number));
+    set_yaml_dotted_key(root, nodes_.front().tls ? "client.tls_listen" : "client.listen", on_loopback(port));
+    set_yaml_dotted_key(root, "peer.listen", on_loopback(port + kDemoPeerPorts));
+    set_yaml_dotted_key(root, "admin.listen", on_loopback(port + kDemoAdminPorts));
+    if (!site.empty()) set_yaml_dotted_key(root, "cluster.zone", site);
+    if (std::ofstream(node_config_path(number)) << root << "\n" << std::flush) made = load_node_config(number);
   } catch (const YAML::Exception& e) {
-    made = demo_usage_error(file(1).string() + ": " + e.what());
+    made = demo_usage_error(node_config_path(1).string() + ": " + e.what());
   }
   if (!made) {
-    fs::remove(file(number), error);
+    fs::remove(node_config_path(number), error);
     return made.error();
   }
   count_ = number;
@@ -232,7 +235,7 @@ Result<DemoNode> DemoClusterDirectory::add_node() {
 
 // The nodes inherit this process's environment, so its settings apply to all of them.
 Result<void> DemoClusterDirectory::load_node_config(unsigned i) {
-  const auto loaded = config::load({file(i).string(), {}, process_environment()});
+  const auto loaded = config::load({node_config_path(i).string(), {}, process_environment()});
   if (!loaded) return demo_usage_error(loaded.error().message);
   if (options_.lab && loaded->tls.peer_step >= config::PeerTls::kDial)
     return demo_usage_error("a lab reads who dials whom, so its nodes must dial plain: add --peer.tls=accept");
@@ -249,8 +252,8 @@ Result<void> DemoClusterDirectory::load_node_config(unsigned i) {
   token_ = loaded->admin_token;
   hosts_ = loaded->admin_hosts;
   nodes_.push_back(
-      {.file = file(i).string(),
-       .log = (file(i).parent_path() / "log").string(),
+      {.file = node_config_path(i).string(),
+       .log = (node_config_path(i).parent_path() / "log").string(),
        .data_dir = loaded->data_dir,
        .site = loaded->node.zone,
        .client = on_loopback(port_ + i - 1),

@@ -42,7 +42,7 @@ struct DemoNode {
 
 std::string on_loopback(unsigned port);
 // Returns the first port that such a demo would take and on which another process listens.
-std::optional<unsigned> taken_demo_port(unsigned first, unsigned nodes, bool lab);
+std::optional<unsigned> first_demo_port_in_use(unsigned first, unsigned nodes, bool lab);
 
 class DemoClusterDirectory {
  public:
@@ -54,7 +54,7 @@ class DemoClusterDirectory {
 
   Result<void> prepare();  // Fails with kInUse if a port is taken, and with kInvalidArgument for wrong options.
   // Makes the configuration of one more node of a lab, in the site that has the fewest nodes.
-  Result<DemoNode> add_node();
+  Result<DemoNode> create_config_for_new_node();
 
   const DemoOptions& options() const { return options_; }
   const std::filesystem::path& dir() const { return dir_; }
@@ -66,9 +66,9 @@ class DemoClusterDirectory {
   const std::string& ca_file() const { return ca_file_; }  // Empty if clients need no TLS.
 
  private:
-  std::filesystem::path file(unsigned i) const;
+  std::filesystem::path node_config_path(unsigned i) const;
   Result<void> load_existing_cluster_settings();
-  Result<void> check_options() const;
+  Result<void> check_options_and_free_ports() const;
   Result<void> write_node_config(unsigned i) const;
   Result<void> load_node_config(unsigned i);
 

@@ -117,8 +117,9 @@ class Passage : public std::enable_shared_from_this<Passage> {
     }
     if (!way.sending.empty()) return;
     const Duration delay = rule.delay_ms * kMillisecond;
-    way.sending = way.queue.take(now, delay);
-    if (way.sending.empty()) return way.queue.is_over(now, delay) ? close() : wake(way, way.queue.next_due(delay));
+    way.sending = way.queue.pop_due_bytes(now, delay);
+    if (way.sending.empty())
+      return way.queue.is_end_of_stream_due(now, delay) ? close() : wake(way, way.queue.next_due(delay));
     greeted_ = greeted_ || &way == &inward_;
     // Write errors are ignored. The read from that socket notices the close, after all data that it has sent.
     boost::asio::async_write(way.to, boost::asio::buffer(way.sending),
@@ -191,7 +192,7 @@ FaultInjectingProxy::FaultInjectingProxy(boost::asio::io_context& context, const
 
 FaultInjectingProxy::~FaultInjectingProxy() { close(); }
 
-Result<void> FaultInjectingProxy::open(const std::string& address, const std::string& node_address) {
+Result<void> FaultInjectingProxy::start_listening(const std::string& address, const std::string& node_address) {
   close();
   const auto node = numeric_endpoint(node_address);
   if (!node) return Error{ErrorCode::kInvalidArgument, node_address + " is not an address"};
@@ -208,13 +209,13 @@ void FaultInjectingProxy::close() {
   for (const auto& passage : std::exchange(listener_->passages, {})) passage->close();
 }
 
-void FaultInjectingProxy::drop_from(uint64_t dialler) {
+void FaultInjectingProxy::close_connections_from(uint64_t dialler) {
   for (const auto& passage : listener_->passages) {
     if (passage->is_from(dialler)) passage->close();
   }
 }
 
-void FaultInjectingProxy::links_changed() {
+void FaultInjectingProxy::reapply_link_faults() {
   for (const auto& passage : listener_->passages) passage->link_changed();
 }
 

@@ -33,11 +33,11 @@ class FaultInjectingProxy {
   FaultInjectingProxy& operator=(const FaultInjectingProxy&) = delete;
 
   // Fails with kInUse if the address is taken.
-  Result<void> open(const std::string& address, const std::string& node_address);
+  Result<void> start_listening(const std::string& address, const std::string& node_address);
   // Closes the proxy and drops the bytes in transit. Its address then refuses connections, as a dead node's does.
   void close();
-  void drop_from(uint64_t dialler);  // Call this when a node has died. What it had on its way is lost.
-  void links_changed();
+  void close_connections_from(uint64_t dialler);  // Call this when a node has died. What it had on its way is lost.
+  void reapply_link_faults();
 
   struct Listener;
 

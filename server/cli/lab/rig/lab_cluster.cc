@@ -22,7 +22,7 @@ constexpr Duration kStopLimit = 6 * kSecond;
 constexpr unsigned kLabCompactionScale = 1024;  // A few MiB in a lab fill as many levels as a few GiB do elsewhere.
 
 std::atomic<bool> g_interrupted = false;
-void on_interrupt(int /*signal*/) { g_interrupted = true; }
+void set_interrupted_flag(int /*signal*/) { g_interrupted = true; }
 
 // Reads the node's id from its data directory. Returns 0 if it has not joined yet.
 uint64_t stored_node_id(const DemoNode& node) {
@@ -52,7 +52,7 @@ LabCluster::LabCluster(const DemoClusterDirectory& files, Tell ended)
       ended_(std::move(ended)),
       runtime_(std::make_unique<Runtime>(files.options().lab ? kLabNodesMax + kLabCallsMax : 2)) {
   struct sigaction action {};
-  action.sa_handler = on_interrupt;
+  action.sa_handler = set_interrupted_flag;
   ::sigaction(SIGINT, &action, nullptr);
   ::sigaction(SIGTERM, &action, nullptr);
   for (const DemoNode& place : files.nodes()) register_node(place, nodes_.size() + 1);
@@ -65,7 +65,7 @@ void LabCluster::register_node(const DemoNode& place, uint64_t number) {
   if (!files_.options().lab) return;
   nodes_[i].relay = std::make_unique<FaultInjectingProxy>(context(), runtime_->clock, [this, i](uint64_t dialler) {
     const uint64_t own = nodes_[i].number;
-    return FaultInjectingProxy::Ways{links_.between(dialler, own), links_.between(own, dialler)};
+    return FaultInjectingProxy::Ways{links_.faults_between(dialler, own), links_.faults_between(own, dialler)};
   });
 }
 
@@ -111,7 +111,7 @@ bool LabCluster::run_for(Duration time) {
 }
 
 // The configuration files do not mention the proxies, so one directory works for both a lab and a plain demo.
-Result<void> LabCluster::spawn(RigNode& node) {
+Result<void> LabCluster::spawn_node_process(RigNode& node) {
   std::vector<std::string> arguments = {"start", "--config", node.place.file};
   if (&node == nodes_.data()) {
     arguments.insert(arguments.end(), {"--bootstrap", "--initial-nodes", std::to_string(nodes_.size())});
@@ -123,13 +123,13 @@ Result<void> LabCluster::spawn(RigNode& node) {
   arguments.insert(arguments.end(),
                    {"--peer.listen=" + node.place.behind_relay, "--peer.advertise=" + node.place.peer});
   arguments.push_back(fmt::format("--storage.compaction_scale={}", kLabCompactionScale));
-  CAIRN_TRY_VOID(node.relay->open(node.place.peer, node.place.behind_relay));
+  CAIRN_TRY_VOID(node.relay->start_listening(node.place.peer, node.place.behind_relay));
   return node.process.start(arguments, SIGKILL);  // SIGKILL also ends a paused node.
 }
 
 Result<void> LabCluster::start(const Tell& started) {
   for (RigNode& node : nodes_) {
-    CAIRN_TRY_VOID(spawn(node));
+    CAIRN_TRY_VOID(spawn_node_process(node));
     uint64_t number = 0;
     while ((number = stored_node_id(node.place)) == 0 && first_dead() == nullptr && run_for(2 * kMillisecond)) {
     }
@@ -143,7 +143,8 @@ Result<void> LabCluster::start(const Tell& started) {
 
 void LabCluster::stop() {
   ended_ = {};
-  (void)change_links({.kind = LinkChange::Kind::kHeal});  // The nodes need working links to shut down cleanly.
+  // The nodes need working links to shut down cleanly.
+  (void)apply_link_fault_change({.kind = LinkChange::Kind::kHeal});
   for (RigNode& node : nodes_) node.process.terminate();
   const Instant end = now() + kStopLimit;
   while (now() < end && std::ranges::any_of(nodes_, [](const RigNode& node) { return node.process.exists(); }))
@@ -160,7 +161,7 @@ const RigNode* LabCluster::first_dead() const {
 void LabCluster::close_proxied_connections(RigNode& node) {
   if (!node.relay) return;
   node.relay->close();
-  for (RigNode& other : nodes_) other.relay->drop_from(node.number);
+  for (RigNode& other : nodes_) other.relay->close_connections_from(node.number);
 }
 
 Result<std::string> LabCluster::apply_node_process_action(NodeSwitch what, uint64_t number) {
@@ -190,7 +191,7 @@ Result<std::string> LabCluster::apply_node_process_action(NodeSwitch what, uint6
     return done("resumed");
   }
   if (what == NodeSwitch::kStart && state == State::kDead) {
-    CAIRN_TRY_VOID(spawn(*node));
+    CAIRN_TRY_VOID(spawn_node_process(*node));
     return done("started");
   }
   const char* why = state == State::kRunning  ? "is running already"
@@ -202,10 +203,10 @@ Result<std::string> LabCluster::apply_node_process_action(NodeSwitch what, uint6
 void LabCluster::add_node(DemoClusterDirectory& files, Added done) {
   constexpr Duration kJoinAwaited = 5 * kSecond;
   if (joining_) return done(Error{ErrorCode::kUnavailable, "the node that was added last has not joined yet"});
-  const Result<DemoNode> place = files.add_node();
+  const Result<DemoNode> place = files.create_config_for_new_node();
   if (!place) return done(place.error());
   register_node(*place, std::ranges::max_element(nodes_, {}, &RigNode::number)->number + 1);
-  const Result<void> spawned = spawn(nodes_.back());
+  const Result<void> spawned = spawn_node_process(nodes_.back());
   joining_ = true;
   if (!spawned) std::exchange(done, {})(spawned.error());
   await_join(now() + kJoinAwaited, std::move(done));
@@ -226,15 +227,15 @@ void LabCluster::await_join(Instant answer_by, Added done) {
   executor().run_after(kWatchEvery, [this, answer_by, done = std::move(done)] { await_join(answer_by, done); });
 }
 
-Result<std::string> LabCluster::change_links(const LinkChange& change) {
+Result<std::string> LabCluster::apply_link_fault_change(const LinkChange& change) {
   Result<std::string> effect = links_.apply(change);
   for (RigNode& node : nodes_) {
-    if (node.relay) node.relay->links_changed();
+    if (node.relay) node.relay->reapply_link_faults();
   }
   return effect;
 }
 
-void LabCluster::ask(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done) {
+void LabCluster::call_admin_api_async(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done) {
   call.address = node.place.admin;
   call.token = files_.token();
   runtime_->callers.submit(JobPriority::kHigh, [&loop = executor(), call, done = std::move(done)]() mutable {
@@ -245,7 +246,7 @@ void LabCluster::ask(const RigNode& node, HttpCall call, std::function<void(Http
 
 HttpAnswer LabCluster::ask(const RigNode& node, HttpCall call) {
   const auto answer = std::make_shared<std::optional<HttpAnswer>>();
-  ask(node, std::move(call), [answer](HttpAnswer got) { *answer = std::move(got); });
+  call_admin_api_async(node, std::move(call), [answer](HttpAnswer got) { *answer = std::move(got); });
   run_until([&] { return answer->has_value(); });
   return answer->value_or(HttpAnswer{.failure = HttpAnswer::Failure::kSilent, .head = {}, .body = {}});
 }

@@ -53,7 +53,7 @@ class LabCluster {
   // Both return a line on what they have done. They fail with kNotFound if there is no such node, and with kUnavailable
   // if its present state does not allow the change.
   Result<std::string> apply_node_process_action(NodeSwitch what, uint64_t number);
-  Result<std::string> change_links(const LinkChange& change);
+  Result<std::string> apply_link_fault_change(const LinkChange& change);
   // Starts one more node of a lab. `files` are those of the constructor. `done` runs once: when the node has joined the
   // cluster, or after some seconds.
   using Added = std::function<void(Result<std::string>)>;
@@ -61,7 +61,7 @@ class LabCluster {
 
   // Calls the admin API of a node on another thread, because the answer may depend on the proxies that this thread
   // runs.
-  void ask(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done);
+  void call_admin_api_async(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done);
   HttpAnswer ask(const RigNode& node, HttpCall call);
 
   const std::vector<RigNode>& nodes() const { return nodes_; }
@@ -76,7 +76,7 @@ class LabCluster {
   struct Runtime;
   void register_node(const DemoNode& place, uint64_t number);
   void await_join(Instant answer_by, Added done);
-  Result<void> spawn(RigNode& node);
+  Result<void> spawn_node_process(RigNode& node);
   void close_proxied_connections(RigNode& node);
   void poll_node_processes();
   void run_ready_handlers();

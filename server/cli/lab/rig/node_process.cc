@@ -12,7 +12,7 @@
 
 namespace cairn::server {
 
-Result<void> NodeProcess::start(std::vector<std::string> arguments, int last_signal) {
+Result<void> NodeProcess::start(std::vector<std::string> arguments, int parent_death_signal) {
   static const std::string self = std::filesystem::read_symlink("/proc/self/exe").string();
   wait_for_end();
   arguments.insert(arguments.begin(), self);
@@ -24,7 +24,7 @@ Result<void> NodeProcess::start(std::vector<std::string> arguments, int last_sig
   const pid_t pid = ::fork();
   if (pid < 0) return Error{ErrorCode::kIoError, "fork: " + std::string(std::strerror(errno))};
   if (pid == 0) {
-    ::prctl(PR_SET_PDEATHSIG, last_signal);
+    ::prctl(PR_SET_PDEATHSIG, parent_death_signal);
     if (::getppid() != parent) ::_exit(1);
     ::setpgid(0, 0);  // A terminal's SIGINT then reaches only the parent, which stops the nodes cleanly.
     const int null = ::open("/dev/null", O_RDWR);

@@ -15,8 +15,8 @@ class NodeProcess {
  public:
   enum class State : uint8_t { kRunning, kPaused, kDead };
 
-  // The child gets `last_signal` if this process is killed.
-  Result<void> start(std::vector<std::string> arguments, int last_signal);
+  // The child gets `parent_death_signal` if this process is killed.
+  Result<void> start(std::vector<std::string> arguments, int parent_death_signal);
   void kill();
   void pause();
   void resume();

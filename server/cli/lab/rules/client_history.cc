@@ -9,7 +9,7 @@ size_t ClientHistory::begin_write(FaultSide side, Instant now) {
   return writes_.size() - 1;
 }
 
-std::vector<size_t> ClientHistory::acknowledged() const {
+std::vector<size_t> ClientHistory::acknowledged_write_numbers() const {
   std::vector<size_t> numbers;
   for (size_t i = 0; i < writes_.size(); ++i) {
     if (writes_[i].answered != kNever) numbers.push_back(i);
@@ -17,7 +17,7 @@ std::vector<size_t> ClientHistory::acknowledged() const {
   return numbers;
 }
 
-TakenWrites ClientHistory::acknowledged_between(FaultSide side, Instant since, Instant until) const {
+TakenWrites ClientHistory::count_writes_acked_between(FaultSide side, Instant since, Instant until) const {
   TakenWrites taken;
   for (const Write& write : writes_) {
     if (write.side != side || write.began < since || write.answered == kNever || write.answered > until) continue;
@@ -27,7 +27,7 @@ TakenWrites ClientHistory::acknowledged_between(FaultSide side, Instant since, I
   return taken;
 }
 
-HistoryCounts ClientHistory::counts() const {
+HistoryCounts ClientHistory::count_operations_and_anomalies() const {
   HistoryCounts counts{.reads = reads_.size()};
   for (const Write& write : writes_) {
     if (write.answered == kNever) continue;

@@ -34,9 +34,9 @@ class ClientHistory {
   // Notes that a read of all replicas has not found this write, after all faults had ended.
   void miss_at_end(size_t write) { writes_.at(write).missing = true; }
 
-  std::vector<size_t> acknowledged() const;
-  TakenWrites acknowledged_between(FaultSide side, Instant since, Instant until) const;
-  HistoryCounts counts() const;
+  std::vector<size_t> acknowledged_write_numbers() const;
+  TakenWrites count_writes_acked_between(FaultSide side, Instant since, Instant until) const;
+  HistoryCounts count_operations_and_anomalies() const;
 
  private:
   struct Write {

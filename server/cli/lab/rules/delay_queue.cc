@@ -7,7 +7,7 @@ void DelayQueue::push(Instant now, std::string_view bytes) {
   bytes_ += bytes.size() + kPieceOverhead;
 }
 
-std::string DelayQueue::take(Instant now, Duration delay) {
+std::string DelayQueue::pop_due_bytes(Instant now, Duration delay) {
   std::string due;
   for (; !pieces_.empty() && pieces_.front().arrived + delay <= now; pieces_.pop_front()) {
     due += pieces_.front().bytes;
@@ -16,7 +16,9 @@ std::string DelayQueue::take(Instant now, Duration delay) {
   return due;
 }
 
-bool DelayQueue::is_over(Instant now, Duration delay) const { return pieces_.empty() && next_due(delay) <= now; }
+bool DelayQueue::is_end_of_stream_due(Instant now, Duration delay) const {
+  return pieces_.empty() && next_due(delay) <= now;
+}
 
 Instant DelayQueue::next_due(Duration delay) const {
   const Instant first = pieces_.empty() ? ended_at_ : pieces_.front().arrived;

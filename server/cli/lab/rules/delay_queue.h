@@ -21,9 +21,9 @@ class DelayQueue {
   void end(Instant now) { ended_at_ = now; }  // The sender has closed. That news is delayed as bytes are.
   bool full() const { return bytes_ >= kBytesMax; }
 
-  std::string take(Instant now, Duration delay);    // Returns all bytes that are due.
-  bool is_over(Instant now, Duration delay) const;  // Whether all bytes are taken, and the end is due too.
-  Instant next_due(Duration delay) const;           // Returns kNever if nothing waits.
+  std::string pop_due_bytes(Instant now, Duration delay);        // Returns all bytes that are due.
+  bool is_end_of_stream_due(Instant now, Duration delay) const;  // Whether all bytes are taken, and the end is due too.
+  Instant next_due(Duration delay) const;                        // Returns kNever if nothing waits.
 
  private:
   struct Piece {

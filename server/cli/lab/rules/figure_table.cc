@@ -10,7 +10,7 @@
 namespace cairn::server {
 namespace {
 
-std::string figure_text(const nlohmann::json& row, const FigureColumn& column) {
+std::string format_figure_cell(const nlohmann::json& row, const FigureColumn& column) {
   const auto found = row.find(column.field);
   if (found == row.end()) return "";
   if (found->is_string()) return found->get<std::string>();
@@ -19,31 +19,31 @@ std::string figure_text(const nlohmann::json& row, const FigureColumn& column) {
   return text;
 }
 
-bool is_figure(const nlohmann::json& row, const FigureColumn& column) {
+bool is_numeric_cell(const nlohmann::json& row, const FigureColumn& column) {
   return row.contains(column.field) && row.at(column.field).is_number();
 }
 
 }  // namespace
 
-std::string figure_table(const nlohmann::json& rows, std::span<const FigureColumn> columns) {
+std::string render_markdown_figure_table(const nlohmann::json& rows, std::span<const FigureColumn> columns) {
   std::vector<const nlohmann::json*> shown;
   for (const nlohmann::json& row : rows) {
-    if (std::ranges::any_of(columns, [&](const FigureColumn& column) { return is_figure(row, column); }))
+    if (std::ranges::any_of(columns, [&](const FigureColumn& column) { return is_numeric_cell(row, column); }))
       shown.push_back(&row);
   }
   if (shown.empty()) return "";
   std::vector<std::string> lines(shown.size() + 2, "|");
   for (const FigureColumn& column : columns) {
     if (std::ranges::none_of(shown, [&](const auto* row) { return row->contains(column.field); })) continue;
-    const bool right = std::ranges::any_of(shown, [&](const auto* row) { return is_figure(*row, column); });
+    const bool right = std::ranges::any_of(shown, [&](const auto* row) { return is_numeric_cell(*row, column); });
     size_t width = std::max<size_t>(column.heading.size(), 3);
-    for (const auto* row : shown) width = std::max(width, figure_text(*row, column).size());
+    for (const auto* row : shown) width = std::max(width, format_figure_cell(*row, column).size());
     const auto cell = [&](std::string_view text) {
       return right ? fmt::format(" {:>{}} |", text, width) : fmt::format(" {:<{}} |", text, width);
     };
     lines[0] += cell(column.heading);
     lines[1] += cell(std::string(width - 1, '-') + (right ? ':' : '-'));
-    for (size_t i = 0; i < shown.size(); ++i) lines[i + 2] += cell(figure_text(*shown[i], column));
+    for (size_t i = 0; i < shown.size(); ++i) lines[i + 2] += cell(format_figure_cell(*shown[i], column));
   }
   return fmt::format("{}\n", fmt::join(lines, "\n"));
 }

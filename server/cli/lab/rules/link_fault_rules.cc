@@ -21,7 +21,7 @@ std::string describe_link_change(const LinkChange& change, size_t count, std::st
 
 }  // namespace
 
-LabLink LinkFaultRules::between(uint64_t from, uint64_t to) const {
+LabLink LinkFaultRules::faults_between(uint64_t from, uint64_t to) const {
   const auto found = links_.find({from, to});
   return found == links_.end() ? LabLink{} : found->second;
 }
@@ -38,7 +38,7 @@ std::string LinkFaultRules::describe_valid_sides(bool site_only) const {
   return site_only ? of_sites : fmt::format("the nodes are {}; {}", fmt::join(nodes, ", "), of_sites);
 }
 
-Result<LinkFaultRules::Side> LinkFaultRules::side(std::string_view word, bool site_only) const {
+Result<LinkFaultRules::Side> LinkFaultRules::resolve_node_or_site(std::string_view word, bool site_only) const {
   Side found{.nodes = {}, .name = fmt::format("site {}", word)};
   for (const auto& [node, site] : sites_) {
     if (!site_only && word == std::to_string(node)) return Side{{node}, fmt::format("node {}", node)};
@@ -50,7 +50,7 @@ Result<LinkFaultRules::Side> LinkFaultRules::side(std::string_view word, bool si
                                         word.substr(0, kQuotedMax), describe_valid_sides(site_only)));
 }
 
-LinkFaultRules::Side LinkFaultRules::others(const Side& side) const {
+LinkFaultRules::Side LinkFaultRules::nodes_outside(const Side& side) const {
   Side rest{.nodes = {}, .name = "the others"};
   for (const auto& [node, site] : sites_) {
     if (std::ranges::count(side.nodes, node) == 0) rest.nodes.push_back(node);
@@ -58,7 +58,7 @@ LinkFaultRules::Side LinkFaultRules::others(const Side& side) const {
   return rest;
 }
 
-std::vector<LinkFaultRules::Pair> LinkFaultRules::all_pairs(bool across_sites) const {
+std::vector<LinkFaultRules::Pair> LinkFaultRules::all_node_pairs(bool across_sites) const {
   std::vector<Pair> pairs;
   for (const auto& [one, site] : sites_) {
     for (auto other = sites_.upper_bound(one); other != sites_.end(); ++other) {
@@ -77,7 +77,7 @@ void LinkFaultRules::apply_to_one_direction(const Pair& pair, const LinkChange& 
   }
 }
 
-void LinkFaultRules::change_links(const std::vector<Pair>& pairs, const LinkChange& change) {
+void LinkFaultRules::apply_to_node_pairs(const std::vector<Pair>& pairs, const LinkChange& change) {
   for (const auto& [from, to] : pairs) {
     apply_to_one_direction({from, to}, change);
     if (!change.one_way) apply_to_one_direction({to, from}, change);
@@ -91,13 +91,13 @@ Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
   if (change.a.empty()) {
     if (parts || change.kind == LinkChange::Kind::kCut || !change.b.empty())
       return invalid_link_error("the first side is missing; " + describe_valid_sides(parts));
-    const std::vector<Pair> pairs = all_pairs(delays);
+    const std::vector<Pair> pairs = all_node_pairs(delays);
     if (delays && pairs.empty()) return invalid_link_error("all nodes are in one site: name the nodes");
-    change_links(pairs, change);
+    apply_to_node_pairs(pairs, change);
     return describe_link_change(change, pairs.size(), delays ? " between sites" : "");
   }
-  CAIRN_TRY(const Side a, side(change.a, parts));
-  CAIRN_TRY(const Side b, change.b.empty() ? Result<Side>(others(a)) : side(change.b, parts));
+  CAIRN_TRY(const Side a, resolve_node_or_site(change.a, parts));
+  CAIRN_TRY(const Side b, change.b.empty() ? Result<Side>(nodes_outside(a)) : resolve_node_or_site(change.b, parts));
   std::set<Pair> pairs;
   for (const uint64_t one : a.nodes) {
     for (const uint64_t other : b.nodes) {
@@ -107,7 +107,7 @@ Result<std::string> LinkFaultRules::apply(const LinkChange& change) {
   const std::string where = change.one_way ? fmt::format(" in the direction from {} to {}", a.name, b.name)
                                            : fmt::format(" between {} and {}", a.name, b.name);
   if (pairs.empty()) return invalid_link_error("there is no link" + where);
-  change_links({pairs.begin(), pairs.end()}, change);
+  apply_to_node_pairs({pairs.begin(), pairs.end()}, change);
   return describe_link_change(change, pairs.size(), where);
 }
 

@@ -36,7 +36,7 @@ class LinkFaultRules {
   // An empty `site` means that the node is in none.
   void add_node(uint64_t node, std::string site) { sites_[node] = std::move(site); }
   // Returns what befalls the bytes that `from` sends to `to`. A node that the lab has not started has no faults.
-  LabLink between(uint64_t from, uint64_t to) const;
+  LabLink faults_between(uint64_t from, uint64_t to) const;
   // Returns a line on what it has done. After an error nothing has changed.
   Result<std::string> apply(const LinkChange& change);
 
@@ -46,11 +46,11 @@ class LinkFaultRules {
     std::vector<uint64_t> nodes;
     std::string name;  // What messages call this side.
   };
-  Result<Side> side(std::string_view word, bool site_only) const;
-  Side others(const Side& side) const;
+  Result<Side> resolve_node_or_site(std::string_view word, bool site_only) const;
+  Side nodes_outside(const Side& side) const;
   std::string describe_valid_sides(bool site_only) const;
-  std::vector<Pair> all_pairs(bool across_sites) const;
-  void change_links(const std::vector<Pair>& pairs, const LinkChange& change);
+  std::vector<Pair> all_node_pairs(bool across_sites) const;
+  void apply_to_node_pairs(const std::vector<Pair>& pairs, const LinkChange& change);
   void apply_to_one_direction(const Pair& pair, const LinkChange& change);
 
   std::map<uint64_t, std::string> sites_;  // The site of each node.

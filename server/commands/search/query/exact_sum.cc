@@ -26,7 +26,7 @@ void ExactSum::add_square(double number) {
   add_scaled(square & ((Wide{1} << 53) - 1), 2 * exponent);
 }
 
-std::vector<std::pair<int, int32_t>> ExactSum::digits() const {
+std::vector<std::pair<int, int32_t>> ExactSum::normalized_digits() const {
   std::vector<std::pair<int, int32_t>> all;
   Wide carry = 0;
   int place = 0;
@@ -42,21 +42,21 @@ std::vector<std::pair<int, int32_t>> ExactSum::digits() const {
 
 long double ExactSum::value() const {
   long double sum = 0;
-  for (const auto& [place, digit] : digits()) sum += std::ldexp(static_cast<long double>(digit), 32 * place);
+  for (const auto& [place, digit] : normalized_digits()) sum += std::ldexp(static_cast<long double>(digit), 32 * place);
   return sum;
 }
 
 long double ExactSum::variance_numerator(uint64_t count, const ExactSum& sum, const ExactSum& squares) {
   ExactSum spread;
-  for (const auto& [place, digit] : squares.digits()) spread.places_[place] += Wide{digit} * count;
-  const auto digits = sum.digits();
+  for (const auto& [place, digit] : squares.normalized_digits()) spread.places_[place] += Wide{digit} * count;
+  const auto digits = sum.normalized_digits();
   for (const auto& [place, digit] : digits)
     for (const auto& [other_place, other] : digits) spread.places_[place + other_place] -= Wide{digit} * other;
   return spread.value();
 }
 
-void ExactSum::write(std::string& out) const {
-  const auto all = digits();
+void ExactSum::encode_to(std::string& out) const {
+  const auto all = normalized_digits();
   put_varint(out, all.size());
   for (const auto& [place, digit] : all) {
     put_fixed(out, static_cast<int8_t>(place));  // Squares reach from -71 to 66.
@@ -64,7 +64,7 @@ void ExactSum::write(std::string& out) const {
   }
 }
 
-void ExactSum::merge(Decoder& in) {
+void ExactSum::add_encoded_sum(Decoder& in) {
   for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
     Wide& place = places_[in.fixed<int8_t>()];
     place += in.fixed<int32_t>();

@@ -13,11 +13,11 @@ constexpr size_t kHintBytesMax = 1024;
 
 }  // namespace
 
-void take_row(std::string_view encoded, Row& row) {
-  for (Value& value : row) value = take_value(encoded);
+void decode_result_row(std::string_view encoded, Row& row) {
+  for (Value& value : row) value = take_sortable_value(encoded);
 }
 
-bool Gathering::process_row(Row& row, std::string_view order, Work& work) {
+bool Gathering::filter_then_group_or_rank(Row& row, std::string_view order, Work& work) {
   for (const Step& step : stage_.steps) {
     Value value = step.expression.evaluate(row, stack_, work);
     if (!work.ok() || (!step.slot && !value.is_true())) return false;
@@ -31,24 +31,24 @@ bool Gathering::process_row(Row& row, std::string_view order, Work& work) {
   rank_.clear();
   for (const SortKey& key : stage_.by) {
     if (!work.add(1, row[key.slot].text.size())) return false;
-    put_value(rank_, row[key.slot], key.descending);
+    put_sortable_value(rank_, row[key.slot], key.descending);
   }
-  return ranks_within_limit(rank_.append(order));
+  return is_rank_within_limit(rank_.append(order));
 }
 
 void Gathering::keep_ranked_row(const Row& row, Work& work) {
   std::string encoded;
-  for (const Value& value : row) put_value(encoded, value);
+  for (const Value& value : row) put_sortable_value(encoded, value);
   work.add_free(3 + row.size() / 4, encoded.size());
-  insert(rank_, std::move(encoded));
+  insert_and_evict_worst(rank_, std::move(encoded));
 }
 
-bool Gathering::ranks_within_limit(std::string_view rank) const {
+bool Gathering::is_rank_within_limit(std::string_view rank) const {
   if (!hint_.empty() && rank >= hint_) return false;
   return rows_.size() < stage_.to || (!rows_.empty() && rank < rows_.rbegin()->first);
 }
 
-void Gathering::insert(std::string_view rank, std::string encoded) {
+void Gathering::insert_and_evict_worst(std::string_view rank, std::string encoded) {
   const size_t bytes = kGatheredRowBytes + rank.size() + encoded.size();
   if (rows_.emplace(rank, std::move(encoded)).second) bytes_ += bytes;
   if (rows_.size() <= stage_.to) return;
@@ -62,7 +62,8 @@ Gathering::Group& Gathering::find_or_create_group(std::string_view values) {
   if (found != groups_.end() && found->first == values) return found->second;
   Group& made = groups_.emplace_hint(found, values, Group())->second;
   bytes_ += kGatheredRowBytes + values.size();
-  for (const Reducer& reducer : stage_.reducers) bytes_ += made.emplace_back(ReducerState::of(reducer.kind))->bytes();
+  for (const Reducer& reducer : stage_.reducers)
+    bytes_ += made.emplace_back(ReducerState::create(reducer.kind))->bytes();
   return made;
 }
 
@@ -78,11 +79,11 @@ void Gathering::add_to_groups(const Row& row, std::string_view order, Work& work
         &value = row[key.slot].kind == Value::Kind::kList && row[key.slot].text.empty() ? none : row[key.slot];
     if (value.kind != Value::Kind::kList) {
       if (!work.add(names.size(), names.size() * value.text.size())) return;
-      for (std::string& name : names) put_value(name, value);
+      for (std::string& name : names) put_sortable_value(name, value);
       continue;
     }
     if (!work.add(1, cost(key.slot))) return;
-    std::vector<std::string> items = value.items(), longer;
+    std::vector<std::string> items = value.encoded_items(), longer;
     std::sort(items.begin(), items.end());
     items.erase(std::unique(items.begin(), items.end()), items.end());
     for (const std::string& name : names) {
@@ -107,7 +108,7 @@ void Gathering::add_to_groups(const Row& row, std::string_view order, Work& work
 }
 
 // The number of rows that passed the filters. Then each row with its rank, or each group with its reductions.
-std::string Gathering::page() const {
+std::string Gathering::encode_partial_result() const {
   std::string out;
   put_varint(out, passed_);
   for (const auto& [rank, encoded] : rows_) {
@@ -121,13 +122,14 @@ std::string Gathering::page() const {
   return out;
 }
 
-bool Gathering::merge(std::string_view page) {
+bool Gathering::merge_partial_result(std::string_view page) {
   Decoder in(page);
   passed_ += in.varint();
   while (!in.at_end()) {
     const std::string_view name = in.bytes();
     if (!stage_.groups) {
-      if (const std::string_view encoded = in.bytes(); ranks_within_limit(name)) insert(name, std::string(encoded));
+      if (const std::string_view encoded = in.bytes(); is_rank_within_limit(name))
+        insert_and_evict_worst(name, std::string(encoded));
       continue;
     }
     for (const auto& reduction : find_or_create_group(name)) {
@@ -139,28 +141,30 @@ bool Gathering::merge(std::string_view page) {
   return in.ok();
 }
 
-std::string Gathering::hint() const {
+std::string Gathering::cutoff_rank() const {
   if (rows_.empty() || rows_.size() < stage_.to) return {};
   const std::string& worst = rows_.rbegin()->first;
-  return worst.size() <= kHintBytesMax ? worst : behind_prefix(std::string_view(worst).substr(0, kHintBytesMax));
+  return worst.size() <= kHintBytesMax ? worst
+                                       : first_string_after_prefix(std::string_view(worst).substr(0, kHintBytesMax));
 }
 
-double Gathering::highest_number() const {
+double Gathering::first_sort_key_cutoff() const {
   constexpr double kInfinity = std::numeric_limits<double>::infinity();
   if (stage_.to == 0) return -kInfinity;
   const auto number_at_front = [](std::string_view rank) {
-    const Value first = take_value(rank);
+    const Value first = take_sortable_value(rank);
     return first.kind == Value::Kind::kNumber ? first.number : kInfinity;
   };
   return std::min(number_at_front(hint_),
                   rows_.size() < stage_.to ? kInfinity : number_at_front(rows_.rbegin()->first));
 }
 
-RankedRows Gathering::finish() {
+RankedRows Gathering::take_final_rows() {
   for (; !groups_.empty(); groups_.erase(groups_.begin())) {
     const auto& [values, reductions] = *groups_.begin();
     std::string& encoded = rows_.emplace_hint(rows_.end(), values, values)->second;
-    for (size_t at = 0; at < reductions.size(); ++at) put_value(encoded, reductions[at]->result(stage_.reducers[at]));
+    for (size_t at = 0; at < reductions.size(); ++at)
+      put_sortable_value(encoded, reductions[at]->result(stage_.reducers[at]));
   }
   for (size_t left = stage_.from; left > 0 && !rows_.empty(); --left) rows_.erase(rows_.begin());
   bytes_ = 0;

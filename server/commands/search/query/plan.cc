@@ -14,7 +14,7 @@ namespace {
 
 constexpr size_t kUsualRows = 10;
 
-std::string_view without_at(std::string_view name) { return name.substr(name.starts_with('@')); }
+std::string_view strip_leading_at_sign(std::string_view name) { return name.substr(name.starts_with('@')); }
 
 // Every value gets a slot of its own, also if it takes over the name of another. The last stage is the open one.
 class PlanParser {
@@ -42,16 +42,16 @@ class PlanParser {
   static void change_nothing(Self& /*self*/) {}
 
   void read_command() {
-    const std::string_view command = in_.word();
-    in_.word();
-    const std::string_view text = in_.word();
+    const std::string_view command = in_.read_word();
+    in_.read_word();
+    const std::string_view text = in_.read_word();
     if (equals_ignoring_case(command, "FT.TAGVALS")) return tag_values(text);
     equals_ignoring_case(command, "FT.AGGREGATE") ? aggregate() : search();
     if (!query_) query_ = parse_query(index_, text, options_, failure_);
   }
 
   Result<Plan> finish() {
-    if (plan_.with_scores && !plan_.nearest) failure_.refuse("WITHSCORES without KNN");
+    if (plan_.with_scores && !plan_.nearest) failure_.fail_as_unsupported("WITHSCORES without KNN");
     if (failure_.failed()) return failure_.error();
     if (query_) plan_.query = std::move(query_->clause);
     close_rows();
@@ -67,7 +67,7 @@ class PlanParser {
   Stage& stage() { return plan_.stages.back(); }
 
   size_t new_slot() {
-    failure_.limit(plan_.width + 1, kSlotsMax, "values in a row");
+    failure_.fail_if_over_limit(plan_.width + 1, kSlotsMax, "values in a row");
     return failure_.failed() ? 0 : plan_.width++;
   }
 
@@ -102,7 +102,7 @@ class PlanParser {
   // A field of the schema takes precedence over a hash field of the same name.
   size_t load(std::string_view name) {
     if (const auto distance = distance_called_.find(name); distance != distance_called_.end()) return distance->second;
-    const auto field = index_.field_called(name);
+    const auto field = index_.find_field_by_alias(name);
     if (!field && name == "__key") return add_source({});
     const bool number = field && index_.fields[*field].type == FieldType::kNumeric && plan_.form != Plan::Form::kSearch;
     const auto as_written = index_.on_json ? Source::Kind::kFirstMatch : Source::Kind::kText;
@@ -121,9 +121,10 @@ class PlanParser {
 
   void load_named(Words names) {
     for (ArgumentReader in(names, failure_); in.more();) {
-      const std::string_view word = in.word(), name = plan_.form == Plan::Form::kSearch ? word : without_at(word);
+      const std::string_view word = in.read_word(),
+                             name = plan_.form == Plan::Form::kSearch ? word : strip_leading_at_sign(word);
       const size_t slot = load(name);
-      name_slot(in.take("AS") ? in.word() : name, slot);
+      name_slot(in.try_consume("AS") ? in.read_word() : name, slot);
     }
   }
 
@@ -139,7 +140,7 @@ class PlanParser {
     size_t slot = 0;
     if (const auto column = column_called_.find(name); column != column_called_.end()) {
       slot = plan_.columns[column->second].slot;
-    } else if (!plan_.grouped && (plan_.all_fields || name == "__key" || index_.field_called(name))) {
+    } else if (!plan_.grouped && (plan_.all_fields || name == "__key" || index_.find_field_by_alias(name))) {
       slot = name_slot(name, load(name));
     } else if (!takes_any_name_) {
       failure_.fail("ERR the property ", name,
@@ -156,7 +157,7 @@ class PlanParser {
   }
 
   std::optional<size_t> field_called(std::string_view name) {
-    const auto field = index_.field_called(without_at(name));
+    const auto field = index_.find_field_by_alias(strip_leading_at_sign(name));
     if (!field) failure_.fail("Unknown field ", name);
     return field;
   }
@@ -165,10 +166,10 @@ class PlanParser {
     static constexpr Option<Self> kOptions[] = {
         {"PARAMS", [](Self& self) { self.read_parameters(); }},
         {"DIALECT", [](Self& self) { self.read_dialect(); }},
-        {"TIMEOUT", [](Self& self) { self.plan_.timeout_ms = std::min<uint64_t>(self.in_.count(), UINT32_MAX); }},
+        {"TIMEOUT", [](Self& self) { self.plan_.timeout_ms = std::min<uint64_t>(self.in_.read_count(), UINT32_MAX); }},
         {"BYSCAN", [](Self& self) { self.plan_.by_scan = true; }},
         {"NOSTOPWORDS", [](Self& self) { self.options_.keep_stop_words = true; }},
-        {"LANGUAGE", [](Self& self) { self.in_.word(); }},
+        {"LANGUAGE", [](Self& self) { self.in_.read_word(); }},
         {"VERBATIM", change_nothing},
         {"WITHCOUNT", change_nothing},
         {"WITHOUTCOUNT", change_nothing},
@@ -186,25 +187,25 @@ class PlanParser {
         {"WITHCURSOR"},
         {"WITHSCHEMA"},
     };
-    if (!in_.take_option(kOptions, *this)) in_.reject();
+    if (!in_.take_option(kOptions, *this)) in_.reject_next_argument();
   }
 
   void read_parameters() {
     for (ArgumentReader in(in_.list(), failure_); in.more();) {
-      const std::string_view name = in.word();
-      if (!options_.params.emplace(name, in.word()).second)
+      const std::string_view name = in.read_word();
+      if (!options_.params.emplace(name, in.read_word()).second)
         failure_.fail("ERR the parameter ", name, " is given twice");
     }
   }
 
   void read_dialect() {
-    options_.dialect = in_.count();
+    options_.dialect = in_.read_count();
     if (options_.dialect < 1 || options_.dialect > 4) failure_.fail("ERR DIALECT is a number from 1 to 4");
   }
 
   void read_cursor() {
     static constexpr Option<Self> kOptions[] = {
-        {"COUNT", [](Self& self) { self.plan_.cursor->rows = self.in_.count(); }},
+        {"COUNT", [](Self& self) { self.plan_.cursor->rows = self.in_.read_count(); }},
         {"MAXIDLE", [](Self& self) { self.read_idle_time(); }},
     };
     plan_.cursor.emplace();
@@ -215,14 +216,14 @@ class PlanParser {
 
   // redis-py sends a number with a fraction.
   void read_idle_time() {
-    const double ms = in_.number();
+    const double ms = in_.read_number();
     if (ms < 1) failure_.fail("ERR MAXIDLE is at least 1");
     plan_.cursor->idle_ms = static_cast<uint64_t>(std::clamp<double>(ms, 1, CursorOptions::kIdleMsMax));
   }
 
   void read_limit() {
-    const uint64_t offset = in_.count(), count = in_.count();
-    failure_.limit(offset + count, kRowsMax, "rows up to the end of a LIMIT");
+    const uint64_t offset = in_.read_count(), count = in_.read_count();
+    failure_.fail_if_over_limit(offset + count, kRowsMax, "rows up to the end of a LIMIT");
     stage().from = offset;
     stage().to = count == 0 ? 0 : offset + count;
   }
@@ -233,7 +234,7 @@ class PlanParser {
     if (!field) return;
     if (index_.fields[*field].type != FieldType::kTag) failure_.fail("ERR the field ", name, " is not a TAG field");
     if (index_.fields[*field].no_index) plan_.query.kind = Clause::Kind::kEither;
-    if (in_.more()) in_.reject();
+    if (in_.more()) in_.reject_next_argument();
     stage() = {.by = {{add_source({Source::Kind::kTags, 0, field})}}, .groups = true};
     early_[0] = true;
   }
@@ -246,8 +247,8 @@ class PlanParser {
         {"RETURN", [](Self& self) { self.returned_ = self.in_.list(); }},
         {"LIMIT", [](Self& self) { self.read_limit(); }},
         {"SORTBY", [](Self& self) { self.sort_hits(); }},
-        {"FILTER", [](Self& self) { self.options_.filters.push_back(self.in_.words(3)); }},
-        {"GEOFILTER", [](Self& self) { self.options_.filters.push_back(self.in_.words(5)); }},
+        {"FILTER", [](Self& self) { self.options_.filters.push_back(self.in_.read_words(3)); }},
+        {"GEOFILTER", [](Self& self) { self.options_.filters.push_back(self.in_.read_words(5)); }},
         {"INKEYS", [](Self& self) { self.read_keys(); }},
         {"INFIELDS", [](Self& self) { self.read_text_fields(); }},
     };
@@ -280,11 +281,11 @@ class PlanParser {
 
   void sort_hits() {
     if (!stage().by.empty()) failure_.fail("ERR FT.SEARCH takes one SORTBY");
-    const std::string_view name = in_.word();
+    const std::string_view name = in_.read_word();
     stage().by = {{Plan::kSortSlot, in_.take_descending()}};
     if (takes_any_name_) return;
     early_[Plan::kSortSlot] = !plan_.nearest;
-    if (const auto distance = distance_called_.find(without_at(name)); distance != distance_called_.end()) {
+    if (const auto distance = distance_called_.find(strip_leading_at_sign(name)); distance != distance_called_.end()) {
       Source source = *std::ranges::find(plan_.sources, distance->second, &Source::slot);
       source.slot = Plan::kSortSlot;
       return plan_.sources.push_back(std::move(source));
@@ -304,7 +305,7 @@ class PlanParser {
         {"APPLY", [](Self& self) { self.apply_step(); }},
         {"FILTER",
          [](Self& self) {
-           self.stage().steps.push_back({self.expression(self.in_.word()), std::nullopt});
+           self.stage().steps.push_back({self.expression(self.in_.read_word()), std::nullopt});
          }},
         {"SORTBY", [](Self& self) { self.sort_rows(); }},
         {"LIMIT", [](Self& self) { self.limit_step(); }},
@@ -312,21 +313,22 @@ class PlanParser {
     };
     static constexpr Option<Self> kOptions[] = {
         {"WITHCURSOR", [](Self& self) { self.read_cursor(); }},
-        {"SCORER", [](Self& self) { self.in_.word(); }},  // redis-py always sends it. It matters only with ADDSCORES.
+        {"SCORER",
+         [](Self& self) { self.in_.read_word(); }},  // redis-py always sends it. It matters only with ADDSCORES.
     };
     plan_.form = Plan::Form::kAggregate;
     add_distances();
     show_distances();
     for (size_t steps = 0; in_.more();) {
       if (in_.take_option(kSteps, *this)) {
-        failure_.limit(++steps, kStepsMax, "steps in the pipeline");
+        failure_.fail_if_over_limit(++steps, kStepsMax, "steps in the pipeline");
       } else if (!in_.take_option(kOptions, *this)) {
         read_common_option();
       }
     }
     if (plan_.stages.size() > 1 && stage().steps.empty()) plan_.stages.pop_back();
     for (Stage& each : plan_.stages)
-      for (Step& step : each.steps) step.expression.bind(options_.params, failure_);
+      for (Step& step : each.steps) step.expression.bind_parameters(options_.params, failure_);
   }
 
   Expression expression(std::string_view text) {
@@ -336,24 +338,24 @@ class PlanParser {
 
   void load_step() {
     if (plan_.grouped) failure_.fail("ERR LOAD must come before GROUPBY");
-    in_.take("*") ? load_all() : load_named(in_.list());
+    in_.try_consume("*") ? load_all() : load_named(in_.list());
   }
 
   void apply_step() {
-    const std::string_view text = in_.word();
-    stage().steps.push_back({expression(text), name_slot(in_.take("AS") ? in_.word() : text, new_slot())});
+    const std::string_view text = in_.read_word();
+    stage().steps.push_back({expression(text), name_slot(in_.try_consume("AS") ? in_.read_word() : text, new_slot())});
   }
 
   void limit_step() {
     read_limit();
-    if (sorting_) plan_.stages[*sorting_].to = stage().filters() ? Stage::kAll : stage().to;
+    if (sorting_) plan_.stages[*sorting_].to = stage().has_filter_step() ? Stage::kAll : stage().to;
     lone_limit_ = !std::exchange(sorting_, std::nullopt);
     plan_.stages.emplace_back();
   }
 
   Words step_arguments() {
     const Words arguments = in_.list();
-    failure_.limit(arguments.size(), kStepArgumentsMax, "arguments of a step");
+    failure_.fail_if_over_limit(arguments.size(), kStepArgumentsMax, "arguments of a step");
     return arguments;
   }
 
@@ -361,10 +363,10 @@ class PlanParser {
     std::vector<SortKey> keys;
     while (in.more()) {
       // Behind LOAD * every word could name a field of the hash. A misspelt ASC, DESC or MAX must not pass for one.
-      const std::string_view word = in.word();
-      const bool known = word.starts_with('@') || column_called_.contains(word) || index_.field_called(word);
+      const std::string_view word = in.read_word();
+      const bool known = word.starts_with('@') || column_called_.contains(word) || index_.find_field_by_alias(word);
       if (!keys.empty() && !known && word != "__key" && !takes_any_name_) failure_.fail("ERR unknown argument ", word);
-      keys.push_back({slot_of(without_at(word)), in.take_descending()});
+      keys.push_back({slot_of(strip_leading_at_sign(word)), in.take_descending()});
     }
     return keys;
   }
@@ -379,8 +381,8 @@ class PlanParser {
     ArgumentReader keys(arguments.first(arguments.size() - (inside ? 2 : 0)), failure_);
     stage().by = sort_keys(keys);
     ArgumentReader last(arguments.last(inside ? 1 : 0), failure_);
-    const uint64_t most = inside ? last.count() : in_.take("MAX") ? in_.count() : 0;
-    failure_.limit(most, kRowsMax, "rows in the MAX of a SORTBY");
+    const uint64_t most = inside ? last.read_count() : in_.try_consume("MAX") ? in_.read_count() : 0;
+    failure_.fail_if_over_limit(most, kRowsMax, "rows in the MAX of a SORTBY");
     if (!limited) stage().to = most > 0 ? most : kUsualRows;
     sorting_ = limited ? std::nullopt : std::optional(plan_.stages.size() - 1);
     plan_.stages.emplace_back();
@@ -389,16 +391,16 @@ class PlanParser {
   void group() {
     std::vector<std::string> names;
     for (const std::string_view name : step_arguments())
-      stage().by.push_back({slot_of(names.emplace_back(without_at(name)))});
-    while (in_.take("REDUCE")) {
-      const std::string_view function = in_.word();
+      stage().by.push_back({slot_of(names.emplace_back(strip_leading_at_sign(name)))});
+    while (in_.try_consume("REDUCE")) {
+      const std::string_view function = in_.read_word();
       const Words arguments = step_arguments();
       stage().reducers.push_back(reducer(function, arguments));
-      failure_.limit(stage().reducers.size(), kStepArgumentsMax, "reducers in a GROUPBY");
+      failure_.fail_if_over_limit(stage().reducers.size(), kStepArgumentsMax, "reducers in a GROUPBY");
       std::string usual = std::string("__generated_alias").append(function);
       for (const std::string_view& word : arguments)
-        usual.append(&word == arguments.data() ? "" : ",").append(without_at(word));
-      names.push_back(in_.take("AS") ? std::string(in_.word()) : ascii_lower(usual));
+        usual.append(&word == arguments.data() ? "" : ",").append(strip_leading_at_sign(word));
+      names.push_back(in_.try_consume("AS") ? std::string(in_.read_word()) : ascii_lower(usual));
     }
     stage().groups = plan_.grouped = true;
     close_rows();
@@ -427,18 +429,19 @@ class PlanParser {
     const auto* known =
         std::ranges::find_if(kKnown, [&](const auto& each) { return equals_ignoring_case(function, each.first); });
     if (known == std::end(kKnown)) {
-      ArgumentReader({&function, 1}, failure_).reject({"RANDOM_SAMPLE", "COLLECT", "HLL", "HLL_SUM"});
+      ArgumentReader({&function, 1}, failure_).reject_next_argument({"RANDOM_SAMPLE", "COLLECT", "HLL", "HLL_SUM"});
       return {};
     }
     Reducer made{known->second};
     if (arguments.size() < (made.kind == kCount ? 0U : made.kind == kQuantile ? 2U : 1U))
       failure_.fail("ERR wrong number of arguments for ", function);
     ArgumentReader in(arguments, failure_);
-    if (made.kind != kCount) made.slot = slot_of(without_at(in.word()));
-    if (made.kind == kQuantile) made.quantile = in.number();
+    if (made.kind != kCount) made.slot = slot_of(strip_leading_at_sign(in.read_word()));
+    if (made.kind == kQuantile) made.quantile = in.read_number();
     if (made.quantile < 0 || made.quantile > 1) failure_.fail("ERR a QUANTILE is a number from 0 to 1");
-    if (made.kind == kFirstValue && in.take("BY")) made.by = sort_keys(in);
-    if (in.more()) failure_.fail("ERR wrong number of arguments for ", function, ", at " + quote_for_error(in.word()));
+    if (made.kind == kFirstValue && in.try_consume("BY")) made.by = sort_keys(in);
+    if (in.more())
+      failure_.fail("ERR wrong number of arguments for ", function, ", at " + quote_for_error(in.read_word()));
     return made;
   }
 
@@ -460,7 +463,7 @@ class PlanParser {
 
 }  // namespace
 
-bool Stage::filters() const {
+bool Stage::has_filter_step() const {
   return std::ranges::any_of(steps, [](const Step& step) { return !step.slot; });
 }
 

@@ -49,7 +49,7 @@ struct Stage {
   bool groups = false;           // The row of a group has the values of `by`, then the results of `reducers`.
   std::vector<Reducer> reducers = {};
 
-  bool filters() const;
+  bool has_filter_step() const;
 };
 
 struct Column {

@@ -7,7 +7,7 @@
 namespace cairn::server::search {
 namespace {
 
-Lookup numbers_lookup(const Clause& clause) {
+Lookup lookup_for_numeric_range(const Clause& clause) {
   std::string from = number_term(clause.field, clause.low), to = number_term(clause.field, clause.high);
   if (from == to && !clause.low_open && !clause.high_open) return {Lookup::Kind::kTerm, from};
   if (clause.low_open) from += '\0';
@@ -15,10 +15,12 @@ Lookup numbers_lookup(const Clause& clause) {
   return from < to ? Lookup{Lookup::Kind::kInterval, from, to} : Lookup{Lookup::Kind::kEither};
 }
 
-bool is_empty_lookup(const Lookup& lookup) { return lookup.kind == Lookup::Kind::kEither && lookup.parts.empty(); }
+bool is_lookup_matching_nothing(const Lookup& lookup) {
+  return lookup.kind == Lookup::Kind::kEither && lookup.parts.empty();
+}
 
 // A field of a hash has one number, which must lie in all intervals: `@n>5 @n<9` needs only what they share.
-void intersect_intervals_per_field(const Definition& index, std::vector<Lookup>& parts) {
+void intersect_numeric_intervals(const Definition& index, std::vector<Lookup>& parts) {
   Lookup* first[kFieldsMax] = {};
   for (Lookup& part : parts) {
     if (part.kind != Lookup::Kind::kInterval) continue;
@@ -37,24 +39,24 @@ void intersect_intervals_per_field(const Definition& index, std::vector<Lookup>&
 Lookup lookup_for_compound_clause(const Definition& index, const Clause& clause, Lookup::Kind kind) {
   Lookup whole{kind};
   for (const Clause& part : clause.parts) {
-    Lookup lookup = lookup_of(index, part);
+    Lookup lookup = lookup_for_clause(index, part);
     if (lookup.kind != kind) {
       whole.parts.push_back(std::move(lookup));
     } else {
       for (Lookup& inner : lookup.parts) whole.parts.push_back(std::move(inner));
     }
   }
-  if (kind == Lookup::Kind::kEach && !index.on_json) intersect_intervals_per_field(index, whole.parts);
+  if (kind == Lookup::Kind::kEach && !index.on_json) intersect_numeric_intervals(index, whole.parts);
   const size_t open = std::erase_if(whole.parts, [](const Lookup& part) { return part.kind == Lookup::Kind::kAll; });
   if (kind == Lookup::Kind::kEither ? open > 0 : whole.parts.empty()) return {};
-  if (std::ranges::any_of(whole.parts, is_empty_lookup)) return {Lookup::Kind::kEither};
+  if (std::ranges::any_of(whole.parts, is_lookup_matching_nothing)) return {Lookup::Kind::kEither};
   if (whole.parts.size() == 1) return std::move(whole.parts[0]);
   return whole;
 }
 
 }  // namespace
 
-Lookup lookup_of(const Definition& index, const Clause& query) {
+Lookup lookup_for_clause(const Definition& index, const Clause& query) {
   using enum Clause::Kind;
   switch (query.kind) {
     case kEach:
@@ -62,9 +64,9 @@ Lookup lookup_of(const Definition& index, const Clause& query) {
     case kEither: return lookup_for_compound_clause(index, query, Lookup::Kind::kEither);
     case kMissing: return {Lookup::Kind::kTerm, term_for_missing_field(query.field)};
     case kExact: return {Lookup::Kind::kTerm, word_or_tag_term(query.field, query.text)};
-    case kPrefix: return prefix_lookup(query.field, query.text);
-    case kNumbers: return numbers_lookup(query);
-    case kCircle: return circle_lookup(query.field, query.center, query.high);
+    case kPrefix: return lookup_for_prefix(query.field, query.text);
+    case kNumbers: return lookup_for_numeric_range(query);
+    case kCircle: return lookup_for_geo_radius(query.field, query.center, query.high);
     default: return {};
   }
 }

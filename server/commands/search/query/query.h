@@ -56,7 +56,7 @@ struct QueryOptions {
 };
 
 Query parse_query(const Definition& index, std::string_view text, const QueryOptions& options, Failure& failure);
-Lookup lookup_of(const Definition& index, const Clause& query);
+Lookup lookup_for_clause(const Definition& index, const Clause& query);
 void explain_clause(const Definition& index, const Clause& clause, size_t depth, std::string& out);
 
 }  // namespace cairn::server::search

@@ -12,36 +12,36 @@ namespace {
 
 bool is_in_range_or_radius(const Clause& clause, std::string_view value) {
   if (clause.kind == Clause::Kind::kNumbers) {
-    const auto number = number_in(value);
+    const auto number = parse_search_number(value);
     return number && (clause.low_open ? *number > clause.low : *number >= clause.low) &&
            (clause.high_open ? *number < clause.high : *number <= clause.high);
   }
-  const auto point = point_in(value);
+  const auto point = parse_geo_point_text(value);
   return point && clause.center.meters_to(*point) <= clause.high;
 }
 
 }  // namespace
 
-bool QueryMatcher::accepts(Document& document, Work& work) {
+bool QueryMatcher::matches_document(Document& document, Work& work) {
   document_ = &document;
   work_ = &work;
   is_read_ = 0;
-  return matches(query_) || !work.ok();
+  return matches_clause(query_) || !work.ok();
 }
 
-bool QueryMatcher::is_indexed() {
+bool QueryMatcher::is_current_document_indexed() {
   if (document_->is_known_as_indexed()) return true;
   uint64_t units = 0;
   bool indexed = index_.filter == nullptr || index_.filter->passes(*document_, units);
   for (size_t field = 0; indexed && field < values_.size(); ++field)
-    if (!index_.fields[field].no_index) values(field);
+    if (!index_.fields[field].no_index) cached_field_values(field);
   indexed = indexed && can_be_indexed(index_, values_, units);
   work_->add_free(units);
   if (indexed) document_->note_as_indexed();
   return indexed;
 }
 
-const FieldValues& QueryMatcher::values(size_t field) {
+const FieldValues& QueryMatcher::cached_field_values(size_t field) {
   if ((is_read_ >> field & 1) == 0) {
     is_read_ |= uint64_t{1} << field;
     values_[field].read(*document_, index_.fields[field]);
@@ -51,15 +51,15 @@ const FieldValues& QueryMatcher::values(size_t field) {
   return values_[field];
 }
 
-bool QueryMatcher::matches(const Clause& clause) {
+bool QueryMatcher::matches_clause(const Clause& clause) {
   using enum Clause::Kind;
-  if (clause.kind == kNot) return !matches(clause.parts[0]);
+  if (clause.kind == kNot) return !matches_clause(clause.parts[0]);
   if (clause.kind == kEach || clause.kind == kEither) {
     for (const Clause& part : clause.parts)
-      if (matches(part) != (clause.kind == kEach)) return clause.kind == kEither;
+      if (matches_clause(part) != (clause.kind == kEach)) return clause.kind == kEither;
     return clause.kind == kEach;
   }
-  const FieldValues& found = values(clause.field);
+  const FieldValues& found = cached_field_values(clause.field);
   if (found.items().empty() || clause.kind == kMissing) return found.items().empty() && clause.kind == kMissing;
   if (found.bytes() > kIndexedBytesMax || !work_->add(1)) return false;
   if (clause.kind < kNumbers) return has_matching_word_or_tag(clause);
@@ -72,7 +72,7 @@ bool QueryMatcher::matches(const Clause& clause) {
                              [&](std::string_view value) { return is_in_range_or_radius(clause, value); });
 }
 
-void QueryMatcher::split_values(size_t field) {
+void QueryMatcher::split_into_words_or_tags(size_t field) {
   const std::span<const std::string_view> items = values_[field].items();
   Split& split = split_[field];
   split.pieces.clear();
@@ -91,7 +91,7 @@ bool QueryMatcher::has_matching_word_or_tag(const Clause& clause) {
   const size_t bytes = values_[clause.field].bytes();
   Split& split = split_[clause.field];
   if (++split.asked == 1) {
-    split_values(clause.field);
+    split_into_words_or_tags(clause.field);
   } else if (split.asked == 4 && split.pieces.size() > 256) {
     std::unordered_set<std::string_view> distinct;
     for (const std::string_view piece : split.pieces)

@@ -13,11 +13,11 @@ class QueryMatcher {
       : index_(index), query_(query), values_(index.fields.size()), split_(index.fields.size()) {}
 
   // Whether the document matches the query. It is also true if the budget `work` has run out.
-  bool accepts(Document& document, Work& work);
-  // These two are about the document that accepts() has seen last. is_indexed() reads all fields, and is false for a
-  // document that the index leaves out.
-  bool is_indexed();
-  const FieldValues& values(size_t field);
+  bool matches_document(Document& document, Work& work);
+  // These two are about the document that matches_document() has seen last. is_current_document_indexed() reads all
+  // fields, and is false for a document that the index leaves out.
+  bool is_current_document_indexed();
+  const FieldValues& cached_field_values(size_t field);
 
  private:
   struct Split {
@@ -28,8 +28,8 @@ class QueryMatcher {
     std::vector<std::string_view> sorted;  // Only a long value that is asked for often has this.
   };
 
-  bool matches(const Clause& clause);
-  void split_values(size_t field);
+  bool matches_clause(const Clause& clause);
+  void split_into_words_or_tags(size_t field);
   bool has_matching_word_or_tag(const Clause& clause);
   bool has_phrase(const Clause& phrase, std::span<const std::string_view> words);
 

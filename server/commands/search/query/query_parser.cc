@@ -19,9 +19,9 @@ class QueryParser {
     in_.skip_blanks();
     Clause whole;
     whole.parts.push_back((in_.more() ? either(std::nullopt, 0) : Part()).value_or(Clause{kEither}));
-    if (at_nearest() && in_.take("=>")) nearest();
+    if (at_nearest() && in_.try_consume("=>")) nearest();
     in_.skip_blanks();
-    if (in_.more()) in_.syntax_error();
+    if (in_.more()) in_.fail_with_syntax_error();
     for (const Words filter : options_.filters) {
       const auto field = failure_.failed() ? std::nullopt : field_called(filter[0]);
       if (field) add(whole, range(*field, {filter.begin() + 1, filter.end()}));
@@ -52,19 +52,19 @@ class QueryParser {
   }
 
   void count(size_t clauses, size_t bytes = 0) {
-    failure_.limit(clauses_ += clauses, kClausesMax, "clauses in the query");
-    failure_.limit(bytes_ += bytes, kQueryBytesMax, "bytes in the query and the parameters that it uses");
+    failure_.fail_if_over_limit(clauses_ += clauses, kClausesMax, "clauses in the query");
+    failure_.fail_if_over_limit(bytes_ += bytes, kQueryBytesMax, "bytes in the query and the parameters that it uses");
   }
 
   std::optional<size_t> field_called(std::string_view alias) {
-    const auto field = index_.field_called(alias);
+    const auto field = index_.find_field_by_alias(alias);
     if (!field) failure_.fail("Unknown field ", alias);
     return field;
   }
 
   std::optional<size_t> field_name() {
-    const std::string_view name = in_.word();
-    if (name.empty()) in_.syntax_error();
+    const std::string_view name = in_.read_word();
+    if (name.empty()) in_.fail_with_syntax_error();
     return field_called(unescaped(name));
   }
 
@@ -90,7 +90,7 @@ class QueryParser {
 
   bool at_nearest() const {
     Scanner ahead = in_;
-    return ahead.take("=>") && ahead.take("[");
+    return ahead.try_consume("=>") && ahead.try_consume("[");
   }
   bool ends_group() const { return !in_.more() || in_.peek() == ')' || at_nearest(); }
 
@@ -110,14 +110,14 @@ class QueryParser {
     do {
       add(whole, single(named, depth));
       skip_punctuation();
-    } while (in_.take("|"));
+    } while (in_.try_consume("|"));
     return simplified(std::move(whole));
   }
 
   bool at_plain_word() const {
     Scanner ahead = in_;
-    ahead.take_without_skipping_blanks("$");
-    const std::string_view word = ahead.word();
+    ahead.try_consume_adjacent("$");
+    const std::string_view word = ahead.read_word();
     const bool opens = (word == "ismissing" && ahead.peek() == '(') || (word == "w" && ahead.peek() == '\'');
     return !word.empty() && ahead.peek() != '*' && !opens;
   }
@@ -132,7 +132,7 @@ class QueryParser {
     if (in_first_dialect()) return each_in_first_dialect(named, depth);
     Clause whole{kEither};
     do add(whole, each(named, depth));
-    while (in_.take("|"));
+    while (in_.try_consume("|"));
     return simplified(std::move(whole));
   }
 
@@ -147,7 +147,7 @@ class QueryParser {
 
   // Skips characters that separate words in documents and have no meaning in a query.
   void skip_punctuation() {
-    for (; in_.more() && !in_.rest().starts_with("=>"); in_.skip(1)) {
+    for (; in_.more() && !in_.rest().starts_with("=>"); in_.consume_bytes(1)) {
       const char c = in_.peek();
       if (c == '\'' ? !is_word_byte(in_.previous())
                     : is_word_byte(c) || std::string_view("\\\"()[]{}|-@$*%~:").contains(c))
@@ -156,28 +156,28 @@ class QueryParser {
   }
 
   Part single(Named named, size_t depth) {
-    failure_.limit(depth, kNestingMax, "levels in the query");
+    failure_.fail_if_over_limit(depth, kNestingMax, "levels in the query");
     skip_punctuation();
-    if (in_.take("-")) {
+    if (in_.try_consume("-")) {
       count(1);
       return negated(in_first_dialect() ? each_in_first_dialect(named, depth + 1) : single(named, depth + 1));
     }
-    if (in_.take("(")) {
+    if (in_.try_consume("(")) {
       Part inner = either(named, depth + 1);
       in_.expect(")");
       return inner;
     }
-    if (in_.take("@")) return of_field(named, depth);
-    if (in_.take("ismissing(")) return missing();
-    if (at_nearest()) in_.syntax_error();
-    if (in_.take("=>")) failure_.refuse("attributes behind a clause without a vector");
-    if (in_.peek() == '%') failure_.refuse("fuzzy matching (%word%)");
-    if (in_.peek() == '~') failure_.refuse("optional clauses (~)");
+    if (in_.try_consume("@")) return of_field(named, depth);
+    if (in_.try_consume("ismissing(")) return missing();
+    if (at_nearest()) in_.fail_with_syntax_error();
+    if (in_.try_consume("=>")) failure_.fail_as_unsupported("attributes behind a clause without a vector");
+    if (in_.peek() == '%') failure_.fail_as_unsupported("fuzzy matching (%word%)");
+    if (in_.peek() == '~') failure_.fail_as_unsupported("optional clauses (~)");
     refuse_wildcards();
     if (in_.peek() == '\'' && options_.dialect < 2) return loose_words(named);
     if (in_.peek() == '"' || in_.peek() == '\'') return phrase(named, in_.read_quoted_text());
     if (!named && in_.peek() == '*' && !begins_word(in_.peek(1))) {
-      in_.skip(1);
+      in_.consume_bytes(1);
       count(1);
       return Clause{kEach};
     }
@@ -187,7 +187,7 @@ class QueryParser {
   static bool begins_word(char c) { return is_word_byte(c) || c == '\\' || c == '$'; }
 
   void refuse_wildcards() {
-    if (in_.rest().starts_with("w'")) failure_.refuse("wildcard patterns (w'...')");
+    if (in_.rest().starts_with("w'")) failure_.fail_as_unsupported("wildcard patterns (w'...')");
   }
 
   Part missing() {
@@ -203,25 +203,26 @@ class QueryParser {
     auto field = field_name();
     if (!field) return std::nullopt;
     for (const std::string_view sign : {"==", "!=", ">=", "<=", ">", "<"})
-      if (in_.take(sign)) return comparison(*field, sign);
+      if (in_.try_consume(sign)) return comparison(*field, sign);
     const bool several = in_.peek() == '|';
     if (!several) {
       in_.expect(":");
-      if (in_.take("{")) return tags(*field);
-      if (in_.take("["))
+      if (in_.try_consume("{")) return tags(*field);
+      if (in_.try_consume("["))
         return index_.fields[*field].type == FieldType::kVector ? vector_range(*field) : range(*field, bracketed());
     }
     uint64_t fields = 0;
     while (field) {
       require(*field, index_.fields[*field].type == FieldType::kText, " is not a TEXT field");
       fields |= uint64_t{1} << *field;
-      if (!several || !in_.take("|")) break;
-      in_.take("@");
+      if (!several || !in_.try_consume("|")) break;
+      in_.try_consume("@");
       field = field_name();
     }
     if (several) in_.expect(":");
     if (!in_first_dialect()) return single(fields, depth + 1);
-    if (named) failure_.refuse("a TEXT field within the reach of another in DIALECT 1; put each into parentheses");
+    if (named)
+      failure_.fail_as_unsupported("a TEXT field within the reach of another in DIALECT 1; put each into parentheses");
     return either_in_first_dialect(fields, depth + 1);
   }
 
@@ -252,11 +253,11 @@ class QueryParser {
   }
 
   Part word(Named named) {
-    const bool star_before = in_.take_without_skipping_blanks("*"), given = in_.take_without_skipping_blanks("$");
-    std::string_view text = in_.word();
-    if (text.empty()) in_.syntax_error();
+    const bool star_before = in_.try_consume_adjacent("*"), given = in_.try_consume_adjacent("$");
+    std::string_view text = in_.read_word();
+    if (text.empty()) in_.fail_with_syntax_error();
     if (given) text = parameter(text);
-    Clause clause{pattern(star_before, in_.take_without_skipping_blanks("*"))};
+    Clause clause{pattern(star_before, in_.try_consume_adjacent("*"))};
     if (clause.kind == kExact) return phrase(named, text);
     clause.text = given ? std::string(text) : unescaped(text);
     fold_case(clause.text, index_.folding);
@@ -266,11 +267,11 @@ class QueryParser {
   // Redis OM names no dialect, and puts words that may stand anywhere into single quotes.
   Part loose_words(Named named) {
     Clause whole{kEach};
-    for (in_.skip(1); in_.more() && in_.peek() != '\'';) {
+    for (in_.consume_bytes(1); in_.more() && in_.peek() != '\'';) {
       if (begins_word(in_.peek(in_.peek() == '*' ? 1 : 0))) {
         add(whole, word(named));
       } else {
-        in_.skip(1);
+        in_.consume_bytes(1);
       }
     }
     in_.expect("'");
@@ -279,7 +280,7 @@ class QueryParser {
 
   // Without quotes, a tag takes everything up to the next one. Blanks and a star at its end stay only if escaped.
   std::string bare_tag(bool& star_behind) {
-    std::string_view raw = in_.until("|{}");
+    std::string_view raw = in_.read_until_any_of("|{}");
     const auto ends_escaped = [&raw] {
       const std::string_view before = raw.substr(0, raw.size() - 1);
       return (before.size() - (before.find_last_not_of('\\') + 1)) % 2 == 1;
@@ -287,7 +288,7 @@ class QueryParser {
     while (!raw.empty() && is_blank(raw.back()) && !ends_escaped()) raw.remove_suffix(1);
     star_behind = raw.ends_with('*') && !ends_escaped();
     raw.remove_suffix(star_behind);
-    if (raw.empty()) in_.syntax_error();
+    if (raw.empty()) in_.fail_with_syntax_error();
     return unescaped_tag(raw);
   }
 
@@ -296,13 +297,14 @@ class QueryParser {
     require(number, field.type == FieldType::kTag, " is not a TAG field");
     Clause whole{kEither};
     do {
-      const bool star_before = in_.take("*");
+      const bool star_before = in_.try_consume("*");
       bool star_behind = false;
       refuse_wildcards();
       Clause clause;
       if (in_.peek() == '"' || in_.peek() == '\'' || in_.peek() == '$') {
-        clause.text = in_.take("$") ? std::string(parameter(in_.word())) : unescaped_tag(in_.read_quoted_text());
-        star_behind = in_.take_without_skipping_blanks("*");
+        clause.text =
+            in_.try_consume("$") ? std::string(parameter(in_.read_word())) : unescaped_tag(in_.read_quoted_text());
+        star_behind = in_.try_consume_adjacent("*");
       } else {
         clause.text = bare_tag(star_behind);
       }
@@ -310,7 +312,7 @@ class QueryParser {
       if (!field.case_sensitive) fold_case(clause.text, index_.folding);
       require(number, field.index_empty || !clause.text.empty(), " needs INDEXEMPTY for an empty value");
       add(whole, on_field(number, std::move(clause)));
-    } while (in_.take("|"));
+    } while (in_.try_consume("|"));
     in_.expect("}");
     return simplified(std::move(whole));
   }
@@ -318,9 +320,9 @@ class QueryParser {
   // Reads a number or a unit, and substitutes a $parameter in it.
   std::string argument() {
     in_.skip_blanks();
-    std::string text(in_.until(" \t\r\n,])|$"));
-    if (in_.take_without_skipping_blanks("$")) text += parameter(in_.word());
-    if (text.empty()) in_.syntax_error();
+    std::string text(in_.read_until_any_of(" \t\r\n,])|$"));
+    if (in_.try_consume_adjacent("$")) text += parameter(in_.read_word());
+    if (text.empty()) in_.fail_with_syntax_error();
     if (const size_t at = text.find("--"); at <= 1) text.erase(at, 2);  // `-$n` of a negative number
     return text;
   }
@@ -329,16 +331,16 @@ class QueryParser {
     std::vector<std::string> arguments;
     do {
       arguments.push_back(argument());
-      if (!keyword_among(arguments[0], {"WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"}).empty())
-        failure_.refuse("GEOSHAPE queries");
+      if (!find_matching_keyword(arguments[0], {"WITHIN", "CONTAINS", "INTERSECTS", "DISJOINT"}).empty())
+        failure_.fail_as_unsupported("GEOSHAPE queries");
       if (equals_ignoring_case(arguments[0], "VECTOR_RANGE")) failure_.fail("ERR VECTOR_RANGE needs a VECTOR field");
-      in_.take(",");
-    } while (!in_.take("]") && arguments.size() <= 4 && !failure_.failed());
+      in_.try_consume(",");
+    } while (!in_.try_consume("]") && arguments.size() <= 4 && !failure_.failed());
     return arguments;
   }
 
   double number(std::string_view text) {
-    const auto parsed = number_in(text);
+    const auto parsed = parse_search_number(text);
     if (!parsed) failure_.fail("ERR ", text, " is not a number");
     return parsed.value_or(0);
   }
@@ -364,20 +366,21 @@ class QueryParser {
   }
 
   Part circle(size_t field, const std::vector<std::string>& arguments) {
-    const std::string_view unit = arguments.size() == 4 ? keyword_among(arguments[3], {"M", "KM", "MI", "FT"}) : "";
+    const std::string_view unit =
+        arguments.size() == 4 ? find_matching_keyword(arguments[3], {"M", "KM", "MI", "FT"}) : "";
     if (arguments.size() == 4 && unit.empty()) failure_.fail("ERR the unit is m, km, mi or ft, not ", arguments[3]);
     require(field, !unit.empty(), " takes a longitude, a latitude, a radius and m, km, mi or ft");
     if (unit.empty()) return std::nullopt;
     Clause clause{.kind = kCircle, .center = {number(arguments[0]), number(arguments[1])}};
     clause.high = number(arguments[2]) * (unit == "KM" ? 1000 : unit == "MI" ? 1609.34 : unit == "FT" ? 0.3048 : 1);
-    require(field, clause.center.valid() && clause.high >= 0, " takes a point on the map, and no negative radius");
+    require(field, clause.center.is_valid() && clause.high >= 0, " takes a point on the map, and no negative radius");
     return on_field(field, std::move(clause));
   }
 
   std::string_view next_word() {
     in_.skip_blanks();
-    const std::string_view word = in_.until(" \t\r\n]:;}");
-    if (word.empty()) in_.syntax_error();
+    const std::string_view word = in_.read_until_any_of(" \t\r\n]:;}");
+    if (word.empty()) in_.fail_with_syntax_error();
     return word;
   }
 
@@ -388,9 +391,9 @@ class QueryParser {
 
   std::shared_ptr<const QueryVector> query_vector(size_t field) {
     require(field, index_.fields[field].type == FieldType::kVector, " is not a VECTOR field");
-    failure_.limit(++vectors_, kQueryVectorsMax, "vectors in the query");
+    failure_.fail_if_over_limit(++vectors_, kQueryVectorsMax, "vectors in the query");
     in_.expect("$");
-    return std::make_shared<const QueryVector>(index_, field, parameter(in_.word(), true), failure_);
+    return std::make_shared<const QueryVector>(index_, field, parameter(in_.read_word(), true), failure_);
   }
 
   // Reads one attribute of a vector clause. All but the name of the distance tune an approximate search, and change
@@ -398,31 +401,31 @@ class QueryParser {
   void vector_attribute(std::string_view word, std::string& distance_name) {
     std::string_view value = next_word();
     if (value.starts_with('$')) value = parameter(value.substr(1));
-    if (!keyword_among(word, {"AS", "YIELD_DISTANCE_AS"}).empty()) {
+    if (!find_matching_keyword(word, {"AS", "YIELD_DISTANCE_AS"}).empty()) {
       distance_name = unescaped(value);
-    } else if (!keyword_among(word, {"EF_RUNTIME", "EPSILON", "BATCH_SIZE", "SHARD_K_RATIO"}).empty()) {
+    } else if (!find_matching_keyword(word, {"EF_RUNTIME", "EPSILON", "BATCH_SIZE", "SHARD_K_RATIO"}).empty()) {
       number(value);
     } else if (!equals_ignoring_case(word, "HYBRID_POLICY")) {
       failure_.fail("ERR unknown argument ", word);
-    } else if (keyword_among(value, {"ADHOC_BF", "BATCHES"}).empty()) {
+    } else if (find_matching_keyword(value, {"ADHOC_BF", "BATCHES"}).empty()) {
       failure_.fail("ERR unknown argument ", value);
     }
   }
 
   // Reads `=>{$name: value; ...}` if that follows, and makes the distance known if it has a name.
   void end_vector_clause(const std::shared_ptr<const QueryVector>& vector, std::string distance_name) {
-    if (!at_nearest() && in_.take("=>")) {
+    if (!at_nearest() && in_.try_consume("=>")) {
       in_.expect("{");
-      while (in_.take("$")) {
+      while (in_.try_consume("$")) {
         const std::string_view word = next_word();
         in_.expect(":");
         vector_attribute(word, distance_name);
-        if (!in_.take(";")) break;
+        if (!in_.try_consume(";")) break;
       }
       in_.expect("}");
     }
     if (distance_name.empty()) return;
-    if (index_.field_called(distance_name) ||
+    if (index_.find_field_by_alias(distance_name) ||
         std::ranges::count(query_.distances, distance_name, &NamedDistance::name) > 0)
       failure_.fail("ERR the name ", distance_name, " belongs to a field or to another distance");
     query_.distances.push_back({std::move(distance_name), vector});
@@ -443,15 +446,15 @@ class QueryParser {
     expect_keyword("KNN");
     const std::string count_text = argument();
     const std::string_view count_word = count_text;
-    query_.nearest = ArgumentReader({&count_word, 1}, failure_).count();
-    failure_.limit(*query_.nearest, kRowsMax, "neighbours in KNN");
+    query_.nearest = ArgumentReader({&count_word, 1}, failure_).read_count();
+    failure_.fail_if_over_limit(*query_.nearest, kRowsMax, "neighbours in KNN");
     in_.expect("@");
     const std::optional<size_t> field = field_name();
     if (!field) return;
     if (index_.fields[*field].no_index) query_.nearest = 0;
     const std::shared_ptr<const QueryVector> vector = query_vector(*field);
     std::string distance_name = "__" + index_.fields[*field].alias + "_score";
-    while (!in_.take("]") && !failure_.failed()) vector_attribute(next_word(), distance_name);
+    while (!in_.try_consume("]") && !failure_.failed()) vector_attribute(next_word(), distance_name);
     const size_t known = query_.distances.size();
     end_vector_clause(vector, std::move(distance_name));
     if (query_.distances.size() == known) failure_.fail("ERR the distance of KNN needs a name");

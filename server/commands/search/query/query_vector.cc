@@ -12,7 +12,7 @@ namespace {
 // Adds up term(stored element, query element). Independent partial sums let the compiler use vector instructions
 // without changing the result.
 template <class Element, class Term>
-double sum_of_terms(const char* blob, std::span<const double> query, Term term) {
+double sum_over_element_pairs(const char* blob, std::span<const double> query, Term term) {
   constexpr size_t kLanes = 8;
   const auto at = [&](size_t i) { return term(get_fixed<Element>(blob + i * sizeof(Element)), query[i]); };
   std::array<double, kLanes> sums{};
@@ -50,8 +50,8 @@ QueryVector::QueryVector(const Definition& index, size_t field, std::string_view
 
 double QueryVector::distance_to(std::string_view blob) const {
   const auto sum = [&](auto term) {
-    return format_.element_bytes == sizeof(float) ? sum_of_terms<float>(blob.data(), elements_, term)
-                                                  : sum_of_terms<double>(blob.data(), elements_, term);
+    return format_.element_bytes == sizeof(float) ? sum_over_element_pairs<float>(blob.data(), elements_, term)
+                                                  : sum_over_element_pairs<double>(blob.data(), elements_, term);
   };
   if (format_.metric == Metric::kL2) return sum([](double a, double b) { return (a - b) * (a - b); });
   const double product = sum([](double a, double b) { return a * b; });

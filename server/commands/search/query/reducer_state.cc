@@ -10,7 +10,7 @@ namespace cairn::server::search {
 namespace {
 
 // Numeric reducers ignore values that are not numbers.
-std::optional<double> number_to_reduce(const Value& value) {
+std::optional<double> as_non_nan_number(const Value& value) {
   const auto number = value.as_number();
   return number && !std::isnan(*number) ? number : std::nullopt;
 }
@@ -27,7 +27,7 @@ class Counting final : public ReducerState {
 
 class Summing final : public ReducerState {
   void add(const Reducer& reducer, const Row& row, std::string_view) override {
-    const auto number = number_to_reduce(row[reducer.slot]);
+    const auto number = as_non_nan_number(row[reducer.slot]);
     if (!number) return;
     ++count_;
     if (std::isinf(*number)) {
@@ -40,14 +40,14 @@ class Summing final : public ReducerState {
   void write(std::string& out) const override {
     put_varint(out, count_);
     put_fixed(out, infinite_);
-    sum_.write(out);
-    squares_.write(out);
+    sum_.encode_to(out);
+    squares_.encode_to(out);
   }
   void merge(Decoder& in) override {
     count_ += in.varint();
     infinite_ += in.fixed<double>();
-    sum_.merge(in);
-    squares_.merge(in);
+    sum_.add_encoded_sum(in);
+    squares_.add_encoded_sum(in);
   }
   Value result(const Reducer& reducer) override {
     const auto count = static_cast<long double>(count_);
@@ -70,11 +70,11 @@ class Choosing final : public ReducerState {
   void add(const Reducer& reducer, const Row& row, std::string_view order) override {
     std::string rank;
     if (reducer.kind == Reducer::Kind::kFirstValue) {
-      for (const SortKey& key : reducer.by) put_value(rank, row[key.slot], key.descending);
-      if (wins(rank.append(order).append(1, '\0'))) put_value(value_, row[reducer.slot]);
-    } else if (const auto number = number_to_reduce(row[reducer.slot])) {
-      put_value(rank, Value::of_number(*number), reducer.kind == Reducer::Kind::kMax);
-      if (wins(rank)) put_value(value_, Value::of_number(*number));
+      for (const SortKey& key : reducer.by) put_sortable_value(rank, row[key.slot], key.descending);
+      if (wins(rank.append(order).append(1, '\0'))) put_sortable_value(value_, row[reducer.slot]);
+    } else if (const auto number = as_non_nan_number(row[reducer.slot])) {
+      put_sortable_value(rank, Value::of_number(*number), reducer.kind == Reducer::Kind::kMax);
+      if (wins(rank)) put_sortable_value(value_, Value::of_number(*number));
     }
   }
   void write(std::string& out) const override {
@@ -87,7 +87,7 @@ class Choosing final : public ReducerState {
   }
   Value result(const Reducer&) override {
     std::string_view in = value_;
-    return take_value(in);
+    return take_sortable_value(in);
   }
   size_t bytes() const override { return sizeof *this + rank_.size() + value_.size(); }
 
@@ -103,7 +103,7 @@ class Choosing final : public ReducerState {
 
 class Collecting final : public ReducerState {
   void add(const Reducer& reducer, const Row& row, std::string_view) override {
-    for (std::string& item : row[reducer.slot].items()) insert(std::move(item));
+    for (std::string& item : row[reducer.slot].encoded_items()) insert(std::move(item));
   }
   void write(std::string& out) const override {
     put_varint(out, items_.size());
@@ -132,7 +132,7 @@ class Collecting final : public ReducerState {
 // Computes a quantile: the smallest number that the given fraction of all numbers does not exceed.
 class Ranking final : public ReducerState {
   void add(const Reducer& reducer, const Row& row, std::string_view) override {
-    if (const auto number = number_to_reduce(row[reducer.slot])) numbers_.push_back(*number);
+    if (const auto number = as_non_nan_number(row[reducer.slot])) numbers_.push_back(*number);
   }
   void write(std::string& out) const override {
     put_varint(out, numbers_.size());
@@ -157,7 +157,7 @@ class Ranking final : public ReducerState {
 
 }  // namespace
 
-std::unique_ptr<ReducerState> ReducerState::of(Reducer::Kind kind) {
+std::unique_ptr<ReducerState> ReducerState::create(Reducer::Kind kind) {
   using enum Reducer::Kind;
   using Made = std::unique_ptr<ReducerState>;
   switch (kind) {

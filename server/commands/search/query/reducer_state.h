@@ -35,7 +35,7 @@ struct Reducer {
 // The running state of one reducer in one group.
 class ReducerState {
  public:
-  static std::unique_ptr<ReducerState> of(Reducer::Kind kind);
+  static std::unique_ptr<ReducerState> create(Reducer::Kind kind);
   virtual ~ReducerState() = default;
 
   virtual void add(const Reducer& reducer, const Row& row, std::string_view order) = 0;  // `order` sorts the rows

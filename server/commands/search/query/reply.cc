@@ -9,16 +9,16 @@
 namespace cairn::server::search {
 namespace {
 
-void write_item(RespWriter& out, const Value& value) {
+void write_scalar_value(RespWriter& out, const Value& value) {
   if (value.missing()) return out.null();
   value.kind == Value::Kind::kNumber ? out.bulk(number_text(value.number)) : out.bulk(value.text);
 }
 
 void write_value(RespWriter& out, const Value& value) {
-  if (value.kind != Value::Kind::kList) return write_item(out, value);
-  const std::vector<std::string> items = value.items();
+  if (value.kind != Value::Kind::kList) return write_scalar_value(out, value);
+  const std::vector<std::string> items = value.encoded_items();
   out.array(items.size());
-  for (std::string_view item : items) write_item(out, take_value(item));
+  for (std::string_view item : items) write_scalar_value(out, take_sortable_value(item));
 }
 
 // `names` holds the names of the columns, sorted.
@@ -27,7 +27,7 @@ void write_columns(RespWriter& out, const Plan& plan, std::span<const std::strin
   RespWriter pair(pairs, out.proto());
   size_t count = 0;
   for (std::string_view in = plan.all_fields ? std::string_view(row[*plan.all_fields].text) : ""; !in.empty();) {
-    const Value name = take_value(in), value = take_value(in);
+    const Value name = take_sortable_value(in), value = take_sortable_value(in);
     if (std::ranges::binary_search(names, std::string_view(name.text))) continue;
     pair.bulk(name.text);
     pair.bulk(value.text);
@@ -73,7 +73,7 @@ void write_row(RespWriter& out, const Plan& plan, std::span<const std::string_vi
 
 }  // namespace
 
-std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int proto) {
+std::string build_query_result_reply(const Plan& plan, uint64_t total, RankedRows rows, int proto) {
   std::string reply;
   RespWriter out(reply, proto);
   const bool tags = plan.form == Plan::Form::kTagValues;
@@ -98,7 +98,7 @@ std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int pr
   for (const Column& column : plan.columns) names.push_back(column.name);
   std::ranges::sort(names);
   for (Row row(plan.width); !rows.empty(); rows.erase(rows.begin())) {
-    take_row(rows.begin()->second, row);
+    decode_result_row(rows.begin()->second, row);
     tags ? out.bulk(row[0].text) : write_row(out, plan, names, row);
     if (!out.has_room(64)) return error_reply(kReplyTooLong);
   }

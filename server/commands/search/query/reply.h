@@ -5,6 +5,6 @@
 
 namespace cairn::server::search {
 
-std::string rows_reply(const Plan& plan, uint64_t total, RankedRows rows, int proto);
+std::string build_query_result_reply(const Plan& plan, uint64_t total, RankedRows rows, int proto);
 
 }  // namespace cairn::server::search

@@ -31,8 +31,10 @@ class PlanPageMaker final : public SearchPageBuilder {
       return 1;
     Work work;
     room_ = kGatheredBytesMax - gathering_.bytes();
-    if (!judge_.accepts(document, work) || is_too_far(work) || !judge_.is_indexed()) return 1 + work.done;
-    if (load(document, true, work) && has_distance() && gathering_.process_row(row_, document.key(), work)) {
+    if (!judge_.matches_document(document, work) || is_too_far(work) || !judge_.is_current_document_indexed())
+      return 1 + work.done;
+    if (load(document, true, work) && has_distance() &&
+        gathering_.filter_then_group_or_rank(row_, document.key(), work)) {
       if (content_ == PageContent::kRanks) {
         gathering_.keep_key(document.key());
       } else if (load(document, false, work)) {
@@ -44,11 +46,11 @@ class PlanPageMaker final : public SearchPageBuilder {
   }
 
   size_t bytes() const override { return gathering_.bytes(); }
-  double farthest() const override { return gathering_.highest_number(); }
+  double farthest() const override { return gathering_.first_sort_key_cutoff(); }
 
   Result<std::string> finish() override {
     if (!failure_.empty()) return Error{ErrorCode::kInvalidArgument, failure_};
-    return gathering_.page();
+    return gathering_.encode_partial_result();
   }
 
  private:
@@ -62,7 +64,8 @@ class PlanPageMaker final : public SearchPageBuilder {
   bool is_too_far(Work& work) {
     if (plan_.nearest == nullptr || !work.ok()) return false;
     Work own;
-    const std::optional<double> distance = plan_.nearest->distance_to(judge_.values(plan_.nearest->field()), own);
+    const std::optional<double> distance =
+        plan_.nearest->distance_to(judge_.cached_field_values(plan_.nearest->field()), own);
     work.add_free(own.done);
     return own.ok() && (!distance || *distance > farthest());
   }
@@ -92,14 +95,14 @@ class PlanPageMaker final : public SearchPageBuilder {
   }
 
   Value read_tags(size_t field, Work& work) {
-    const FieldValues& values = judge_.values(field);
+    const FieldValues& values = judge_.cached_field_values(field);
     if (values.items().empty() || !has_room(values.bytes(), work)) return {};
     work.add_free(0, 4 * values.bytes());
     Value list{Value::Kind::kList};
     std::string buffer;
     for (const std::string_view value : values.items()) {
-      for (const std::string_view tag : Pieces(index_, index_.fields[field], value, buffer).distinct(kTermsMax))
-        put_text(list.text, tag);
+      for (const std::string_view tag : Pieces(index_, index_.fields[field], value, buffer).collect_distinct(kTermsMax))
+        put_sortable_text(list.text, tag);
     }
     return list;
   }
@@ -109,24 +112,24 @@ class PlanPageMaker final : public SearchPageBuilder {
     if (source.kind == kFirstMatch || source.kind == kAllMatches) return read_path(source, document, work);
     if (source.kind == kTags) return read_tags(*source.field, work);
     if (source.kind == kDistance) {
-      const auto distance = source.vector->distance_to(judge_.values(source.vector->field()), work);
+      const auto distance = source.vector->distance_to(judge_.cached_field_values(source.vector->field()), work);
       return distance ? Value::of_number(*distance) : Value{};
     }
     if (source.kind == kAllFields) {
       Value list{Value::Kind::kList};
       document.visit_fields([&](std::string_view name, std::string_view value) {
         if (!has_room(name.size() + value.size(), work)) return;
-        put_text(list.text, name);
-        put_text(list.text, value);
+        put_sortable_text(list.text, name);
+        put_sortable_text(list.text, value);
       });
       return list;
     }
     const auto text = source.kind == kKey ? document.key()
-                      : source.field      ? judge_.values(*source.field).first()
-                                          : document.value(source.name);
+                      : source.field      ? judge_.cached_field_values(*source.field).first()
+                                          : document.read_field_value(source.name);
     if (!has_room(text.value_or("").size(), work) || !text) return {};
     if (source.kind == kNumber) {
-      const auto number = number_in(*text);
+      const auto number = parse_search_number(*text);
       return number ? Value::of_number(*number) : Value{};
     }
     Value value = Value::of_text(*text);
@@ -149,14 +152,15 @@ class PlanReplyMaker final : public SearchReplyBuilder {
   explicit PlanReplyMaker(const Plan& plan) : plan_(plan), first_(std::in_place, plan.stages[0]) {}
 
   Result<void> take(std::string_view page) override {
-    if (!failure_ && !first_->merge(page)) failure_ = {ErrorCode::kCorruption, "ERR a range sent a damaged page"};
+    if (!failure_ && !first_->merge_partial_result(page))
+      failure_ = {ErrorCode::kCorruption, "ERR a range sent a damaged page"};
     if (!failure_ && bytes() > kGatheredBytesMax)
       failure_ = {ErrorCode::kInvalidArgument, std::string(kGathersTooMuch)};
     if (failure_) return *failure_;
     return {};
   }
 
-  std::string hint() const override { return first_->hint(); }
+  std::string hint() const override { return first_->cutoff_rank(); }
   size_t bytes() const override { return computed_ ? bytes_left_ : first_->bytes(); }
   bool computes() const override {
     return std::ranges::any_of(std::span(plan_.stages).subspan(1),
@@ -165,7 +169,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
 
   std::vector<std::string> end_ranks() override {
     ranked_total_ = first_->total();
-    ranked_ = first_->finish();
+    ranked_ = first_->take_final_rows();
     first_.emplace(uncut_);
     std::vector<std::string> keys;
     for (const auto& [rank, key] : ranked_) keys.push_back(key);
@@ -177,7 +181,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
 
   std::string finish(int proto) override {
     const std::string_view error = compute();
-    return error.empty() ? rows_reply(plan_, total_, std::move(rows_), proto) : error_reply(error);
+    return error.empty() ? build_query_result_reply(plan_, total_, std::move(rows_), proto) : error_reply(error);
   }
 
   std::string next_rows(uint64_t count, int proto) override {
@@ -193,7 +197,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
       bytes_left_ -= bytes_of(*rows_.begin());
       next.insert(next.end(), rows_.extract(rows_.begin()));
     }
-    std::string reply = rows_reply(plan_, total_, std::move(next), proto);
+    std::string reply = build_query_result_reply(plan_, total_, std::move(next), proto);
     if (reply.starts_with('-')) bytes_left_ = 0;
     return reply;
   }
@@ -204,7 +208,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
     computed_ = true;
     if (failure_) return failure_->message;
     total_ = ranked_total_.value_or(first_->total());
-    rows_ = first_->finish();
+    rows_ = first_->take_final_rows();
     if (plan_.nearest) total_ = rows_.size();
     Work work{kReplyWorkMax};
     for (const Stage& stage : std::span(plan_.stages).subspan(1)) {
@@ -213,15 +217,15 @@ class PlanReplyMaker final : public SearchReplyBuilder {
       for (uint64_t position = 0; !rows_.empty(); rows_.erase(rows_.begin())) {
         std::string order;
         put_big_u64(order, position++);
-        take_row(rows_.begin()->second, row);
+        decode_result_row(rows_.begin()->second, row);
         Work of_row{kDocumentWorkMax + rows_.begin()->second.size()};  // A group may be far larger than a document.
         of_row.add_free(1 + row.size() / 4, rows_.begin()->second.size());
-        if (gathering.process_row(row, order, of_row)) gathering.keep_ranked_row(row, of_row);
+        if (gathering.filter_then_group_or_rank(row, order, of_row)) gathering.keep_ranked_row(row, of_row);
         if (!of_row.ok() || !work.add(of_row.done)) return of_row.ok() ? work.failure : of_row.failure;
         if (gathering.bytes() > kGatheredBytesMax) return kGathersTooMuch;
       }
-      if (stage.groups || stage.filters()) total_ = gathering.total();
-      rows_ = gathering.finish();
+      if (stage.groups || stage.has_filter_step()) total_ = gathering.total();
+      rows_ = gathering.take_final_rows();
     }
     return {};
   }
@@ -241,7 +245,7 @@ class PlanReplyMaker final : public SearchReplyBuilder {
 class PlannedQuestion final : public SearchRequest {
  public:
   PlannedQuestion(const Definition& index, Plan plan)
-      : index_(index), plan_(std::move(plan)), lookup_(lookup_of(index, plan_.query)) {}
+      : index_(index), plan_(std::move(plan)), lookup_(lookup_for_clause(index, plan_.query)) {}
 
   const Definition& index() const override { return index_; }
   const Lookup& lookup() const override { return lookup_; }

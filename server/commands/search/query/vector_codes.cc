@@ -60,7 +60,7 @@ auto select_inner_product_function() {
 }
 
 template <class Element>
-double encode_elements(std::string_view blob, std::span<int16_t> codes) {
+double quantize_elements(std::string_view blob, std::span<int16_t> codes) {
   const size_t count = blob.size() / sizeof(Element);
   const auto at = [&](size_t i) -> double { return get_fixed<Element>(&blob[i * sizeof(Element)]); };
   double squares = 0;
@@ -85,30 +85,32 @@ size_t codes_per_vector(const VectorFormat& format) {
   return (format.dimensions + kCodesAtOnce - 1) / kCodesAtOnce * kCodesAtOnce;
 }
 
-double encode_vector(const VectorFormat& format, std::string_view blob, std::span<int16_t> codes) {
+double quantize_vector(const VectorFormat& format, std::string_view blob, std::span<int16_t> codes) {
   CAIRN_ASSERT(blob.size() == format.bytes() && codes.size() == codes_per_vector(format));
-  return format.element_bytes == sizeof(float) ? encode_elements<float>(blob, codes)
-                                               : encode_elements<double>(blob, codes);
+  return format.element_bytes == sizeof(float) ? quantize_elements<float>(blob, codes)
+                                               : quantize_elements<double>(blob, codes);
 }
 
 // Rounding moves each code by at most a half, and so each of the two directions by at most `moved`.
 DistanceBounds::DistanceBounds(const VectorFormat& format, std::string_view blob)
-    : metric_(format.metric), codes_(codes_per_vector(format)), length_(encode_vector(format, blob, codes_)) {
+    : metric_(format.metric), codes_(codes_per_vector(format)), length_(quantize_vector(format, blob, codes_)) {
   const double moved = std::sqrt(format.dimensions) / 2 / kLengthOfCodes;
   cosine_error_ = 2 * moved + moved * moved + kRoundingOfDistance;
 }
 
-DistanceBounds::Interval DistanceBounds::bounds_from_cosine_range(double highest, double lowest, double length) const {
+DistanceBounds::Interval DistanceBounds::bounds_from_cosine_range(double max_cosine, double min_cosine,
+                                                                  double length) const {
   const double lengths = length_ * length;
   if (std::isnan(lengths)) return {-std::numeric_limits<double>::infinity(), std::numeric_limits<double>::infinity()};
-  if (metric_ == Metric::kCosine) return {1 - highest, 1 - lowest};
+  if (metric_ == Metric::kCosine) return {1 - max_cosine, 1 - min_cosine};
   if (metric_ == Metric::kInnerProduct)
-    return {1 - lengths * highest - kRoundingOfDistance, 1 - lengths * lowest + kRoundingOfDistance};
+    return {1 - lengths * max_cosine - kRoundingOfDistance, 1 - lengths * min_cosine + kRoundingOfDistance};
   const double squares = length_ * length_ + length * length, rounding = squares * kRoundingOfDistance;
-  return {squares - 2 * lengths * highest - rounding, squares - 2 * lengths * lowest + rounding};
+  return {squares - 2 * lengths * max_cosine - rounding, squares - 2 * lengths * min_cosine + rounding};
 }
 
-void DistanceBounds::of(const int16_t* codes, std::span<const double> lengths, std::span<Interval> bounds) const {
+void DistanceBounds::compute_for_vectors(const int16_t* codes, std::span<const double> lengths,
+                                         std::span<Interval> bounds) const {
   constexpr double kCosineOfProduct = 1 / (kLengthOfCodes * kLengthOfCodes);
   const auto product = select_inner_product_function();
   for (size_t i = 0; i < lengths.size(); ++i, codes += codes_.size()) {

@@ -14,7 +14,7 @@ size_t codes_per_vector(const VectorFormat& format);  // It rounds the dimension
 
 // Writes the codes of a vector, and returns its length. NaN: the vector is not finite, or so long or short that its
 // distances may lose digits. Requires: `blob` has the size of the format, and `codes` that of codes_per_vector().
-double encode_vector(const VectorFormat& format, std::string_view blob, std::span<int16_t> codes);
+double quantize_vector(const VectorFormat& format, std::string_view blob, std::span<int16_t> codes);
 
 // Bounds the distances from the vector of a query. Thread safety: immutable.
 class DistanceBounds {
@@ -28,10 +28,10 @@ class DistanceBounds {
   DistanceBounds(const VectorFormat& format, std::string_view blob);
 
   // Bounds the distances to vectors whose codes lie one after another. `lengths` and `bounds` have one entry for each.
-  void of(const int16_t* codes, std::span<const double> lengths, std::span<Interval> bounds) const;
+  void compute_for_vectors(const int16_t* codes, std::span<const double> lengths, std::span<Interval> bounds) const;
 
  private:
-  Interval bounds_from_cosine_range(double highest, double lowest, double length) const;
+  Interval bounds_from_cosine_range(double max_cosine, double min_cosine, double length) const;
 
   Metric metric_ = Metric::kL2;
   std::vector<int16_t> codes_;

@@ -17,10 +17,10 @@ std::optional<BlockHeader> take_block_header(Decoder& in) {
 
 }  // namespace
 
-void append_block(std::string& out, std::span<const Sample> samples, Codec codec) {
+void append_encoded_sample_block(std::string& out, std::span<const Sample> samples, Codec codec) {
   std::string gorilla, decimal;
   append_gorilla(gorilla, samples, samples.front().ms);
-  if (codec == Codec::kDecimal) append_decimal(decimal, samples);
+  if (codec == Codec::kDecimal) append_decimal_stream(decimal, samples);
   if (decimal.size() > gorilla.size()) codec = Codec::kGorilla;
   put_u8(out, static_cast<uint8_t>(codec));
   put_varint(out, samples.size());
@@ -44,7 +44,7 @@ bool decode_block(std::string_view block, Samples& out) {
     whole = decode_gorilla(in.rest(), header->count, out, header->first_ms);
   } else {
     out.resize(before + header->count);
-    whole = decode_decimal(in.rest(), header->first_ms, std::span(out).subspan(before));
+    whole = decode_decimal_stream(in.rest(), header->first_ms, std::span(out).subspan(before));
   }
   if (whole && out[before].ms == header->first_ms && out.back().ms == header->last_ms) return true;
   out.resize(before);

@@ -23,7 +23,7 @@ struct BlockHeader {
 };
 
 // Requires: 1 to kBlockSamplesMax samples with rising times. A decimal block becomes Gorilla's if that is shorter.
-void append_block(std::string& out, std::span<const Sample> samples, Codec codec);
+void append_encoded_sample_block(std::string& out, std::span<const Sample> samples, Codec codec);
 // Decodes a block's header, for which the first kBlockHeaderBytesMax bytes are enough. Returns nothing if it is
 // corrupt.
 std::optional<BlockHeader> decode_block_header(std::string_view block);

@@ -14,15 +14,15 @@ constexpr unsigned kWideShift = 6;  // The `shift` of the gamma code for the num
 enum class ResiduePacking : uint8_t {
   kZeros,  // All residues are 0, and nothing is written.
   kFixed,  // with `shift` + 1 bits each
-  kGamma,  // by put_gamma()
-  kRuns,   // by turns the length of a run of zeros, and the next residue less one, both by put_gamma()
+  kGamma,  // by write_gamma_code()
+  kRuns,   // by turns the length of a run of zeros, and the next residue less one, both by write_gamma_code()
 };
 
 // A number of up to `shift` bits is a one and these bits. Each further bit adds a zero in front, and the highest bit
 // is left out.
 constexpr uint64_t gamma_bits(unsigned width, unsigned shift) { return width <= shift ? shift + 1 : 2 * width - shift; }
 
-void put_gamma(BitWriter& out, uint64_t value, unsigned shift) {
+void write_gamma_code(BitWriter& out, uint64_t value, unsigned shift) {
   const unsigned width = width_of(value), zeros = width - std::min(width, shift);
   const unsigned kept = zeros == 0 ? shift : width - 1;
   out.put(0, zeros);
@@ -30,7 +30,7 @@ void put_gamma(BitWriter& out, uint64_t value, unsigned shift) {
   out.put(low_bits(value, kept), kept);
 }
 
-uint64_t take_long_gamma(BitReader& in, unsigned shift) {
+uint64_t read_long_gamma_code(BitReader& in, unsigned shift) {
   unsigned width = shift;
   while (width <= 64 && in.take(1) == 0) ++width;
   if (width == shift) return in.take(shift);
@@ -39,13 +39,13 @@ uint64_t take_long_gamma(BitReader& in, unsigned shift) {
   return 0;
 }
 
-inline uint64_t take_gamma(BitReader& in, unsigned shift) {
+inline uint64_t read_gamma_code(BitReader& in, unsigned shift) {
   const uint64_t word = in.peek();
   const auto zeros = static_cast<unsigned>(std::countr_zero(word));
   const unsigned has_top = zeros == 0 ? 0 : 1, kept = shift + zeros - has_top;
   if (zeros + 1 + kept > BitReader::kPeekBits) [[unlikely]] {
     BitReader rest = in;  // With a copy, `in` can stay in registers.
-    const uint64_t value = take_long_gamma(rest, shift);
+    const uint64_t value = read_long_gamma_code(rest, shift);
     in = rest;
     return value;
   }
@@ -110,7 +110,7 @@ uint64_t wide_gamma_code_bits(uint64_t value) { return gamma_bits(width_of(value
 
 // Calls `visit(zeros, residue)` for each residue but 0, and returns the zeros behind the last.
 template <class Visit>
-uint64_t for_each_run(const Coding& coding, std::span<const uint64_t> differences, Visit visit) {
+uint64_t for_each_zero_residue_run(const Coding& coding, std::span<const uint64_t> differences, Visit visit) {
   uint64_t zeros = 0;
   for (const uint64_t difference : differences) {
     if (difference == coding.base) {
@@ -135,7 +135,7 @@ Coding cheapest_packing(Coding coding, std::span<const uint64_t> differences) {
   if (coding.factor == 0) return coding;
 
   Widths all, runs, between;
-  const uint64_t last_zeros = for_each_run(coding, differences, [&](uint64_t zeros, uint64_t residue) {
+  const uint64_t last_zeros = for_each_zero_residue_run(coding, differences, [&](uint64_t zeros, uint64_t residue) {
     all.add(0, zeros);
     all.add(residue);
     runs.add(zeros);
@@ -165,7 +165,7 @@ uint64_t sampled_median(std::span<const uint64_t> differences) {
 }
 
 // The numbers from `order` on become differences of that order.
-void differentiate(std::span<uint64_t> numbers, unsigned order) {
+void delta_encode_in_place(std::span<uint64_t> numbers, unsigned order) {
   for (size_t i = numbers.size() - 1; i >= order; --i) numbers[i] -= numbers[i - 1];
 }
 
@@ -175,7 +175,7 @@ Coding cheapest_coding(std::span<const uint64_t> column) {
   uint64_t head_bits = 0;
   for (unsigned order = 0; order <= kOrderMax && order < numbers.size(); ++order) {
     if (order > 0) {
-      differentiate(numbers, order);
+      delta_encode_in_place(numbers, order);
       head_bits += wide_gamma_code_bits(zigzag(numbers[order - 1]));
     }
     const auto differences = std::span<const uint64_t>(numbers).subspan(order);
@@ -191,43 +191,43 @@ Coding cheapest_coding(std::span<const uint64_t> column) {
   return best;
 }
 
-void put_residues(BitWriter& out, const Coding& coding, std::span<const uint64_t> differences) {
+void encode_residues(BitWriter& out, const Coding& coding, std::span<const uint64_t> differences) {
   out.put(coding.centred ? 1 : 0, 1);
-  put_gamma(out, coding.factor - 1, kWideShift);
+  write_gamma_code(out, coding.factor - 1, kWideShift);
   out.put(coding.shift, kParameterBits);
   if (coding.packing == ResiduePacking::kRuns) {
     out.put(coding.run_shift, kParameterBits);
-    const uint64_t last_zeros = for_each_run(coding, differences, [&](uint64_t zeros, uint64_t residue) {
-      put_gamma(out, zeros, coding.run_shift);
-      put_gamma(out, residue - 1, coding.shift);
+    const uint64_t last_zeros = for_each_zero_residue_run(coding, differences, [&](uint64_t zeros, uint64_t residue) {
+      write_gamma_code(out, zeros, coding.run_shift);
+      write_gamma_code(out, residue - 1, coding.shift);
     });
-    return put_gamma(out, last_zeros, coding.run_shift);
+    return write_gamma_code(out, last_zeros, coding.run_shift);
   }
   for (const uint64_t difference : differences) {
     const uint64_t residue = coding.residue(difference);
     coding.packing == ResiduePacking::kFixed ? out.put(residue, coding.shift + 1)
-                                             : put_gamma(out, residue, coding.shift);
+                                             : write_gamma_code(out, residue, coding.shift);
   }
 }
 
-void take_residues(BitReader& stream, ResiduePacking packing, uint64_t base, std::span<uint64_t> differences) {
+void decode_residues(BitReader& stream, ResiduePacking packing, uint64_t base, std::span<uint64_t> differences) {
   BitReader in = stream;
   const bool centred = in.take(1) != 0;
-  const uint64_t factor = take_gamma(in, kWideShift) + 1;
+  const uint64_t factor = read_gamma_code(in, kWideShift) + 1;
   const auto shift = static_cast<unsigned>(in.take(kParameterBits));
   const auto difference_of = [=](uint64_t residue) { return base + factor * (centred ? unzigzag(residue) : residue); };
   if (packing == ResiduePacking::kFixed) {
     for (uint64_t& difference : differences) difference = difference_of(in.take(shift + 1));
   } else if (packing == ResiduePacking::kGamma) {
-    for (uint64_t& difference : differences) difference = difference_of(take_gamma(in, shift));
+    for (uint64_t& difference : differences) difference = difference_of(read_gamma_code(in, shift));
   } else {
     std::ranges::fill(differences, base);
     const auto run_shift = static_cast<unsigned>(in.take(kParameterBits));
     for (;;) {
-      const uint64_t zeros = take_gamma(in, run_shift);
+      const uint64_t zeros = read_gamma_code(in, run_shift);
       if (zeros > differences.size()) in.fail();
       if (zeros >= differences.size()) break;
-      differences[zeros] = difference_of(take_gamma(in, shift) + 1);
+      differences[zeros] = difference_of(read_gamma_code(in, shift) + 1);
       differences = differences.subspan(zeros + 1);
     }
   }
@@ -236,32 +236,33 @@ void take_residues(BitReader& stream, ResiduePacking packing, uint64_t base, std
 
 }  // namespace
 
-void put_column(BitWriter& out, std::span<const uint64_t> numbers) {
+void encode_integer_column(BitWriter& out, std::span<const uint64_t> numbers) {
   const Coding coding = cheapest_coding(numbers);
   std::vector<uint64_t> differences(numbers.begin(), numbers.end());
   out.put(coding.order, kOrderBits);
   out.put(static_cast<uint64_t>(coding.packing), kResiduePackingBits);
   for (unsigned order = 1; order <= coding.order; ++order) {
-    differentiate(differences, order);
-    put_gamma(out, zigzag(differences[order - 1]), kWideShift);
+    delta_encode_in_place(differences, order);
+    write_gamma_code(out, zigzag(differences[order - 1]), kWideShift);
   }
-  put_gamma(out, zigzag(coding.base), kWideShift);
-  if (coding.packing != ResiduePacking::kZeros) put_residues(out, coding, std::span(differences).subspan(coding.order));
+  write_gamma_code(out, zigzag(coding.base), kWideShift);
+  if (coding.packing != ResiduePacking::kZeros)
+    encode_residues(out, coding, std::span(differences).subspan(coding.order));
 }
 
-void take_column(BitReader& in, std::span<uint64_t> numbers) {
+void decode_integer_column(BitReader& in, std::span<uint64_t> numbers) {
   const auto order = static_cast<unsigned>(in.take(kOrderBits));
   const auto packing = static_cast<ResiduePacking>(in.take(kResiduePackingBits));
   if (order > kOrderMax || order >= numbers.size()) {
     std::ranges::fill(numbers, 0);
     return in.fail();
   }
-  for (uint64_t& number : numbers.first(order)) number = unzigzag(take_gamma(in, kWideShift));
-  const uint64_t base = unzigzag(take_gamma(in, kWideShift));
+  for (uint64_t& number : numbers.first(order)) number = unzigzag(read_gamma_code(in, kWideShift));
+  const uint64_t base = unzigzag(read_gamma_code(in, kWideShift));
   if (packing == ResiduePacking::kZeros) {
     std::ranges::fill(numbers.subspan(order), base);
   } else {
-    take_residues(in, packing, base, numbers.subspan(order));
+    decode_residues(in, packing, base, numbers.subspan(order));
   }
   for (unsigned left = order; left > 0; --left) {
     uint64_t sum = 0;

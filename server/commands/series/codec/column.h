@@ -9,8 +9,8 @@ namespace cairn::server::series {
 
 // Requires: there are numbers. It tries the numbers, their differences and their second differences, and writes the
 // shortest code.
-void put_column(BitWriter& out, std::span<const uint64_t> numbers);
+void encode_integer_column(BitWriter& out, std::span<const uint64_t> numbers);
 // Fills `numbers`. A corrupt column gives arbitrary numbers, or makes `in` fail.
-void take_column(BitReader& in, std::span<uint64_t> numbers);
+void decode_integer_column(BitReader& in, std::span<uint64_t> numbers);
 
 }  // namespace cairn::server::series

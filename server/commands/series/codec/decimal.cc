@@ -40,12 +40,12 @@ struct Scale {
   }
 };
 
-// It estimates the bits that some of the values need, and stops above `enough`.
+// It estimates the bits that some of the values need, and stops above `stop_above_bits`.
 uint64_t estimate_encoded_bits(std::span<const Sample> samples, Scale scale, uint64_t correction_weight,
-                               uint64_t enough) {
+                               uint64_t stop_above_bits) {
   uint64_t bits = 0;
   const size_t stride = samples.size() / kValuesTried + 1;
-  for (size_t i = 0; i < samples.size() && bits <= enough; i += stride) {
+  for (size_t i = 0; i < samples.size() && bits <= stop_above_bits; i += stride) {
     const uint64_t integer = scale.integer_of(samples[i].value).value_or(0);
     bits += kIntegerWeight * width_of(zigzag(integer)) +
             correction_weight * width_of(zigzag(scale.correction(samples[i], integer)));
@@ -67,47 +67,47 @@ Scale choose_scale(std::span<const Sample> samples, uint64_t correction_weight) 
   return best;
 }
 
-std::string encode_with(Scale scale, std::span<const Sample> samples) {
+std::string encode_samples_at_scale(Scale scale, std::span<const Sample> samples) {
   std::string out;
   BitWriter bits(out);
   bits.put(scale.exponent, kExponentBits);
   bits.put(scale.single ? 1 : 0, 1);
   std::vector<uint64_t> column(samples.size());
   std::ranges::transform(samples, column.begin(), [&](const Sample& sample) { return sample.ms - samples[0].ms; });
-  put_column(bits, column);
+  encode_integer_column(bits, column);
   // A value without an integer form repeats the previous integer, and its correction restores the value.
   uint64_t integer = 0;
   for (size_t i = 0; i < samples.size(); ++i)
     column[i] = integer = scale.integer_of(samples[i].value).value_or(integer);
-  put_column(bits, column);
+  encode_integer_column(bits, column);
   for (size_t i = 0; i < samples.size(); ++i) column[i] = scale.correction(samples[i], column[i]);
-  put_column(bits, column);
+  encode_integer_column(bits, column);
   bits.finish();
   return out;
 }
 
 }  // namespace
 
-void append_decimal(std::string& out, std::span<const Sample> samples) {
+void append_decimal_stream(std::string& out, std::span<const Sample> samples) {
   std::string best;
   std::optional<Scale> tried;
   for (const uint64_t weight : kCorrectionWeights) {
     const Scale scale = choose_scale(samples, weight);
     if (std::exchange(tried, scale) == scale) continue;
-    if (std::string stream = encode_with(scale, samples); best.empty() || stream.size() < best.size())
+    if (std::string stream = encode_samples_at_scale(scale, samples); best.empty() || stream.size() < best.size())
       best = std::move(stream);
   }
   out += best;
 }
 
-bool decode_decimal(std::string_view stream, uint64_t first_ms, std::span<Sample> samples) {
+bool decode_decimal_stream(std::string_view stream, uint64_t first_ms, std::span<Sample> samples) {
   BitReader in(stream);
   const Scale scale{static_cast<unsigned>(in.take(kExponentBits)), in.take(1) != 0};
   if (scale.exponent >= kPowersOfTen.size()) return false;
   const size_t count = samples.size();
   const auto memory = std::make_unique_for_overwrite<uint64_t[]>(3 * count);
   const std::span columns(memory.get(), 3 * count);
-  for (size_t at = 0; at < columns.size(); at += count) take_column(in, columns.subspan(at, count));
+  for (size_t at = 0; at < columns.size(); at += count) decode_integer_column(in, columns.subspan(at, count));
 
   const uint64_t* column = columns.data();
   uint64_t next_ms = first_ms, wrong = 0;  // The highest bit says that a time has not risen, or has passed kTimeMax.

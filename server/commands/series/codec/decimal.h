@@ -11,8 +11,8 @@
 namespace cairn::server::series {
 
 // Requires: 1 to kBlockSamplesMax samples. Their times count from that of the first.
-void append_decimal(std::string& out, std::span<const Sample> samples);
+void append_decimal_stream(std::string& out, std::span<const Sample> samples);
 // Fills `samples`, which are 1 to kBlockSamplesMax. False: the stream is corrupt.
-bool decode_decimal(std::string_view stream, uint64_t first_ms, std::span<Sample> samples);
+bool decode_decimal_stream(std::string_view stream, uint64_t first_ms, std::span<Sample> samples);
 
 }  // namespace cairn::server::series

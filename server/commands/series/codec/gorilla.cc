@@ -38,11 +38,11 @@ uint64_t take_delta_of_delta(BitReader& in) {
 
 void GorillaEncoder::append(std::string& tail, Sample sample) {
   BitWriter out(tail, free_bits_);
-  put(out, sample);
+  encode_sample(out, sample);
   free_bits_ = static_cast<uint8_t>(out.finish());
 }
 
-void GorillaEncoder::put(BitWriter& out, Sample sample) {
+void GorillaEncoder::encode_sample(BitWriter& out, Sample sample) {
   const uint64_t step = sample.ms - last_ms_;
   count_ < 2 ? out.put_varint(step) : put_delta_of_delta(out, step - last_step_);
   count_ == 0 ? out.put(sample.bits(), 64) : put_xor(out, sample.bits() ^ last_bits_);
@@ -67,7 +67,7 @@ void GorillaEncoder::put_xor(BitWriter& out, uint64_t bits) {
   out.put(bits >> (64U - leading_ - width_), width_);
 }
 
-void GorillaEncoder::save(std::string& out) const {
+void GorillaEncoder::save_state(std::string& out) const {
   put_varint(out, count_);
   if (count_ == 0) return;
   put_varint(out, last_ms_);
@@ -77,7 +77,7 @@ void GorillaEncoder::save(std::string& out) const {
   put_u8(out, width_);
 }
 
-void GorillaEncoder::load(Decoder& in) {
+void GorillaEncoder::load_state(Decoder& in) {
   *this = {};
   const uint64_t count = in.varint();
   if (count == 0) return;
@@ -95,7 +95,7 @@ void GorillaEncoder::load(Decoder& in) {
 void append_gorilla(std::string& out, std::span<const Sample> samples, uint64_t origin_ms) {
   GorillaEncoder encoder;
   BitWriter bits(out);
-  for (const Sample& sample : samples) encoder.put(bits, {sample.ms - origin_ms, sample.value});
+  for (const Sample& sample : samples) encoder.encode_sample(bits, {sample.ms - origin_ms, sample.value});
   bits.finish();
 }
 

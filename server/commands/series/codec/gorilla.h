@@ -20,12 +20,13 @@ class GorillaEncoder {
 
   // Requires: `tail` ends with the last byte of the stream, and the sample is later than the last one.
   void append(std::string& tail, Sample sample);
-  void put(BitWriter& out, Sample sample);  // Adds a sample as append() does, to a stream that is written at once.
+  // Adds a sample as append() does, to a stream that is written at once.
+  void encode_sample(BitWriter& out, Sample sample);
   uint32_t count() const { return count_; }
   Sample last() const { return {last_ms_, std::bit_cast<double>(last_bits_)}; }  // requires: count() > 0
 
-  void save(std::string& out) const;
-  void load(Decoder& in);  // A state that no encoder has makes `in` fail.
+  void save_state(std::string& out) const;
+  void load_state(Decoder& in);  // A state that no encoder has makes `in` fail.
 
  private:
   void put_xor(BitWriter& out, uint64_t bits);

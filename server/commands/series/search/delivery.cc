@@ -22,8 +22,9 @@ EvalStatus evaluate_delivery(EvalContext& ctx, Argv argv) {
     if (!ctx.rows.range->holds(ctx.slot, key)) call.refuse(kRangeReshaped);
     samples.clear();
     append_unpacked(samples, in.rest());
-    const Stored stored = call.ok() ? store(call, key, labels, samples) : Stored();
-    if (stored.refused > 0) refusals.add(stored.refused, std::string(key) + ": " + std::string(stored.error));
+    const Stored stored = call.ok() ? add_samples_creating_series(call, key, labels, samples) : Stored();
+    if (stored.refused > 0)
+      refusals.count_refused_samples(stored.refused, std::string(key) + ": " + std::string(stored.error));
     const EvalStatus status = call.finish();
     if (status == EvalStatus::kRefused) return status;
     if (status == EvalStatus::kNeedsRows) whole = status;
@@ -33,7 +34,7 @@ EvalStatus evaluate_delivery(EvalContext& ctx, Argv argv) {
 }
 }  // namespace
 
-void Refusals::add(uint64_t count, std::string_view reason) {
+void Refusals::count_refused_samples(uint64_t count, std::string_view reason) {
   if (samples == 0 && count > 0) why = reason;
   samples += count;
 }

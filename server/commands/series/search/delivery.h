@@ -22,7 +22,7 @@ struct Refusals {
   uint64_t samples = 0;
   std::string why;  // Why the first of these samples was refused.
 
-  void add(uint64_t count, std::string_view reason);
+  void count_refused_samples(uint64_t count, std::string_view reason);
   std::string encode() const;
   static std::optional<Refusals> decode(std::string_view bytes);
 };

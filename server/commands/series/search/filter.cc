@@ -22,7 +22,7 @@ bool is_quote(char c) { return c == '"' || c == '\''; }
 
 // Consumes a value from the front of `text`. An unquoted value ends at any byte of `ends`. Returns nothing if a quote
 // is not closed.
-std::optional<std::string_view> take_value(std::string_view& text, std::string_view ends) {
+std::optional<std::string_view> consume_label_value(std::string_view& text, std::string_view ends) {
   const bool quoted = !text.empty() && is_quote(text.front());
   const size_t end = quoted ? text.find(text.front(), 1) : std::min(text.find_first_of(ends), text.size());
   if (end == std::string_view::npos) return std::nullopt;
@@ -31,16 +31,16 @@ std::optional<std::string_view> take_value(std::string_view& text, std::string_v
   return value;
 }
 
-bool parse_values(std::string_view text, std::vector<std::string>& values) {
+bool parse_label_value_list(std::string_view text, std::vector<std::string>& values) {
   if (!text.starts_with('(')) {
-    const auto value = take_value(text, "");
+    const auto value = consume_label_value(text, "");
     if (value) values.emplace_back(*value);
     return value && text.empty();
   }
   if (text == "()") return true;
   do {
     text.remove_prefix(1);
-    const auto value = take_value(text, ",)");
+    const auto value = consume_label_value(text, ",)");
     if (!value || value->empty()) return false;
     values.emplace_back(*value);
   } while (text.starts_with(','));
@@ -52,20 +52,20 @@ bool parse_filter(std::string_view word, Matcher& matcher) {
   if (equals == std::string_view::npos) return false;
   matcher.negated = word.substr(0, equals).ends_with('!');
   matcher.label = word.substr(0, matcher.negated ? equals - 1 : equals);
-  return !matcher.label.empty() && parse_values(word.substr(equals + 1), matcher.values);
+  return !matcher.label.empty() && parse_label_value_list(word.substr(equals + 1), matcher.values);
 }
 
-bool needs_label(const Matcher& matcher) {
+bool needs_label_present(const Matcher& matcher) {
   return !matcher.negated && std::ranges::none_of(matcher.values, &std::string::empty);
 }
 
-const std::string& value_for(const Matcher& matcher, const Labels& labels) {
+const std::string& label_value_or_empty(const Matcher& matcher, const Labels& labels) {
   static const std::string kAbsent;
   const auto label = std::ranges::find(labels, matcher.label, &Label::name);
   return label == labels.end() ? kAbsent : label->value;
 }
 
-std::shared_ptr<const RE2> compile_pattern(const std::string& text) {
+std::shared_ptr<const RE2> compile_label_regex(const std::string& text) {
   RE2::Options options;
   options.set_log_errors(false);
   options.set_max_mem(kPatternMemoryMax);
@@ -81,7 +81,7 @@ std::string_view parse_filters(Argv words, Matchers& matchers) {
   for (const std::string_view word : words) {
     if (!parse_filter(word, matchers.emplace_back())) return kBadFilter;
   }
-  return std::ranges::any_of(matchers, needs_label) ? "" : kNoMatcher;
+  return std::ranges::any_of(matchers, needs_label_present) ? "" : kNoMatcher;
 }
 
 std::vector<std::string_view> split_filters(std::string_view line) {
@@ -121,7 +121,7 @@ bool Filter::decode(std::string_view encoded) {
     matcher.pattern = in.u8() != 0;
     for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) matcher.values.emplace_back(in.bytes());
     std::ranges::sort(matcher.values);
-    if (matcher.pattern && matcher.values.size() == 1) pattern = compile_pattern(matcher.values[0]);
+    if (matcher.pattern && matcher.values.size() == 1) pattern = compile_label_regex(matcher.values[0]);
     if (pattern != nullptr) instructions += pattern->ProgramSize();
     if ((matcher.pattern && pattern == nullptr) || instructions > kInstructionsMax) return false;
   }
@@ -140,7 +140,7 @@ bool Filter::decode(std::string_view encoded) {
   return in.ok();
 }
 
-std::shared_ptr<const Filter> Filter::of(std::string_view encoded) {
+std::shared_ptr<const Filter> Filter::decode_cached(std::string_view encoded) {
   thread_local std::vector<std::shared_ptr<const Filter>> kept;  // The most recent one is last.
   const auto known = std::ranges::find_if(kept, [&](const auto& filter) { return filter->encoded_ == encoded; });
   if (known != kept.end()) {
@@ -153,18 +153,19 @@ std::shared_ptr<const Filter> Filter::of(std::string_view encoded) {
   return kept.emplace_back(std::move(filter));
 }
 
-uint64_t Filter::cost(const Labels& labels) const {
+uint64_t Filter::estimate_match_work(const Labels& labels) const {
   uint64_t units = tests_.size();
   for (const auto& [matcher, pattern] : tests_) {
     if (pattern == nullptr) continue;
-    units += value_for(matcher, labels).size() * static_cast<uint64_t>(pattern->ProgramSize()) / kPatternStepsOfUnit;
+    units += label_value_or_empty(matcher, labels).size() * static_cast<uint64_t>(pattern->ProgramSize()) /
+             kPatternStepsOfUnit;
   }
   return units;
 }
 
-bool Filter::passes(const Labels& labels) const {
+bool Filter::matches_labels(const Labels& labels) const {
   return std::ranges::all_of(tests_, [&](const Test& test) {
-    const std::string& value = value_for(test.matcher, labels);
+    const std::string& value = label_value_or_empty(test.matcher, labels);
     if (test.pattern == nullptr) return std::ranges::binary_search(test.matcher.values, value) != test.matcher.negated;
     return RE2::FullMatch(value, *test.pattern) != test.matcher.negated;
   });

@@ -42,10 +42,11 @@ class Filter {
  public:
   // Each thread keeps the last few, because a search brings its filter with every page. Null: the bytes are malformed,
   // or a pattern is.
-  static std::shared_ptr<const Filter> of(std::string_view encoded);
+  static std::shared_ptr<const Filter> decode_cached(std::string_view encoded);
 
-  uint64_t cost(const Labels& labels) const;  // Returns what passes() costs for these labels, in units of a WorkBudget.
-  bool passes(const Labels& labels) const;
+  // Returns what matches_labels() costs for these labels, in units of a WorkBudget.
+  uint64_t estimate_match_work(const Labels& labels) const;
+  bool matches_labels(const Labels& labels) const;
   const search::Lookup& lookup() const { return lookup_; }  // Where the index of labels has the candidates.
 
  private:

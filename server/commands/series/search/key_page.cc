@@ -60,22 +60,24 @@ class KeyWalk {
 
   bool list_series(std::vector<std::string>& metas, std::string& next) {
     const indexing::Catalog* catalog = ctx_.rows.catalog;
-    const indexing::Wanted wanted{ValueType::kSeries, catalog != nullptr ? catalog->of_labels() : nullptr,
+    const indexing::Wanted wanted{ValueType::kSeries, catalog != nullptr ? catalog->find_series_label_index() : nullptr,
                                   &filter_.lookup()};
     const std::string end = position_in(left_.to);
     const auto found = indexing::find_candidates(ctx_, wanted, position_in(left_.from), end);
     if (!found) return false;
     work_ += found->work;
     for (const std::string& position : found->positions)
-      metas.push_back(indexing::row_at(ctx_.keyspace, position) + static_cast<char>(sharding::RowKind::kMeta));
-    next = found->next == end ? left_.to : indexing::row_at(ctx_.keyspace, found->next);
+      metas.push_back(indexing::row_key_at_position(ctx_.keyspace, position) +
+                      static_cast<char>(sharding::RowKind::kMeta));
+    next = found->next == end ? left_.to : indexing::row_key_at_position(ctx_.keyspace, found->next);
     return true;
   }
 
   // The end of a keyspace lies behind its prefix.
   std::string position_in(std::string_view row_key) const {
-    if (row_key.starts_with(indexing::row_at(ctx_.keyspace, ""))) return std::string(indexing::position_of(row_key));
-    return is_ordered(ctx_.keyspace) ? std::string() : indexing::position_of_slot(sharding::kSlots);
+    if (row_key.starts_with(indexing::row_key_at_position(ctx_.keyspace, "")))
+      return std::string(indexing::strip_keyspace_prefix(row_key));
+    return is_ordered(ctx_.keyspace) ? std::string() : indexing::first_key_position_in_slot(sharding::kSlots);
   }
 
   // Returns false if rows must be fetched first. A series that cannot be read is named too, so that the second step
@@ -86,18 +88,19 @@ class KeyWalk {
     RespWriter reply(unused, 2);
     EvalContext of_key{ctx_.rows, reply, ctx_.keyspace, sharding::key_slot(key_), nullptr, false, ctx_.database};
     Call call(of_key, {});
-    const std::optional<Labels> labels = labels_of(call, key_);
+    const std::optional<Labels> labels = read_series_labels(call, key_);
     work_ += 2 * WorkBudget::kRow;
     const EvalStatus status = call.finish();
     if (status == EvalStatus::kNeedsRows) return false;
     if (labels) {
       for (const Label& label : *labels) work_ += (label.name.size() + label.value.size()) / 256;
     }
-    const uint64_t cost = labels ? filter_.cost(*labels) : 0;
+    const uint64_t cost = labels ? filter_.estimate_match_work(*labels) : 0;
     // Costly filtering is left to kSamplePageCommand, which can run on a background thread.
     const bool dear = cost > kKeyPageWork;
     if (!dear) work_ += cost;
-    if (status == EvalStatus::kRefused || dear || (labels && filter_.passes(*labels))) page_.keys.push_back(key_);
+    if (status == EvalStatus::kRefused || dear || (labels && filter_.matches_labels(*labels)))
+      page_.keys.push_back(key_);
     return true;
   }
 
@@ -110,12 +113,12 @@ class KeyWalk {
 };
 
 // Fills `page` with the keys of matching series. Returns false if rows must be fetched first.
-bool find_keys(EvalContext& ctx, const Filter& filter, const Stretch& stretch, KeyPage& page) {
+bool find_matching_series_keys(EvalContext& ctx, const Filter& filter, const Stretch& stretch, KeyPage& page) {
   return KeyWalk(ctx, filter, stretch, page).run();
 }
 
 EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
-  const auto filter = argv.size() == 5 ? Filter::of(argv[4]) : nullptr;
+  const auto filter = argv.size() == 5 ? Filter::decode_cached(argv[4]) : nullptr;
   if (filter == nullptr) return fail(ctx, kSyntaxError);
   const sharding::RangeDescriptor& range = *ctx.rows.range;
   if (!range.holds(ctx.slot, argv[1])) return fail(ctx, kRangeReshaped);
@@ -124,7 +127,7 @@ EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
   const Stretch here{with_keyspace_id(ctx.keyspace, argv[2]),
                      with_keyspace_id(ctx.keyspace, std::min<std::string_view>(argv[3], range_end))};
   KeyPage page;
-  if (!find_keys(ctx, *filter, here, page)) return EvalStatus::kNeedsRows;
+  if (!find_matching_series_keys(ctx, *filter, here, page)) return EvalStatus::kNeedsRows;
   page.next = with_keyspace_id(range.keyspace_id, page.next);
   return answer(ctx, page.encode());
 }

@@ -28,8 +28,8 @@ class Plotter {
     const auto count = static_cast<double>(++column.finite);
     column.min = std::min(column.min, value);
     column.max = std::max(column.max, value);
-    column.avg =
-        std::clamp(column.avg + (value / count - column.avg / count), column.min, column.max);  // no sum overflows
+    // no sum overflows
+    column.avg = std::clamp(column.avg + (value / count - column.avg / count), column.min, column.max);
   }
 
  private:
@@ -42,7 +42,7 @@ std::optional<uint64_t> first_or_last_sample_time(Call& call, std::string_view k
   query.reverse = last;
   query.count = 1;
   std::optional<uint64_t> ms;
-  select(call, key, query, [&](std::span<const Sample> samples) {
+  query_series_samples(call, key, query, [&](std::span<const Sample> samples) {
     if (!samples.empty()) ms = samples[0].ms;
     return !ms;
   });
@@ -56,7 +56,7 @@ void run_plot(Call& call) {
       !parse_integer(call.argv[4], width) || width < 1 || std::cmp_greater(width, kPlotWidthMax))
     return call.refuse(kSyntaxError);
   const std::string_view key = call.argv[1];
-  std::optional<Labels> labels = labels_of(call, key);
+  std::optional<Labels> labels = read_series_labels(call, key);
   if (!labels) return call.reply.null();
   Plot plot{std::move(*labels), 0, {}};
   const auto first = first_or_last_sample_time(call, key, query, false),
@@ -64,7 +64,7 @@ void run_plot(Call& call) {
   if (first && last && call.ok()) {
     plot.bucket_ms = (*last - *first) / static_cast<uint64_t>(width) + 1;
     Plotter plotter(plot, *first);
-    select(call, key, query, [&](std::span<const Sample> samples) {
+    query_series_samples(call, key, query, [&](std::span<const Sample> samples) {
       for (const Sample sample : samples) plotter.add(sample);
       return call.spend(samples.size() / 8);
     });

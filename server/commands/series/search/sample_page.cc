@@ -49,9 +49,9 @@ class SamplePage {
 
   EvalStatus add(std::string_view key) {
     Call call(ctx_, {});
-    const std::optional<Labels> labels = labels_of(call, key);
-    if (!call.spend(2 * WorkBudget::kRow + (labels ? filter_.cost(*labels) : 0))) return call.finish();
-    if (!call.ok() || !labels || !filter_.passes(*labels)) return call.finish();
+    const std::optional<Labels> labels = read_series_labels(call, key);
+    if (!call.spend(2 * WorkBudget::kRow + (labels ? filter_.estimate_match_work(*labels) : 0))) return call.finish();
+    if (!call.ok() || !labels || !filter_.matches_labels(*labels)) return call.finish();
     const size_t start = page_.size();
     put_bytes(page_, key);
     put_bytes(page_, wanted(*labels));
@@ -74,10 +74,10 @@ class SamplePage {
 
   void add_samples(Call& call, std::string_view key) {
     if (reading_.kind == Reading::Kind::kNewest) {
-      if (const std::optional<Sample> newest = newest_of(call, key, reading_.latest))
+      if (const std::optional<Sample> newest = read_newest_sample(call, key, reading_.latest))
         pack_samples(page_, {&*newest, 1});
     } else if (reading_.kind == Reading::Kind::kSamples) {
-      select(call, key, query_, [&](std::span<const Sample> samples) {
+      query_series_samples(call, key, query_, [&](std::span<const Sample> samples) {
         constexpr size_t kBulkHeaderMax = 32;
         if (!ctx_.reply.has_room(page_.size() + samples.size_bytes() + kBulkHeaderMax)) call.refuse(kReplyTooLong);
         if (call.ok()) pack_samples(page_, samples);
@@ -94,7 +94,7 @@ class SamplePage {
 };
 
 EvalStatus evaluate_sample_page(EvalContext& ctx, Argv argv) {
-  const auto filter = argv.size() > kFirstKeyAt ? Filter::of(argv[1]) : nullptr;
+  const auto filter = argv.size() > kFirstKeyAt ? Filter::decode_cached(argv[1]) : nullptr;
   const auto reading = filter != nullptr ? Reading::decode(argv[2]) : std::nullopt;
   if (!reading) return fail(ctx, kSyntaxError);
   Query query;
@@ -119,7 +119,7 @@ const CommandSpec kSamplePageCommand = [] {
   return spec;
 }();
 
-std::vector<Found> sorted_by_key(const SamplePages& pages) {
+std::vector<Found> decode_series_sorted_by_key(const SamplePages& pages) {
   std::vector<Found> all;
   for (const std::string& page : pages) {
     for (Decoder in(page); !in.at_end();) {

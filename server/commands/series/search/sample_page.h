@@ -20,6 +20,6 @@ struct Found {
   std::string_view key, labels, samples;
 };
 using SamplePages = std::vector<std::string>;
-std::vector<Found> sorted_by_key(const SamplePages& pages);
+std::vector<Found> decode_series_sorted_by_key(const SamplePages& pages);
 
 }  // namespace cairn::server::series

@@ -15,15 +15,16 @@ class SeriesSearchParser {
       : search_(search),
         shape_(shape),
         bounds_(words.first(search.reading.kind == Reading::Kind::kSamples ? 2 : 0)),
-        options_(words.subspan(bounds_.size()), options_of(bounds_.empty() ? Syntax::kMultiGet : Syntax::kMultiRange)),
+        options_(words.subspan(bounds_.size()),
+                 option_specs_for_syntax(bounds_.empty() ? Syntax::kMultiGet : Syntax::kMultiRange)),
         query_(shape.query) {}
 
   std::string parse() {
     search_.reading.query.assign(bounds_.begin(), bounds_.end());
-    std::string error(bounds_.empty() ? "" : query_.take_bounds(bounds_[0], bounds_[1]));
+    std::string error(bounds_.empty() ? "" : query_.parse_time_bounds(bounds_[0], bounds_[1]));
     for (Argv before = options_.rest(); error.empty() && options_.next(); before = options_.rest())
       error = take_option(before);
-    if (error.empty()) error = error_of(options_);
+    if (error.empty()) error = tsdb_option_error(options_);
     return error.empty() ? std::string(finish()) : error;
   }
 
@@ -40,7 +41,7 @@ class SeriesSearchParser {
     } else if (options_.is("EXCLUDEEMPTY")) {
       search_.reading.skips_empty = true;
     } else {
-      const std::string_view error = query_.take_option(options_);
+      const std::string_view error = query_.parse_option(options_);
       const Argv taken = words.first(words.size() - options_.rest().size());
       if (!bounds_.empty()) search_.reading.query.insert(search_.reading.query.end(), taken.begin(), taken.end());
       return std::string(error);
@@ -51,13 +52,14 @@ class SeriesSearchParser {
   // Every filter has an equals sign, and no option has one.
   void take_filters() {
     has_filter_ = true;
-    while (!options_.rest().empty() && options_.rest()[0].contains('=')) filters_.push_back(options_.take(1)[0]);
+    while (!options_.rest().empty() && options_.rest()[0].contains('='))
+      filters_.push_back(options_.consume_arguments(1)[0]);
   }
 
   std::string_view take_selected_labels() {
     shape_.selected_labels.clear();
-    while (!options_.rest().empty() && options_.find(options_.rest()[0]) == nullptr)
-      shape_.selected_labels.emplace_back(options_.take(1)[0]);
+    while (!options_.rest().empty() && options_.find_option_spec(options_.rest()[0]) == nullptr)
+      shape_.selected_labels.emplace_back(options_.consume_arguments(1)[0]);
     if (shape_.selected_labels.empty()) return "ERR TSDB: SELECTED_LABELS should have at least 1 parameter";
     return shape_.selected_labels.size() > kSelectedLabelsMax ? "ERR TSDB: reached max size for SELECTED_LABELS" : "";
   }
@@ -66,7 +68,7 @@ class SeriesSearchParser {
     if (!has_filter_) return "ERR TSDB: GROUPBY should always come after filter";
     if (!equals_ignoring_case(options_.value(1), "REDUCE"))
       return "ERR TSDB: GROUPBY label needs REDUCE behind it, and not " + quote_for_error(options_.value(1));
-    const std::optional<Aggregator> reducer = aggregator_named(options_.value(2));
+    const std::optional<Aggregator> reducer = parse_aggregator_name(options_.value(2));
     if (!reducer || reducer == Aggregator::kFirst || reducer == Aggregator::kLast || reducer == Aggregator::kTwa)
       return "ERR TSDB: invalid reducer type";
     shape_.grouping = {std::string(options_.value(0)), *reducer};
@@ -83,7 +85,7 @@ class SeriesSearchParser {
     reading.latest = shape_.query.latest;
     reading.all_labels = shape_.with_labels && !shape_.grouping;
     reading.labels = shape_.grouping ? std::vector{shape_.grouping->label} : shape_.selected_labels;
-    const std::string_view error = query_.finish();
+    const std::string_view error = query_.check_required_aggregation();
     return error.empty() ? parse_filters(filters_, search_.matchers) : error;
   }
 
@@ -118,7 +120,7 @@ std::optional<Reading> Reading::decode(std::string_view bytes) {
   return in.ok() && reading.kind <= Kind::kSamples && has_times ? std::optional(std::move(reading)) : std::nullopt;
 }
 
-std::string parse_search(Argv argv, Search& search, ReplyShape& shape) {
+std::string parse_multi_series_command(Argv argv, Search& search, ReplyShape& shape) {
   size_t bytes = 0;
   for (const std::string_view word : argv) bytes += std::max<size_t>(word.size(), 1);
   if (bytes > kSearchBytesMax) return std::string(kSearchTooLarge);

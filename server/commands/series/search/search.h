@@ -44,6 +44,6 @@ struct ReplyShape {
 };
 
 // `argv` is one of kSearchCommands, with its arity. Returns an error text, which is empty on success.
-std::string parse_search(Argv argv, Search& search, ReplyShape& shape);
+std::string parse_multi_series_command(Argv argv, Search& search, ReplyShape& shape);
 
 }  // namespace cairn::server::series

@@ -18,7 +18,7 @@ Samples reduce_across_series(const std::vector<Found>& members, Aggregator reduc
   for (size_t at = 0; at < all.size() && count < query.count;) {
     const uint64_t ms = all[at].ms;
     for (values.clear(); at < all.size() && all[at].ms == ms; ++at) values.push_back(all[at].value);
-    all[count++] = {ms, reduce(reducer, values)};
+    all[count++] = {ms, aggregate_values(reducer, values)};
   }
   all.resize(count);
   return all;
@@ -135,10 +135,10 @@ class SearchReply {
 };
 }  // namespace
 
-std::string search_reply(const ReplyShape& shape, const SamplePages& pages, int proto) {
+std::string build_multi_series_reply(const ReplyShape& shape, const SamplePages& pages, int proto) {
   std::string bytes;
   RespWriter reply(bytes, proto);
-  SearchReply(shape, reply).write(sorted_by_key(pages));
+  SearchReply(shape, reply).write(decode_series_sorted_by_key(pages));
   if (!reply.has_room(0)) {
     reply.rollback(0);
     reply.error(kReplyTooLong);

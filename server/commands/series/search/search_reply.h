@@ -9,6 +9,6 @@
 namespace cairn::server::series {
 
 // A reply that would be too long becomes an error.
-std::string search_reply(const ReplyShape& shape, const SamplePages& pages, int proto);
+std::string build_multi_series_reply(const ReplyShape& shape, const SamplePages& pages, int proto);
 
 }  // namespace cairn::server::series

@@ -32,12 +32,12 @@ using Needs = MergeNeeds;
 
 constexpr size_t kPartBytesMin = 12;  // The minimum size of an encoded part besides its name and value.
 
-std::string too_large_error() {
+std::string key_size_limit_error() {
   return fmt::format("ERR a key of a keyspace without a single leader holds at most {} bytes", kVersionedBytesMax);
 }
 
 // Whether the arguments alone exceed the size limit of a key. A repeated element counts twice.
-bool exceeds_key_size_limit(const CommandSpec& spec, Argv argv) {
+bool arguments_exceed_value_size_limit(const CommandSpec& spec, Argv argv) {
   switch (spec.effect) {
     case Effect::kAddMembers:
       return argument_payload_bytes(argv) + (argv.size() - 2) * kPartBytesMin / 2 > kVersionedBytesMax;
@@ -48,7 +48,7 @@ bool exceeds_key_size_limit(const CommandSpec& spec, Argv argv) {
 }
 
 // Whether the write is conditional, like SET NX. No replica can evaluate such a condition for all of them.
-bool has_condition(const CommandSpec& spec, Argv argv) {
+bool is_conditional_write(const CommandSpec& spec, Argv argv) {
   if (spec.effect == Effect::kExpire) return argv.size() > 3;
   if (spec.effect != Effect::kReplace || spec.arity > 0) return false;  // only SET has options
   return std::ranges::any_of(argv.subspan(3), [](std::string_view word) {
@@ -86,7 +86,7 @@ struct Shown {
   }
 };
 
-std::string context_of(Stamp dot) { return fmt::format("{:016x}{:016x}", dot.time, dot.actor); }
+std::string format_context_stamp(Stamp dot) { return fmt::format("{:016x}{:016x}", dot.time, dot.actor); }
 
 Stamp parse_context_stamp(std::string_view digits) {
   Stamp item;
@@ -109,15 +109,16 @@ class KeyCommand {
         context_(context),
         reply_(reply),
         rows_(context.level, nullptr, context.now_ms, context.seed),
-        key_(key_of(spec, argv)),
+        key_(first_key_of_command(spec, argv)),
         written_ms_(context.level >= kValueExpiryLevel ? context.now_ms : 0),
         expiries_(state_) {
-    clock_.observe(std::max(context.after, state_.newest()));
+    clock_.observe(std::max(context.after, state_.newest_stamp_time()));
     expiries_.remove_expired(state_, context.now_ms, written_ms_ != 0);
-    type_ = type_of(state_);
+    type_ = redis_value_type_of(state_);
     // A write removes the parts that are expired or of another type. Otherwise they could become visible again.
-    std::erase_if(state_.parts,
-                  [&](const Part& part) { return !type_ || (part.is_value() && type_of(part.kind) != type_); });
+    std::erase_if(state_.parts, [&](const Part& part) {
+      return !type_ || (part.is_value() && redis_value_type_of(part.kind) != type_);
+    });
     const size_t step = spec_.needs == Needs::kEveryOtherName ? 2 : 1;
     const size_t end = spec_.needs == Needs::kFirstName ? 3 : argv.size();
     for (size_t i = 2; spec_.needs >= Needs::kFirstName && i < end; i += step) names_.insert(argv[i]);
@@ -148,7 +149,7 @@ class KeyCommand {
   std::optional<consensus::KeyType> type_for_expiry() const {
     const auto parts = std::views::reverse(state_.parts);
     const auto newest = std::ranges::find_if(parts, &Part::is_value);
-    return context_.level >= kTypedExpiryLevel && newest != parts.end() ? newest->type() : std::nullopt;
+    return context_.level >= kTypedExpiryLevel && newest != parts.end() ? newest->key_type() : std::nullopt;
   }
 
   void evaluate(const CommandSpec& spec, Argv argv, RespWriter& reply) {
@@ -179,7 +180,7 @@ class KeyCommand {
       if (type_ != ValueType::kSet) words.push_back(rows_.keep(shown.value()));
     }
     prepare(words);
-    if (const uint64_t expiry = expiries_.deadline_of(state_.parts); expiry != 0)
+    if (const uint64_t expiry = expiries_.last_value_deadline_ms(state_.parts); expiry != 0)
       prepare(std::array<std::string_view, 3>{"PEXPIREAT", key_, std::to_string(expiry)});
   }
 
@@ -207,11 +208,11 @@ class KeyCommand {
   bool replace(const MetaRow& meta) {
     if (context_.siblings) {
       state_.parts.clear();
-      state_.add({.dot = stamp(), .value = std::string(meta.payload)});
+      state_.add_part({.dot = stamp(), .value = std::string(meta.payload)});
     } else {
-      state_.replace(stamp(), std::string(meta.payload));
+      state_.replace_with_string(stamp(), std::string(meta.payload));
     }
-    if (meta.expire_ms != 0) state_.expire_with_text(meta.expire_ms, written_ms_, type_for_expiry());
+    if (meta.expire_ms != 0) state_.add_expiry_to_last_string(meta.expire_ms, written_ms_, type_for_expiry());
     return true;
   }
 
@@ -223,26 +224,28 @@ class KeyCommand {
   }
 
   bool expire(uint64_t expire_ms) {
-    const auto has_it = [&](const Part& part) { return !part.is_value() || expiries_.deadline_of(part) == expire_ms; };
+    const auto has_it = [&](const Part& part) {
+      return !part.is_value() || expiries_.earliest_deadline_ms(part) == expire_ms;
+    };
     if (std::ranges::all_of(state_.parts, has_it)) return false;
     std::erase_if(state_.parts, [](const Part& part) { return part.kind == Part::Kind::kExpiry; });
-    state_.add({.dot = stamp(),
-                .kind = Part::Kind::kExpiry,
-                .number = expire_ms,
-                .written_ms = written_ms_,
-                .expires = type_for_expiry()});
+    state_.add_part({.dot = stamp(),
+                     .kind = Part::Kind::kExpiry,
+                     .number = expire_ms,
+                     .written_ms = written_ms_,
+                     .expires = type_for_expiry()});
     return true;
   }
 
   bool count(Part::Kind kind, std::string_view name, uint64_t increment) {
-    state_.count(stamp(), kind, name, increment, written_ms_);
+    state_.increment_counter(stamp(), kind, name, increment, written_ms_);
     return true;
   }
 
   bool remove_names() {
     const size_t removed = std::erase_if(
         state_.parts, [&](const Part& part) { return part.kind != Part::Kind::kExpiry && names_.contains(part.name); });
-    if (!type_of(state_)) state_.parts.clear();
+    if (!redis_value_type_of(state_)) state_.parts.clear();
     return removed > 0;
   }
 
@@ -254,8 +257,8 @@ class KeyCommand {
     std::map<std::string_view, std::string_view> last;
     for (size_t i = 2; i < argv_.size(); i += fields ? 2 : 1) last[argv_[i]] = fields ? argv_[i + 1] : "";
     for (const auto& [name, value] : last)
-      state_.add({stamp(), fields ? Part::Kind::kField : Part::Kind::kMember, std::string(name), std::string(value), 0,
-                  0, written_ms_});
+      state_.add_part({stamp(), fields ? Part::Kind::kField : Part::Kind::kMember, std::string(name),
+                       std::string(value), 0, 0, written_ms_});
     return true;
   }
 
@@ -276,9 +279,9 @@ class KeyCommand {
     std::string context;
     Shown counts;
     for (const Part& part : state_.parts) {
-      if (part.kind != Part::Kind::kExpiry) context += context_of(part.dot);
+      if (part.kind != Part::Kind::kExpiry) context += format_context_stamp(part.dot);
       if (!part.is_count()) continue;
-      context += context_of(counter_pseudo_stamp(part));
+      context += format_context_stamp(counter_pseudo_stamp(part));
       counts.take(part);
     }
     std::vector<std::string> values;
@@ -297,7 +300,7 @@ class KeyCommand {
   // A value that was written since the context was read stays a sibling, and increments since then add to the new
   // value.
   const Versioned* resolve() {
-    const size_t width = context_of({}).size();
+    const size_t width = format_context_stamp({}).size();
     const std::string_view context = argv_[2];
     if (context.size() % width != 0 || context.find_first_not_of("0123456789abcdef") != std::string_view::npos) {
       reply_.error("ERR that is no context of CAIRN.SIBLINGS");
@@ -309,7 +312,7 @@ class KeyCommand {
       const Stamp item = parse_context_stamp(context.substr(at, width));
       item.is_twin() ? named[last] = item : named[last = item];
     }
-    const uint64_t deadline = expiries_.deadline_of(state_.parts);
+    const uint64_t deadline = expiries_.last_value_deadline_ms(state_.parts);
     const std::string value(argv_[3]);
     Shown resolved{&value, {}};
     for (const Part& part : state_.parts) {
@@ -320,8 +323,8 @@ class KeyCommand {
     std::erase_if(state_.parts, [&](const Part& part) {
       return named.contains(part.dot) || (part.written_ms != 0 && named.contains({part.dot.time, part.dot.actor - 1}));
     });
-    state_.add({.dot = stamp(), .value = resolved.value()});
-    if (deadline != 0 && written_ms_ != 0) state_.expire_with_text(deadline, written_ms_, type_for_expiry());
+    state_.add_part({.dot = stamp(), .value = resolved.value()});
+    if (deadline != 0 && written_ms_ != 0) state_.add_expiry_to_last_string(deadline, written_ms_, type_for_expiry());
     reply_.ok();
     return &state_;
   }
@@ -356,7 +359,7 @@ struct RestoredWrite {
 };
 }  // namespace
 
-std::string_view key_of(const CommandSpec& spec, Argv argv) {
+std::string_view first_key_of_command(const CommandSpec& spec, Argv argv) {
   return spec.first_key == 1 ? argv[1] : first_key(spec, argv);
 }
 
@@ -375,8 +378,8 @@ std::string unmergeable_command_error(const CommandSpec& spec, Argv argv) {
   const bool reads =
       (spec.flags & kReadOnly) != 0 && (spec.place == CommandPlace::kScatter || reads_one_key(spec, argv));
   const bool expressed = of_client && (reads || spec.effect != Effect::kNone);
-  if (expressed && !has_condition(spec, argv))
-    return exceeds_key_size_limit(spec, argv) ? too_large_error() : std::string();
+  if (expressed && !is_conditional_write(spec, argv))
+    return arguments_exceed_value_size_limit(spec, argv) ? key_size_limit_error() : std::string();
   std::string what = expressed ? fmt::format("{} with these options", spec.name) : std::string(spec.name);
   if (is_internal(spec.name)) what = "this command";
   if (is_exec(spec) || &spec == &kWatchCommand) what = "a transaction";
@@ -386,8 +389,8 @@ std::string unmergeable_command_error(const CommandSpec& spec, Argv argv) {
 
 bool is_blind_write(const CommandSpec& spec, bool siblings) { return !siblings && spec.effect == Effect::kReplace; }
 
-static std::string row_after_command(const CommandSpec& spec, Argv argv, std::string_view row,
-                                     const KeyContext& context, RespWriter& reply) {
+static std::string run_command_and_encode_row(const CommandSpec& spec, Argv argv, std::string_view row,
+                                              const KeyContext& context, RespWriter& reply) {
   Stamp stamp;
   std::string_view text;
   const bool plain = decode_simple_string_row(row, stamp, text);
@@ -410,21 +413,22 @@ static std::string row_after_command(const CommandSpec& spec, Argv argv, std::st
   return next;
 }
 
-std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
-                       RespWriter& reply) {
-  if (const std::string_view refusal = fence_refusal(context.import, FencedWriter::of(spec, argv, context.level));
+std::string run_command_on_versioned_row(const CommandSpec& spec, Argv argv, std::string_view row,
+                                         const KeyContext& context, RespWriter& reply) {
+  if (const std::string_view refusal =
+          import_fence_error(context.import, FencedWriter::classify_command(spec, argv, context.level));
       !refusal.empty()) {
     reply.error(refusal);
     return {};
   }
   // A merge can leave more in a key than one command may, so a restore has no limit on the size.
   if (const auto restored = RestoredWrite::of(spec, argv))
-    return row_after_command(*restored->spec, restored->argv, row, context, reply);
+    return run_command_and_encode_row(*restored->spec, restored->argv, row, context, reply);
   const size_t start = reply.size();
-  std::string next = row_after_command(spec, argv, row, context, reply);
+  std::string next = run_command_and_encode_row(spec, argv, row, context, reply);
   if (next.size() <= std::max(kVersionedBytesMax, row.size())) return next;
   reply.rollback(start);
-  reply.error(too_large_error());
+  reply.error(key_size_limit_error());
   return {};
 }
 

@@ -15,7 +15,7 @@ std::string unmergeable_command_error(const CommandSpec& spec, Argv argv);
 // Estimates the bytes that a command adds to its key: the arguments after the key, with an overhead for each.
 size_t argument_payload_bytes(Argv argv);
 // The key of a command that unmergeable_command_error() accepts, or its first key if it has several.
-std::string_view key_of(const CommandSpec& spec, Argv argv);
+std::string_view first_key_of_command(const CommandSpec& spec, Argv argv);
 // A write is blind if neither its reply nor the state that it leaves depends on what the key held.
 bool is_blind_write(const CommandSpec& spec, bool siblings);
 
@@ -31,7 +31,7 @@ struct KeyContext {
 
 // Runs a command on one key. `row` is the key's row, or empty if it has none. Returns the new row, or an empty string
 // if the row stays as it is.
-std::string run_on_key(const CommandSpec& spec, Argv argv, std::string_view row, const KeyContext& context,
-                       RespWriter& reply);
+std::string run_command_on_versioned_row(const CommandSpec& spec, Argv argv, std::string_view row,
+                                         const KeyContext& context, RespWriter& reply);
 
 }  // namespace cairn::server

@@ -13,7 +13,8 @@ KeyRun merge_rows_and_run_command(const CommandCall& command, std::string_view o
     if (merged.changed && !CAIRN_PLANTED("read-ignores-others")) run.next = std::move(merged.row);
   }
   RespWriter reply(run.reply, command.proto);
-  std::string changed = run_on_key(*command.spec, command.argv, run.next ? *run.next : own, context, reply);
+  std::string changed =
+      run_command_on_versioned_row(*command.spec, command.argv, run.next ? *run.next : own, context, reply);
   run.wrote = !changed.empty();
   if (run.wrote) run.next = std::move(changed);
   return run;

@@ -45,17 +45,17 @@ class LargeChanges {
   using EditRow = std::function<void(const LargeChange& change, RowEdit edit, StepDone done)>;
   LargeChanges(const Loop& loop, EditRow edit_row) : loop_(loop), edit_row_(std::move(edit_row)) {}
 
-  void add(LargeChange change);
+  void enqueue(LargeChange change);
   size_t bytes() const { return bytes_; }  // The memory of the changes that have not made their edit yet.
   // Fails all changes that wait or work, and all later ones, with this error. Requires: no edit of a row is under way.
-  void end(std::string_view error);
+  void close_and_fail_all(std::string_view error);
 
  private:
   using Change = std::shared_ptr<LargeChange>;
-  void begin(const Change& change);
+  void start_background_work(const Change& change);
   void store_result_or_retry(const Change& change, const std::shared_ptr<const std::string>& base);
-  void dequeue(const Change& change);
-  void finish(const Change& change, std::string_view error);
+  void dequeue_and_start_next(const Change& change);
+  void dequeue_and_run_callback(const Change& change, std::string_view error);
 
   const Loop& loop_;
   EditRow edit_row_;

@@ -8,13 +8,13 @@ namespace {
 constexpr uint8_t kTracedNoteBit = 0x80;  // With this bit in its kind, a note has the id of a trace next.
 }  // namespace
 
-void NotesFrame::begin(std::string& out, Incarnation to_life, uint64_t clock) {
+void NotesFrame::append_header(std::string& out, Incarnation to_incarnation, uint64_t clock) {
   put_u8(out, static_cast<uint8_t>(FrameKind::kConvergent));
-  put_varint(out, to_life.value);
+  put_varint(out, to_incarnation.value);
   put_u64(out, clock);
 }
 
-void NotesFrame::add(std::string& out, const Note& note) {
+void NotesFrame::append_note(std::string& out, const Note& note) {
   put_u8(out, static_cast<uint8_t>(note.kind) | (note.trace != 0 ? kTracedNoteBit : 0));
   if (note.trace != 0) put_u32(out, note.trace);
   for (const uint64_t number : {note.id, note.range.value, note.epoch, note.sequence, note.number})
@@ -41,7 +41,7 @@ std::optional<NotesFrame> NotesFrame::decode(std::string_view frame) {
   return finish(in, std::move(decoded));
 }
 
-std::string encode_marks(const Marks& marks) {
+std::string encode_node_sequence_marks(const Marks& marks) {
   std::string out;
   for (const auto& [node, mark] : marks) {
     for (const uint64_t number : {node.value, mark.life.value, mark.sequence}) put_varint(out, number);
@@ -49,7 +49,7 @@ std::string encode_marks(const Marks& marks) {
   return out;
 }
 
-std::optional<Marks> decode_marks(std::string_view bytes) {
+std::optional<Marks> decode_node_sequence_marks(std::string_view bytes) {
   Decoder in(bytes);
   Marks marks;
   while (!in.at_end()) {

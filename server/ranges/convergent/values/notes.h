@@ -51,8 +51,8 @@ struct NotesFrame {
   uint64_t clock = 0;
   std::vector<Note> notes;  // The keys and bodies of the notes point into the frame.
 
-  static void begin(std::string& out, Incarnation to_life, uint64_t clock);
-  static void add(std::string& out, const Note& note);
+  static void append_header(std::string& out, Incarnation to_incarnation, uint64_t clock);
+  static void append_note(std::string& out, const Note& note);
   static std::optional<NotesFrame> decode(std::string_view frame);
 };
 
@@ -63,8 +63,8 @@ struct Mark {
   friend auto operator<=>(const Mark&, const Mark&) = default;
 };
 using Marks = std::map<NodeId, Mark>;
-std::string encode_marks(const Marks& marks);
-std::optional<Marks> decode_marks(std::string_view bytes);
+std::string encode_node_sequence_marks(const Marks& marks);
+std::optional<Marks> decode_node_sequence_marks(std::string_view bytes);
 
 // Who has read a row, when, and for which replica set.
 struct Source {

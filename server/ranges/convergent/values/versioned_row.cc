@@ -13,7 +13,7 @@ using consensus::Stamp;
 using consensus::Versioned;
 
 // Returns the ordinary meta row header with which a versioned row begins. SCAN and key counts read only this part.
-std::string row_head(ValueType type, uint64_t expire_ms) {
+std::string encode_versioned_row_header(ValueType type, uint64_t expire_ms) {
   const Encoding collection = type == ValueType::kHash ? Encoding::kInlineHash : Encoding::kSet;
   std::string row;
   append_meta_header(row, type == ValueType::kString ? Encoding::kString : collection, expire_ms);
@@ -21,30 +21,30 @@ std::string row_head(ValueType type, uint64_t expire_ms) {
   return row;
 }
 
-std::optional<Versioned> stamps_of(std::string_view row) {
+std::optional<Versioned> decode_row_stamps(std::string_view row) {
   MetaRow meta;
   if (!decode_meta_row(row, meta) || !meta.versioned) return std::nullopt;
   return Versioned::decode_stamps(meta.payload);
 }
 }  // namespace
 
-std::optional<ValueType> type_of(Part::Kind kind) {
+std::optional<ValueType> redis_value_type_of(Part::Kind kind) {
   if (kind == Part::Kind::kExpiry) return std::nullopt;
   if (kind == Part::Kind::kMember) return ValueType::kSet;
   return kind == Part::Kind::kText || kind == Part::Kind::kCount ? ValueType::kString : ValueType::kHash;
 }
 
-std::optional<ValueType> type_of(const Versioned& state) {
+std::optional<ValueType> redis_value_type_of(const Versioned& state) {
   for (const Part& part : std::views::reverse(state.parts)) {
-    if (const auto type = type_of(part.kind)) return type;
+    if (const auto type = redis_value_type_of(part.kind)) return type;
   }
   return std::nullopt;
 }
 
 std::string encode_row(const Versioned& state) {
-  const auto type = type_of(state);
-  const uint64_t expire_ms = type ? consensus::Expiries(state).deadline_of(state.parts) : kDeletedAtMs;
-  std::string row = row_head(type.value_or(ValueType::kString), expire_ms);
+  const auto type = redis_value_type_of(state);
+  const uint64_t expire_ms = type ? consensus::Expiries(state).last_value_deadline_ms(state.parts) : kDeletedAtMs;
+  std::string row = encode_versioned_row_header(type.value_or(ValueType::kString), expire_ms);
   state.encode(row);
   return row;
 }
@@ -56,20 +56,22 @@ std::optional<Versioned> decode_row(std::string_view row) {
   return Versioned::decode(meta.payload);
 }
 
-uint64_t newest_time_of(std::string_view row) { return stamps_of(row).value_or(Versioned()).newest(); }
+uint64_t newest_write_timestamp(std::string_view row) {
+  return decode_row_stamps(row).value_or(Versioned()).newest_stamp_time();
+}
 
-uint64_t dead_since_ms(std::string_view row) {
+uint64_t deletion_or_expiry_time_ms(std::string_view row) {
   MetaRow meta;
   return decode_meta_row(row, meta) ? meta.expire_ms : 0;
 }
 
 uint64_t purgeable_from_ms(std::string_view row) {
-  const uint64_t dead = dead_since_ms(row);
-  return dead == 0 ? 0 : std::max(dead, Stamp::ms_of(newest_time_of(row)));
+  const uint64_t dead = deletion_or_expiry_time_ms(row);
+  return dead == 0 ? 0 : std::max(dead, Stamp::ms_of(newest_write_timestamp(row)));
 }
 
 std::string row_with_stamps_only(std::string_view row) {
-  const auto state = stamps_of(row);
+  const auto state = decode_row_stamps(row);
   return state ? encode_row(*state) : std::string(row);
 }
 
@@ -86,15 +88,15 @@ std::string row_to_hand_over(std::string_view own, std::string_view theirs, uint
 }
 
 std::string encode_simple_string_row(Stamp stamp, std::string_view text) {
-  std::string row = row_head(ValueType::kString, 0);
+  std::string row = encode_versioned_row_header(ValueType::kString, 0);
   row.reserve(row.size() + 1 + sizeof(Stamp) + text.size());
-  Versioned::encode_replaced(row, stamp, text);
+  Versioned::encode_single_string(row, stamp, text);
   return row;
 }
 
 bool decode_simple_string_row(std::string_view row, Stamp& stamp, std::string_view& text) {
   return row.size() > 2 && row[1] == static_cast<char>(kVersioned) &&
-         Versioned::decode_replaced(row.substr(2), stamp, text);
+         Versioned::decode_single_string(row.substr(2), stamp, text);
 }
 
 bool is_absent_or_simple_string(std::string_view row) {
@@ -121,7 +123,9 @@ MergedRow merge_rows(std::string_view own, std::string_view other) {
   if (!mine || !theirs) return {.malformed = true};
   const Versioned both = merge(*mine, *theirs);
   const bool changed = both != *mine;
-  return {.changed = changed, .newest = both != *theirs ? mine->newest() : 0, .row = changed ? encode_row(both) : ""};
+  return {.changed = changed,
+          .newest = both != *theirs ? mine->newest_stamp_time() : 0,
+          .row = changed ? encode_row(both) : ""};
 }
 
 }  // namespace cairn::server

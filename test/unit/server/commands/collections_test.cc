@@ -135,7 +135,7 @@ TEST_CASE("fields expire to the millisecond, and the last one takes the key") {
 
 std::string with_footer(std::string value) {
   put_u16(value, 9);
-  put_u64(value, rdb::checksum(value));
+  put_u64(value, rdb::compute_crc64(value));
   return value;
 }
 

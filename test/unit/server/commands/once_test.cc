@@ -76,7 +76,7 @@ TEST_CASE("CAIRN.ONCE has the documented row, which lasts ten minutes from the f
   CHECK(value.substr(25) == "\x02:0\r\n");
   CHECK(row_expiry(row_key, value) == end_ms);
   CHECK(row_expiry(prefix + "E" + std::string(12, '\1'), value) == 0);  // a field may have these bytes
-  CHECK(!classify_row(row_key, value).counted);
+  CHECK(!classify_row_for_key_stats(row_key, value).counted);
   CHECK(sharding::meta_row_behind(row_key) == meta);
   CHECK(sharding::changed_key_of(row_key).empty());
   CHECK(sharding::changed_key_of(meta) == prefix);

@@ -15,7 +15,7 @@ TEST_CASE("a group is one kind and one version of a key's rows") {
     const std::string row_key = group + "name";
     for (size_t length = 0; length <= row_key.size(); ++length) {
       const bool has_group = std::string_view("CDEG").contains(kind) && length >= group.size();
-      CHECK(row_families().group_of(std::string_view(row_key).substr(0, length)) == (has_group ? group : ""));
+      CHECK(row_family_classifiers().group_of(std::string_view(row_key).substr(0, length)) == (has_group ? group : ""));
     }
   }
 }

@@ -81,14 +81,15 @@ TEST_CASE("a command that claims a key stands behind earlier ones and in front o
   add(3, {"GET", "late"});
   add(4, {"MGET", "many", "x", "y"});
   std::vector<uint64_t> overtaken, next;
-  CHECK(queues.claim(2, {"free", "late", "many", "own"}, overtaken));
+  CHECK(queues.claim_additional_keys(2, {"free", "late", "many", "own"}, overtaken));
   CHECK(overtaken == std::vector<uint64_t>{3, 4});
-  CHECK_FALSE(queues.claim(2, {"early"}, overtaken));
-  CHECK_FALSE((queues.is_next(2) || queues.is_next(3) || queues.is_next(4) || queues.is_free("free")));
-  queues.remove(1, next);
-  queues.remove(2, next);
+  CHECK_FALSE(queues.claim_additional_keys(2, {"early"}, overtaken));
+  CHECK_FALSE((queues.is_first_in_all_queues(2) || queues.is_first_in_all_queues(3) ||
+               queues.is_first_in_all_queues(4) || queues.is_key_free("free")));
+  queues.remove_and_collect_unblocked(1, next);
+  queues.remove_and_collect_unblocked(2, next);
   CHECK(next == std::vector<uint64_t>{2, 3, 4});
-  CHECK(queues.is_free("free"));
+  CHECK(queues.is_key_free("free"));
 }
 
 }  // namespace

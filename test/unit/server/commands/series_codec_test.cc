@@ -14,7 +14,7 @@ namespace {
 
 std::string sealed_block(const Samples& samples, Codec codec) {
   std::string block;
-  append_block(block, samples, codec);
+  append_encoded_sample_block(block, samples, codec);
   return block;
 }
 
@@ -24,14 +24,14 @@ std::string grown_stream(const Samples& samples) {
   for (const Sample& sample : samples) {
     GorillaEncoder encoder;
     Decoder in(state);
-    encoder.load(in);
+    encoder.load_state(in);
     std::string tail = stream.substr(stream.size() - std::min<size_t>(stream.size(), 1));
     stream.resize(stream.size() - tail.size());
     encoder.append(tail, sample);
     if (!in.ok() || encoder.last() != sample || tail.size() > 1 + GorillaEncoder::kSampleBytesMax) return {};
     stream += tail;
     state.clear();
-    encoder.save(state);
+    encoder.save_state(state);
   }
   return stream;
 }

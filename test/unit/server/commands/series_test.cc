@@ -316,7 +316,7 @@ TEST_CASE("series: the retention of a keyspace goes by the clock", "[series]") {
   std::vector<uint64_t> deaths;
   for (const auto& [key, value] : run.rows.rows()) {
     if (sharding::is_block_row(key)) deaths.push_back(row_expiry(key, value) - start);
-    if (sharding::is_meta_row(key)) CHECK(classify_row(key, value).expiry_ms == start + 1700);
+    if (sharding::is_meta_row(key)) CHECK(classify_row_for_key_stats(key, value).expiry_ms == start + 1700);
   }
   CHECK(deaths == std::vector<uint64_t>{1609, 1619, 1629, 1639, 1649, 1659, 1669, 1679, 1689});
   run.rows.now += 1654;
@@ -341,12 +341,12 @@ TEST_CASE("series: it is a key like any other", "[series]") {
   CHECK(run("TS.RANGE r - +") == samples);
   for (size_t at = 1; at < payload.size() - rdb::kFooterBytes; ++at) {
     std::string cut = payload.substr(0, at) + "\xff";
-    rdb::put_footer(cut, 9);
+    rdb::append_version_and_crc_footer(cut, 9);
     if (run.h({"RESTORE", "s", "0", cut, "REPLACE"}) == "+OK\r\n") run.h({"RESTORE", "s", "0", payload, "REPLACE"});
     REQUIRE(run("TS.RANGE s - +") == samples);
   }
   std::string foreign("\x07\x81\x4d\x20\xc1\xf9\x36\x0f\x10\x08");
-  rdb::put_footer(foreign, 9);
+  rdb::append_version_and_crc_footer(foreign, 9);
   CHECK(run.h({"RESTORE", "f", "0", foreign}).starts_with("-ERR Bad data format"));
   run.rows.now += 50;
   run("SET s text");

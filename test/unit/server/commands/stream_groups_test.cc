@@ -55,8 +55,8 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   upgraded.sink.rows.cold = true;
   SeededRandom random(pending);
   for (int step = 0; step < 600; ++step) {
-    const uint32_t level =
-        step < 300 ? kPendingIndexesLevel : kPlainIndexesLevel;         // The second drops the counts of indexes.
+    // The second drops the counts of indexes.
+    const uint32_t level = step < 300 ? kPendingIndexesLevel : kPlainIndexesLevel;
     upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;  // as under a leader that lags
     upgraded.sink.rows.cool();
     upgraded.sink.rows.now = ++older.sink.rows.now;
@@ -218,7 +218,7 @@ TEST_CASE("RESTORE takes a stream of Redis 8.8, and names a type that it does no
   SessionHarness h;
   const auto restore = [&](char type) {
     std::string payload = type + stream;
-    rdb::put_footer(payload, 14);
+    rdb::append_version_and_crc_footer(payload, 14);
     return h({"RESTORE", "s", "0", payload, "REPLACE"});
   };
   CHECK(restore(27) == "+OK\r\n");

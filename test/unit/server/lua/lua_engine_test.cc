@@ -34,7 +34,7 @@ LuaTestHost run_lua(std::string_view text, uint64_t steps_max = kLuaLoopSteps, s
   LuaTestHost host;
   host.steps_max = steps_max;
   RespWriter reply(host.out, 2);
-  host.outcome = lua::run({text, lua::sha1_hex(text), function}, {}, {}, host, reply);
+  host.outcome = lua::run_lua_program({text, lua::sha1_hex(text), function}, {}, {}, host, reply);
   return host;
 }
 
@@ -49,10 +49,11 @@ auto lua_catchers() {
 
 TEST_CASE("a text may begin with the mark of UTF-8, and UTF-16 is named") {
   CHECK(run_lua("\xEF\xBB\xBF#!lua\r\nreturn 1\r\n").out == ":1\r\n");
-  CHECK(*lua::check_script("\xEF\xBB\xBF#!lua flags=no-writes\r\nreturn 1") == lua::kNoWrites);
-  CHECK(lua::check_library("\xEF\xBB\xBF#!lua name=a\r\nredis.register_function('f', function() end)")->name == "a");
-  CHECK(lua::check_script("\xFF\xFEr").error().message.contains("UTF-16"));
-  CHECK(lua::check_library("\xFF\xFE#").error().message.contains("UTF-16"));
+  CHECK(*lua::compile_script_and_get_flags("\xEF\xBB\xBF#!lua flags=no-writes\r\nreturn 1") == lua::kNoWrites);
+  CHECK(lua::load_library_for_validation("\xEF\xBB\xBF#!lua name=a\r\nredis.register_function('f', function() end)")
+            ->name == "a");
+  CHECK(lua::compile_script_and_get_flags("\xFF\xFEr").error().message.contains("UTF-16"));
+  CHECK(lua::load_library_for_validation("\xFF\xFE#").error().message.contains("UTF-16"));
 }
 
 TEST_CASE("a script is stopped wherever it spends its time") {
@@ -133,7 +134,7 @@ TEST_CASE("a library keeps its upvalues when the host stops a call") {
       "redis.register_function{function_name = 'count', callback = function() n = n + 1 return n end, "
       "flags = {'no-writes'}}\n"
       "redis.register_function('wait', function() redis.call('stop') end)";
-  const auto library = lua::check_library(text);
+  const auto library = lua::load_library_for_validation(text);
   REQUIRE(library);
   CHECK(library->name == "counter");
   CHECK(library->functions.at(0).flags == lua::kNoWrites);
@@ -141,5 +142,7 @@ TEST_CASE("a library keeps its upvalues when the host stops a call") {
   CHECK(run_lua(text, kLuaLoopSteps, "count").out == ":1\r\n");
   CHECK(run_lua(text, kLuaLoopSteps, "wait").outcome == lua::Outcome::kStopped);
   CHECK(run_lua(text, kLuaLoopSteps, "count").out == ":2\r\n");
-  CHECK(lua::check_library("#!lua name=slow\nwhile true do end").error().message.ends_with("FUNCTION LOAD timeout"));
+  CHECK(lua::load_library_for_validation("#!lua name=slow\nwhile true do end")
+            .error()
+            .message.ends_with("FUNCTION LOAD timeout"));
 }

@@ -49,7 +49,7 @@ TEST_CASE("a node whose table indexes outgrow their memory serves, and every sta
     facts.load.emplace();
     facts.disk = c.nodes[1]->admin().disk_facts();
     facts.table_indexes = c.nodes[1]->admin().table_index_facts();
-    c.nodes[1]->admin().set_facts(facts);
+    c.nodes[1]->admin().set_reported_node_facts(facts);
     c.h.run_for(3 * kSecond);
     for (const test::UnwellNode& node : c.nodes) CHECK(index_messages(node) == names);
   };

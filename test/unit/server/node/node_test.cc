@@ -267,7 +267,7 @@ TEST_CASE("a keyspace's strategy is chosen on any node, followed by all, and kep
 
   const auto change = [&](Node& node, std::optional<StrategyKind> kind) {
     std::optional<std::string> answer;
-    node.admin().change_keyspace({kind}, [&](std::string error) { answer = std::move(error); });
+    node.admin().store_default_keyspace_settings({kind}, [&](std::string error) { answer = std::move(error); });
     REQUIRE(h.run_until([&] { return answer.has_value(); }));
     return *answer;
   };

@@ -24,7 +24,8 @@ TEST_CASE("of many ranges that hold the log, a few are flushed at a time") {
   const bool above_budget = GENERATE(false, true);
   if (!above_budget) purge.flush_in_turn(ranges);
   for (size_t done = LogTruncation::kFlushesAtOnce; done <= kRanges; done += LogTruncation::kFlushesAtOnce) {
-    for (int tick = 0; tick < 2; ++tick) purge.tick(above_budget ? ranges : std::vector<RangeId>());
+    for (int tick = 0; tick < 2; ++tick)
+      purge.flush_tablets_pinning_log(above_budget ? ranges : std::vector<RangeId>());
     CHECK(flushed() == done);
   }
 }

@@ -27,7 +27,7 @@ TEST_CASE("a keyspace of many ranges comes and goes in portions, with few edits 
     const size_t wanted = before + (kind == server::Request::Kind::kCreateKeyspace ? kRanges : 0);
     size_t last = node->replicas().size(), most = 0;
     syncs = 0;
-    node->admin().request({.kind = kind, .text = record.encode()}, false, [](const std::string&) {});
+    node->admin().submit_operator_request({.kind = kind, .text = record.encode()}, false, [](const std::string&) {});
     const auto done = [&] {
       const size_t now = node->replicas().size();
       most = std::max(most, std::max(now, last) - std::min(now, last));

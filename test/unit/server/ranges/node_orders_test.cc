@@ -42,7 +42,7 @@ struct Living : test::UnwellNodes {
   const Directory& directory() { return nodes[0]->directory(); }
   std::string request(const Request& request, bool dry_run = false) {
     std::string reply;
-    nodes[0]->admin().request(request, dry_run, [&](std::string text) { reply = std::move(text); });
+    nodes[0]->admin().submit_operator_request(request, dry_run, [&](std::string text) { reply = std::move(text); });
     wait([&] { return !reply.empty(); }, "the answer");
     return reply;
   }
@@ -51,7 +51,7 @@ struct Living : test::UnwellNodes {
     const std::vector<Job> jobs = nodes[node]->admin().jobs();
     REQUIRE_FALSE(jobs.empty());
     std::string reply;
-    nodes[node]->admin().cancel(jobs.front(), false, [&](std::string text) { reply = std::move(text); });
+    nodes[node]->admin().cancel_job(jobs.front(), false, [&](std::string text) { reply = std::move(text); });
     wait([&] { return !reply.empty(); }, "the answer");
     return reply;
   }
@@ -132,7 +132,7 @@ TEST_CASE("the commands of a connection keep their order through a split and a m
   std::string expected, replies;
   const auto append_while_ordered = [&](const Request& request) {
     bool granted = false;
-    c.nodes[0]->admin().request(request, false, [&](const std::string&) { granted = true; });
+    c.nodes[0]->admin().submit_operator_request(request, false, [&](const std::string&) { granted = true; });
     while (!granted || !c.directory().with_orders().empty()) {
       const std::string digit = std::to_string(expected.size() % 10);
       through.running->session->on_input(test::request({"APPEND", "foo", digit}));  // slot 12182
@@ -168,7 +168,7 @@ TEST_CASE("a transfer in the middle of a turn leaves no write in doubt") {
   leader.running->session->on_input(test::request({"INCR", "foo"}));
   c.wait([&] { return replica.core().last_index() > replica.core().commit_index(); }, "the proposal");
   leader.running->session->on_input(test::request({"INCR", "foo"}));
-  leader->data_plane().hand_over(replica, NodeId{&leader == c.nodes.data() ? 2u : 1u});
+  leader->data_plane().transfer_leadership(replica, NodeId{&leader == c.nodes.data() ? 2u : 1u});
   c.h.run_for(kSecond);
   CHECK(leader.running->take() == ":1\r\n:2\r\n");
 }
@@ -242,9 +242,9 @@ TEST_CASE("a cancelled snapshot is followed by another one") {
   c.wait([&] { return c.nodes[3]->data_plane().snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
   std::string reply;
   NodeAdmin& receiver = c.nodes[3]->admin();
-  receiver.cancel(receiver.jobs().back(), false, [&](std::string text) { reply = std::move(text); });
+  receiver.cancel_job(receiver.jobs().back(), false, [&](std::string text) { reply = std::move(text); });
   CHECK_THAT(reply, Catch::Contains("range-1-1 is its move"));
-  CHECK(receiver.transfers().empty());
+  CHECK(receiver.snapshot_transfers().empty());
   c.rest();
   CHECK(c.replica_on(4) != ReplicaId{});
 }

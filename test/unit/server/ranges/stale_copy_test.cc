@@ -14,13 +14,13 @@ struct LeaderOfStaleCopy {
   Step step_within(Duration time, bool writes = false) {
     for (const Instant end = facts.now + time; facts.now < end; facts.now += 100 * kMillisecond) {
       if (writes) facts.applied = facts.applied.next();
-      if (const Step step = copy.next(facts); step != Step::kWait) return step;
+      if (const Step step = copy.choose_next_step(facts); step != Step::kWait) return step;
     }
     return Step::kWait;
   }
   void offer_first() {
     REQUIRE(step_within(4 * kSecond) == Step::kOffer);
-    copy.on_snapshot_offered(facts);
+    copy.record_snapshot_offer(facts);
   }
 
   StaleCopy copy;
@@ -51,10 +51,10 @@ TEST_CASE_METHOD(LeaderOfStaleCopy, "deletions are flushed, compacted and offere
   facts.flushed = facts.applied;
   facts.live_bytes = 500;
   REQUIRE(step_within(kSecond) == Step::kCompact);
-  copy.compacted(facts, true, facts.now);
+  copy.record_compaction_result(facts, true, facts.now);
   facts.bytes = 520;
   REQUIRE(step_within(kSecond) == Step::kOffer);
-  copy.on_snapshot_offered(facts);
+  copy.record_snapshot_offer(facts);
   facts.refused_bytes.reset();
   CHECK(step_within(1000 * kSecond) == Step::kWait);
 }
@@ -70,10 +70,10 @@ TEST_CASE_METHOD(LeaderOfStaleCopy, "a compaction for a full follower is repeate
   facts.live_bytes = 900;
   facts.refused_bytes = 1000;
   REQUIRE(step_within(4 * kSecond) == Step::kCompact);
-  copy.compacted(facts, false, facts.now);
+  copy.record_compaction_result(facts, false, facts.now);
   CHECK(step_within(2 * kSecond) == Step::kWait);
   REQUIRE(step_within(2 * kSecond) == Step::kCompact);
-  copy.compacted(facts, true, facts.now);
+  copy.record_compaction_result(facts, true, facts.now);
   CHECK(step_within(1000 * kSecond) == Step::kWait);
 }
 

@@ -65,13 +65,13 @@ TEST_CASE("receipts know from where on they are complete") {
   BlockingTicket ticket{.client = {NodeId{1}, 1, 1}, .command = 7, .unserved_to = 9};
   CHECK_FALSE(receipts.complete_for(ticket));
   ticket.unserved_to = 10;
-  receipts.add(ticket, "Rx", 1);
-  receipts.applied(LogIndex{11}, 1000, receipts.take_unproposed());
-  receipts.forget_pending();
+  receipts.add_to_open_batch(ticket, "Rx", 1);
+  receipts.store_applied_receipts(LogIndex{11}, 1000, receipts.take_unproposed());
+  receipts.drop_unapplied_receipts();
   REQUIRE(receipts.find(ticket.client) != nullptr);
   CHECK(receipts.find(ticket.client)->reply == "Rx");
   CHECK(receipts.complete_for(ticket));
-  receipts.applied(LogIndex{12}, 1001 + BlockingReceipts::kKeptMs, {});
+  receipts.store_applied_receipts(LogIndex{12}, 1001 + BlockingReceipts::kKeptMs, {});
   CHECK(receipts.find(ticket.client) == nullptr);
   CHECK_FALSE(receipts.complete_for(ticket));
 }

@@ -16,7 +16,7 @@ struct QueuesFixture {
   }
   bool runs(const WaitingCommand& waiting) {
     queues.make_ready(waiting.id);
-    return queues.take_ready() == &waiting;
+    return queues.pop_ready_command() == &waiting;
   }
 };
 
@@ -30,7 +30,7 @@ TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is
   CHECK(runs(other));
   queues.remove(first);
   REQUIRE(queues.any_ready());
-  CHECK(queues.take_ready() == &second);
+  CHECK(queues.pop_ready_command() == &second);
 }
 
 TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those that were not tried") {
@@ -38,7 +38,7 @@ TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those t
   queues.hold(large, WaitsFor::kAdmission);
   queues.hold(small, WaitsFor::kAdmission);
   queues.hold(*queues.pop_held_command(WaitsFor::kAdmission), WaitsFor::kAdmission);
-  queues.rotate_held(1);
+  queues.rotate_admission_queue(1);
   CHECK(queues.pop_held_command(WaitsFor::kAdmission) == &large);
   CHECK(runs(large));
   CHECK_FALSE(runs(small));
@@ -63,13 +63,13 @@ TEST_CASE_METHOD(QueuesFixture,
   WaitingCommand& cold = *add("cold");
   cold.waits_for = WaitsFor::kRows;
   add("long")->waits_for = WaitsFor::kChunks;
-  CHECK(queues.abandoned_by({{{NodeId{}, 1}, false}}) == std::vector{behind});
-  CHECK(queues.abandoned_by({{{NodeId{}, 1}, true}}) == std::vector{behind, cold.id});
+  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, false}}) == std::vector{behind});
+  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, true}}) == std::vector{behind, cold.id});
 }
 
 TEST_CASE_METHOD(QueuesFixture, "a closed client goes on waiting for the log when another client is gone") {
   queues.hold(*add("key"), WaitsFor::kLog);
-  CHECK(queues.abandoned_by({{{NodeId{}, 1}, false}, {{NodeId{}, 2}, true}}).empty());
+  CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, false}, {{NodeId{}, 2}, true}}).empty());
 }
 
 }  // namespace cairn::server

@@ -39,7 +39,7 @@ struct RangeWithFeed : test::QuietRange {
   void change_default(const std::function<void(KeyspaceRecord&)>& change) {
     KeyspaceRecord record = nodes[0]->node->directory().keyspace();
     change(record);
-    nodes[0]->node->admin().change_keyspace(record, [](const std::string& /*error*/) {});
+    nodes[0]->node->admin().store_default_keyspace_settings(record, [](const std::string& /*error*/) {});
     h.run_for(kSecond);
   }
   std::string run(const Words& words) { return last_reply(client(leader()), {words}); }
@@ -62,7 +62,7 @@ struct RangeWithFeed : test::QuietRange {
     h.run_for(time);
     return entries_in(run({"XRANGE", kStream, "(" + place, "+"}), place);
   }
-  FeedQueue::Facts facts() { return replica(leader()).backlog().feed->facts(); }
+  FeedQueue::Facts facts() { return replica(leader()).backlog().feed->lag_and_error_status(); }
 
   static std::string long_key(int number) { return fmt::format("{:0200}", number); }
   static Commands sets(int count, const Words& options = {}) {
@@ -79,7 +79,7 @@ struct RangeWithFeed : test::QuietRange {
     uint64_t largest = 0;
     Instant busy_at = h.machine.clock.now();
     REQUIRE(h.run_until([&] {
-      const uint64_t bytes = leading.backlog().feed->facts().bytes;
+      const uint64_t bytes = leading.backlog().feed->lag_and_error_status().bytes;
       largest = std::max(largest, bytes);
       if (bytes != 0) busy_at = h.machine.clock.now();
       return h.machine.clock.now() > busy_at + quiet_time;

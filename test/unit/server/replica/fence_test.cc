@@ -77,12 +77,12 @@ TEST_CASE_METHOD(FencedCluster, "a fence of a restore refuses a large convergent
   KeyspaceRecord carts{.strategy = {}, .name = "carts", .number = 1, .ranges = 1};
   carts.replication.protocol = consensus::Protocol::kQuorum;
   SystemRowStore& system_rows = nodes[0]->node->data_plane().system_rows();
-  system_rows.request({.kind = Request::Kind::kCreateKeyspace, .text = carts.encode()}, note);
+  system_rows.submit_to_system_leader({.kind = Request::Kind::kCreateKeyspace, .text = carts.encode()}, note);
   await_ok();
   h.run_for(3 * kSecond);
   BackupCatalog catalog;
   catalog.job = BackupJob{.serial = 1, .order = {.kind = BackupOrder::Kind::kRestore}};
-  catalog.job->admit_restore({carts.number});
+  catalog.job->fence_databases_and_begin_copy({carts.number});
   const auto begin_restore = [&] {
     const auto change = [&](std::string_view /*row*/) { return Result<std::string>(catalog.encode()); };
     system_rows.change(ClusterWideValues::Name::kBackups, change, note);
@@ -132,7 +132,7 @@ TEST_CASE_METHOD(FencedCluster, "a fence is known to every leader when a cut beh
   REQUIRE(ask(client(origin), {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");
   REQUIRE((lagging.node->directory().imports().empty() && &leader_of(key) == &lagging));
   std::optional<Result<Cut>> cut;
-  origin.node->data_plane().cuts().take([&](Result<Cut> taken) { cut = std::move(taken); });
+  origin.node->data_plane().cuts().take_cluster_snapshot([&](Result<Cut> taken) { cut = std::move(taken); });
   REQUIRE(h.run_until([&] { return cut && *cut; }));
   CHECK_THAT(ask(client(lagging), {"SET", key, "1"}), Catch::StartsWith("-READONLY"));
 }
@@ -149,7 +149,7 @@ TEST_CASE_METHOD(FencedCluster, "a node that lags behind the system range learns
   Session& owner = client(origin);
   REQUIRE(ask(owner, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");
   std::optional<Result<Cut>> cut;
-  origin.node->data_plane().cuts().take([&](Result<Cut> taken) { cut = std::move(taken); });
+  origin.node->data_plane().cuts().take_cluster_snapshot([&](Result<Cut> taken) { cut = std::move(taken); });
   REQUIRE(h.run_until([&] { return cut && *cut; }));
   h.run_for(50 * kMillisecond);
   REQUIRE((lagging.node->directory().imports().empty() && !follower.leads()));

@@ -28,15 +28,15 @@ TEST_CASE("commands of one key are next in the order in which they came") {
   queues.add(2, del({"DEL", "b", "c"}));
   queues.add(3, del({"DEL", "c"}));
   queues.add(4, del({"DEL", "d"}));
-  CHECK(queues.is_next(1));
-  CHECK_FALSE(queues.is_next(2));
-  CHECK_FALSE(queues.is_next(3));
-  CHECK(queues.is_next(4));
-  CHECK(queues.conflicts(del({"DEL", "x", "c"})));
-  CHECK_FALSE(queues.conflicts(del({"DEL", "x"})));
-  queues.remove(1, next);
+  CHECK(queues.is_first_in_all_queues(1));
+  CHECK_FALSE(queues.is_first_in_all_queues(2));
+  CHECK_FALSE(queues.is_first_in_all_queues(3));
+  CHECK(queues.is_first_in_all_queues(4));
+  CHECK(queues.has_conflicting_command(del({"DEL", "x", "c"})));
+  CHECK_FALSE(queues.has_conflicting_command(del({"DEL", "x"})));
+  queues.remove_and_collect_unblocked(1, next);
   CHECK(next == std::vector<uint64_t>{2});
-  queues.remove(2, next);
+  queues.remove_and_collect_unblocked(2, next);
   CHECK(next == std::vector<uint64_t>{2, 3});
 }
 
@@ -44,10 +44,10 @@ TEST_CASE("a command that is given up lets nobody pass") {
   KeyQueues queues(100);
   std::vector<uint64_t> next;
   for (const uint64_t id : {1, 2, 3}) queues.add(id, del({"DEL", "a"}));
-  queues.remove(2, next);
+  queues.remove_and_collect_unblocked(2, next);
   CHECK(next.empty());
-  CHECK_FALSE(queues.is_next(3));
-  queues.remove(1, next);
+  CHECK_FALSE(queues.is_first_in_all_queues(3));
+  queues.remove_and_collect_unblocked(1, next);
   CHECK(next == std::vector<uint64_t>{3});
 }
 
@@ -67,7 +67,7 @@ TEST_CASE("random commands, some with many keys, never overtake one that shares 
           argv.push_back(names[random.next() % names.size()]);
         queues.add(id, del(argv));
         waiting[id] = {argv.begin() + 1, argv.end()};
-        if (queues.is_next(id)) runnable.insert(id);
+        if (queues.is_first_in_all_queues(id)) runnable.insert(id);
       }
       if (id <= 40 && random.next() % 2 == 0) continue;
       REQUIRE_FALSE(runnable.empty());  // somebody can always go on
@@ -77,7 +77,7 @@ TEST_CASE("random commands, some with many keys, never overtake one that shares 
         CHECK(std::ranges::none_of(keys, [&](auto key) { return waiting[done].contains(key); }));
       }
       std::vector<uint64_t> next;
-      queues.remove(done, next);
+      queues.remove_and_collect_unblocked(done, next);
       CHECK(std::ranges::is_sorted(next));
       waiting.erase(done);
       runnable.erase(done);

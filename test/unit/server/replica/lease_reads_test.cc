@@ -49,12 +49,13 @@ TEST_CASE("a jump of the wall clock ends the lease on users and functions") {
   UnwellNodes cluster;
   UnwellNode& node = cluster.nodes.at(1);
   server::ClusterWideValues& shared = *node->data_plane().router().hub().shared;
-  cluster.wait([&] { return shared.currency() == Currency::kCurrent; }, "a lease");
+  cluster.wait([&] { return shared.check_freshness_and_renew_lease() == Currency::kCurrent; }, "a lease");
   cluster.h.run_for(10 * kMillisecond);
   node.clock->ahead_ms += 1000;
   node.running->session->on_input(request({"PING"}));
-  CHECK(shared.currency() == Currency::kAsking);
-  cluster.wait([&] { return shared.currency() == Currency::kCurrent; }, "a new lease", 100 * kMillisecond);
+  CHECK(shared.check_freshness_and_renew_lease() == Currency::kAsking);
+  cluster.wait([&] { return shared.check_freshness_and_renew_lease() == Currency::kCurrent; }, "a new lease",
+               100 * kMillisecond);
 }
 
 TEST_CASE("without lease reads, a leader that is cut off answers no read") {

@@ -401,8 +401,9 @@ TEST_CASE("the scan spares the chunks of running commands, and of keys in an unk
     LongString string{.key_prefix = {}, .version = version};
     sharding::append_key_prefix(string.key_prefix, {}, 0, "key");
     OrphanedChunkFinder finder(7);
-    finder.add_row(string.rows_prefix() + std::string(4, '\0'), "chunk");
-    if (!meta.empty()) finder.add_row(string.key_prefix + static_cast<char>(sharding::RowKind::kMeta), meta);
+    finder.track_chunks_and_references(string.rows_prefix() + std::string(4, '\0'), "chunk");
+    if (!meta.empty())
+      finder.track_chunks_and_references(string.key_prefix + static_cast<char>(sharding::RowKind::kMeta), meta);
     finder.end_of_rows();
     return finder.take_prefixes() == std::vector{string.rows_prefix()};
   };

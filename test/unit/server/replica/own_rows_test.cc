@@ -42,8 +42,8 @@ TEST_CASE_METHOD(Written, "own rows count the last write of each row, and none o
   own.put(under("a", kFresh) + "x", "5");
   own.put(meta("b"), "6");
   CHECK(own.written().count == 6);
-  CHECK_FALSE(own.leaves_at_most({1000, 1}));
-  CHECK(own.leaves_at_most({1000, 2}));
+  CHECK_FALSE(own.is_final_entry_within({1000, 1}));
+  CHECK(own.is_final_entry_within({1000, 2}));
   CHECK(left() == "645");
 }
 
@@ -51,7 +51,7 @@ TEST_CASE_METHOD(Written, "an own row follows the chunks that it may name") {
   own.put(meta("a"), "1");
   own.put(under("a", kFresh, sharding::RowKind::kChunk) + "0000", "2");
   own.put(meta("a"), "3");
-  CHECK(own.find(meta("a"))->value == "3");
+  CHECK(own.find_latest_write(meta("a"))->value == "3");
   CHECK(left() == "23");
 }
 
@@ -63,7 +63,7 @@ TEST_CASE_METHOD(Written, "a deleted prefix takes the own rows before it, and le
     own.remove_prefix(prefix);
   }
   own.put(prefix + "x", "3");
-  CHECK(own.leaves_at_most({1000, 2}));
+  CHECK(own.is_final_entry_within({1000, 2}));
   CHECK(left() == "*3");
 }
 
@@ -72,8 +72,8 @@ TEST_CASE_METHOD(Written, "rows of dropped versions take no memory after their c
   for (uint64_t version = kFresh; version < kFresh + 100; ++version) {
     own.remove_prefix(under("a", version - 1));
     for (const char* name : {"x", "y", "z"}) own.put(under("a", version) + name, value);
-    REQUIRE(own.find(under("a", version) + "y")->value == value);
-    own.release_overwritten();
+    REQUIRE(own.find_latest_write(under("a", version) + "y")->value == value);
+    own.free_superseded_writes();
   }
   CHECK(own.held_bytes() < 60 * value.size());
   CHECK(left() == std::string(100, '*') + value + value + value);
@@ -82,12 +82,12 @@ TEST_CASE_METHOD(Written, "rows of dropped versions take no memory after their c
 TEST_CASE_METHOD(Written, "rows that move twice are copied once, with what was done to them") {
   own.put(under("a", kOld) + "x", "1");
   own.remove_prefix(under("a", kOld) + "z");
-  own.copy(under("a", kOld), under("b", kFresh), false);
+  own.copy_rows_to_new_version(under("a", kOld), under("b", kFresh), false);
   own.remove(under("b", kFresh) + "y");
-  own.copy(under("b", kFresh), under("c", kFresh + 1), false);
-  CHECK(own.source_of(under("c", kFresh + 1)) == under("a", kOld));
-  CHECK(own.find(under("c", kFresh + 1) + "x")->value == "1");
-  CHECK(own.find(under("c", kFresh + 1) + "y")->deleted);
+  own.copy_rows_to_new_version(under("b", kFresh), under("c", kFresh + 1), false);
+  CHECK(own.copy_source_prefix(under("c", kFresh + 1)) == under("a", kOld));
+  CHECK(own.find_latest_write(under("c", kFresh + 1) + "x")->value == "1");
+  CHECK(own.find_latest_write(under("c", kFresh + 1) + "y")->deleted);
   CHECK(left() == "*****1-");
   CHECK(copies == decltype(copies){{under("a", kOld), under("c", kFresh + 1)}});
 }

@@ -11,16 +11,16 @@ struct ReceiptsOfTwo {
   std::string propose() {
     std::string bytes = leader.take_unproposed(term);
     index = index.next();
-    leader.proposed(index, bytes);
+    leader.record_proposed_receipts(index, bytes);
     return bytes;
   }
   void commit(const std::string& bytes) {
-    leader.applied(index, time_ms, bytes);
-    follower.applied(index, time_ms, bytes);
+    leader.store_applied_receipts(index, time_ms, bytes);
+    follower.store_applied_receipts(index, time_ms, bytes);
   }
   void write(uint64_t request, std::string_view reply, uint64_t floor = 0) {
     REQUIRE(leader.admit(kOrigin, request, floor));
-    leader.add(kOrigin, request, reply);
+    leader.add_to_next_entry(kOrigin, request, reply);
     commit(propose());
   }
   WriteReceipts::Answer ask(uint64_t request) { return follower.settle(kOrigin, {term, LogIndex{10}, request}); }
@@ -33,10 +33,10 @@ struct ReceiptsOfTwo {
 };
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "a follower knows the replies of each origin, in whatever order they were given") {
-  leader.add(kOrigin, 900, ":5\r\n");
-  leader.add(NodeId{3}, 7, ":6\r\n");
-  leader.add(kOrigin, 5, "+OK\r\n");
-  leader.add(kOrigin, 6, std::string(WriteReceipts::kReplyMax + 1, 'x'));
+  leader.add_to_next_entry(kOrigin, 900, ":5\r\n");
+  leader.add_to_next_entry(NodeId{3}, 7, ":6\r\n");
+  leader.add_to_next_entry(kOrigin, 5, "+OK\r\n");
+  leader.add_to_next_entry(kOrigin, 6, std::string(WriteReceipts::kReplyMax + 1, 'x'));
   commit(propose());
   CHECK(ask(900).reply == ":5\r\n");
   CHECK(ask(5).reply == "+OK\r\n");
@@ -46,7 +46,7 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a follower knows the replies of each origin, in
 
 TEST_CASE_METHOD(ReceiptsOfTwo, "a leader tells nothing of a write on its way, and admits none that was asked for") {
   const auto finding = [&](uint64_t request) { return leader.settle(kOrigin, {term, LogIndex{10}, request}).finding; };
-  leader.add(kOrigin, 5, ":1\r\n");
+  leader.add_to_next_entry(kOrigin, 5, ":1\r\n");
   CHECK(finding(5) == WriteStatus::kNotYet);
   const std::string bytes = propose();
   CHECK(finding(5) == WriteStatus::kNotYet);

@@ -254,7 +254,7 @@ TEST_CASE("shard subscriptions survive the move of their slot, unless the librar
   c.ask(follows, words);
 
   const RangeId range = old.node->directory().range_map().find({{}, sharding::key_slot("news")});
-  old.node->data_plane().system_rows().request(
+  old.node->data_plane().system_rows().submit_to_system_leader(
       {.kind = Request::Kind::kTransfer, .range = range, .node = next.node->identity().node},
       [](std::string_view reply) { CHECK(reply.starts_with('+')); });
   std::string heard;

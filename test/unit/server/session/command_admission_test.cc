@@ -13,9 +13,9 @@ using Currency = ClusterWideValues::Currency;
 
 struct MemoryUserStore final : UserStore {
   explicit MemoryUserStore(SessionHub& owner) : hub(owner) {}
-  Standing standing() override { return state; }
+  Standing user_table_freshness() override { return state; }
   bool has_lease() const override { return state == Standing::kCurrent; }
-  void edit(Edit change, ReplyDone done, const acl::Intent& /*intent*/) override {
+  void edit_user_table(Edit change, ReplyDone done, const acl::Intent& /*intent*/) override {
     auto table = std::make_shared<acl::UserTable>(*hub.users.table());
     REQUIRE(change(*table).has_value());
     hub.users.adopt(std::move(table));
@@ -27,9 +27,9 @@ struct MemoryUserStore final : UserStore {
 };
 
 struct CountingTracer final : Tracer {
-  TraceId begin(uint64_t /*session*/) override { return full ? 0 : ++begun; }
-  void finish(TraceId /*trace*/, std::string reply, int /*proto*/,
-              std::function<void(std::string_view)> done) override {
+  TraceId begin_trace(uint64_t /*session*/) override { return full ? 0 : ++begun; }
+  void collect_trace_and_reply(TraceId /*trace*/, std::string reply, int /*proto*/,
+                               std::function<void(std::string_view)> done) override {
     ++ended;
     done(reply);
   }

@@ -26,8 +26,8 @@ std::string across_a_start(const std::string& before, const std::string& after, 
 
   LoadingSink sink(h.machine.clock, password, {{"hz", "10"}}, [] { return std::pair<uint64_t, uint64_t>(1, 4); });
   LoadingSession loading(node.session->id(), sink, {});
-  loading.on_input(before);
-  LoadingSession::go_on(loading.take(), *node.session);
+  loading.run_or_hold_client_input(before);
+  LoadingSession::go_on(loading.take_state_for_handover(), *node.session);
   node.session->on_input(after);
   std::string replies;
   h.run_until(

@@ -24,7 +24,7 @@ struct Early {
       : sink(machine.clock, password, {{"port", "6379"}}, [] { return std::pair<uint64_t, uint64_t>(1, 4); }),
         session(7, sink, {}) {}
   std::string send(const std::string& input) {
-    session.on_input(input);
+    session.run_or_hold_client_input(input);
     return std::exchange(session.output(), {});
   }
   std::string ask(const std::vector<std::string>& argv) { return send(request(argv)); }
@@ -63,7 +63,7 @@ TEST_CASE("a listener waits until the node has loaded") {
   CHECK(e.ask({"PUBSUB", "CHANNELS"}) == kLoadingReply);
   CHECK(e.ask({"CONFIG", "SET", "notify-keyspace-events", "KA"}) == kLoadingReply);
   CHECK(e.send(listen + "ECHO a\r\n").empty());
-  CHECK(e.session.take().input == listen + "ECHO a\r\n");
+  CHECK(e.session.take_state_for_handover().input == listen + "ECHO a\r\n");
 }
 
 TEST_CASE("every command is answered or waits while a node loads") {
@@ -85,7 +85,7 @@ TEST_CASE("a password is asked for while a node loads") {
   CHECK(e.ask({"AUTH", "wrong"}).starts_with("-WRONGPASS"));
   CHECK(e.ask({"AUTH", "secret"}) == "+OK\r\n");
   CHECK(e.ask({"GET", "a"}) == kLoadingReply);
-  CHECK(e.session.take().client.authenticated);
+  CHECK(e.session.take_state_for_handover().client.authenticated);
 }
 
 TEST_CASE("a connection goes on where it was when the node is there") {
@@ -99,7 +99,7 @@ TEST_CASE("a connection goes on where it was when the node is there") {
   if (!in_transaction) CHECK(e.ask({"EXEC"}) == kLoadingReply);
   const std::string half = request({"APPEND", "a", "2"});
   CHECK(e.send(half.substr(0, 12)).empty());
-  LoadingSession::Rest rest = e.session.take();
+  LoadingSession::Rest rest = e.session.take_state_for_handover();
   CHECK(rest.input == half.substr(0, 12));
 
   NodeHarness h;
@@ -128,7 +128,7 @@ TEST_CASE("what a connection may leave waiting while a node loads is bounded") {
     sent += 65536;
   }
   CHECK(sent <= (1u << 20) + 65536);
-  CHECK(e.session.take().input == large.substr(0, sent));
+  CHECK(e.session.take_state_for_handover().input == large.substr(0, sent));
 
   Early other;
   other.send("*2\r\n$3\r\nGET\r\n$600000000\r\n");  // a protocol error

@@ -35,6 +35,6 @@ TEST_CASE("a second password opens a connection while the node loads") {
   LoadingSink sink(
       machine.clock, "first", {}, [] { return std::pair<uint64_t, uint64_t>(1, 4); }, "second");
   LoadingSession session(7, sink, {});
-  session.on_input(request({"AUTH", "second"}));
+  session.run_or_hold_client_input(request({"AUTH", "second"}));
   CHECK(session.output() == "+OK\r\n");
 }

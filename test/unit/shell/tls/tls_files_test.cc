@@ -30,7 +30,7 @@ TEST_CASE("a file that is cut anywhere is called half-written") {
       if (file == &TlsFileSet::ca && (size == first || size + 1 == first)) continue;  // a whole, shorter bundle
       const std::string fault = file == &TlsFileSet::key
                                     ? fault_of(TlsContext::make({cut.cert, cut.key, {}}, {}, authority.now))
-                                    : fault_of(certificates_in(cut.*file));
+                                    : fault_of(describe_pem_certificates(cut.*file));
       INFO(size << ": " << fault);
       REQUIRE((fault.starts_with((whole.*file).path) && fault.contains("half-written")));
     }
@@ -102,7 +102,7 @@ TEST_CASE("a step of peer.tls is taken only if every member understands it") {
     for (int to = 0; to < 4; ++to) {
       for (int other = std::max(0, from - 1); other <= std::min(3, from + 1); ++other) {
         const auto step = [&](bool reachable, uint64_t plain) {
-          return check_peer_step(PeerTls(from), PeerTls(to), {{NodeId{2}, reachable, PeerTls(other)}}, plain)
+          return check_peer_tls_transition(PeerTls(from), PeerTls(to), {{NodeId{2}, reachable, PeerTls(other)}}, plain)
               .has_value();
         };
         const bool understood = std::abs(to - other) <= 1;
@@ -119,25 +119,25 @@ TEST_CASE("a folder of certificates keeps what it has, and takes only hosts and 
   const test::TestCertsFolder parent(authority.node());
   const std::filesystem::path place = parent.settings().dir;
   CertsFolder folder{place / "certs", place / "certs/../certs/ca.key", authority.now};
-  CHECK_THAT(fault_of(folder.create_authority(1000)), Contains("must be outside"));
+  CHECK_THAT(fault_of(folder.create_ca_and_extend_bundle(1000)), Contains("must be outside"));
   folder.ca_key = place / "first.key";
-  CHECK_THAT(fault_of(folder.create_node({}, 100)), Contains("create-ca"));
-  REQUIRE(folder.create_authority(1000));
-  CHECK_THAT(fault_of(folder.create_authority(1000)), Contains("exists already"));
+  CHECK_THAT(fault_of(folder.create_node_certificate({}, 100)), Contains("create-ca"));
+  REQUIRE(folder.create_ca_and_extend_bundle(1000));
+  CHECK_THAT(fault_of(folder.create_ca_and_extend_bundle(1000)), Contains("exists already"));
   for (const char* host : {"db1:6379", "a,DNS:b", "", "300.1.1.1", "a b"})
-    CHECK_THAT(fault_of(folder.create_node({host}, 100)), Contains("is no host"));
-  for (const char* user : {"", "../x", "a\nb"}) CHECK_FALSE(folder.create_client(user, 100));
-  REQUIRE(folder.create_node({"[fd00::1]", "*.example.com"}, 5000));
-  CHECK_THAT(fault_of(folder.create_node({}, 100)), Contains("--overwrite"));
+    CHECK_THAT(fault_of(folder.create_node_certificate({host}, 100)), Contains("is no host"));
+  for (const char* user : {"", "../x", "a\nb"}) CHECK_FALSE(folder.create_client_certificate(user, 100));
+  REQUIRE(folder.create_node_certificate({"[fd00::1]", "*.example.com"}, 5000));
+  CHECK_THAT(fault_of(folder.create_node_certificate({}, 100)), Contains("--overwrite"));
   const PemFile node = read_pem_file(folder.dir / "node.crt").value();
-  CHECK(certificates_in(node)->front().ends == authority.now + 1000);
+  CHECK(describe_pem_certificates(node)->front().ends == authority.now + 1000);
   for (const char* host : {"fd00::1", "db.example.com", "localhost", "127.0.0.1"})
     CHECK(certificate_names_host(node, host).value());
   folder.ca_key = place / "node.key";
-  CHECK_THAT(fault_of(folder.create_client("ada", 100)), Contains("does not belong to any CA"));
+  CHECK_THAT(fault_of(folder.create_client_certificate("ada", 100)), Contains("does not belong to any CA"));
   folder.ca_key = place / "second.key";
-  REQUIRE(folder.create_authority(1000));
-  CHECK(certificates_in(read_pem_file(folder.dir / "ca.crt").value())->size() == 2);
+  REQUIRE(folder.create_ca_and_extend_bundle(1000));
+  CHECK(describe_pem_certificates(read_pem_file(folder.dir / "ca.crt").value())->size() == 2);
 }
 
 TEST_CASE("the ports of clients are checked and advertised") {

@@ -17,7 +17,8 @@ const TlsRules kOfNodes{.asks = config::TlsAuth::kRequired, .node_names = {"cair
 
 // As of the middle of its time, so that a test can hold a certificate that has ended.
 std::shared_ptr<const TlsContext> context_of(const TlsFileSet& files, const TlsRules& rules = {}) {
-  const CertificateFacts facts = certificates_in(files.cert.path.empty() ? files.ca : files.cert).value().front();
+  const CertificateFacts facts =
+      describe_pem_certificates(files.cert.path.empty() ? files.ca : files.cert).value().front();
   return TlsContext::make(files, rules, (facts.begins + facts.ends) / 2).value();
 }
 
@@ -35,14 +36,14 @@ struct StreamPair {
 
   static std::string drain(TlsStream& stream, size_t room = 4096) {
     std::string text, space(room, '\0');
-    while (stream.holds_input()) text.append(space, 0, stream.read(space));
+    while (stream.has_buffered_input()) text.append(space, 0, stream.read_plaintext(space));
     return text;
   }
 
   static std::string pass(TlsStream& from, TlsStream& to, size_t at_most = 1U << 20, size_t room = 4096) {
     const std::string_view bytes = from.output().substr(0, at_most);
     to.feed(bytes);
-    from.sent(bytes.size());
+    from.consume_sent_output(bytes.size());
     to.continue_tls_handshake();
     return drain(to, room);
   }
@@ -58,24 +59,24 @@ TEST_CASE("a handshake goes through byte by byte, and records may be cut at ever
   StreamPair pair(context, context, {}, 1);
   REQUIRE((pair.server->state() == State::kOpen && pair.client->state() == State::kOpen));
   CHECK(pair.server->common_name() == "cairn-node");
-  CHECK(pair.server->exported_key() == pair.client->exported_key());
-  CHECK(pair.server->exported_key() != StreamPair(context, context).server->exported_key());
+  CHECK(pair.server->export_keying_material() == pair.client->export_keying_material());
+  CHECK(pair.server->export_keying_material() != StreamPair(context, context).server->export_keying_material());
 
   const std::string first = "*1\r\n$4\r\nPING\r\n", second(100, 'x');
   for (size_t cut = 0, size = 1; cut <= size; ++cut) {
-    pair.client->write(first);
-    pair.client->write(second);
+    pair.client->encrypt_to_output(first);
+    pair.client->encrypt_to_output(second);
     size = pair.client->output().size();
     std::string got = StreamPair::pass(*pair.client, *pair.server, cut, 1 + cut % 7);
     CHECK((got.empty() || got == first || cut == size));
-    if (cut % 2 == 0) pair.server->trim();
+    if (cut % 2 == 0) pair.server->free_empty_buffers();
     got += StreamPair::pass(*pair.client, *pair.server);
     REQUIRE(got == first + second);
   }
-  pair.client->close();
+  pair.client->queue_close_notify();
   StreamPair::pass(*pair.client, *pair.server);
   CHECK(pair.server->state() == State::kEnded);
-  pair.server->write("the last reply");
+  pair.server->encrypt_to_output("the last reply");
   CHECK(StreamPair::pass(*pair.server, *pair.client) == "the last reply");
 }
 
@@ -84,9 +85,9 @@ TEST_CASE("no byte of a record can be changed") {
   const auto context = context_of(authority.node(), kOfNodes);
   for (size_t at = 0, size = 1; at < size; ++at) {
     StreamPair pair(context, context);
-    pair.client->write("SET a 1");
+    pair.client->encrypt_to_output("SET a 1");
     size = pair.client->output().size();
-    pair.client->write(std::string(1000, 'x'));  // A greater length waits for more.
+    pair.client->encrypt_to_output(std::string(1000, 'x'));  // A greater length waits for more.
     std::string record(pair.client->output());
     record[at] = static_cast<char>(record[at] ^ 1);
     pair.server->feed(record);
@@ -156,15 +157,15 @@ TEST_CASE("output of any shape crosses a narrow socket, and leaves its buffer on
     REQUIRE((pair.server->output().empty() || !output.empty()));
     std::string space(1 + random.next() % 20'000, '\0');
     for (Received part{0, Received::Next::kMore}; part.next == Received::Next::kMore;) {
-      part = receive_secured(fds[1], *pair.client, space, false);
+      part = receive_and_decrypt(fds[1], *pair.client, space, false);
       got.append(space, 0, part.bytes);
     }
-    REQUIRE_FALSE(pair.client->holds_input());
+    REQUIRE_FALSE(pair.client->has_buffered_input());
   }
   CHECK((got == wanted && sent == wanted.size()));
   ::close(fds[0]);
   std::array<char, 16> space{};
-  CHECK(receive_secured(fds[1], *pair.client, space, true).next == Received::Next::kEnd);
+  CHECK(receive_and_decrypt(fds[1], *pair.client, space, true).next == Received::Next::kEnd);
   ::close(fds[1]);
 }
 

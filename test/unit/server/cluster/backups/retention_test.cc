@@ -24,14 +24,14 @@ struct RetainingStore {
           updated_mass_deletion_holds(backups.front(), keys_lost_in_mass_deletion(last_keys, keys, {9}), now_ms);
     last_keys = keys;
     backups.insert(backups.begin(), {std::to_string(++serial), now_ms, !notes.skipped_census, notes});
-    for (const std::string& id : expired_backups(backups, schedule, restore_sources(catalog, "main")))
+    for (const std::string& id : expired_backups(backups, schedule, backups_held_after_restores(catalog, "main")))
       backups.erase(std::ranges::find(backups, id, &RetainedBackup::id));
     run_job({.store = "main"}, std::string("complete"));
     return backups.front().id;
   }
   void run_job(const BackupOrder& order, Result<std::string> outcome) {
     REQUIRE(catalog.start_job(order, now_ms).has_value());
-    catalog.end(std::move(outcome), now_ms);
+    catalog.finish_job_and_start_next(std::move(outcome), now_ms);
     catalog = BackupCatalog::decode(catalog.encode());
   }
   void fail_to_restore(const std::string& store, const std::string& id) {
@@ -91,7 +91,7 @@ TEST_CASE_METHOD(RetainingStore, "the backup that a restore has asked for stays 
   const uint64_t until_ms = now_ms + kHoldMs;
   for (size_t round = 0; round < 3 * BackupCatalog::kEndedKept; ++round) back_up({{0, 10}});
   CHECK((has(wanted) && !has(namesake)));
-  const auto hold = retention_hold_for(backups.back(), backups.front(), restore_sources(catalog, "main"));
+  const auto hold = retention_hold_for(backups.back(), backups.front(), backups_held_after_restores(catalog, "main"));
   CHECK((hold && hold->before.empty() && hold->until_ms == until_ms));
   now_ms = until_ms;
   back_up({{0, 10}});
@@ -134,13 +134,13 @@ TEST_CASE("sweeps read a fixed number of manifests for each backup, however many
     BackupCatalog::Store store;
     uint64_t read = 0;
     for (uint64_t backup = 0; backup < 10 * kept; ++backup) {
-      const bool sweeps = store.needs_sweep(1, kept);
+      const bool sweeps = store.needs_chunk_garbage_collection(1, kept);
       read += sweeps ? kept : 0;
       store.unswept = sweeps ? 0 : store.unswept + 1;
     }
     CHECK((read > 0 && read <= 12 * 10 * kept));
   }
-  CHECK_FALSE(BackupCatalog::Store().needs_sweep(0, 288));
+  CHECK_FALSE(BackupCatalog::Store().needs_chunk_garbage_collection(0, 288));
 }
 
 TEST_CASE("flushes share a backup that begins after them, and it comes before any other job") {
@@ -152,7 +152,7 @@ TEST_CASE("flushes share a backup that begins after them, and it comes before an
   CHECK(catalog.request_backup_before_flush("FLUSHDB", 2) == 2);
   catalog = BackupCatalog::decode(catalog.encode());
   CHECK(catalog.request_backup_before_flush("FLUSHDB", 3) == 2);
-  catalog.end(std::string("complete"), 4);
+  catalog.finish_job_and_start_next(std::string("complete"), 4);
   CHECK((catalog.has_ended(1) && !catalog.has_ended(2) && !catalog.queued));
   CHECK(catalog.job->order.before == "FLUSHDB");
 }
@@ -160,19 +160,19 @@ TEST_CASE("flushes share a backup that begins after them, and it comes before an
 TEST_CASE("a restore that replaces keeps its fence through its backup, and empties nothing without it") {
   BackupCatalog catalog;
   REQUIRE(catalog.start_job({.kind = BackupOrder::Kind::kRestore, .backup = "old", .replace = true}, 1).has_value());
-  catalog.job->admit_restore({7});
-  catalog.job->pause_for_backup("main", 2);
+  catalog.job->fence_databases_and_begin_copy({7});
+  catalog.job->pause_restore_for_safety_backup("main", 2);
   CHECK(RestoreFence::of_row(catalog.encode()).databases == std::vector<uint64_t>{7});
   catalog = BackupCatalog::decode(catalog.encode());
 
   BackupCatalog failed = catalog;
-  failed.end(Error{ErrorCode::kIoError, "no room"}, 3);
+  failed.finish_job_and_start_next(Error{ErrorCode::kIoError, "no room"}, 3);
   CHECK((!failed.job && failed.ended.back().order.backup == "old"));
   CHECK(failed.ended.back().text.starts_with("nothing was replaced"));
 
-  catalog.end(std::string("complete"), 3);
+  catalog.finish_job_and_start_next(std::string("complete"), 3);
   CHECK((catalog.job->stage == BackupJob::Stage::kEmpty && catalog.job->order.replace && catalog.ended.empty()));
-  const std::string emptying = catalog.job->fence().import;
+  const std::string emptying = catalog.job->restore_write_fence().import;
   catalog.job->restart_after_keyspaces_emptied();
-  CHECK((catalog.job->fence().import != emptying && !catalog.job->must_save_first()));
+  CHECK((catalog.job->restore_write_fence().import != emptying && !catalog.job->must_save_first()));
 }

@@ -19,27 +19,27 @@ AdviceFacts advised_zones(const std::vector<std::string>& zones) {
 
 TEST_CASE("a zone with the majority of a range is a warning where that can be mended, and else a note") {
   AdviceFacts facts = advised_zones({"a", "a", "b", "c"});
-  REQUIRE(advise(facts).warnings.size() == 1);
-  CHECK(advise(facts).warnings.front().text == "if zone a is lost, range 1 has no majority");
+  REQUIRE(compute_tuning_advice(facts).warnings.size() == 1);
+  CHECK(compute_tuning_advice(facts).warnings.front().text == "if zone a is lost, range 1 has no majority");
   SECTION("the only other zone leaves") { facts.nodes[3].stays = false; }
   SECTION("there is no third zone") { facts.nodes[3].zone = "b"; }
   SECTION("it is group 0") { facts.ranges.front().id = {0}; }
-  CHECK(advise(facts).warnings.empty());
-  CHECK(advise(facts).notes.size() == 1);
+  CHECK(compute_tuning_advice(facts).warnings.empty());
+  CHECK(compute_tuning_advice(facts).notes.size() == 1);
 }
 
 TEST_CASE("filters on disk are a note, and indexes beyond their share of the budget a warning") {
   AdviceFacts facts;
   facts.nodes.push_back({.id = {2}, .table_indexes = TableIndexFacts{400 << 20, 100 << 20, 128 << 20}});
-  CHECK(advise(facts).warnings.empty());
-  REQUIRE(advise(facts).notes.size() == 1);
-  CHECK(advise(facts).notes.front().name == "filters_on_disk");
-  CHECK(advise(facts).notes.front().hint.contains("memory.budget to 1001"));
+  CHECK(compute_tuning_advice(facts).warnings.empty());
+  REQUIRE(compute_tuning_advice(facts).notes.size() == 1);
+  CHECK(compute_tuning_advice(facts).notes.front().name == "filters_on_disk");
+  CHECK(compute_tuning_advice(facts).notes.front().hint.contains("memory.budget to 1001"));
   facts.nodes.front().table_indexes = TableIndexFacts{400 << 20, 200 << 20, 128 << 20};
-  CHECK(advise(facts).notes.empty());
-  REQUIRE(advise(facts).warnings.size() == 1);
-  CHECK(advise(facts).warnings.front().name == "memory_low");
-  CHECK(advise(facts).warnings.front().hint.contains("memory.budget to 501"));
+  CHECK(compute_tuning_advice(facts).notes.empty());
+  REQUIRE(compute_tuning_advice(facts).warnings.size() == 1);
+  CHECK(compute_tuning_advice(facts).warnings.front().name == "memory_low");
+  CHECK(compute_tuning_advice(facts).warnings.front().hint.contains("memory.budget to 501"));
 }
 
 TEST_CASE("a failed backup is a warning only if the schedule has asked for it") {
@@ -48,20 +48,21 @@ TEST_CASE("a failed backup is a warning only if the schedule has asked for it") 
   store = {
       .schedule = {.every_ms = 1000}, .scheduled_ms = 100, .good_ms = 5000, .tried_ms = 6000, .failure = "no room"};
   facts.wall_ms = 6500;
-  REQUIRE(advise(facts).warnings.size() == 1);
-  CHECK(advise(facts).warnings.front().text == "the scheduled backup to the store main has failed: no room");
+  REQUIRE(compute_tuning_advice(facts).warnings.size() == 1);
+  CHECK(compute_tuning_advice(facts).warnings.front().text ==
+        "the scheduled backup to the store main has failed: no room");
   SECTION("it was made by hand before the next one was due") { store.tried_ms = 5999; }
   SECTION("it was made before there was a schedule") { store.scheduled_ms = 6001; }
   SECTION("the schedule is off") { store.schedule.every_ms = 0; }
   SECTION("a later one has succeeded") { store.failure.clear(); }
-  CHECK(advise(facts).warnings.empty());
+  CHECK(compute_tuning_advice(facts).warnings.empty());
 }
 
 TEST_CASE("a restarted node whose handshake is refused is not advised to recover") {
   AdviceFacts facts;
   facts.silent_peers = {{{2}, "n2:7379"}, {{3}, "n3:7379"}};
   facts.rejecting_peers.insert(NodeId{2});
-  const Advice advice = advise(facts);
+  const Advice advice = compute_tuning_advice(facts);
   REQUIRE(advice.warnings.size() == 1);
   CHECK(advice.warnings.front().name == "node_rejects");
   CHECK_THAT(advice.warnings.front().hint, Catch::Contains("peer.secret") && !Catch::Contains("recover"));
@@ -71,7 +72,7 @@ TEST_CASE("no zones, one zone and spread copies need no advice") {
   const std::vector<std::vector<std::string>> clusters{
       {"", "", ""}, {"a", "a", "a"}, {"a", "b", "c", "a"}, {"", "", "a"}};
   for (const auto& zones : clusters) {
-    const Advice advice = advise(advised_zones(zones));
+    const Advice advice = compute_tuning_advice(advised_zones(zones));
     CHECK((advice.warnings.empty() && advice.notes.empty()));
   }
 }
@@ -80,7 +81,7 @@ TEST_CASE("a machine with the majority of a range is named, also if it is the on
   const auto advice_for = [](std::string_view machines) {
     AdviceFacts facts = advised_zones(std::vector<std::string>(machines.size()));
     for (size_t i = 0; i < machines.size(); ++i) facts.nodes[i].machine = machines.substr(i, 1);
-    return advise(facts);
+    return compute_tuning_advice(facts);
   };
   const Advice needless = advice_for("aabc");
   REQUIRE(needless.warnings.size() == 1);
@@ -95,14 +96,14 @@ TEST_CASE("a machine with the majority of a range is named, also if it is the on
 TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
   AdviceFacts facts;
   facts.jobs = {{.id = "range-1-1"}};
-  CHECK(advise(facts).warnings.empty());
+  CHECK(compute_tuning_advice(facts).warnings.empty());
   facts.jobs.assign(100, {.id = "range-2-1", .state = Job::State::kBlocked, .blocked_by = {"node 4 does not answer"}});
-  REQUIRE(advise(facts).warnings.size() == 3);
-  CHECK(advise(facts).warnings.front().text == "job range-2-1 is blocked: node 4 does not answer");
+  REQUIRE(compute_tuning_advice(facts).warnings.size() == 3);
+  CHECK(compute_tuning_advice(facts).warnings.front().text == "job range-2-1 is blocked: node 4 does not answer");
   facts.jobs = {{.id = "recovery", .kind = Job::Kind::kRecovery}};
   facts.given_up = {{2}, {3}};
-  REQUIRE(advise(facts).warnings.size() == 1);
-  CHECK_THAT(advise(facts).warnings.front().hint, Catch::Contains("`cairnd recover --lost 2,3`"));
+  REQUIRE(compute_tuning_advice(facts).warnings.size() == 1);
+  CHECK_THAT(compute_tuning_advice(facts).warnings.front().hint, Catch::Contains("`cairnd recover --lost 2,3`"));
   CHECK_FALSE(cancellation_request_for(facts.jobs.front()));
 }
 
@@ -110,15 +111,16 @@ TEST_CASE("a restarted node without a majority names both ways out") {
   AdviceFacts facts;
   facts.own_address = "new1:7379";
   facts.silent_peers = {{{2}, "n2:7379"}, {{3}, "n3:7379"}};
-  REQUIRE(advise(facts).warnings.size() == 1);
-  CHECK_THAT(advise(facts).warnings.front().hint, Catch::Contains("--join new1:7379") && Catch::Contains("--lost 2,3"));
+  REQUIRE(compute_tuning_advice(facts).warnings.size() == 1);
+  CHECK_THAT(compute_tuning_advice(facts).warnings.front().hint,
+             Catch::Contains("--join new1:7379") && Catch::Contains("--lost 2,3"));
 }
 
 TEST_CASE("builds that differ are a note, and an address without an answer is a warning") {
   AdviceFacts facts;
   facts.nodes = {{{1}, "", true, "0.1.0", 8}, {{2}, "", true, "0.1.0", 7}, {{3}}};
   facts.unanswered = {"typo:7379"};
-  const Advice advice = advise(facts);
+  const Advice advice = compute_tuning_advice(facts);
   REQUIRE((advice.notes.size() == 1 && advice.warnings.size() == 1));
   CHECK(advice.notes.front().text.ends_with("0.1.0 (level 7) on node 2; 0.1.0 (level 8) on node 1"));
   CHECK(advice.warnings.front().text.ends_with("typo:7379"));
@@ -130,21 +132,21 @@ TEST_CASE("a split that is withheld is a note, and one that is near and will hur
   facts.keyspaces = {{"default", {.traffic = {.crosses = true}, .prefix = "bull:"}, 1, 1}};
   AdviceFacts::Keyspace& keyspace = facts.keyspaces.front();
   keyspace.largest_bytes = facts.split_bytes;
-  CHECK(advise(facts).notes.empty());
+  CHECK(compute_tuning_advice(facts).notes.empty());
   keyspace.largest_bytes = 6 * facts.split_bytes - 1;
-  CHECK(advise(facts).notes.at(0).name == "split_withheld");
-  CHECK(advise(facts).warnings.empty());
+  CHECK(compute_tuning_advice(facts).notes.at(0).name == "split_withheld");
+  CHECK(compute_tuning_advice(facts).warnings.empty());
   ++keyspace.largest_bytes;
-  const HealthMessage warning = advise(facts).warnings.at(0);
+  const HealthMessage warning = compute_tuning_advice(facts).warnings.at(0);
   CHECK(
       (warning.text.contains("bull:") && warning.text.contains("splits at 8.0 MiB") && !warning.text.contains("fail")));
   CHECK(warning.hint.contains("cairnd keyspace set default --rebalancing fixed"));
   keyspace.verdict.too_large = true;
-  CHECK(advise(facts).warnings.at(0).text.contains("will then fail"));
+  CHECK(compute_tuning_advice(facts).warnings.at(0).text.contains("will then fail"));
 
   keyspace.largest_bytes = 0;
   keyspace.hot_load = 30'000;
-  CHECK(advise(facts).notes.at(0).text.contains("no less busy node"));
+  CHECK(compute_tuning_advice(facts).notes.at(0).text.contains("no less busy node"));
   keyspace.verdict.traffic.split_is_costly = true;
-  CHECK(advise(facts).notes.at(0).text.contains("bull:"));
+  CHECK(compute_tuning_advice(facts).notes.at(0).text.contains("bull:"));
 }

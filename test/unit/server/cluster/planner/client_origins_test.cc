@@ -18,13 +18,14 @@ namespace {
 struct WatchedOrigins : ClientOrigins {
   using ClientOrigins::ClientOrigins;
   uint64_t after(size_t periods, uint64_t one, uint64_t two, uint64_t three = 0, uint64_t by_map = 0) {
-    for (; periods > 0; --periods) add({{{{1}, "east", one}, {{2}, "east", two}, {{3}, "west", three}}, by_map});
+    for (; periods > 0; --periods)
+      record_period_traffic({{{{1}, "east", one}, {{2}, "east", two}, {{3}, "west", three}}, by_map});
     return node().value;
   }
 };
 
 bool yields_after(LoopRelief& relief, int rounds, double busy_share, uint64_t load) {
-  for (; rounds > 0; --rounds) relief.add({busy_share, load, !relief.yields()});
+  for (; rounds > 0; --rounds) relief.update_state_from_load_sample({busy_share, load, !relief.yields()});
   return relief.yields();
 }
 
@@ -136,11 +137,11 @@ TEST_CASE("the place of the clients travels behind the facts that older builds r
 
 TEST_CASE("leader zones are stored, and refused by name where they cannot be", "[origins]") {
   KeyspaceRecord record;
-  CHECK(leader_zones_objection(record, kFirstLevel).empty());
+  CHECK(check_leader_zones_setting(record, kFirstLevel).empty());
   record.leader_zones = {"east", "west"};
   CHECK(KeyspaceRecord::decode(record.encode()) == record);
-  CHECK(leader_zones_objection(record, kLeaderZonesLevel).empty());
-  CHECK(leader_zones_objection(record, kLeaderZonesLevel - 1).starts_with("leader_zones needs level 23"));
+  CHECK(check_leader_zones_setting(record, kLeaderZonesLevel).empty());
+  CHECK(check_leader_zones_setting(record, kLeaderZonesLevel - 1).starts_with("leader_zones needs level 23"));
   record.replication.protocol = consensus::Protocol::kSites;
-  CHECK(leader_zones_objection(record, kLeaderZonesLevel).contains("have no leader"));
+  CHECK(check_leader_zones_setting(record, kLeaderZonesLevel).contains("have no leader"));
 }

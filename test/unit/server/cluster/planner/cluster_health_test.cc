@@ -72,7 +72,7 @@ struct ReportedCluster {
       const auto report = reports.find(node.id);
       node.report = report == reports.end() ? nullptr : &report->second;
     }
-    return summarize(view);
+    return summarize_cluster_health(view);
   }
 };
 

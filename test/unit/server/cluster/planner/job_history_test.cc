@@ -50,8 +50,8 @@ TEST_CASE("job history: a move is done, cancelled by an operator, or given up by
   ObservedRanges c;
   c.order_move(1, c.other, true, "it moves");
   CHECK(c.state("range-1-1") == "running");
-  CHECK(c.history.find_by_effect("it moves; with a warning", 0).value().id == "range-1-1");
-  CHECK_FALSE(c.history.find_by_effect("it moves", c.history.orders_seen()));
+  CHECK(c.history.find_by_description("it moves; with a warning", 0).value().id == "range-1-1");
+  CHECK_FALSE(c.history.find_by_description("it moves", c.history.orders_seen()));
   c.order_move(1, c.present, true, "it stays" + cancelled_job_suffix("range-1-1"));
   c.order_move(1, c.other, false, "a node is dead" + cancelled_job_suffix("range-1-2"));
   c.apply({sharding::after_move(c.row(1))});
@@ -100,5 +100,5 @@ TEST_CASE("job history: the planner's jobs push out only each other") {
   CHECK(c.state("range-1-1") == "done");
   CHECK(c.state("range-1-2") == "unknown");
   CHECK(c.state("range-1-3") == "done");
-  CHECK(c.history.ended().size() == JobHistory::kEndedKept + 1);
+  CHECK(c.history.ended_jobs().size() == JobHistory::kEndedKept + 1);
 }

@@ -95,8 +95,8 @@ class SharedMachines {
   std::string try_to_decommission_the_last() {
     const NodeId last = any().directory().nodes().rbegin()->first;
     std::string reply;
-    any().admin().request({.kind = Request::Kind::kDecommission, .node = last}, true,
-                          [&](std::string text) { reply = std::move(text); });
+    any().admin().submit_operator_request({.kind = Request::Kind::kDecommission, .node = last}, true,
+                                          [&](std::string text) { reply = std::move(text); });
     h_.run_until([&] { return !reply.empty(); });
     return reply;
   }

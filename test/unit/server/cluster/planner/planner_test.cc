@@ -43,7 +43,7 @@ struct PlannedCluster {
     facts.nodes[NodeId{id}] = {.reachable = true, .hears = {NodeId{1}}, .zone = zone, .machine = machine};
   }
   PlannedStep next() {
-    PlannedStep step = planner.next(facts);
+    PlannedStep step = planner.plan_next_step(facts);
     if (const auto* rows = std::get_if<SystemRows>(&step)) {
       for (const auto& [key, value] : rows->rows) REQUIRE(directory.apply(key, value));
     }

@@ -63,7 +63,7 @@ class SteadyLoad {
       range.may_merge = !decided_at_.contains(range.id) || now_ >= decided_at_[range.id] + settings_.settle_time;
     }
     second.mix = {waver(second.load * kind_.write_percent / 100), waver(second.load * kind_.crossing_percent / 100)};
-    watch_.sample({{KeyspaceId{}, second}}, now_);
+    watch_.record_traffic_sample({{KeyspaceId{}, second}}, now_);
     cluster_.facts.traffic = watch_.classify_workload({}, false, settings_, now_).traffic;
   }
 
@@ -128,7 +128,8 @@ TEST_CASE("the watch judges crossing commands by the last five seconds, and reme
   const config::NodeSettings settings;
   Instant now = 0;
   const auto after = [&](int seconds, uint64_t load, uint64_t crossing, bool recorded = false) {
-    for (; seconds > 0; --seconds) watch.sample({{KeyspaceId{}, {load, {.crossing = crossing}}}}, now += kSecond);
+    for (; seconds > 0; --seconds)
+      watch.record_traffic_sample({{KeyspaceId{}, {load, {.crossing = crossing}}}}, now += kSecond);
     return watch.classify_workload({}, recorded, settings, now).traffic;
   };
   CHECK(!after(10, 1, 1).crosses);
@@ -152,7 +153,7 @@ TEST_CASE("load splits nothing for the settle time after crossing commands have 
   Instant now = 0;
   const auto run = [&](Duration time, size_t ranges, uint64_t crossing) {
     for (const Instant end = now + time; now < end; now += kSecond)
-      watch.sample({{KeyspaceId{}, {1000, {0, crossing}, ranges}}}, now);
+      watch.record_traffic_sample({{KeyspaceId{}, {1000, {0, crossing}, ranges}}}, now);
     return watch.classify_workload({}, false, settings, now).traffic.split_is_costly;
   };
   CHECK_FALSE(run(10 * kSecond, has_split ? 1 : 2, 0));
@@ -167,7 +168,7 @@ TEST_CASE("a split that was undone is not tried again while commands cross under
   Instant now = 0;
   const auto run = [&](Duration time, size_t ranges, uint64_t load, uint64_t crossing) {
     for (const Instant end = now + time; now < end; now += kSecond)
-      watch.sample({{KeyspaceId{}, {load, {0, crossing}, ranges}}}, now);
+      watch.record_traffic_sample({{KeyspaceId{}, {load, {0, crossing}, ranges}}}, now);
     return watch.classify_workload({}, false, settings, now).traffic.split_is_costly;
   };
   CHECK_FALSE(run(10 * kSecond, 1, 1000, 10));

@@ -26,7 +26,7 @@ struct DiagnosedCluster {
   }
   void run(Duration time) {
     for (const Instant end = now + time; now < end; now += 50 * kMillisecond) {
-      diagnosis.update(now, views, first_probation);
+      diagnosis.update_faults_and_probations(now, views, first_probation);
       diagnosis.track_initial_link_reports(now, {1}, views.size() == count);
     }
   }
@@ -153,14 +153,14 @@ TEST_CASE("status stops warning of a link that looks healthy, while commands sti
   cluster.first_probation = 60 * kSecond;
   cluster.views[{1}].slow = {{2}};
   cluster.run(GENERATE(1, 20) * kSecond);
-  CHECK(cluster.diagnosis.links_with_symptoms(cluster.now).size() == 1);
+  CHECK(cluster.diagnosis.faulty_links_to_report(cluster.now).size() == 1);
   cluster.heal();
   cluster.run(10 * kSecond);
-  CHECK(cluster.diagnosis.links_with_symptoms(cluster.now).empty());
+  CHECK(cluster.diagnosis.faulty_links_to_report(cluster.now).empty());
   CHECK(cluster.diagnosis.of({1}, {2}) == Ailment::kSlow);
   cluster.views[{1}].slow = {{2}};
   cluster.run(100 * kMillisecond);
-  CHECK(cluster.diagnosis.links_with_symptoms(cluster.now).size() == 1);
+  CHECK(cluster.diagnosis.faulty_links_to_report(cluster.now).size() == 1);
 }
 
 TEST_CASE("a link that was slow just before one end died puts nobody on probation") {
@@ -229,10 +229,10 @@ TEST_CASE("lives that were too short to be heard count for a crash loop") {
   cluster.views[{3}].life = {1};
   cluster.run(10 * kSecond);
   const Incarnation next{GENERATE(2U, 5U)};
-  CHECK(cluster.diagnosis.may_keep_restarting({3}, next));
+  CHECK(cluster.diagnosis.is_possibly_crash_looping({3}, next));
   cluster.views[{3}].life = next;
   cluster.run(kSecond);
-  CHECK(cluster.diagnosis.may_keep_restarting({3}, next) == (next.value == 5));
+  CHECK(cluster.diagnosis.is_possibly_crash_looping({3}, next) == (next.value == 5));
 }
 
 TEST_CASE("a new life is briefed when all members have told of their links, or have had the time to") {

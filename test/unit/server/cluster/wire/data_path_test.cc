@@ -30,23 +30,24 @@ struct ProbingPair {
     }
   }
   std::vector<ProbeFrame> tick(End& end, const End& peer) const {
-    return end.path.tick({.now = now,
-                          .traffic = end.traffic,
-                          .distance = distance,
-                          .interval = DataPath::kInterval,
-                          .padded_interval = 4 * kSecond,
-                          .excused = excused,
-                          .misses_our_data = peer.path.stalled(),
-                          .probes_side_channels = true});
+    return end.path.check_path_and_make_probes({.now = now,
+                                                .traffic = end.traffic,
+                                                .distance = distance,
+                                                .interval = DataPath::kInterval,
+                                                .padded_interval = 4 * kSecond,
+                                                .excused = excused,
+                                                .misses_our_data = peer.path.stalled(),
+                                                .probes_side_channels = true});
   }
   void deliver(const ProbeFrame& sent, End& from, End& to, bool answered) const {
     const std::string frame = sent.encode();
     if (sent.channel == Channel::kData) to.traffic.received += frame.size();
-    const std::string answer = to.path.on_probe(now, ProbeFrame::decode(frame).value_or(ProbeFrame())).encode();
-    if (answered) from.path.on_answer(now, ProbeAnswerFrame::decode(answer).value_or(ProbeAnswerFrame()));
+    const std::string answer =
+        to.path.record_probe_and_make_answer(now, ProbeFrame::decode(frame).value_or(ProbeFrame())).encode();
+    if (answered) from.path.record_probe_answer(now, ProbeAnswerFrame::decode(answer).value_or(ProbeAnswerFrame()));
   }
   void lose_connection(Channel channel) {
-    for (End* end : {&one, &two}) end->path.connection_lost(now, channel, end->traffic);
+    for (End* end : {&one, &two}) end->path.record_connection_loss(now, channel, end->traffic);
   }
 
   Instant now = kSecond;
@@ -83,7 +84,7 @@ TEST_CASE("probes that wait behind a long queue are late only if the path moves 
   pair.run(10 * kSecond);
   CHECK_FALSE(pair.two.path.stalled());
   CHECK(pair.one.path.late() == !busy);
-  CHECK(pair.one.path.delay(pair.now) > 9 * kSecond);
+  CHECK(pair.one.path.current_round_trip_time(pair.now) > 9 * kSecond);
 }
 
 TEST_CASE("a range loop that lags makes a data path neither stalled nor late") {
@@ -108,7 +109,7 @@ TEST_CASE("the small frames of new connections do not hide an MTU black hole") {
 
 TEST_CASE("a connection that only one end has seen go is proven again in time") {
   ProbingPair pair;
-  pair.two.path.connection_lost(pair.now, Channel::kData, pair.two.traffic);
+  pair.two.path.record_connection_loss(pair.now, Channel::kData, pair.two.traffic);
   for (int tick = 0; tick < 100; ++tick) {
     pair.run(50 * kMillisecond);
     REQUIRE_FALSE(pair.two.path.stalled());

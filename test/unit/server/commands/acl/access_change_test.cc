@@ -9,7 +9,7 @@ namespace cairn::server::acl {
 namespace {
 
 UserTable with_rules(UserTable table, std::string_view name, std::string_view rules) {
-  REQUIRE(apply_rules(table, name, split_at_blanks(rules), kBuildLevel).has_value());
+  REQUIRE(apply_acl_rules_to_user(table, name, split_at_blanks(rules), kBuildLevel).has_value());
   return table;
 }
 
@@ -24,7 +24,7 @@ UserTable with_role(UserTable table, std::string_view name, Role role, std::vect
 // "refused: WHY", or the remarks.
 std::string verdict_on(const AccessSettings& before, const AccessSettings& after, const Intent& intent = {}) {
   const auto judged = check_access_change(before, after, intent);
-  return judged ? joined(*judged) : "refused: " + judged.error().message;
+  return judged ? join_with_spaces(*judged) : "refused: " + judged.error().message;
 }
 
 TEST_CASE("a door opens only for who asks for it, and he is told") {

@@ -18,7 +18,7 @@ std::vector<std::string_view> words_in(std::string_view line) {
 }
 
 User user_with(std::string_view rules, User user = {}) {
-  REQUIRE(user.apply(words_in(rules), kBuildLevel).has_value());
+  REQUIRE(user.apply_setuser_rules(words_in(rules), kBuildLevel).has_value());
   return user;
 }
 
@@ -26,7 +26,7 @@ User user_with(std::string_view rules, User user = {}) {
 std::string denied(std::string_view rules, std::string_view command, const AccessContext& context = AccessContext(0)) {
   const std::vector<std::string_view> argv = words_in(command);
   REQUIRE(look_up(argv).has_arity());
-  const auto denial = find_denial(user_with(rules).selectors, look_up(argv), context);
+  const auto denial = find_command_acl_denial(user_with(rules).selectors, look_up(argv), context);
   return denial ? std::string(denial->reason_name()) + " " + denial->object : "";
 }
 
@@ -37,7 +37,7 @@ struct IndexScene final : AccessContext {
 };
 
 TEST_CASE("a user prints the rules that still count") {
-  const auto printed = [](std::string_view rules) { return joined(user_with(rules).words({})); };
+  const auto printed = [](std::string_view rules) { return join_with_spaces(user_with(rules).to_rule_strings({})); };
   CHECK(printed("on +get -get +set") == "on resetchannels -@all +set");
   CHECK(printed("+@all +get -config|set +config") == "off resetchannels +@all");
   CHECK(printed("%R~a %W~a %W~b &c db=2,0 +@READ -get") == "off ~a %W~b resetchannels &c db=0,2 -@all +@read -get");
@@ -93,7 +93,7 @@ TEST_CASE("every command that reaches rows is held by keys or by a database") {
   for (const Invocation& command : with_subcommands(command_table())) {
     const CommandSpec& spec = *command.spec;
     if (spec.place == CommandPlace::kConnection || spec.place == CommandPlace::kHome || has_subcommands(spec)) continue;
-    const RequiredPermissions& needs = permissions_for(command);
+    const RequiredPermissions& needs = cached_required_permissions(command);
     INFO(spec.name);
     CHECK((needs.keys.any() || needs.databases != RequiredPermissions::Databases::kNone));
     if (needs.keys.any() && (spec.flags & kWrite) != 0 && spec.name != "XREADGROUP")  // as in Redis
@@ -103,7 +103,8 @@ TEST_CASE("every command that reaches rows is held by keys or by a database") {
 
 TEST_CASE("default takes the node's passwords until a rule ends them") {
   const auto takes = [](std::string_view rules, std::string_view password, NodePasswords node) {
-    return user_with(rules, User::initial_default()).accepts(hash_of_secret(password), node);
+    return user_with(rules, User::make_initial_default_user())
+        .accepts_password_hash(sha256_hex_of_secret(password), node);
   };
   CHECK(takes("on", "any", {}));
   CHECK_FALSE(takes("on", "any", {"one"}));
@@ -126,23 +127,23 @@ TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces"
   CHECK(table.find("root")->role == Role::kAdmin);
   CHECK_FALSE(table.revoke_deleted_databases({{20, KeyspaceId{5}}}));
   CHECK(table.revoke_deleted_databases({{20, KeyspaceId{6}}}));
-  CHECK(table.find("root")->selectors.front().database_rule_word() == "db=1");
+  CHECK(table.find("root")->selectors.front().database_rule_string() == "db=1");
 }
 
 TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by it") {
   const std::string rules = "+psync +debug|sleep +cluster|reset +@topk +cf.add +commandlog|get";
-  CHECK(joined(user_with(rules).words({})) == "off resetchannels -@all " + rules);
+  CHECK(join_with_spaces(user_with(rules).to_rule_strings({})) == "off resetchannels -@all " + rules);
   CHECK(denied(rules, "CLUSTER INFO") == "command cluster|info");
   CHECK(user_with("~* &* +@all -debug -acl|load -@cuckoo").unrestricted());
   for (const std::string_view slip : {"-debugg", "-cluster|rest", "-ft.dropindx", "-@jsn", "+debug|", "-json.a b"})
-    CHECK_FALSE(User().apply(Argv(&slip, 1), kBuildLevel).has_value());
-  CHECK_FALSE(User().apply(words_in("-debug"), kForeignRulesLevel - 1).has_value());
+    CHECK_FALSE(User().apply_setuser_rules(Argv(&slip, 1), kBuildLevel).has_value());
+  CHECK_FALSE(User().apply_setuser_rules(words_in("-debug"), kForeignRulesLevel - 1).has_value());
 }
 
 TEST_CASE("a slip in the name of a JSON command is refused, unless a build without these commands has stored it") {
-  CHECK_FALSE(User().apply(words_in("-json.sett"), kBuildLevel).has_value());
+  CHECK_FALSE(User().apply_setuser_rules(words_in("-json.sett"), kBuildLevel).has_value());
   for (const uint32_t level : {kDocumentsLevel - 1, kStoredRules})
-    CHECK(User().apply(words_in("-json.sett +json.get -bf.add"), level).has_value());
+    CHECK(User().apply_setuser_rules(words_in("-json.sett +json.get -bf.add"), level).has_value());
   CHECK(denied("~* +@all -@json", "JSON.GET k") == "command json.get");
 }
 
@@ -153,8 +154,8 @@ TEST_CASE("an absent index is unknown to who may run the command") {
   };
   const std::vector<std::string_view> argv = words_in("FT.INFO i");
   const auto reply = [&](std::string_view rules) {
-    const auto denial = find_denial(user_with(rules).selectors, look_up(argv), NoIndexes());
-    return denial ? denial->reply() : "";
+    const auto denial = find_command_acl_denial(user_with(rules).selectors, look_up(argv), NoIndexes());
+    return denial ? denial->client_error_text() : "";
   };
   CHECK(reply("+@all ~a:*") == "Unknown index name");
   CHECK(reply("+get (+ft.info ~a:*)") == "Unknown index name");
@@ -172,7 +173,7 @@ TEST_CASE("a changed row shares the users that have not changed") {
   const UserTable after = UserTable::decode(changed.encode(), &before);
   CHECK(after.encode() == changed.encode());
   CHECK((after.find("a") == before.find("a") && after.default_user() == before.default_user()));
-  CHECK(after.find("b")->words({}).back() == "+set");
+  CHECK(after.find("b")->to_rule_strings({}).back() == "+set");
 }
 
 TEST_CASE("a row that cannot be read lets nobody in") {

@@ -16,7 +16,7 @@ struct TestHash final : Document {
   TestHash(std::string name, Fields fields) : name(std::move(name)), fields(std::move(fields)) {}
 
   std::string_view key() const override { return name; }
-  std::optional<std::string_view> value(std::string_view field) override {
+  std::optional<std::string_view> read_field_value(std::string_view field) override {
     const auto found = fields.find(field);
     return found == fields.end() ? std::nullopt : std::optional<std::string_view>(found->second);
   }
@@ -33,7 +33,7 @@ struct TestHash final : Document {
 
   static TestHash of_json(std::string name, std::string_view text) {
     TestHash document(std::move(name), {});
-    if (Result<json::Parsed> parsed = json::parse_text(text)) document.json = std::move(*parsed);
+    if (Result<json::Parsed> parsed = json::parse_json_text(text)) document.json = std::move(*parsed);
     return document;
   }
 
@@ -69,7 +69,7 @@ inline std::string answer(const SearchRequest& question, std::span<TestHash> has
   for (; !hashes.empty(); hashes = hashes.subspan(std::min(per_page, hashes.size()))) {
     const auto maker = question.page_maker(reply->hint());
     for (TestHash& hash : hashes.first(std::min(per_page, hashes.size()))) {
-      const DocumentTerms terms = by_index ? terms_of(question.index(), hash) : DocumentTerms();
+      const DocumentTerms terms = by_index ? extract_document_terms(question.index(), hash) : DocumentTerms();
       if (!by_index || (terms.failure.empty() && is_named(question.lookup(), terms.terms))) maker->offer(hash);
     }
     const auto page = maker->finish();

@@ -84,7 +84,7 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
           .value();
   index.id = 7;
   CHECK(Definition::decode(index.encode())->inert == index.inert);
-  index.forget_inert_options();
+  index.clear_inert_options();
   CHECK(index.encode() ==
         "\1\7\0\0\0\1i\1\2\2a:\2b:\1\2\2ab\2zu\5\1m\1e\0|\x40\3tag\3tag\0,\6\6unique\6unique\1,\0"
         "\1w\1w\3,\x08\6weight\6weight\2,\0"s);
@@ -92,9 +92,10 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
   CHECK(Definition::decode(Definition{.id = 1}.encode()) == Definition{.id = 1});
   for (size_t bytes = 0; bytes < index.encode().size(); ++bytes)
     REQUIRE(!Definition::decode(index.encode().substr(0, bytes)));
-  CHECK((index.covers("b:1") && !index.covers("c:1")));
-  CHECK((is_unique(index, word_or_tag_term(0, "x")) && !is_unique(index, term_for_missing_field(0)) &&
-         !is_unique(index, word_or_tag_term(1, "x"))));
+  CHECK((index.has_prefix_matching("b:1") && !index.has_prefix_matching("c:1")));
+  CHECK((is_term_of_unique_field(index, word_or_tag_term(0, "x")) &&
+         !is_term_of_unique_field(index, term_for_missing_field(0)) &&
+         !is_term_of_unique_field(index, word_or_tag_term(1, "x"))));
 
   for (const auto& [words, message] :
        Cases{{"ON XML SCHEMA a TAG", "ERR unknown argument 'XML'"},
@@ -118,7 +119,7 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
 TEST_CASE("FT.INFO has the shapes that clients read") {
   const Definition index = created("SCHEMA a AS b TAG SORTABLE").value();
   const IndexFigures figures{.documents = 3, .share_built = 0.5};
-  const std::string info = shown_whole(info_reply(index, figures, 3));
+  const std::string info = shown_whole(build_ft_info_reply(index, figures, 3));
   CHECK(info.starts_with(
       "{index_name i index_options [] index_definition {key_type HASH prefixes [] default_score 1} attributes "
       "[{identifier a attribute b type TAG SEPARATOR , flags [SORTABLE]}] num_docs 3 max_doc_id 0 "));
@@ -126,30 +127,31 @@ TEST_CASE("FT.INFO has the shapes that clients read") {
   CHECK(info.ends_with(
       "Index Errors {indexing failures 0 last indexing error N/A last indexing error key N/A background indexing "
       "status OK} scope LOCAL lag_ms 0 aliases [] vector_search exact}"));
-  CHECK(shown_whole(info_reply(index, figures, 2))
+  CHECK(shown_whole(build_ft_info_reply(index, figures, 2))
             .contains("attributes [[identifier a attribute b type TAG SEPARATOR , SORTABLE]]"));
 }
 
 TEST_CASE("a field from before kIndexOptionsLevel keeps its way to compare several values") {
   Definition index = created(R"(ON JSON SCHEMA $[?(@.t[*]=="x")].n AS n TAG $[?(@.t[0]=="x")].n AS m TAG)").value();
   TestHash document = TestHash::of_json("a", R"([{"n":"one","t":["x"]},{"n":"two","t":["y","x"]}])");
-  CHECK(terms_of(*Definition::decode(index.encode()), document).terms ==
+  CHECK(extract_document_terms(*Definition::decode(index.encode()), document).terms ==
         std::vector{"\0\1one"s, "\0\1two"s, "\1\1one"s});
   index.fields[0].compares_several = false;
   REQUIRE(index.encode()[0] == 2);
   const Definition altered = alter_definition(*Definition::decode(index.encode()),
                                               split_at(R"(FT.ALTER i SCHEMA ADD $[?(@.t[*]=="y")].n AS k TAG)", ' '))
                                  .value();
-  CHECK(terms_of(*Definition::decode(altered.encode()), document).terms ==
+  CHECK(extract_document_terms(*Definition::decode(altered.encode()), document).terms ==
         std::vector{"\0\1one"s, "\1\1one"s, "\2\1two"s});
 }
 
 TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
-  CHECK(terms_of(index, hashes[1]).terms == std::vector{"\0\1red"s, "\1\1red"s, "\2\1\x80\0\0\0\0\0\0\0"s,
-                                                        number_term(3, GeoPoint{2.35, 48.86}.score()), "\4\1brown"s,
-                                                        "\4\1fox"s, "\4\1ärger"s, "\5\1e-mail"s});
-  CHECK(terms_of(index, hashes[3]).terms == std::vector{"\0"s});
-  CHECK(terms_of(index, hashes[4]).failure == "'n' is not a number");
+  CHECK(extract_document_terms(index, hashes[1]).terms ==
+        std::vector{"\0\1red"s, "\1\1red"s, "\2\1\x80\0\0\0\0\0\0\0"s,
+                    number_term(3, GeoPoint{2.35, 48.86}.to_zset_score()), "\4\1brown"s, "\4\1fox"s, "\4\1ärger"s,
+                    "\5\1e-mail"s});
+  CHECK(extract_document_terms(index, hashes[3]).terms == std::vector{"\0"s});
+  CHECK(extract_document_terms(index, hashes[4]).failure == "'n' is not a number");
   CHECK(word_or_tag_term(0, repeated_text("a", 254)).size() == 256);
   CHECK(word_or_tag_term(0, repeated_text("a", 1'000'000)).substr(255) ==
         "a\xcd\xc7\x6e\x5c\x99\x14\xfb\x92\x81\xa1\xc7\xe2\x84\xd7\x3e\x67");
@@ -164,11 +166,13 @@ TEST_CASE_METHOD(Shop, "an index keeps the way to fold case with which it was ma
       parse_definition(split_at("FT.CREATE i STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT", ' '),
                        CaseFolding::kUnicode)
           .value();
-  CHECK((!old.needs_documents_level() && Definition::decode(old.encode())->folding == CaseFolding::kFixedTable));
-  CHECK((present.needs_documents_level() && Definition::decode(present.encode())->folding == CaseFolding::kUnicode));
+  CHECK(
+      (!old.needs_documents_feature_level() && Definition::decode(old.encode())->folding == CaseFolding::kFixedTable));
+  CHECK((present.needs_documents_feature_level() &&
+         Definition::decode(present.encode())->folding == CaseFolding::kUnicode));
   hashes = {{"a", {{"t", "ȺẞXἈς\xFF"}, {"w", "əli ƘASA"}}}};
-  CHECK(terms_of(old, hashes[0]).terms == std::vector{"\0\1Ⱥẞ"s, "\0\1Ἀσ\xFF"s, "\1\1Ƙasa"s, "\1\1əli"s});
-  CHECK(terms_of(present, hashes[0]).terms == std::vector{"\0\1ἀσ\xFF"s, "\0\1ⱥß"s, "\1\1ƙasa"s});
+  CHECK(extract_document_terms(old, hashes[0]).terms == std::vector{"\0\1Ⱥẞ"s, "\0\1Ἀσ\xFF"s, "\1\1Ƙasa"s, "\1\1əli"s});
+  CHECK(extract_document_terms(present, hashes[0]).terms == std::vector{"\0\1ἀσ\xFF"s, "\0\1ⱥß"s, "\1\1ƙasa"s});
   index = old;
   expect("SEARCH", ";NOCONTENT", {{"@t:{Ⱥẞ} ƘASA", "[1 a]"}, {"ƙasa", "[0]"}});
   index = present;

@@ -22,7 +22,7 @@ SizeBalance::Range sized_range(uint64_t bytes, SizeLeader leader = SizeLeader::k
 
 void set_ranges(SizeBalance& balance, const SizeLimit& limit, const std::vector<SizeBalance::Range>& ranges,
                 uint64_t unweighed = 0) {
-  balance.update(limit, ranges, unweighed);
+  balance.recompute_size_and_excess(limit, ranges, unweighed);
 }
 
 uint64_t numbered_hash(uint64_t number) { return hash64(std::to_string(number)); }
@@ -43,16 +43,16 @@ TEST_CASE("the old size of a silent leader costs the others no keys") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(1500), sized_range(90'000, SizeLeader::kSilent)});
   CHECK(balance.own_excess() == 0);
-  CHECK(balance.admits());
+  CHECK(balance.can_admit_writes());
 }
 
 TEST_CASE("writes that are not weighed yet make others wait, and evict nothing") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(3000)});
   balance.record_written_bytes(300);
-  CHECK(balance.admits());
+  CHECK(balance.can_admit_writes());
   balance.record_written_bytes(1);
-  CHECK_FALSE(balance.admits());
+  CHECK_FALSE(balance.can_admit_writes());
   set_ranges(balance, kLruLimit, {sized_range(3000)}, 301);
   CHECK(balance.own_excess() == 0);
 }
@@ -60,12 +60,12 @@ TEST_CASE("writes that are not weighed yet make others wait, and evict nothing")
 TEST_CASE("far above the limit, writes may add half of what is evicted") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(100'000)});
-  CHECK_FALSE(balance.admits());
+  CHECK_FALSE(balance.can_admit_writes());
   set_ranges(balance, kLruLimit, {sized_range(99'000)});
   balance.record_written_bytes(499);
-  CHECK(balance.admits());
+  CHECK(balance.can_admit_writes());
   balance.record_written_bytes(1);
-  CHECK_FALSE(balance.admits());
+  CHECK_FALSE(balance.can_admit_writes());
 }
 
 TEST_CASE("a keyspace is full only if no range has a key that the policy may evict") {
@@ -76,9 +76,9 @@ TEST_CASE("a keyspace is full only if no range has a key that the policy may evi
   set_ranges(balance, limit, {sized_range(3000, SizeLeader::kThisNode, 1), sized_range(250, SizeLeader::kPeer)});
   CHECK((!balance.full() && balance.own_excess() == 50));
   set_ranges(balance, limit, {sized_range(3000), sized_range(250, SizeLeader::kPeer)});
-  CHECK((balance.full() && balance.admits()));
+  CHECK((balance.full() && balance.can_admit_writes()));
   balance.record_written_bytes(20);  // It may have been a deletion.
-  CHECK_FALSE(balance.admits());
+  CHECK_FALSE(balance.can_admit_writes());
 }
 
 TEST_CASE("the pieces of unfinished writes fill no keyspace that may evict all keys") {
@@ -88,9 +88,9 @@ TEST_CASE("the pieces of unfinished writes fill no keyspace that may evict all k
   pieces.size.keys = 0;
   set_ranges(balance, {3200, policy}, {pieces});
   CHECK(balance.full() == is_volatile(policy));
-  CHECK(balance.admits());  // The next piece runs, although nothing was evicted.
+  CHECK(balance.can_admit_writes());  // The next piece runs, although nothing was evicted.
   balance.record_written_bytes(20);
-  CHECK_FALSE(balance.admits());
+  CHECK_FALSE(balance.can_admit_writes());
 }
 
 TEST_CASE("the table of uses keeps its entries when it grows, and the newest ones when it shrinks") {
@@ -100,7 +100,7 @@ TEST_CASE("the table of uses keeps its entries when it grows, and the newest one
   table.reserve(0);
   for (uint64_t key = 0; key < kKeys; ++key) {
     table.set_time(key / 1000 * kSecond);
-    table.touch(numbered_hash(key));
+    table.record_access(numbered_hash(key));
   }
   const auto known = [&](uint64_t first, uint64_t end) {
     uint64_t right = 0;
@@ -126,9 +126,9 @@ TEST_CASE("the counter of uses rises as in Redis, and falls by one each idle min
   KeyUseTable table;
   table.reserve(0);
   const auto frequency = [&] { return int{table.find(7).value_or(KeyUse()).frequency}; };
-  table.touch(7);
+  table.record_access(7);
   CHECK(frequency() == 5);
-  for (int i = 0; i < 1000; ++i) table.touch(7);
+  for (int i = 0; i < 1000; ++i) table.record_access(7);
   const int counted = frequency();
   CHECK((counted >= 14 && counted <= 24));  // Redis gives about 18.
   table.set_time(185 * kSecond);
@@ -155,7 +155,7 @@ TEST_CASE("a stretch of good keys loses none while worse keys lie elsewhere") {
   VictimWalk walk;
   uint64_t next = 0, victims = 0;
   for (uint64_t rows = 0; rows < 2 * kKeys;) {
-    if (const auto page = walk.next_page(ranges, 1)) {
+    if (const auto page = walk.plan_next_page(ranges, 1)) {
       std::vector<Victim> keys;
       for (; keys.size() < page->rows_max && next < kKeys; ++next, ++rows)
         keys.push_back({numbered_hash(next) % 1000 + (next < good_keys ? 1 : 5000), {1}, {}});
@@ -163,9 +163,10 @@ TEST_CASE("a stretch of good keys loses none while worse keys lie elsewhere") {
       next %= kKeys;
       walk.add_page_to_sample(std::move(keys), passed, next == 0 ? "" : "more");
     } else if (!walk.is_surveyed()) {
-      walk.survey_sample();
+      walk.finish_sample_as_survey_only();
     } else {
-      const auto chosen = walk.take_among_worst(kEvictableFraction, [](auto& /*landmark*/) { return true; });
+      const auto chosen =
+          walk.take_keys_in_coldest_fraction(kEvictableFraction, [](auto& /*landmark*/) { return true; });
       CHECK(std::ranges::all_of(chosen, [](const Victim& victim) { return victim.rank >= 5000; }));
       victims += chosen.size();
     }
@@ -197,17 +198,17 @@ TEST_CASE("the list of expiring keys follows writes and deletions, and gives up 
     std::string row;
     append_meta_header(row, Encoding::kString, expire_ms);
     batch.put(meta_key_of({}, key), row);
-    keys.applied(batch.bytes());
+    keys.update_from_applied_writes(batch.bytes());
   };
   for (const char* key : {"kept", "persisted", "deleted"}) put(key, 7);
   put("kept", 9);
   put("persisted", 0);
   storage::WriteBatch batch;
   batch.remove(meta_key_of({}, "deleted"));
-  keys.applied(batch.bytes());
+  keys.update_from_applied_writes(batch.bytes());
   CHECK(keys.page_after("", 10) == ExpiringKeys::Page{{meta_key_of({}, "kept"), 9}});
   batch.clear_all();
-  keys.applied(batch.bytes());
+  keys.update_from_applied_writes(batch.bytes());
   CHECK((keys.size() == 0 && keys.is_complete()));
   for (int key = 0; key < 20; ++key) put(std::to_string(key), 7);
   CHECK((keys.size() == 0 && !keys.is_complete()));

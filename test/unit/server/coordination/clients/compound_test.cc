@@ -36,8 +36,8 @@ struct CompoundCluster : test::NodeCluster {
     const KeyspaceRecord record{
         .strategy = {}, .name = "tagged", .number = 20, .sharding = Sharding::kCompound, .ranges = 3};
     std::string reply;
-    nodes[0]->node->admin().request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
-                                    [&](std::string text) { reply = std::move(text); });
+    nodes[0]->node->admin().submit_operator_request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()},
+                                                    false, [&](std::string text) { reply = std::move(text); });
     REQUIRE(h.run_until([&] { return !reply.empty(); }));
     INFO(reply);
     REQUIRE(reply.starts_with('+'));

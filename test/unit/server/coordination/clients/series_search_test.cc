@@ -29,7 +29,7 @@ struct SearchCluster : test::NodeCluster {
   }
   void order(const Request& request) {
     std::string reply;
-    nodes[0]->node->admin().request(request, false, [&](std::string text) { reply = std::move(text); });
+    nodes[0]->node->admin().submit_operator_request(request, false, [&](std::string text) { reply = std::move(text); });
     REQUIRE(h.run_until([&] { return !reply.empty(); }));
     INFO(reply);
     REQUIRE(!reply.starts_with('-'));
@@ -62,7 +62,7 @@ struct SearchCluster : test::NodeCluster {
   // Searches follow each other without a pause, from before the order until it is carried out.
   void search_during(const Request& request, KeyspaceId keyspace, const std::string& keys) {
     const size_t before = spans(keyspace).size();
-    nodes[0]->node->admin().request(request, false, [](const std::string&) {});
+    nodes[0]->node->admin().submit_operator_request(request, false, [](const std::string&) {});
     for (int left = 3000; spans(keyspace).size() == before; --left) {
       REQUIRE(left > 0);
       REQUIRE(say("TS.QUERYINDEX all=yes") == keys);

@@ -54,9 +54,9 @@ TEST_CASE("the codes of a vector bound its distance") {
     search::Work work;
     const double distance = query.distance_to(values, work).value();
     std::vector<int16_t> codes(search::codes_per_vector(format));
-    const double length = search::encode_vector(format, values.items()[0], codes);
+    const double length = search::quantize_vector(format, values.items()[0], codes);
     search::DistanceBounds::Interval bounds{};
-    query.bounds().of(codes.data(), {&length, 1}, {&bounds, 1});
+    query.bounds().compute_for_vectors(codes.data(), {&length, 1}, {&bounds, 1});
     INFO(metric << ", " << dimensions << " dimensions, round " << round);
     REQUIRE((bounds.low <= distance && distance <= bounds.high));
     if (round == 0 && metric == "COSINE") CHECK(bounds.high - bounds.low < 0.012);
@@ -70,37 +70,37 @@ TEST_CASE("packed vectors keep within the memory budget, and give way") {
   const std::string blob = blob_of<float>(draw_vector(random, 512));
   const std::array<std::string_view, 1> one{blob};
   indexing::VectorCache cache(budget.get());
-  indexing::PackedVectors& vectors = *cache.find_or_make(index, 0, 0);
+  indexing::PackedVectors& vectors = *cache.find_or_create_field_vectors(index, 0, 0);
   std::vector<std::string> packed;
   for (int n = 0; n < 3000; ++n) {
     const std::string position = std::to_string(random.next());
-    if (vectors.should_pack(position, 0)) vectors.pack(packed.emplace_back(position), one);
+    if (vectors.should_cache_vector(position, 0)) vectors.store_or_erase_vector(packed.emplace_back(position), one);
   }
   const auto used = [&] { return budget->used(MemoryConsumer::kKeyCaches); };
   CHECK((packed.size() > 700 && used() > packed.size() * 1024 && used() < (1U << 20) + (32U << 10)));
 
-  for (size_t i = 2; i < 600; ++i) vectors.pack(packed[i], {});  // This makes room.
-  for (const std::string& position : {packed[0], packed[1]}) vectors.note_as_indexed(position, 0);
+  for (size_t i = 2; i < 600; ++i) vectors.store_or_erase_vector(packed[i], {});  // This makes room.
+  for (const std::string& position : {packed[0], packed[1]}) vectors.mark_known_as_indexed(position, 0);
   CHECK(vectors.is_known_as_indexed(packed[0], 0));
-  vectors.note_write(packed[0], 5);
+  vectors.mark_key_stale(packed[0], 5);
   CHECK((!vectors.is_known_as_indexed(packed[0], 5) && !vectors.is_known_as_indexed(packed[1], 4)));
   CHECK(vectors.is_known_as_indexed(packed[1], 5));
-  vectors.note_write(packed[1], 5);
-  CHECK((!vectors.should_pack(packed[0], 4) && vectors.should_pack(packed[0], 5)));
-  for (const std::string& position : packed) vectors.pack(position, {});
+  vectors.mark_key_stale(packed[1], 5);
+  CHECK((!vectors.should_cache_vector(packed[0], 4) && vectors.should_cache_vector(packed[0], 5)));
+  for (const std::string& position : packed) vectors.store_or_erase_vector(position, {});
   CHECK(used() < 1024);
 
-  cache.trim(0);
+  cache.evict_under_memory_pressure(0);
   CHECK_FALSE(cache.empty());
   budget->set_measured(MemoryConsumer::kMemtables, budget->total());
-  cache.trim(0);
-  CHECK((used() == 0 && cache.find_or_make(index, 0, 0) == nullptr));
+  cache.evict_under_memory_pressure(0);
+  CHECK((used() == 0 && cache.find_or_create_field_vectors(index, 0, 0) == nullptr));
 }
 
 TEST_CASE("a cluster below kIndexOptionsLevel stores an index without its inert options") {
   const auto fitted = [](std::string_view words, uint32_t level) -> int {
     search::Definition index = search::parse_definition(search::split_at(words, ' ')).value();
-    return drop_options_above_level(index, level) ? index.encode()[0] : 0;
+    return drop_or_reject_newer_options(index, level) ? index.encode()[0] : 0;
   };
   constexpr std::string_view kInert = "FT.CREATE i SCORE 1 SCHEMA w TEXT NOSTEM";
   constexpr std::string_view kSeveral = "FT.CREATE i ON JSON SCHEMA $[?(@.*==1)].t TAG";

@@ -18,10 +18,10 @@ TEST_CASE("a lone node that renews its lease replaces no value under the caller 
   h.run_for(3 * kSecond);
   SessionHub& hub = lone.node->data_plane().router().hub();
   hub.keyspaces.imports[KeyspaceId{0}] = "an import that group 0 has ended";
-  CHECK(hub.shared->currency() == Currency::kAsking);
+  CHECK(hub.shared->check_freshness_and_renew_lease() == Currency::kAsking);
   CHECK(hub.keyspaces.imports.size() == 1);
   h.run_for(kMillisecond);
-  CHECK(hub.shared->currency() == Currency::kCurrent);
+  CHECK(hub.shared->check_freshness_and_renew_lease() == Currency::kCurrent);
   CHECK(hub.keyspaces.imports.empty());
 }
 

@@ -17,8 +17,8 @@ struct SoleRange : test::QuietRange {
   }
   Session& any_client() { return client(GENERATE(true, false) ? leader() : follower()); }
   void begin_split() {
-    nodes[0]->node->admin().request({.kind = Request::Kind::kSplit, .range = range, .slot = 8192}, false,
-                                    [](const std::string& /*reply*/) {});
+    nodes[0]->node->admin().submit_operator_request({.kind = Request::Kind::kSplit, .range = range, .slot = 8192},
+                                                    false, [](const std::string& /*reply*/) {});
   }
   bool has_split() const {
     return std::ranges::all_of(nodes,

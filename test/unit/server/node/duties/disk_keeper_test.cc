@@ -68,8 +68,9 @@ class SmallDisks {
     record.number = 1;
     record.ranges = ranges;
     record.replication = {.protocol = protocol, .write_quorum = write_quorum};
-    node(0).admin().request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
-                            [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
+    node(0).admin().submit_operator_request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()},
+                                            false,
+                                            [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
     h_.run_for(5 * kSecond);
     REQUIRE(ask({"SELECT", "1"}) == "+OK\r\n");
   }

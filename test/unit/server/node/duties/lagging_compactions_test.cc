@@ -27,7 +27,7 @@ class NodesWithRuns {
     harness_.run_for(4 * kSecond);
     for (test::HarnessNode* one : nodes_) {
       NodeAdmin& admin = one->node->admin();  // The daemon's admin service collects the facts for the health reports.
-      admin.set_facts({.version = {}, .load = LoadFacts(), .disk = admin.disk_facts()});
+      admin.set_reported_node_facts({.version = {}, .load = LoadFacts(), .disk = admin.disk_facts()});
     }
   }
   ~NodesWithRuns() {

@@ -38,10 +38,10 @@ struct SmallBudget : test::QuietRange {
 };
 
 TEST_CASE("a fair cap cuts the largest sizes first") {
-  CHECK(fair_cap({10, 20, 30}, 60) == UINT64_MAX);
-  CHECK(fair_cap({30, 10, 100}, 90) == 50);
-  CHECK(fair_cap({30, 10, 100}, 50) == 20);
-  CHECK(fair_cap({}, 0) == UINT64_MAX);
+  CHECK(max_min_fair_cap({10, 20, 30}, 60) == UINT64_MAX);
+  CHECK(max_min_fair_cap({30, 10, 100}, 90) == 50);
+  CHECK(max_min_fair_cap({30, 10, 100}, 50) == 20);
+  CHECK(max_min_fair_cap({}, 0) == UINT64_MAX);
 }
 
 TEST_CASE_METHOD(SmallBudget, "a late page of a search needs no memory for the documents before it") {
@@ -112,7 +112,7 @@ TEST_CASE("many open transactions leave room for a command that runs alone, and 
   std::vector<Transaction> open(1);
   while (open.back().reserve(*budget, kMiB)) open.emplace_back();
   CHECK(budget->used(MemoryConsumer::kTransactions) == (total == 192 * kMiB ? 54 * kMiB : left));
-  CHECK(budget->committed() + MemoryBudget::kLoneTurnBytes <= total + total / 16);
+  CHECK(budget->unreclaimable_bytes() + MemoryBudget::kLoneTurnBytes <= total + total / 16);
   CHECK(open.back().reserve(*budget, 1000));
 }
 

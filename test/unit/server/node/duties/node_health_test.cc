@@ -72,7 +72,8 @@ TEST_CASE("a range whose split cannot end makes the cluster fail, and ends it wi
   };
   for (int i = 0; i < 100; ++i) REQUIRE(c.ask(c.nodes[0], {"SET", "k" + std::to_string(i), "v"}) == "+OK\r\n");
   answer_links_with(ErrorCode::kIoError);
-  c.nodes[0]->admin().request({.kind = Request::Kind::kSplit, .range = c.range_of("k0")}, false, [](const auto&) {});
+  c.nodes[0]->admin().submit_operator_request({.kind = Request::Kind::kSplit, .range = c.range_of("k0")}, false,
+                                              [](const auto&) {});
   c.h.run_for(7 * kSecond);
   for (const UnwellNode& node : c.nodes) {
     CHECK(node->health().summary().failing());
@@ -235,7 +236,7 @@ TEST_CASE("a follower without memory for entries learns of a new leader") {
     REQUIRE(c.ask(leader, {"SET", "k" + std::to_string(i), std::string(2000, 'v')}) == "+OK\r\n");
   }
   const NodeId next = c.nodes[(first + 2) % 3]->identity().node;
-  leader->data_plane().hand_over(*leader->replicas().at({1}), next);
+  leader->data_plane().transfer_leadership(*leader->replicas().at({1}), next);
   c.h.run_for(20 * kMillisecond);
   REQUIRE(leader->replicas().at({1})->core().term() == stuck->replicas().at({1})->core().term());
   CHECK(stuck->replicas().at({1})->core().leader().value != 0);

@@ -17,8 +17,8 @@ void add_unused_keyspace(UnwellNodes& c, consensus::Protocol protocol, uint32_t 
   record.ranges = 6;
   record.replication_factor = replicas;
   record.replication.protocol = protocol;
-  c.nodes[0]->admin().request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
-                              [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
+  c.nodes[0]->admin().submit_operator_request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
+                                              [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
   c.h.run_for(5 * kSecond);
 }
 
@@ -57,13 +57,13 @@ TEST_CASE("only the smaller side of a network partition is unready, although bot
 TEST_CASE("an expired certificate makes a node with a plain port unready only if another node has a good one") {
   UnwellNodes c;
   const TlsFacts expired{.certificate_ends = true, .client_certificate_expired = true};
-  c.nodes[2]->admin().set_tls(expired);
+  c.nodes[2]->admin().set_reported_tls_facts(expired);
   c.h.run_for(kSecond);
   std::string why;
   CHECK_FALSE(c.nodes[2]->ready(&why));
   CHECK(why == "the certificate of the TLS client port has expired");
   CHECK(c.nodes[0]->ready(nullptr));
-  for (const UnwellNode& node : c.nodes) node->admin().set_tls(expired);
+  for (const UnwellNode& node : c.nodes) node->admin().set_reported_tls_facts(expired);
   c.h.run_for(kSecond);
   for (const UnwellNode& node : c.nodes) CHECK(node->ready(nullptr));
 }

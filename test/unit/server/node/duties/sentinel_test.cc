@@ -39,7 +39,7 @@ struct Sentinels : test::NodeCluster {
     const auto ask_all = [&] {
       for (const auto& [peer_address, n] : h.nodes) {
         const SentinelView view = n.node->data_plane().router().hub().sentinel_view({});
-        if (view.master() != nullptr) named.insert(view.master()->host);
+        if (view.advertised_master() != nullptr) named.insert(view.advertised_master()->host);
       }
       return false;
     };
@@ -72,14 +72,14 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   const std::string next = c.successor();
   const NodeOptions options = c.nodes[0]->options;
   const auto order = [&](Request::Kind kind) {
-    c.nodes[1]->node->data_plane().system_rows().request({.kind = kind, .node = NodeId{1}},
-                                                         [](std::string_view reply) { CHECK(reply.starts_with('+')); });
+    c.nodes[1]->node->data_plane().system_rows().submit_to_system_leader(
+        {.kind = kind, .node = NodeId{1}}, [](std::string_view reply) { CHECK(reply.starts_with('+')); });
   };
 
   if (fault == "crash") c.h.stop("one:7379");
   if (fault == "shutdown") c.nodes[0]->node->drain(kSecond, [] {});
   if (fault == "drain") order(Request::Kind::kDrain);
-  if (fault == "certificate") c.nodes[0]->node->admin().set_tls({.client_certificate_expired = true});
+  if (fault == "certificate") c.nodes[0]->node->admin().set_reported_tls_facts({.client_certificate_expired = true});
   if (fault == "partition") {
     c.cut(0, 1);
     c.cut(0, 2);
@@ -88,7 +88,7 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   CHECK(c.masters_during(3 * kSecond) == std::set{next});
 
   c.h.cut.clear();
-  if (fault == "certificate") c.nodes[0]->node->admin().set_tls({});
+  if (fault == "certificate") c.nodes[0]->node->admin().set_reported_tls_facts({});
   if (fault == "drain") order(Request::Kind::kResume);
   if (fault == "shutdown") c.h.stop("one:7379");
   if (!c.h.nodes.contains("one:7379")) c.nodes[0] = &c.h.start(options);
@@ -101,7 +101,7 @@ TEST_CASE("a question during a failover is answered with the new master", "[sent
   Sentinels c;
   c.h.stop("one:7379");
   const SessionHub& hub = c.nodes[2]->node->data_plane().router().hub();
-  REQUIRE(c.h.run_until([&] { return !hub.sentinel_view({}).master()->serves(); }));
+  REQUIRE(c.h.run_until([&] { return !hub.sentinel_view({}).advertised_master()->serves(); }));
   CHECK(c.master_of(2) == c.address(c.successor()));
 }
 
@@ -121,7 +121,7 @@ TEST_CASE("the master stays when another node or a single link fails", "[sentine
 TEST_CASE("a node that has stalled names no master until it has reread the record", "[sentinel]") {
   Sentinels c;
   c.h.machine.clock.advance(kSecond / 2);
-  CHECK(c.nodes[1]->node->data_plane().router().hub().sentinel_view({}).master() == nullptr);
+  CHECK(c.nodes[1]->node->data_plane().router().hub().sentinel_view({}).advertised_master() == nullptr);
   CHECK(c.masters_during(kSecond) == std::set<std::string>{"one"});
   CHECK(c.master_of(1) == c.address("one"));
 }
@@ -132,9 +132,9 @@ TEST_CASE("sentinels agree on a successor even if the system range cannot record
       .self = GENERATE(NodeId{1}, NodeId{3}),
       .nodes = {{{1}, "", "a", 1, State::kUp}, {{2}, "", "b", 2, State::kDown}, {{3}, "", "c", 3, State::kUp}},
       .shared_master = NodeId{2}};
-  CHECK(view.master()->id == NodeId{2});
+  CHECK(view.advertised_master()->id == NodeId{2});
   view.record = SentinelView::Record::kOverdue;
-  CHECK(view.master()->id == NodeId{1});
+  CHECK(view.advertised_master()->id == NodeId{1});
 }
 
 TEST_CASE("with `self`, every node names itself as the master, and the others as replicas and sentinels",
@@ -275,19 +275,19 @@ TEST_CASE("on its Sentinel port a node is a sentinel and nothing else", "[sentin
 TEST_CASE("a drained node is the master only if no other serves, and a node that has left is announced", "[sentinel]") {
   using State = SentinelNode::State;
   SentinelView view{NodeId{2}, {{{1}, "", "a", 1, State::kUp}, {{2}, "", "b", 2, State::kDrained}}};
-  CHECK(view.master()->id == NodeId{1});
+  CHECK(view.advertised_master()->id == NodeId{1});
   SentinelEvents events;
-  CHECK(events.follow(view, {"m"}).empty());
+  CHECK(events.update_view_and_collect_events(view, {"m"}).empty());
   view.nodes.erase(view.nodes.begin());
-  CHECK(view.master()->id == NodeId{2});
-  const auto messages = events.follow(view, {"m"});
+  CHECK(view.advertised_master()->id == NodeId{2});
+  const auto messages = events.update_view_and_collect_events(view, {"m"});
   REQUIRE(messages.size() == 2);
   CHECK(messages.back().text == "m a 1 b 2");
 }
 
 TEST_CASE("a rule names SENTINEL only when every node can read it", "[sentinel]") {
   for (const std::string_view rule : {"+sentinel", "+sentinel|masters", "-sentinel|failover"}) {
-    CHECK_FALSE(acl::CommandRules().apply(rule, kSentinelRulesLevel - 1).has_value());
-    CHECK(acl::CommandRules().apply(rule, kSentinelRulesLevel).has_value());
+    CHECK_FALSE(acl::CommandRules().apply_rule(rule, kSentinelRulesLevel - 1).has_value());
+    CHECK(acl::CommandRules().apply_rule(rule, kSentinelRulesLevel).has_value());
   }
 }

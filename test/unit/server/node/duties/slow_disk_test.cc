@@ -187,15 +187,15 @@ TEST_CASE("long turns of the loop and large writes do not count against a disk")
   Instant now = kSecond;
   const auto writes = [&](size_t bytes, int looks, Duration between_looks, bool held_the_loop) {
     for (int write = 0; write < 50; ++write) {
-      gauge.began(now, bytes);
+      gauge.record_write_start(now, bytes);
       for (int look = 0; look < looks; ++look) {
         now += between_looks;
         if (!held_the_loop) gauge.sample_write_lateness(now);
       }
-      gauge.ended(now, held_the_loop);
+      gauge.record_write_end(now, held_the_loop);
       if (held_the_loop) gauge.sample_write_lateness(now);
     }
-    return gauge.pace();
+    return gauge.classify_disk_speed();
   };
   CHECK(writes(4096, 1, 700 * kMillisecond, false) == DiskPace::kFine);
   CHECK(writes(size_t{32} << 20, 8, 50 * kMillisecond, false) == DiskPace::kFine);

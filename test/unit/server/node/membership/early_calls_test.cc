@@ -20,12 +20,13 @@ LifeFrame life(uint64_t node, uint64_t incarnation, uint64_t number, const std::
 
 TEST_CASE("a life is newer if its number is higher, or the same and it is another one") {
   const PeerHint known = peer(3, "a:1", 7, 50);
-  CHECK(newer_incarnation(known, life(3, 6, 49)).value == 7);
-  CHECK(newer_incarnation(known, life(3, 7, 49)).value == 7);
-  CHECK(newer_incarnation(known, life(3, 7, 50)).value == 0);
-  CHECK(newer_incarnation(known, life(3, 8, 49)).value == 0);
-  CHECK(newer_incarnation(peer(3, "a:1", 7, 0), life(3, 7, 49)).value == 0);  // it was heard of, and did not say which
-  CHECK(newer_incarnation(peer(3, "a:1", 0, 0), life(3, 1, 49)).value == 0);
+  CHECK(known_incarnation_if_outdated(known, life(3, 6, 49)).value == 7);
+  CHECK(known_incarnation_if_outdated(known, life(3, 7, 49)).value == 7);
+  CHECK(known_incarnation_if_outdated(known, life(3, 7, 50)).value == 0);
+  CHECK(known_incarnation_if_outdated(known, life(3, 8, 49)).value == 0);
+  // it was heard of, and did not say which
+  CHECK(known_incarnation_if_outdated(peer(3, "a:1", 7, 0), life(3, 7, 49)).value == 0);
+  CHECK(known_incarnation_if_outdated(peer(3, "a:1", 0, 0), life(3, 1, 49)).value == 0);
 }
 
 TEST_CASE("a node that loads its data says who it is, and who is an older copy") {

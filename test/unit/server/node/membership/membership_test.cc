@@ -130,10 +130,10 @@ TEST_CASE("a recovery ends although new nodes wait to join") {
   for (const char* name : {"four", "two", "three"}) c.h.start(on_a_new_disk(name, {"one:7379"}));
   c.h.run_for(3 * kSecond);
   const std::set<NodeId> lost{{2}, {3}};
-  REQUIRE(survivor.admin().losses(lost));
-  REQUIRE(survivor.admin().give_up(lost));
+  REQUIRE(survivor.admin().assess_loss_of_nodes(lost));
+  REQUIRE(survivor.admin().declare_nodes_lost(lost));
   for (const auto& [address, node] : c.h.nodes) CHECK(gets_ready(c.h, node));
-  CHECK(!recovery_is_due(lost, survivor.directory()));
+  CHECK(!has_unrecorded_lost_nodes(lost, survivor.directory()));
   CHECK(c.ask(*c.h.nodes.at("two:7379").session, {"GET", "k"}) == bulk("v"));
 }
 
@@ -151,8 +151,8 @@ TEST_CASE("a recovery mends a Multi-Paxos range that has a majority and cannot e
   REQUIRE(h.run_until([&] { return nodes[0]->node->cluster_ready(nullptr); }));
   KeyspaceRecord record{.strategy = {}, .name = "flexible", .sharding = Sharding::kWhole};
   record.replication = {.protocol = consensus::Protocol::kMultiPaxos, .write_quorum = 2};
-  nodes[0]->node->admin().request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, false,
-                                  [](const std::string&) {});
+  nodes[0]->node->admin().submit_operator_request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()},
+                                                  false, [](const std::string&) {});
   h.run_for(3 * kSecond);
   const RangeId range = nodes[0]->node->directory().ranges().rbegin()->first;
   const auto leads = [&](const HarnessNode* node) { return node->node->replicas().at(range)->leads(); };
@@ -165,11 +165,11 @@ TEST_CASE("a recovery mends a Multi-Paxos range that has a majority and cannot e
   h.run_for(3 * kSecond);
   CHECK(std::ranges::none_of(nodes, leads));
   for (const HarnessNode* node : nodes) {
-    const Result<Losses> losses = node->node->admin().losses(lost);
+    const Result<Losses> losses = node->node->admin().assess_loss_of_nodes(lost);
     REQUIRE(losses);
     REQUIRE(losses->ranges.size() == 1);
     CHECK(losses->ranges[0].range == range);
-    REQUIRE(node->node->admin().give_up(lost));
+    REQUIRE(node->node->admin().declare_nodes_lost(lost));
   }
   const auto mended = [&] { return nodes[0]->node->directory().find_range(range)->members.size() == 3; };
   CHECK(h.run_until([&] { return mended() && std::ranges::any_of(nodes, leads); }));

@@ -82,7 +82,7 @@ TEST_CASE("a restored copy runs beside its original, and neither knows the other
   CHECK(d.ask("one", {"SET", "who", "production"}) == "+OK\r\n");
   d.back_up("copy-");
   for (const std::string& name : kNames) {
-    const auto copy = restore_copy(d.h.fs, "copy-" + name, "drill");
+    const auto copy = assign_dir_to_restored_cluster(d.h.fs, "copy-" + name, "drill");
     REQUIRE(copy);
     CHECK(copy->changed);
   }
@@ -120,7 +120,7 @@ TEST_CASE("a restored copy runs with a majority of its nodes, and takes the last
   CHECK(d.ask("one", {"SET", "who", "production"}) == "+OK\r\n");
   d.back_up("copy-");
   for (const std::string& name : kNames) {
-    REQUIRE(restore_copy(d.h.fs, "copy-" + name, "drill"));
+    REQUIRE(assign_dir_to_restored_cluster(d.h.fs, "copy-" + name, "drill"));
     d.stop(name);
   }
   d.start("copy-two", "x2");
@@ -136,7 +136,7 @@ TEST_CASE("a mistyped name is corrected until the directory has served in its co
   Drill d;
   d.back_up("copy-");
   for (const std::string& name : kNames) {
-    REQUIRE(restore_copy(d.h.fs, "copy-" + name, name == "three" ? "dirll" : "drill"));
+    REQUIRE(assign_dir_to_restored_cluster(d.h.fs, "copy-" + name, name == "three" ? "dirll" : "drill"));
     d.stop(name);
   }
   d.start("copy-one", "x1");
@@ -144,13 +144,13 @@ TEST_CASE("a mistyped name is corrected until the directory has served in its co
   d.start("copy-three", "x3", {"x1:7379"});
   REQUIRE(d.ready({"x1", "x2"}));
   d.stop("x3");
-  CHECK(restore_copy(d.h.fs, "copy-three", "drill").value().corrected == "dirll");
+  CHECK(assign_dir_to_restored_cluster(d.h.fs, "copy-three", "drill").value().corrected == "dirll");
   d.start("copy-three", "x3", {"x1:7379"});
   REQUIRE(d.ready({"x3"}));
   d.h.run_for(kSecond);
   const std::string drill = d.by_name["x3"]->node->identity().cluster;
   d.stop("x3");
-  CHECK(restore_copy(d.h.fs, "copy-three", "next").value().identity.cluster ==
+  CHECK(assign_dir_to_restored_cluster(d.h.fs, "copy-three", "next").value().identity.cluster ==
         derive_restored_cluster_id(drill, "next"));
 }
 
@@ -246,7 +246,7 @@ TEST_CASE("an older copy that starts while no peer answers is refused when one d
 TEST_CASE("what can be restored") {
   NodeHarness h;
   const auto error = [&](const std::string& dir, const std::string& name) {
-    const auto copy = restore_copy(h.fs, dir, name);
+    const auto copy = assign_dir_to_restored_cluster(h.fs, dir, name);
     REQUIRE_FALSE(copy);
     return to_string(copy.error());
   };
@@ -263,15 +263,15 @@ TEST_CASE("what can be restored") {
   CHECK_THAT(error("one", std::string(65, 'a')), Contains("no name for a copy"));
 
   const auto identity = [&] { return storage::read_file(h.fs, "one/IDENTITY").value(); };
-  const auto first = restore_copy(h.fs, "one", "drill");
+  const auto first = assign_dir_to_restored_cluster(h.fs, "one", "drill");
   REQUIRE(first);
   const std::string after = identity();
-  const auto again = restore_copy(h.fs, "one", "drill");
+  const auto again = assign_dir_to_restored_cluster(h.fs, "one", "drill");
   REQUIRE(again);
   CHECK(first->changed);
   CHECK_FALSE(again->changed);
   CHECK(identity() == after);
-  const auto other = restore_copy(h.fs, "one", "another");
+  const auto other = assign_dir_to_restored_cluster(h.fs, "one", "another");
   REQUIRE(other);
   CHECK(other->identity.cluster != first->identity.cluster);
 }

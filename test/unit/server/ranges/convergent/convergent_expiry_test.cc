@@ -33,7 +33,7 @@ struct KeyReplicas {
     std::string text;
     RespWriter reply(text, 2);
     const KeyContext context{purged, 2 * at + 1, now_ms + ahead_ms.at(at), siblings, 1, level};
-    std::string next = run_on_key(*find_command(argv.front()), argv, rows.at(at), context, reply);
+    std::string next = run_command_on_versioned_row(*find_command(argv.front()), argv, rows.at(at), context, reply);
     if (!next.empty()) rows.at(at) = std::move(next);
     return text;
   }
@@ -46,7 +46,7 @@ struct KeyReplicas {
     const uint64_t from_ms = purgeable_from_ms(rows[0]);
     if (from_ms == 0 || from_ms > now_ms || rows[1] != rows[0] || rows[2] != rows[0]) return;
     const std::string deletion = row_with_stamps_only(rows[0]);
-    purged = std::max(purged, decode_row(deletion).value_or(consensus::Versioned()).newest());
+    purged = std::max(purged, decode_row(deletion).value_or(consensus::Versioned()).newest_stamp_time());
     for (size_t i = 0; i < rows.size(); ++i)
       rows.at(i) = (reached >> i & 1) != 0 ? std::string() : merged_row(rows.at(i), deletion);
   }
@@ -210,7 +210,7 @@ TEST_CASE("an expiry takes no value of another type, whenever the replicas meet"
   key.meet();
   key.purge(7);
   CHECK(key.run(2, {"SCARD", "k"}) == ":2\r\n");
-  CHECK(dead_since_ms(key.rows[2]) == 0);
+  CHECK(deletion_or_expiry_time_ms(key.rows[2]) == 0);
 }
 
 TEST_CASE("an expiry is not lifted by one that was set for another type") {
@@ -241,7 +241,7 @@ TEST_CASE("each sibling has the expiry of its own SET") {
   key.run(1, {"SET", "k", "final"});
   key.meet();
   CHECK(key.run(2, {"GET", "k"}).starts_with("-SIBLINGS"));
-  CHECK(dead_since_ms(key.rows[2]) == 0);
+  CHECK(deletion_or_expiry_time_ms(key.rows[2]) == 0);
   key.now_ms += 200;
   CHECK(key.run(2, {"GET", "k"}) == test::bulk("final"));
   CHECK(key.run(2, {"PTTL", "k"}) == ":-1\r\n");
@@ -289,7 +289,7 @@ TEST_CASE("below level 6 a row has only the first stored form") {
     // An older build takes the newest expiry for that of the key.
     uint64_t deadline = 0;
     for (const consensus::Part& part : state.parts) deadline = part.is_value() ? deadline : part.number;
-    if (type_of(state)) REQUIRE(dead_since_ms(key.rows.at(at)) == deadline);
+    if (redis_value_type_of(state)) REQUIRE(deletion_or_expiry_time_ms(key.rows.at(at)) == deadline);
   }
 }
 

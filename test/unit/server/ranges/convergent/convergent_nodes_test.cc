@@ -21,7 +21,7 @@ struct ConvergentNodes : UnwellNodes {
   }
   std::string order(const Request& request) {
     std::string reply;
-    nodes[0]->admin().request(request, false, [&](std::string text) { reply = std::move(text); });
+    nodes[0]->admin().submit_operator_request(request, false, [&](std::string text) { reply = std::move(text); });
     wait([&] { return !reply.empty(); }, "the answer to a request");
     return reply.starts_with('-') ? reply : "+";
   }
@@ -383,7 +383,7 @@ TEST_CASE("commands on several keys go on when the replica of their origin moves
   c.h.run_for(2 * kSecond);
   REQUIRE(c.ask(from, {"CAIRN.CONSISTENCY", "ALL", "ALL"}) == "+OK\r\n");
   from.running->session->on_input(request({"MGET", "{a}1", "{a}2"}) + request({"DEL", "{a}1", "{a}2"}));
-  to->admin().request(
+  to->admin().submit_operator_request(
       {.kind = Request::Kind::kMove, .range = c.row().id, .node = to->identity().node, .from = from->identity().node},
       false, [](const std::string&) {});
   const RangeId range = c.row().id;
@@ -531,8 +531,8 @@ TEST_CASE("no write is answered by fewer disks than its write_quorum") {
   const consensus::ReplicaSet three{{{1}, {2}, {3}}, {}, {{1}, {2}, {3}}, 1};
   CHECK_FALSE(consensus::Quorum::at_least(three, 4).can_be_met());
   const auto small_site = consensus::Quorum::at_least(three, 2, [](NodeId node) { return node.value == 1; });
-  CHECK_FALSE(small_site.met_by(0b001));
-  CHECK(small_site.met_by(0b101));
+  CHECK_FALSE(small_site.is_satisfied_by(0b001));
+  CHECK(small_site.is_satisfied_by(0b101));
 }
 
 }  // namespace

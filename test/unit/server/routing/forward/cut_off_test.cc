@@ -95,7 +95,7 @@ TEST_CASE("clients that have closed their side are served while a leadership pas
   const std::string key = led_keys(c, from, 1)[0];
   const RangeId range = from.node->directory().range_map().find({{}, sharding::key_slot(key)});
   c.h.frame_delay = 3 * kMillisecond;
-  from.node->data_plane().hand_over(*from.node->replicas().at(range), to.node->identity().node);
+  from.node->data_plane().transfer_leadership(*from.node->replicas().at(range), to.node->identity().node);
   std::vector<Session*> clients;
   bool has_passed = false;
   for (int moment = 0; moment < 100 && !has_passed; ++moment) {

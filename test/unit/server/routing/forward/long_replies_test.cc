@@ -11,8 +11,8 @@ TEST_CASE("long replies leave in turns, and no further ahead than the connection
   LargeReplySender replies;
   constexpr size_t kPieces = 10;
   const std::string bytes(kPieces * LargeReplySender::kPieceBytes, 'x');
-  replies.add({2}, 7, 1, bytes);
-  replies.add({2}, 8, 2, bytes.substr(1));
+  replies.queue_reply({2}, 7, 1, bytes);
+  replies.queue_reply({2}, 8, 2, bytes.substr(1));
   CHECK(replies.bytes() == 2 * bytes.size() - 1);
 
   uint64_t queued = 0;
@@ -26,22 +26,22 @@ TEST_CASE("long replies leave in turns, and no further ahead than the connection
     came[piece->request] += piece->data.size();
     requests.push_back(piece->request);
   };
-  const auto next = [&] { replies.send_next([&](NodeId) { return queued; }, send); };
+  const auto next = [&] { replies.send_next_fragments([&](NodeId) { return queued; }, send); };
   next();
   CHECK(requests == std::vector<uint64_t>{1, 2, 1, 2});
   queued = LargeReplySender::kAheadMax;
   next();
   CHECK(requests.size() == 4);
   queued = 0;
-  replies.forget({2}, 8);
+  replies.drop_replies_to_session({2}, 8);
   CHECK(replies.bytes() == bytes.size());
   while (!replies.empty()) next();
   CHECK(came[1] == bytes.size());
   CHECK(came[2] == 2 * LargeReplySender::kPieceBytes);
   CHECK(replies.bytes() == 0);
 
-  replies.add({2}, 7, 3, bytes);
-  replies.forget({2});
+  replies.queue_reply({2}, 7, 3, bytes);
+  replies.drop_replies_to_peer({2});
   CHECK(replies.empty());
   CHECK(replies.bytes() == 0);
 }

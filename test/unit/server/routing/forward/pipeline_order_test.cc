@@ -93,8 +93,8 @@ TEST_CASE("a pipeline keeps its order while a split takes its key to another ran
   const uint16_t slot = sharding::key_slot("list");
   c.h.frame_delay = GENERATE(1, 3) * kMillisecond;
   c.h.events_a_turn = 100;
-  c.nodes[0]->node->admin().request({.kind = Request::Kind::kSplit, .range = c.range, .slot = slot}, false,
-                                    [](const std::string& /*reply*/) {});
+  c.nodes[0]->node->admin().submit_operator_request({.kind = Request::Kind::kSplit, .range = c.range, .slot = slot},
+                                                    false, [](const std::string& /*reply*/) {});
   // The client never waits, so commands are on their way to the old range when its node learns of the new one.
   test::QuietRange::Words lengths;
   for (int after_split = 0; after_split < 50;) {

@@ -97,8 +97,8 @@ TEST_CASE_METHOD(WatchedDoor, "a leader that has forgotten a text gets it again,
   const Words script{"EVAL", counting, "1", "n"};
   REQUIRE(ask(session, script) == integer(1));
   for (int round = 0; round < 2; ++round) {
-    leader().node->data_plane().range_router().peer_commands().connection_lost(door.node->identity().node,
-                                                                               Channel::kData);
+    leader().node->data_plane().range_router().peer_commands().drop_connection_state(door.node->identity().node,
+                                                                                     Channel::kData);
     send(session, {{"SET", "n", "10"}, script, {"INCRBY", "n", "100"}, script});
     CHECK(replies(session, 4) == Words{"+OK\r\n", integer(11), integer(111), integer(112)});
   }
@@ -120,7 +120,7 @@ TEST_CASE("a command whose gaps do not fit its words lacks its texts") {
   using Gap = ForwardWithoutTextsFrame::Gap;
   const std::string sha(40, 'a'), text(300, 't');
   ReceivedScriptTexts texts;
-  texts.add({2}, {true, sha, text});
+  texts.cache_script_text({2}, {true, sha, text});
   const auto words = std::to_array<std::string_view>({"name", "", "ab"});
   const auto filled = texts.restore_script_texts({2}, words, std::array{Gap{1, 0, sha}, Gap{2, 1, sha}});
   REQUIRE(filled);
@@ -128,7 +128,7 @@ TEST_CASE("a command whose gaps do not fit its words lacks its texts") {
   for (const Gap& gap : {Gap{3, 0, sha}, Gap{2, 3, sha}, Gap{1, 0, "another"}})
     CHECK_FALSE(texts.restore_script_texts({2}, words, std::array{gap}));
   CHECK_FALSE(texts.restore_script_texts({3}, words, std::array{Gap{1, 0, sha}}));
-  texts.forget({2});
+  texts.drop_texts_of_peer({2});
   CHECK(texts.bytes() == 0);
 }
 
