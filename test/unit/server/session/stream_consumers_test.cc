@@ -36,6 +36,25 @@ TEST_CASE("a blocked consumer that closes its connection is told that it may sti
   CHECK(c.ask(client, {"XINFO", "CONSUMERS", "a", "g"}).contains("worker"));
 }
 
+TEST_CASE("a consumer of two ranges is told the same if it closes during a retry") {
+  test::NodeCluster c;
+  Session& client = c.client(*c.nodes[0]);
+  for (const char* key : {"a", "b"}) c.ask(client, {"XGROUP", "CREATE", key, "g", "0", "MKSTREAM"});
+  // This wakes the consumer, but leaves it nothing to read.
+  const char* wake = "redis.call('xadd', 'a', '*', 'f', 'v') redis.call('xgroup', 'setid', 'a', 'g', '$') return 1";
+  for (int step = 0; step < 30; ++step) {
+    CAPTURE(step);
+    Session& consumer = c.client(*c.nodes[1]);
+    REQUIRE(c.ask(consumer, {"XREADGROUP", "GROUP", "g", "w", "BLOCK", "0", "STREAMS", "a", "b", ">", ">"}, kSecond)
+                .empty());
+    REQUIRE(c.ask(client, {"EVAL", wake, "1", "a"}) == ":1\r\n");
+    c.h.run_for(step * kMillisecond / 5);
+    consumer.on_client_end();
+    c.h.run_for(kSecond);
+    CHECK_THAT(consumer.output().take(), Catch::EndsWith("its consumer may have been created\r\n"));
+  }
+}
+
 TEST_CASE("a blocked CLAIM is served when an entry becomes idle, even behind a consumer that does not claim") {
   const bool across_ranges = GENERATE(false, true);
   const std::string pending = GENERATE("1", "5000");  // So many are examined in the background.
