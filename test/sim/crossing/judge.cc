@@ -115,8 +115,6 @@ std::optional<GiveUp> Judge::excuse_for_reply(const Command& command) const {
   if (allowance_.stale_reads && !command.writes()) return GiveUp::kStaleRead;
   // The receivers of a message die with their node.
   if (allowance_.doubt && command.spec().place == server::CommandPlace::kHome) return GiveUp::kLostReceivers;
-  if (has_consumers_in_doubt() && (command.spec().name == "XINFO" || command.spec().name == "XGROUP"))
-    return GiveUp::kUnknownEffect;
   if (allowance_.other_keys && command.on_all_keys() && !command.writes()) return GiveUp::kOtherKeys;
   return std::nullopt;
 }
@@ -263,7 +261,7 @@ bool Judge::run_each(Line& line, const Form& form, const Commands& unit, const O
     }
     // docs/using/data-types.md: a client that has closed takes nothing more, and its later commands do not run.
     if (form.closes && command.may_block() && reply.text.starts_with(server::kClientClosed)) {
-      if (reply.text.ends_with(server::kConsumerMayExist)) consumers_in_doubt_.push_back(command);
+      if (reply.text.ends_with(server::kConsumerMayExist)) copy_created_consumer(*line.plain, command);
       find(command, Verdict::kRefused);
       for (size_t later = i + 1; later < unit.size(); ++later) {
         if (got.each[later].type != Reply::kLost)
@@ -355,17 +353,17 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
   return true;
 }
 
-// Creates each such consumer on the plain node if the subject has it. Any other effect remains a difference.
-void Judge::copy_consumers_in_doubt() {
-  const auto subject = stage_.connect(stage_.number()), plain = stage_.connect_plain(stage_.plain_number());
-  for (const Command& read : consumers_in_doubt_) {
-    const auto option = std::ranges::find(read.words(), "GROUP");
-    const std::string &group = option[1], &name = option[2];
-    const auto has_name = [&](const Reply& consumer) { return consumer.items.at(1).text == name; };
-    for (const std::string& key : read.keys()) {
-      if (std::ranges::any_of(subject->ask({"XINFO", "CONSUMERS", key, group}).items, has_name))
-        plain->ask({"XGROUP", "CREATECONSUMER", key, group, name});
-    }
+// The blocked XREADGROUP of a closed client may have created its consumer. If it has, the plain node gets that consumer
+// too, so that any other effect remains a difference.
+void Judge::copy_created_consumer(Connection& plain, const Command& read) {
+  const auto subject = stage_.connect(stage_.number());
+  const auto option = std::ranges::find(read.words(), "GROUP");
+  const std::string &group = option[1], &name = option[2];
+  const auto has_name = [&](const Reply& consumer) { return consumer.items.at(1).text == name; };
+  for (const std::string& key : read.keys()) {
+    const Reply consumers = subject->ask({"XINFO", "CONSUMERS", key, group});
+    if (is_failure({read}, consumers)) return excuse_contents(GiveUp::kUnknownEffect);
+    if (std::ranges::any_of(consumers.items, has_name)) plain.ask({"XGROUP", "CREATECONSUMER", key, group, name});
   }
 }
 
@@ -373,10 +371,6 @@ Verdict Judge::compare_contents(uint32_t selected, bool all_keys) {
   const std::optional<GiveUp> excuse = allowance_.anything ? allowance_.anything : unsure_;
   const std::set<std::string>* keys = all_keys ? nullptr : &used_;
   std::string difference = difference_of_contents(stage_, selected, keys);
-  if (!difference.empty() && has_consumers_in_doubt()) {
-    copy_consumers_in_doubt();
-    difference = difference_of_contents(stage_, selected, keys);
-  }
   if (!difference.empty() && doubt_) {
     bool wrote = false;
     const auto plain = stage_.connect_plain(stage_.plain_number());

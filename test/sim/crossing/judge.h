@@ -65,7 +65,6 @@ class Judge {
   // Returns what the plain node has done without a notification since the last call.
   UnnotifiedChanges take_unnotified() { return std::exchange(unnotified_, {}); }
   bool saw_failure() const { return failed_; }
-  bool has_consumers_in_doubt() const { return !consumers_in_doubt_.empty(); }
   bool saw_transfer() const { return stage_.subject().has_transferred_since(began_); }
   bool saw_write_not_applied() const { return !last_not_applied_.empty(); }
   bool saw_not_applied() const { return not_applied_ != 0; }
@@ -92,7 +91,7 @@ class Judge {
   Violation differs(const std::string& difference) const;
   void note_script_flush(const Command& command, const Reply& reply);
   Outcome repeat(Connection& plain, const Form& form, const Commands& unit, Manner manner, bool& wrote);
-  void copy_consumers_in_doubt();
+  void copy_created_consumer(Connection& plain, const Command& read);
   size_t copies_beyond(LogIndex index);
 
   Stage& stage_;
@@ -103,7 +102,6 @@ class Judge {
   Allowance allowance_;
   std::vector<Finding> findings_;
   Commands bystanders_;
-  Commands consumers_in_doubt_;  // Blocked XREADGROUPs of closed clients. They have at most created their consumer.
   std::set<std::string> used_;
   UnnotifiedChanges unnotified_;
   size_t copies_ = 0;  // of the unit that was answered last

@@ -373,7 +373,7 @@ Verdict Trial::compare_listeners(Listeners& listeners, bool killed) {
     judge_.give_up(GiveUp::kListenerLost);
     return Verdict::kNone;
   }
-  const bool excused = judge_.saw_failure() || judge_.has_consumers_in_doubt() || allowance().anything;
+  const bool excused = judge_.saw_failure() || allowance().anything;
   const std::string difference = listeners.compare(
       {killed || meanwhile_->has(Meanwhile::kReshapes) || judge_.saw_transfer(), killed, several_ranges_},
       excused ? 0 : kSecond);
@@ -459,9 +459,7 @@ void Trial::run(bool with_feed) {
   cluster.audit_files();
   const Verdict of_listener = listeners ? compare_listeners(*listeners, killed) : Verdict::kJudged;
   listeners.reset();
-  if (feed)
-    feed->finish(judge_.saw_failure() || judge_.has_consumers_in_doubt() || allowance().anything,
-                 judge_.take_unnotified());
+  if (feed) feed->finish(judge_.saw_failure() || allowance().anything, judge_.take_unnotified());
   if (!choices_.is(kListener, "nobody")) cluster.run_for(120 * kMillisecond);  // the others learn that they have gone
   for (const auto& machine : cluster.machines()) machine->cold_reads = false;
   write_to_moved_keys();
