@@ -47,7 +47,7 @@ def readme_on_debian_13(workspace):
     need_root("a bare system")
     system = System(workspace.sub("system"), "trixie")
     system.apt("install", "git")
-    must(["git", "clone", "--quiet", "--bare", ROOT, system.root + "/srv/cairn.git"])
+    must(["git", "clone", "--quiet", "--bare", "file://" + ROOT, system.root + "/srv/cairn.git"])
     system.must("git", "clone", "--quiet", "file:///srv/cairn.git", "/root/cairn")
 
     def start(command):
