@@ -18,9 +18,9 @@ Coordination::Coordination(const DataPlanePart& part, DataPlaneHost& host, Range
   hub.size_limits = &size_limits_;
 }
 
-void Coordination::run_periodic_tasks(Instant now) {
+void Coordination::tick(Instant now) {
   router_.tick(now);
-  transactions_.run_periodic_tasks();
+  transactions_.tick();
   index_builds_.poll_unfinished_index_builds();
   system_rows_.import_watch().update_fences_once_caught_up();
   if (!hub_.keyspaces.imports.empty()) {
@@ -31,7 +31,7 @@ void Coordination::run_periodic_tasks(Instant now) {
   cut_images_.drop_images_if_expired_or_full(store_.storage().log().has_room());
   cuts_.calls().tick();
   exports_.tick_running_exports();
-  pub_sub_.run_periodic_tasks(now);
+  pub_sub_.tick(now);
   size_limits_.wake_evictors_and_grow_use_table();
 }
 

@@ -30,7 +30,7 @@ class Coordination : DataPlanePart {
   void resolve_blocking_intents() { transactions_.end_turn(); }
   void send_round() { pub_sub_.forward_messages_for_ordering(); }
   void end_turn() { pub_sub_.flush_pending_notices(); }
-  void run_periodic_tasks(Instant now);
+  void tick(Instant now);
   // Ends transactions and exports. Call it before the replicas stop, so that their rerouted commands start no new ones.
   void stop_transactions_and_exports();
   void stop() { router_.stop(); }  // Answers the connections that are blocked.

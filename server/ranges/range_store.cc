@@ -96,10 +96,10 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   return ranges_.recover_all_replicas(recovery);
 }
 
-void RangeStore::run_periodic_tasks(Instant now) {
+void RangeStore::tick(Instant now) {
   ranges_.reconcile_and_refresh_tick_set();
   snapshots_.tick(now);
-  convergent_.run_periodic_tasks(now);
+  convergent_.tick(now);
   storage::SharedLog& log = storage_.log();
   // Once the disk reserve for deletions is used up, the log keeps nothing for followers that lag.
   const uint64_t budget = node_.full.deletions == DeletionRoom::kLeft ? node_.options.log_budget_bytes : 0;

@@ -37,7 +37,7 @@ class RangeStore : DataPlanePart {
 
   Result<void> open(storage::DurableWriter& writer);  // Recovers the log, the tablets and the replicas.
   void end_turn() { convergent_.flush_outgoing_frames(); }
-  void run_periodic_tasks(Instant now);
+  void tick(Instant now);
   void stop_all_replicas();  // Ends all leaderships, which hand their waiting commands back.
 
   void apply_changed_options();

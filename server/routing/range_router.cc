@@ -382,7 +382,7 @@ void RangeRouter::cancel_work_with_lost_peer(NodeId peer) {
 
 // Commands that have waited in a stalled replica are rerouted with an expired deadline, so that they do not wait a
 // second time.
-void RangeRouter::run_periodic_tasks() {
+void RangeRouter::tick() {
   peer_commands_.tick();
   const Duration limit = std::max(node_.options.wait_for_leader, kStallMin);
   for (Replica* replica : ranges_.replicas_to_tick()) {

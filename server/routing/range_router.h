@@ -83,7 +83,7 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // Marks the known term and commit index as outdated for each range without a local replica, so that they are learned
   // anew before the next write. A replica that has just started cannot tell the outcome of earlier writes.
   void invalidate_remote_log_positions();
-  void run_periodic_tasks();
+  void tick();
   void fail_commands_for_shutdown();  // At shutdown, this answers the waiting commands of clients with an error.
   void fail_pending_callbacks();      // At shutdown, this fails the calls that the node itself has made.
 

@@ -17,7 +17,7 @@ class Routing : DataPlanePart {
   void withdraw_closed_clients() { router_.cancel_closed_client_commands(); }
   bool has_round() { return router_.follower_reads().gathering(); }
   void send_round() { router_.follower_reads().ask(); }
-  void tick() { router_.run_periodic_tasks(); }
+  void tick() { router_.tick(); }
   void stop() { router_.fail_commands_for_shutdown(); }  // Answers the commands of clients that still wait.
 
   void directory_changed() { router_.invalidate_remote_log_positions(); }

@@ -80,7 +80,7 @@ void ClusterPubSub::flush_pending_notices() {
   }
 }
 
-void ClusterPubSub::run_periodic_tasks(Instant now) {
+void ClusterPubSub::tick(Instant now) {
   key_counter_.recount_split_or_merged_ranges();
   // Only client-side caching needs frequent heartbeats. Without it, they merely reveal earlier lost frames.
   const uint32_t rest_rounds = node_.rest_rounds();

@@ -53,7 +53,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
 
   void on_notices_frame(const PeerIdentity& from, std::string_view frame);
   void resend_subscriptions_on_connect(NodeId node);  // The node is reachable again or has restarted.
-  void run_periodic_tasks(Instant now);
+  void tick(Instant now);
   // Sends each waiting published message to the range that has the slot of its channel. Call it at the end of an
   // iteration of the event loop. It may give work to local replicas.
   void forward_messages_for_ordering();

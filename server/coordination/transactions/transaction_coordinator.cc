@@ -435,7 +435,7 @@ void TransactionCoordinator::reply_and_start_next(Member& member, std::string_vi
   member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
 }
 
-void TransactionCoordinator::run_periodic_tasks() {
+void TransactionCoordinator::tick() {
   intent_resolver_.resolve_overdue_transactions();
   std::vector<std::shared_ptr<TransactionAttempt>> attempts;
   for (auto& [number, group] : groups_) {

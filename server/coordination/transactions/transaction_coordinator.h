@@ -47,7 +47,7 @@ class TransactionCoordinator : DataPlanePart {
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
   void end_turn() { intent_resolver_.resolve_early_if_node_unhealthy(); }
-  void run_periodic_tasks();
+  void tick();
   void fail_all_for_shutdown();
 
  private:

@@ -45,13 +45,13 @@ void DataPlane::tick(Instant now) {
   timed_writer_.sample_write_lateness(now);
   // Flush buffered records, so that their wait is not mistaken for a stalled disk.
   if (!storage().log_moves()) log().flush();
-  range_store_.run_periodic_tasks(now);
+  range_store_.tick(now);
   driver_.wake_replicas_with_range_changes();
   routing_.tick();
   reports_.expire_requests_and_traces();
   admission_.resume_held_writes();
   driver_.expire_keys();
-  coordination_.run_periodic_tasks(now);
+  coordination_.tick(now);
 }
 
 void DataPlane::stop() {

@@ -236,7 +236,7 @@ void ConvergentRanges::dispatch_peer_frame(const PeerIdentity& from, std::string
 
 void ConvergentRanges::flush_outgoing_frames() { parts_->exchange.flush(); }
 
-void ConvergentRanges::run_periodic_tasks(Instant now) {
+void ConvergentRanges::tick(Instant now) {
   Parts& p = *parts_;
   p.ranges.update_reachability_and_prune();
   p.exchange.tick(now);

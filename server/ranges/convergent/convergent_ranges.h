@@ -60,7 +60,7 @@ class ConvergentRanges {
   // ---- the node ----
   void dispatch_peer_frame(const PeerIdentity& from, std::string_view frame);
   void flush_outgoing_frames();
-  void run_periodic_tasks(Instant now);
+  void tick(Instant now);
   void on_peer_liveness_changed(NodeId peer, bool newly_connected);
   void fail_requests_to_peer(NodeId peer);
   void stop();
