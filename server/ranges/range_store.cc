@@ -151,7 +151,7 @@ void RangeStore::drop_state_of_removed_replica(RangeId range) {
 
 void RangeStore::on_snapshot_installed(const Replica& replica) {
   loop_.note(LogLevel::kInfo, replica.range(), fmt::format("snapshot installed up to {}", replica.applied().value));
-  if (repairs_.mended(replica.range())) repairs_.increment_repair_counters(replica.range());
+  if (repairs_.finish_requested_repair(replica.range())) repairs_.increment_repair_counters(replica.range());
   if (replica.range() == kSystemRange) node_host_.system_replaced();
 }
 

@@ -21,8 +21,8 @@ class ReplicaRepairs : DataPlanePart {
 
   void mark_replica_corrupt(RangeId range, const Error& error);
   void tick();  // Asks the leaders for snapshots of the corrupt replicas, until these are installed.
-  // Notes that a snapshot was installed. True: it was asked for as a repair.
-  bool mended(RangeId range) { return asked_.erase(range) > 0; }
+  // Call this when a snapshot was installed. Returns whether that snapshot had been requested as a repair.
+  bool finish_requested_repair(RangeId range) { return asked_.erase(range) > 0; }
 
   std::vector<RangeId> ranges_awaiting_repair() const;  // The replicas that wait for such a snapshot.
 

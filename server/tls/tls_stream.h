@@ -58,9 +58,11 @@ class TlsStream {
   size_t consume_sent_output(size_t bytes);
   void free_empty_buffers();  // Frees the memory of empty buffers.
 
-  // After the handshake.
-  std::string common_name() const;             // of the other side's verified certificate; empty: none
-  std::string export_keying_material() const;  // the same on both sides, and on no other connection
+  // Returns the common name in the other side's verified certificate, or nothing if it has sent none. Call it after
+  // the handshake.
+  std::string common_name() const;
+  // Returns bytes that are the same on both sides, and on no other connection. Call it after the handshake.
+  std::string export_keying_material() const;
 
  private:
   struct Callbacks;

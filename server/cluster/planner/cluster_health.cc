@@ -109,7 +109,8 @@ class Summary {
   }
 
   bool is_halted(RangeId range, const ViewedNode& node) const {
-    return has_valid_report(node) && std::ranges::any_of(node.report->unwell, [&](const HealthReport::Unwell& part) {
+    return has_valid_report(node) &&
+           std::ranges::any_of(node.report->unhealthy, [&](const HealthReport::UnhealthyReplicas& part) {
              return part.state == CopyState::kHalted && std::ranges::binary_search(part.ranges, range);
            });
   }
@@ -156,7 +157,7 @@ class Summary {
     if (unseen) fit = std::min(fit, Fitness::kWeak);
     if (!has_valid_report(*node)) return fit;
     if (!node->report->has_room) fit = std::min(fit, Fitness::kLost);
-    for (const HealthReport::Unwell& part : node->report->unwell) {
+    for (const HealthReport::UnhealthyReplicas& part : node->report->unhealthy) {
       if (std::ranges::binary_search(part.ranges, range)) fit = std::min(fit, fitness(part.state));
     }
     return fit;
@@ -362,7 +363,7 @@ class Summary {
                           ranges_text(halted->second)),
               "A split or a merge may be stuck. `cairnd job list` and the log of that node say why.");
       }
-      for (const auto& part : node.report->unwell) {
+      for (const auto& part : node.report->unhealthy) {
         if (part.state == CopyState::kHalted) continue;
         const bool damaged = part.state == CopyState::kDamaged;
         blame({node.id}, damaged ? "replica_damaged" : "replica_read_only",

@@ -197,8 +197,8 @@ std::string HealthReport::encode() const {
     put_varint(out, lag.entries);
     put_varint(out, lag.ms);
   }
-  put_varint(out, unwell.size());
-  for (const Unwell& part : unwell) {
+  put_varint(out, unhealthy.size());
+  for (const UnhealthyReplicas& part : unhealthy) {
     put_u8(out, static_cast<uint8_t>(part.state));
     encode_range_id_runs(out, part.ranges);
   }
@@ -241,7 +241,7 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
     lag.ms = in.varint();
   }
   for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
-    Unwell& part = report.unwell.emplace_back();
+    UnhealthyReplicas& part = report.unhealthy.emplace_back();
     part.state = decode_replica_state(in);
     part.ranges = decode_range_id_runs(in, left);
   }

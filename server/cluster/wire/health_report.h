@@ -52,10 +52,10 @@ struct HealthReport {
     uint64_t ms = 0;  // For how long the replicas have lagged.
     friend bool operator==(const Lag&, const Lag&) = default;
   };
-  struct Unwell {  // The sender's own replicas that are in one bad state.
+  struct UnhealthyReplicas {  // The sender's own replicas that are in one bad state.
     CopyState state = CopyState::kDamaged;
     std::vector<RangeId> ranges;
-    friend bool operator==(const Unwell&, const Unwell&) = default;
+    friend bool operator==(const UnhealthyReplicas&, const UnhealthyReplicas&) = default;
   };
   struct Feed {  // The worst figures among some ranges of a keyspace with a feed.
     std::string keyspace;
@@ -75,7 +75,7 @@ struct HealthReport {
   uint64_t wall_ms = 0;
   std::vector<Group> led;
   std::vector<Lag> lags;
-  std::vector<Unwell> unwell;
+  std::vector<UnhealthyReplicas> unhealthy;
   std::vector<Feed> feeds = {};    // The change feeds that lag or have an error. Always empty below kFeedsLevel.
   std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
 

@@ -90,7 +90,7 @@ void LeadershipTransfers::hand_over_if_unhealthy(Instant now) {
   // The peers must know of the problem first, or they would hand the leaderships straight back.
   const HealthReport& reported = health_.own_report();
   const bool slow = reported.disk >= DiskPace::kSlow || state_.network.on_probation(state_.identity.node);
-  if (!state_.full.own && !slow && unhealthy_retry_at_.empty() && reported.unwell.empty()) return;
+  if (!state_.full.own && !slow && unhealthy_retry_at_.empty() && reported.unhealthy.empty()) return;
   if (state_.full.own && reported.has_room) return;
   std::map<RangeId, Instant> again;
   for (const auto& [id, replica] : data_plane_.replicas()) {

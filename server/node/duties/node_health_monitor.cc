@@ -32,7 +32,7 @@ bool has_only_healthy_replicas(const HealthReport::Group& group) {
 
 bool is_healthy_report(const HealthReport& report) {
   return report.has_room && !report.log_full && !report.draining && report.disk == DiskPace::kFine &&
-         report.lags.empty() && report.unwell.empty() && report.feeds.empty() &&
+         report.lags.empty() && report.unhealthy.empty() && report.feeds.empty() &&
          !(report.facts && report.facts->compactions_lag) && std::ranges::all_of(report.led, has_only_healthy_replicas);
 }
 }  // namespace
@@ -100,8 +100,8 @@ void NodeHealthMonitor::track_reachability_and_slow_disks(Instant now) {
 // replicas.
 bool NodeHealthMonitor::can_resend_last_report(Instant now) const {
   return now < surveyed_at_ + data_plane_.replicas().size() * kIdleSurveyEach && !needs_early_report() &&
-         log_end() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unwell.empty() && own_.feeds.empty() &&
-         std::ranges::all_of(own_.led, has_only_healthy_replicas);
+         log_end() == surveyed_log_ && marks_.empty() && pauses_.empty() && own_.unhealthy.empty() &&
+         own_.feeds.empty() && std::ranges::all_of(own_.led, has_only_healthy_replicas);
 }
 
 uint64_t NodeHealthMonitor::log_end() const { return data_plane_.log().end().value; }
@@ -125,11 +125,11 @@ void NodeHealthMonitor::survey_next_replicas(Instant now) {
 void NodeHealthMonitor::record_replica_health(const Replica& replica, Instant now) {
   const RangeId range = replica.range();
   const consensus::ReplicatedLog& core = replica.core();
-  if (is_leader_paused_too_long(replica, now)) survey_->unwell[CopyState::kHalted].push_back(range);
+  if (is_leader_paused_too_long(replica, now)) survey_->unhealthy[CopyState::kHalted].push_back(range);
   if (core.suspect() || core.damaged()) {
-    survey_->unwell[CopyState::kDamaged].push_back(range);
+    survey_->unhealthy[CopyState::kDamaged].push_back(range);
   } else if (!replica.writable()) {
-    survey_->unwell[CopyState::kReadOnly].push_back(range);
+    survey_->unhealthy[CopyState::kReadOnly].push_back(range);
   }
   if (core.role() != consensus::Role::kLeader) return;
   if (const FeedQueue* queue = replica.backlog().feed) {
@@ -194,7 +194,7 @@ void NodeHealthMonitor::finish_survey_and_broadcast(Instant now) {
   report.disk = disk_speed_class(state_.identity.node);
   for (auto& [copies, ranges] : survey_->led) report.led.push_back({copies, std::move(ranges)});
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
-  for (auto& [state, ranges] : survey_->unwell) report.unwell.push_back({state, std::move(ranges)});
+  for (auto& [state, ranges] : survey_->unhealthy) report.unhealthy.push_back({state, std::move(ranges)});
   report.feeds = std::move(survey_->feeds);
   marks_ = std::move(survey_->marks);
   pauses_ = std::move(survey_->pauses);
@@ -291,7 +291,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
   std::set<RangeId>& damaged = state_.damaged_copies[from.node] = {};
-  for (const HealthReport::Unwell& copies : report->unwell) {
+  for (const HealthReport::UnhealthyReplicas& copies : report->unhealthy) {
     if (copies.state == CopyState::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
   }
   if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
@@ -364,7 +364,7 @@ bool NodeHealthMonitor::can_accept_leadership(NodeId node, RangeId range) const 
   const Peer* peer = peer_with_valid_report(node);
   if (peer == nullptr) return true;  // The node may run a build that sends no reports.
   if (!peer->report.has_room || peer->report.draining) return false;
-  return std::ranges::none_of(peer->report.unwell,
+  return std::ranges::none_of(peer->report.unhealthy,
                               [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });
 }
 

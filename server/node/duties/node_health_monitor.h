@@ -82,7 +82,7 @@ class NodeHealthMonitor : NodePart {
     RangeId next;
     std::map<std::vector<HealthReport::Copy>, std::vector<RangeId>> led;
     std::map<NodeId, HealthReport::Lag> lags;
-    std::map<CopyState, std::vector<RangeId>> unwell;
+    std::map<CopyState, std::vector<RangeId>> unhealthy;
     std::vector<HealthReport::Feed> feeds;
     Marks marks;
     Pauses pauses;

@@ -194,7 +194,7 @@ TEST_CASE("a range that goes on by its survivors has a leader, also for a node t
 TEST_CASE("damaged, lagging and full copies do not count") {
   ReportedCluster c;
   SECTION("damaged") {
-    c.reports[{3}].unwell.push_back({CopyState::kDamaged, {{4}}});
+    c.reports[{3}].unhealthy.push_back({CopyState::kDamaged, {{4}}});
     const HealthSummary summary = c.look();
     CHECK(summary.short_of_copies == 1);
     CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 1}, {{2}, 1}});

@@ -22,7 +22,7 @@ HealthReport sample() {
       {{{{1}, CopyState::kWhole}, {{2}, CopyState::kUnreachable}, {{300}, CopyState::kLagging}}, every(3, 0, 5)});
   report.led.push_back({{{{1}, CopyState::kWhole}}, {{7}, {8}, {9}, {100'000}}});
   report.lags.push_back({{300}, 12'345, 61'000});
-  report.unwell.push_back({CopyState::kDamaged, {{2}}});
+  report.unhealthy.push_back({CopyState::kDamaged, {{2}}});
   report.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};
   report.facts->transactions = {1, 2, 3, 4,      5,           6,
                                 7, 8, 9, 10'000, {0, 300, 1}, {{"default", "a\xff", 9}, {"carts", "", 2}}};
@@ -98,7 +98,7 @@ TEST_CASE("a report cannot name more ranges than there may be, nor one twice") {
     // no room for anything else: kind, flags, clock, one group of no copies
     std::string bytes{'\x17', '\0', '\0', '\x01', '\0'};
     bytes += runs;
-    bytes += std::string(2, '\0');  // no lags, nobody unwell
+    bytes += std::string(2, '\0');  // no lags, no unhealthy replicas
     return HealthReport::decode(bytes);
   };
   using namespace std::string_view_literals;
