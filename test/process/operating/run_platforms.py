@@ -167,7 +167,7 @@ def arm64_in_a_cluster(workspace):
         write(sender, [("SET", "filler%d" % i, random.Random(i).randbytes(200_000)) for i in range(400)])  # The log is shortened.
         start_on_arm(receiver) if receiver is arm else receiver.start()
         wait_for(lambda: metrics(receiver.admin)['cairn_consensus_snapshots_total{direction="in",result="ok"}'] >= 1, "a snapshot", 60, 0.2)
-        expect(metrics(sender.admin)['cairn_consensus_snapshots_total{direction="out",result="ok"}'] >= 1, "the sender of the snapshot")
+        wait_for(lambda: metrics(sender.admin)['cairn_consensus_snapshots_total{direction="out",result="ok"}'] >= 1, "the sender of the snapshot", 60, 0.2)
         cluster.wait_ready(90)
     for node in cluster.nodes:
         compare(node)
