@@ -59,6 +59,7 @@ void Node::tick() {
   sentinel_.tick(now);  // A failover must not wait behind the planner's writes.
   planner_.tick();
   leaderships_.hand_back();
+  leaderships_.hand_over_late_arrivals();
   data_plane_.repairs().tick();
   health_.tick(now);
   leaderships_.hand_over_if_unhealthy(now);

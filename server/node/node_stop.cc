@@ -17,8 +17,8 @@ void Node::drain(Duration limit, Task done) {
 
 void Node::leave(Duration limit, Task done) {
   data_plane_.send_to_all(LeavingFrame{LeavingFrame::Stage::kClosing}.encode());
-  loop_.poll_until(
-      loop_.now() + limit, [this] { return !data_plane_.owes_peers(); }, std::move(done));
+  const auto may_exit = [this] { return !leaderships_.hand_over_late_arrivals() && !data_plane_.owes_peers(); };
+  loop_.poll_until(loop_.now() + limit, may_exit, std::move(done));
 }
 
 void Node::flush_all(Duration limit, Task done) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "base/assert.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
 #include "server/replica/replica.h"
@@ -74,6 +75,7 @@ NodeId LeadershipTransfers::choose_next_leader(const Replica& replica) const {
 }
 
 bool LeadershipTransfers::hand_over_all() {
+  CAIRN_ASSERT(state_.draining);
   bool leading = false;
   for (const auto& [range, replica] : data_plane_.replicas()) {
     if (replica->core().role() != consensus::Role::kLeader) continue;
@@ -83,8 +85,14 @@ bool LeadershipTransfers::hand_over_all() {
     if (status.transferring_to.value != 0) continue;
     if (const NodeId to = choose_next_leader(*replica); to.value != 0) replica->step(consensus::Transfer{to});
   }
+  if (!leading) has_handed_over_all_ = true;
   return leading;
 }
+
+// A peer that does not know of the shutdown may still transfer a range to this node. If this node kept it, the commands
+// in flight at its exit could end with INDETERMINATE. A node whose first handover has timed out tries no more, because
+// each failing transfer would block the commands that still have to finish.
+bool LeadershipTransfers::hand_over_late_arrivals() { return has_handed_over_all_ && hand_over_all(); }
 
 void LeadershipTransfers::hand_over_if_unhealthy(Instant now) {
   // The peers must know of the problem first, or they would hand the leaderships straight back.

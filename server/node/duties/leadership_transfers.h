@@ -22,6 +22,8 @@ class LeadershipTransfers : NodePart {
   void hand_over_if_unhealthy(Instant now);
   // Hands away every leadership that another voter could take. Call it again as long as it returns true.
   bool hand_over_all();
+  // Does the same for leaderships that arrive after hand_over_all() has finished. Until then it returns false.
+  bool hand_over_late_arrivals();
 
  private:
   NodeId choose_next_leader(const Replica& replica) const;
@@ -31,6 +33,7 @@ class LeadershipTransfers : NodePart {
   // A handover of this range to this node is not tried again before the given time.
   std::map<std::pair<RangeId, NodeId>, Instant> handover_at_;
   std::map<RangeId, Instant> unhealthy_retry_at_;  // When hand_over_if_unhealthy() may try each range again.
+  bool has_handed_over_all_ = false;
 };
 
 }  // namespace cairn::server
