@@ -108,6 +108,11 @@ void DataPlane::deliver_consensus_frame(const PeerIdentity& from, const SharedBy
   // Ignore a slow leader that is being deposed. Its appends may trickle in for minutes, and each would postpone the
   // election.
   if (node_.network.of(from.node) == Ailment::kSlow && !node_.reaches(from.node) && !replica->is_elected()) return;
+  // A peer of the first release never learns of a shutdown, and keeps transferring ranges to this node. It would also
+  // forward commands here until the exit, and lose their replies. So its transfer is left to time out.
+  if (node_.draining && std::holds_alternative<consensus::TimeoutNow>(*message) &&
+      !routing_.relay().supports_feature(from.node, UnderstandsFrame::kLeaving))
+    return;
   auto* append = std::get_if<consensus::AppendRequest>(&*message);
   // Drop an append from before the sender's restart. The follower would take the new process for the leader, and start
   // no election.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "server/cluster/wire/peer_frames.h"
 #include "server/replica/replica.h"
 #include "test/support/node_cluster.h"
 
@@ -28,12 +29,17 @@ struct ClusterWithDrainedNode : NodeCluster {
   bool another_node_leads() const {
     return std::ranges::any_of(nodes, [&](const HarnessNode* node) { return node != &stopping && is_leader(*node); });
   }
-  void transfer_to_stopping_node() {
+  bool stopping_node_has_role(consensus::Role role) const {
+    return stopping.node->replicas().at(range)->core().role() == role;
+  }
+  void start_transfer_to_stopping_node() {
     h.run_for(10 * kMillisecond);  // A new leader refuses a transfer until it has heard from that follower.
     Node& leader = *leader_of("key").node;
     leader.data_plane().transfer_leadership(*leader.replicas().at(range), stopping.node->identity().node);
-    const Replica& replica = *stopping.node->replicas().at(range);
-    REQUIRE(h.run_until([&] { return replica.core().role() == consensus::Role::kLeader; }, kSecond));
+  }
+  void transfer_to_stopping_node() {
+    start_transfer_to_stopping_node();
+    REQUIRE(h.run_until([&] { return stopping_node_has_role(consensus::Role::kLeader); }, kSecond));
   }
 };
 
@@ -54,8 +60,21 @@ TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node does not exit as a lea
   bool left = false;
   stopping.node->leave(500 * kMillisecond, [&] { left = true; });
   REQUIRE(h.run_until([&] { return left; }, 100 * kMillisecond));
-  CHECK(stopping.node->replicas().at(range)->core().role() != consensus::Role::kLeader);
+  CHECK(stopping_node_has_role(consensus::Role::kFollower));
   CHECK(h.run_until([&] { return another_node_leads(); }, 20 * kMillisecond));
+}
+
+TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node takes no leadership from the first release", "[shutdown]") {
+  HarnessNode& leader = leader_of("key");
+  const Identity& identity = leader.node->identity();
+  TransportEvents& receiver = stopping.node->data_plane();
+  receiver.on_frame({identity.node, identity.incarnation}, Channel::kData, SharedBytes{UnderstandsFrame{}.encode()});
+
+  start_transfer_to_stopping_node();
+  leader.session->on_input(request({"INCR", "key"}));
+  CHECK_FALSE(h.run_until([&] { return !stopping_node_has_role(consensus::Role::kFollower); }, 700 * kMillisecond));
+  CHECK(is_leader(leader));
+  CHECK(leader.take() == ":1\r\n");
 }
 
 TEST_CASE("nodes that all stop at once do not wait a second time for a successor", "[shutdown]") {
