@@ -147,6 +147,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "PUBSUB and blocking pops in scripts; KEYS, SCAN, DBSIZE, RANDOMKEY and MEMORY USAGE in MULTI; a transaction "
      "carries each script's text once"},
     {kReplyOutcomesLevel, "an error that a script returns is never taken for a failure of the cluster"},
+    {kStoredFencesLevel,
+     "replicas store the fence of a restore, so [`--replace`](../operating/backups.md#what---replace-does) loses no "
+     "write that a node with outdated metadata acknowledges"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -15,7 +15,7 @@ from harness.resp import Error
 from harness.runner import Runner
 from harness.sized_values import sized_values
 
-LEVEL = 27
+LEVEL = 28
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
