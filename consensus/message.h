@@ -39,12 +39,16 @@ struct VoteRequest {
   Incarnation incarnation;  // of the candidate's node; votes are bound to (node, incarnation)
   bool pre = false;
   bool transfer = false;
+  bool unanimous = false;  // The candidate will lead only if every voter agrees, so an uncertain replica may vote too.
   friend bool operator==(const VoteRequest&, const VoteRequest&) = default;
 };
 struct VoteReply {
   Term term;  // pre-vote granted: the term asked for; otherwise the voter's own
   bool pre = false;
   bool granted = false;
+  // The voter is suspect. If it grants a pre-vote or refuses an ordinary election, it is uncertain, and votes only in a
+  // unanimous election. If it refuses a pre-vote or a unanimous election, it has lost its state and abstains.
+  bool suspect = false;
   friend bool operator==(const VoteReply&, const VoteReply&) = default;
 };
 
@@ -83,6 +87,7 @@ struct TimeoutNow {
 // What such a follower answers to an append. It tells the leader where to go on and counts for nothing.
 struct SuspectReply {
   AppendReply reply;
+  bool uncertain = false;  // The follower has kept its log and hard state, except perhaps for its last writes.
   friend bool operator==(const SuspectReply&, const SuspectReply&) = default;
 };
 // From the leader: this life of the follower lacks entries up to `index` that an earlier one acknowledged.

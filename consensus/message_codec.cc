@@ -16,6 +16,7 @@ enum Kind : uint8_t {
   kLostEntries,
   kReadmission,
   kReadmitted,
+  kUncertainReply,
   kPrepare = 16,
   kPromiseReply,
   kAcceptedAhead,
@@ -28,7 +29,9 @@ enum Kind : uint8_t {
 };
 constexpr uint8_t kFlagPre = 1;
 constexpr uint8_t kFlagTransfer = 2;
+constexpr uint8_t kFlagUnanimous = 4;
 constexpr uint8_t kFlagGranted = 2;
+constexpr uint8_t kFlagSuspect = 4;
 constexpr size_t kEntryBytesMin = 5;  // an entry without payload
 
 template <class Tag>
@@ -38,7 +41,8 @@ void put(std::string& out, Number<Tag> number) {
 
 void encode(std::string& out, const VoteRequest& m, Kind kind = kVoteRequest) {
   put_u8(out, kind);
-  put_u8(out, static_cast<uint8_t>((m.pre ? kFlagPre : 0) | (m.transfer ? kFlagTransfer : 0)));
+  put_u8(out, static_cast<uint8_t>((m.pre ? kFlagPre : 0) | (m.transfer ? kFlagTransfer : 0) |
+                                   (m.unanimous ? kFlagUnanimous : 0)));
   put(out, m.term);
   put(out, m.last_index);
   put(out, m.last_term);
@@ -47,7 +51,8 @@ void encode(std::string& out, const VoteRequest& m, Kind kind = kVoteRequest) {
 
 void encode(std::string& out, const VoteReply& m) {
   put_u8(out, kVoteReply);
-  put_u8(out, static_cast<uint8_t>((m.pre ? kFlagPre : 0) | (m.granted ? kFlagGranted : 0)));
+  put_u8(out, static_cast<uint8_t>((m.pre ? kFlagPre : 0) | (m.granted ? kFlagGranted : 0) |
+                                   (m.suspect ? kFlagSuspect : 0)));
   put(out, m.term);
 }
 
@@ -89,7 +94,9 @@ void encode(std::string& out, const TimeoutNow& m) {
   put(out, m.term);
 }
 
-void encode(std::string& out, const SuspectReply& m) { encode(out, m.reply, kSuspectReply); }
+void encode(std::string& out, const SuspectReply& m) {
+  encode(out, m.reply, m.uncertain ? kUncertainReply : kSuspectReply);
+}
 
 void encode(std::string& out, const LostEntries& m) {
   put_u8(out, kLostEntries);
@@ -172,9 +179,10 @@ uint8_t flags(Decoder& in, uint8_t known) {
 
 VoteRequest decode_vote_request(Decoder& in) {
   VoteRequest m;
-  const uint8_t f = flags(in, kFlagPre | kFlagTransfer);
+  const uint8_t f = flags(in, kFlagPre | kFlagTransfer | kFlagUnanimous);
   m.pre = (f & kFlagPre) != 0;
   m.transfer = (f & kFlagTransfer) != 0;
+  m.unanimous = (f & kFlagUnanimous) != 0;
   m.term = in.number<TermTag>();
   m.last_index = in.number<LogIndexTag>();
   m.last_term = in.number<TermTag>();
@@ -184,9 +192,10 @@ VoteRequest decode_vote_request(Decoder& in) {
 
 Message decode_vote_reply(Decoder& in) {
   VoteReply m;
-  const uint8_t f = flags(in, kFlagPre | kFlagGranted);
+  const uint8_t f = flags(in, kFlagPre | kFlagGranted | kFlagSuspect);
   m.pre = (f & kFlagPre) != 0;
   m.granted = (f & kFlagGranted) != 0;
+  m.suspect = (f & kFlagSuspect) != 0;
   m.term = in.number<TermTag>();
   return m;
 }
@@ -301,6 +310,7 @@ std::optional<Message> decode_message(const SharedBytes& backing) {
     case kAppendReply: message = decode_append_reply(in); break;
     case kTimeoutNow: message = TimeoutNow{in.number<TermTag>()}; break;
     case kSuspectReply: message = SuspectReply{decode_append_reply(in)}; break;
+    case kUncertainReply: message = SuspectReply{decode_append_reply(in), true}; break;
     case kLostEntries: message = decode_lost_entries(in); break;
     case kReadmission: message = decode_readmission(in); break;
     case kReadmitted: message = decode_readmitted(in); break;

@@ -66,9 +66,10 @@ struct Progress {
 
   // A follower whose log has lost what it acknowledged: what it holds counts for nothing until it is readmitted.
   bool suspect = false;
-  bool says_so = false;  // itself; until then it is told
-  Incarnation life;      // that was found suspect; what earlier ones said is void
-  LogIndex wanted;       // what it must hold before it is readmitted
+  bool says_so = false;    // itself; until then it is told
+  bool uncertain = false;  // It has kept its state, except perhaps for its last writes.
+  Incarnation life;        // that was found suspect; what earlier ones said is void
+  LogIndex wanted;         // what it must hold before it is readmitted
   // It says so: every other voter must have answered this round before it is readmitted; 0: not begun. Else: what it
   // answers to this round it says after it was told. Once it is sound again: what it answers to earlier ones is late.
   uint64_t settled_round = 0;
@@ -87,6 +88,7 @@ struct Progress {
   void distrust(Incarnation in_life, bool own_word) {
     suspect = true;
     says_so = own_word;
+    uncertain = false;
     life = in_life;
     match = {};
     match_life = {};
@@ -95,7 +97,7 @@ struct Progress {
     readmit_at = kNever;
   }
   void trust(uint64_t next_round) {
-    suspect = says_so = false;
+    suspect = says_so = uncertain = false;
     settled_round = next_round;
     readmit_at = kNever;
   }

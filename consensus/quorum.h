@@ -65,4 +65,18 @@ VoteResult tally(const Configuration& configuration, Vote&& vote, QuorumRule rul
   return level == 2 ? VoteResult::kWon : level == 1 ? VoteResult::kPending : VoteResult::kLost;
 }
 
+// Counts an election in which every voter must answer. Only those for which abstains(node) is true may refuse, and the
+// others must still be a quorum.
+template <class Vote, class Abstains>
+VoteResult tally_unanimous(const Configuration& configuration, const Vote& vote, const Abstains& abstains,
+                           QuorumRule rule) {
+  VoteResult result = tally(configuration, vote, rule);
+  for (const Member& member : configuration.members()) {
+    if (!configuration.is_voter(member.node)) continue;
+    if (vote(member.node) == Ballot::kNo && !abstains(member.node)) return VoteResult::kLost;
+    if (vote(member.node) == Ballot::kNone && result == VoteResult::kWon) result = VoteResult::kPending;
+  }
+  return result;
+}
+
 }  // namespace cairn::consensus

@@ -239,6 +239,7 @@ struct Status {
   std::vector<PeerStatus> peers;  // leader only; without itself
   // The terms of the newest entries, from `last_index` backwards. Where the log has no entry, the term is 0.
   std::array<Term, 16> last_terms = {};
+  bool uncertain = false;  // The replica is suspect only because of RecoveredState::uncertain.
 };
 
 struct RaftOptions {
@@ -273,6 +274,9 @@ struct RecoveredState {
   bool damaged = false;  // as Damaged says
   uint64_t time_ms = 0;  // of the newest entry in the state machine: entries are never stamped earlier
   std::vector<Entry> slots = {};  // of PutSlotOps behind start_index, by index
+  // The last writes to the log may be lost although they were acknowledged. The replica is suspect, but keeps its state
+  // and takes part in unanimous elections. The driver must repeat this after a restart, until suspect() was false.
+  bool uncertain = false;
 };
 
 // One replica of one group. Not thread safe: one driver, one loop.

@@ -13,7 +13,7 @@ Duration LeaderLog::election_wait() { return options_.election_timeout + random_
 // A voter that an uncommitted change removes still campaigns, without counting itself: it may be the only one
 // whose log can win and so complete the change (thesis 4.2.2).
 bool LeaderLog::may_campaign() const {
-  if (suspect_ || damaged_) return false;
+  if (state_lost_ || damaged_) return false;
   if (self_is_voter()) return true;
   return configurations_.size() > 1 && configuration_index() > commit_ &&
          configurations_[configurations_.size() - 2].second.is_voter(self_);
@@ -58,6 +58,7 @@ void LeaderLog::become_follower(Term term, NodeId leader, const char* reason) {
   election_deadline_ = may_campaign() ? std::max(silent_until_, now_ + election_wait()) : kNever;
   if (before_role != Role::kFollower || leader != before_leader) event(Event::Kind::kBecameFollower, leader);
   if (leader.value != 0) {
+    tries_unanimity_ = false;
     show({Step::kFollower, leader});
   } else if (before_role == Role::kCandidate || before_role == Role::kPreCandidate) {
     show({.kind = Step::kNoLeader, .why = reason});
@@ -138,11 +139,12 @@ void LeaderLog::start_ballot(bool pre, bool transfer) {
     event(Event::Kind::kBecamePreCandidate);
     show({.kind = Step::kPreVote, .index = request.last_index});
   } else {
+    request.unanimous = !transfer && (std::exchange(tries_unanimity_, false) || ballots_say(true) != VoteResult::kWon);
     const Term began_in = std::exchange(hard_.term, next_term());
     hard_.voted_for = self_;
     hard_.voted_incarnation = incarnation_;
     save_hard_state(true);
-    role_ = Candidate{false, issued_, {}, began_in};
+    role_ = Candidate{false, issued_, {}, began_in, request.unanimous};
     request.term = hard_.term;
     event(Event::Kind::kBecameCandidate);
   }
@@ -168,20 +170,30 @@ void LeaderLog::ask_promised() {
   send(promise_.node, VoteRequest{promise_.term, log_.last_index(), log_.last_term(), incarnation_, true, false});
 }
 
-VoteResult LeaderLog::ballots_say() const {
-  const auto ballot_of = [this](NodeId node) {
+// An ordinary election needs a quorum of trusted voters, and a trusted candidate. A unanimous one is safe as long as a
+// minority has really lost anything, because it hears from a replica that remembers each vote and each committed entry.
+// A pre-vote counts in both ways, to find out which election can be won.
+VoteResult LeaderLog::ballots_say(bool only_ordinary) const {
+  const auto& candidate = std::get<Candidate>(role_);
+  const auto is_suspect = [&](NodeId node) { return std::ranges::count(candidate.suspects, node) != 0; };
+  const auto ballot_of = [&](NodeId node) {
     if (node == self_) return Ballot::kYes;
-    for (const auto& [voter, ballot] : std::get<Candidate>(role_).ballots) {
+    for (const auto& [voter, ballot] : candidate.ballots) {
       if (voter == node) return ballot;
     }
     return Ballot::kNone;
   };
-  if (deciders().joint() && !outgoing_must_elect()) {
-    Configuration incoming;
-    incoming.voters = deciders().voters;
-    return tally(incoming, ballot_of, electing_);
-  }
-  return tally(deciders(), ballot_of, electing_);
+  Configuration electors = deciders();
+  if (!outgoing_must_elect()) electors.outgoing.clear();
+  const auto trusted_ballot_of = [&](NodeId node) { return is_suspect(node) ? Ballot::kNo : ballot_of(node); };
+  const VoteResult ordinary =
+      suspect_ || candidate.unanimous ? VoteResult::kLost : tally(electors, trusted_ballot_of, electing_);
+  if (ordinary == VoteResult::kWon || only_ordinary || !(candidate.pre || candidate.unanimous)) return ordinary;
+  // A node that the operator has declared lost will never answer, so it abstains.
+  const auto answer_of = [&](NodeId node) { return liveness_.given_up(node) ? Ballot::kNo : ballot_of(node); };
+  const auto abstains = [&](NodeId node) { return is_suspect(node) || liveness_.given_up(node); };
+  const VoteResult unanimous = tally_unanimous(electors, answer_of, abstains, electing_);
+  return unanimous == VoteResult::kLost ? ordinary : unanimous;
 }
 
 void LeaderLog::check_ballots() {
@@ -200,11 +212,14 @@ void LeaderLog::check_ballots() {
 }
 
 void LeaderLog::take_lead() {
+  CAIRN_ASSERT_MSG(!state_lost_, "a replica that has lost its state would lead");
+  if (std::exchange(suspect_, false)) event(Event::Kind::kMended);  // It was uncertain, and every voter has agreed.
   event(Event::Kind::kBecameLeader);
   show({Step::kLeader});
   out_->status_changed = true;
   election_deadline_ = kNever;
   promise_ = {};
+  tries_unanimity_ = false;
   Leader& lead = role_.emplace<Leader>();
   for (LogIndex i = commit_.next(); i <= log_.last_index(); i = i.next()) {
     lead.uncommitted_bytes += log_.at(i).payload.size();
@@ -229,7 +244,7 @@ void LeaderLog::become_leader() {
 void LeaderLog::on_inherit() {
   const bool untouched = hard_.term == log_.start_term() && log_.last_index() == log_.start_index() &&
                          hard_.voted_for.value == 0 && role() == Role::kFollower && leader().value == 0;
-  if (!untouched || !may_campaign()) return;
+  if (!untouched || suspect_ || !may_campaign()) return;
   hard_.voted_for = self_;
   hard_.voted_incarnation = incarnation_;
   save_hard_state(false);
@@ -241,14 +256,17 @@ void LeaderLog::on_inherit() {
 void LeaderLog::refuse_vote(NodeId to, const VoteRequest& claim, const char* why) {
   event(Event::Kind::kVoteRefused, to, claim.last_index, why);
   show({.kind = claim.pre ? Step::kPreVoteRefused : Step::kVoteRefused, .node = to, .why = why});
-  send(to, VoteReply{hard_.term, claim.pre, false});
+  // A replica without its state abstains where that helps. An uncertain one says why it refuses an ordinary election.
+  const bool is_ordinary = !claim.pre && !claim.unanimous;
+  const bool as_suspect = suspect_ && state_lost_ != is_ordinary && claim.term >= hard_.term;
+  send(to, VoteReply{as_suspect && !claim.pre ? claim.term : hard_.term, claim.pre, false, as_suspect});
 }
 
 // False: it is refused, whatever its log is.
 bool LeaderLog::hears_candidate(NodeId from, const VoteRequest& claim) {
   if (claim.term < hard_.term) {
     refuse_vote(from, claim, "old term");
-  } else if (suspect_) {
+  } else if (state_lost_ || (suspect_ && !claim.pre && !claim.unanimous)) {
     refuse_vote(from, claim, "own storage is corrupt");
   } else if (in_boot_silence()) {
     refuse_vote(from, claim, "silent after start");
@@ -271,7 +289,7 @@ void LeaderLog::on_pre_vote(NodeId from, const VoteRequest& claim) {
   if (claim.term <= hard_.term) return refuse_vote(from, claim, "old term");
   if (may_win(claim)) {
     show({Step::kPreVoteGranted, from});
-    return send(from, VoteReply{claim.term, true, true});
+    return send(from, VoteReply{claim.term, true, true, suspect_});
   }
   refuse_vote(from, claim, "stale log");
   lags(from);
@@ -312,6 +330,8 @@ void LeaderLog::on_vote_reply(NodeId from, const VoteReply& reply) {
   if (reply.granted && reply.term != (reply.pre ? hard_.term.next() : hard_.term)) return;
   if (!reply.granted && reply.term != hard_.term && !reply.pre) return;
   if (!configuration().is_voter(from)) return;
+  if (reply.suspect && std::ranges::count(candidate->suspects, from) == 0) candidate->suspects.push_back(from);
+  if (reply.suspect && !reply.pre && !candidate->unanimous) tries_unanimity_ = true;
   if (reply.granted && !reply.pre) show({Step::kVoteCounted, from});
   count_ballot(from, reply.granted ? Ballot::kYes : Ballot::kNo);
 }

@@ -91,7 +91,7 @@ void LeaderLog::refuse_append(NodeId to, const AppendRequest& request, LogIndex 
 }
 
 Message LeaderLog::answer(const AppendReply& reply) const {
-  if (suspect_) return SuspectReply{reply};
+  if (suspect_) return SuspectReply{reply, !state_lost_};
   return reply;
 }
 

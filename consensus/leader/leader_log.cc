@@ -46,7 +46,7 @@ LeaderLog::LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept
       hard_(recovered.hard_state),
       log_(recovered.start_index, recovered.start_term),
       last_time_ms_(recovered.time_ms),
-      suspect_(recovered.suspect),
+      state_lost_(recovered.suspect),
       damaged_(recovered.damaged) {
   configurations_.emplace_back(recovered.start_index, std::move(recovered.start_configuration));
   // A snapshot of a newer term was marked in the log, and the end came before the term followed. Nobody was voted for
@@ -54,22 +54,23 @@ LeaderLog::LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept
   if (hard_.term < recovered.start_term) hard_ = {recovered.start_term, {}, {}, hard_.commit};
   for (Entry& entry : recovered.entries) {
     if (entry.index != log_.last_index().next() || entry.term < log_.last_term()) {
-      suspect_ = true;  // a hole or a step back: what follows cannot be trusted
+      state_lost_ = true;  // a hole or a step back: what follows cannot be trusted
       break;
     }
     if (entry.type == EntryType::kConfiguration) {
       if (auto decoded = Configuration::decode(entry.payload.view())) {
         configurations_.emplace_back(entry.index, std::move(*decoded));
       } else {
-        suspect_ = true;
+        state_lost_ = true;
         break;
       }
     }
     last_time_ms_ = std::max(last_time_ms_, entry.time_ms);
     log_.append(std::move(entry));
   }
-  if (std::max(recovered.applied, hard_.commit) > log_.last_index()) suspect_ = true;
-  if (hard_.term < log_.last_term()) suspect_ = true;  // an entry is never written before its term
+  if (std::max(recovered.applied, hard_.commit) > log_.last_index()) state_lost_ = true;
+  if (hard_.term < log_.last_term()) state_lost_ = true;  // an entry is never written before its term
+  suspect_ = state_lost_ || recovered.uncertain;
   applied_ = std::min(std::max(recovered.applied, log_.start_index()), log_.last_index());
   commit_ = std::max(applied_, std::min(hard_.commit, log_.last_index()));
   delivered_ = applied_;
@@ -77,7 +78,7 @@ LeaderLog::LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept
   now_ = seat.now;
   find_survivors();
   // A suspect's configuration may be an old one.
-  const bool alone = !suspect_ && configuration().voters.size() == 1 && !configuration().joint() && self_is_voter();
+  const bool alone = !state_lost_ && configuration().voters.size() == 1 && !configuration().joint() && self_is_voter();
   if (!alone) silent_until_ = now_ + options_.boot_silence;
   if (may_campaign()) {
     election_deadline_ = alone ? now_ : std::max(silent_until_, now_ + election_wait());
@@ -88,7 +89,7 @@ void LeaderLog::step(Instant now, const Input& input, Output& out) {
   now_ = std::max(now_, now);
   out_ = &out;
   writes_begin_ = out.writes.size();
-  if (suspect_ && !std::exchange(suspect_written_, true)) write(SuspectOp{});
+  if (state_lost_ && !std::exchange(suspect_written_, true)) write(SuspectOp{});
   std::visit(
       [this](const auto& in) {
         using T = std::decay_t<decltype(in)>;
@@ -120,7 +121,7 @@ void LeaderLog::step(Instant now, const Input& input, Output& out) {
 
 void LeaderLog::save_hard_state(bool urgent) {
   hard_.commit = commit_;
-  if (suspect_) return;  // it attests to nothing, and the next one written says that the log is sound again
+  if (state_lost_) return;  // it attests to nothing, and the next one written says that the log is sound again
   // Term and vote often change one after the other in one step; nothing was gated in between, so one record
   // does.
   if (out_->writes.size() > writes_begin_) {
@@ -288,13 +289,13 @@ void LeaderLog::on_received(NodeId from, const Message& message) {
     if (follower != nullptr && follower->leader == from && !follower->lost) leader_lost();
   }
   if (const auto* m = std::get_if<AppendRequest>(&message)) return on_append_request(from, *m);
-  if (const auto* m = std::get_if<AppendReply>(&message)) return on_append_reply(from, *m, false);
+  if (const auto* m = std::get_if<AppendReply>(&message)) return on_append_reply(from, *m, nullptr);
   if (const auto* m = std::get_if<VoteRequest>(&message); m != nullptr && m->pre) return on_pre_vote(from, *m);
   if (const auto* m = std::get_if<VoteReply>(&message); m != nullptr && (m->pre || !m->granted)) {
     return on_vote_reply(from, *m);
   }
   if (const auto* m = std::get_if<TimeoutNow>(&message)) return on_timeout_now(from, *m);
-  if (const auto* m = std::get_if<SuspectReply>(&message)) return on_append_reply(from, m->reply, true);
+  if (const auto* m = std::get_if<SuspectReply>(&message)) return on_append_reply(from, m->reply, m);
   if (const auto* m = std::get_if<LostEntries>(&message)) return on_lost_entries(from, *m);
   if (const auto* m = std::get_if<Readmission>(&message)) return on_readmission(from, *m);
   if (const auto* m = std::get_if<Readmitted>(&message)) return on_readmitted(from, *m);
@@ -302,8 +303,8 @@ void LeaderLog::on_received(NodeId from, const Message& message) {
 }
 
 void LeaderLog::on_suspect(std::string reason) {
-  if (suspect_) return;
-  suspect_ = suspect_written_ = true;
+  if (state_lost_) return;
+  suspect_ = state_lost_ = suspect_written_ = true;
   write(SuspectOp{});
   event(Event::Kind::kSuspect, {}, {}, std::move(reason));
   show({Step::kSuspect});
@@ -318,7 +319,7 @@ void LeaderLog::on_damaged() {
   event(Event::Kind::kDamaged);
   show({Step::kDamaged});
   out_->status_changed = true;
-  if (!suspect_) lead_no_more("own state machine is corrupt");
+  if (!state_lost_) lead_no_more("own state machine is corrupt");
 }
 
 void LeaderLog::lead_no_more(const char* reason) {
@@ -449,6 +450,7 @@ Status LeaderLog::status() const {
   for (uint64_t back = 0; back < status.last_terms.size() && back < status.last_index.value; ++back)
     status.last_terms.at(back) = log_.term_at(LogIndex{status.last_index.value - back}).value_or(Term());
   status.suspect = suspect_;
+  status.uncertain = suspect_ && !state_lost_;
   status.damaged = damaged_;
   status.configuration = configuration();
   if (const Leader* lead = as_leader()) {

@@ -126,7 +126,7 @@ class LeaderLog : public ReplicatedLog {
   void leader_lost();
   void hand_over();
   void send_handover();
-  VoteResult ballots_say() const;
+  VoteResult ballots_say(bool only_ordinary = false) const;
   void count_ballot(NodeId from, Ballot ballot);
   bool campaigns_in(Term term) const { return role() == Role::kCandidate && term == hard_.term; }
   void send_to_voters(const Message& message);
@@ -152,7 +152,7 @@ class LeaderLog : public ReplicatedLog {
   void ask_snapshot(Progress& peer);
   void arm_retry(Progress& peer);
   void retry(Progress& peer);
-  void on_append_reply(NodeId from, const AppendReply& reply, bool suspect);
+  void on_append_reply(NodeId from, const AppendReply& reply, const SuspectReply* suspect);
   void refused(Progress& peer, const AppendReply& reply);
   void on_snapshot_sent(const SnapshotSent& input);
   LogIndex matched_by_quorum();  // a quorum has acknowledged all up to here
@@ -165,7 +165,7 @@ class LeaderLog : public ReplicatedLog {
   void maybe_send_timeout_now();
 
   // readmission.cc
-  bool heed(Progress& peer, const AppendReply& reply, bool suspect);
+  bool heed(Progress& peer, const AppendReply& reply, const SuspectReply* suspect);
   void distrust(Progress& peer, Incarnation incarnation, bool self_reported);
   void trust(Progress& peer);
   void tell_lost(const Progress& peer);
@@ -231,7 +231,12 @@ class LeaderLog : public ReplicatedLog {
   LogIndex delivered_;  // handed out in Output::committed
   uint64_t last_time_ms_ = 0;
   bool suspect_ = false;
+  // Implies suspect_. The hard state means nothing. A suspect replica that has not lost its state is called uncertain.
+  bool state_lost_ = false;
   bool suspect_written_ = false;
+  // An uncertain voter has refused this candidate, so its next election is unanimous. The pre-vote cannot always show
+  // that, because phase 1 of Multi-Paxos may reveal further voters.
+  bool tries_unanimity_ = false;
   Term readmitted_in_;  // The term in which a leader last readmitted this replica. It is not persisted.
   bool damaged_ = false;
   LogIndex told_commit_;  // The commit index learned while the state machine was corrupt. It applies after the repair.

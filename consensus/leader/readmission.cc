@@ -11,13 +11,16 @@ namespace cairn::consensus {
 // ---- leader ----
 
 // Updates whether the follower is suspected of having lost entries. Returns false if the reply must be ignored.
-bool LeaderLog::heed(Progress& peer, const AppendReply& reply, bool suspect) {
+bool LeaderLog::heed(Progress& peer, const AppendReply& reply, const SuspectReply* suspect) {
   if (reply.incarnation < peer.life) return false;
   const bool new_life = reply.incarnation > peer.life;
-  if (suspect) {
+  if (suspect != nullptr) {
     // The reply predates the follower's readmission.
     if (!peer.suspect && !new_life && reply.read_seq < peer.settled_round) return false;
-    if (!peer.says_so || new_life) distrust(peer, reply.incarnation, true);
+    if (!peer.says_so || new_life || (peer.uncertain && !suspect->uncertain)) {
+      distrust(peer, reply.incarnation, true);
+      peer.uncertain = suspect->uncertain;
+    }
     return true;
   }
   if (!peer.suspect) return true;
@@ -71,9 +74,14 @@ void LeaderLog::readmit_followers() {
   const auto waits = [](const Progress& peer) { return peer.suspect && peer.says_so; };
   if (std::none_of(lead.peers.begin(), lead.peers.end(), waits)) return;
   const bool settled = commit_ >= lead.noop && !configuration().joint() && configuration_index() <= commit_;
+  // If the trusted voters are no quorum, nothing commits until uncertain ones count again. So these cannot wait for it.
+  const bool lacks_quorum = 0 == accepted_value([&](NodeId node) -> uint64_t {
+                              const Progress* voter = progress_of(node);
+                              return voter != nullptr && voter->suspect ? 0 : 1;
+                            });
   for (Progress& peer : lead.peers) {
     if (!waits(peer)) continue;
-    if (!settled) {
+    if (!settled && !(peer.uncertain && lacks_quorum)) {
       peer.settled_round = 0;
       peer.readmit_at = kNever;
       continue;
@@ -94,7 +102,7 @@ void LeaderLog::readmit_followers() {
 void LeaderLog::begin_readmission(Progress& peer) {
   CAIRN_ASSERT_MSG(peer.suspect && peer.says_so, "a follower is readmitted only when it knows of its loss");
   Leader& lead = *as_leader();
-  peer.wanted = CAIRN_PLANTED("readmitted-at-once") ? LogIndex{} : commit_;
+  peer.wanted = CAIRN_PLANTED("readmitted-at-once") ? LogIndex{} : std::max(commit_, lead.noop);
   peer.settled_round = ++lead.round;
   for (Progress& other : lead.peers) {
     if (&other == &peer || !configuration().is_voter(other.member.node)) continue;
@@ -104,17 +112,19 @@ void LeaderLog::begin_readmission(Progress& peer) {
 }
 
 // Readmission is safe if every other voter has confirmed this term since the follower restarted, and the voters that
-// lost data do not form a majority.
+// lost data do not form a majority. Uncertain voters do not hold each other back, because a power failure can leave all
+// of them in that state.
 bool LeaderLog::is_readmission_safe(const Progress& peer) {
   if (CAIRN_PLANTED("readmitted-at-once")) return true;
   const Leader& lead = *as_leader();
   for (const Progress& other : lead.peers) {
     if (&other == &peer || !deciders().is_voter(other.member.node)) continue;
+    if (peer.uncertain && liveness_.given_up(other.member.node)) continue;
     if (other.round_acked < peer.settled_round) return false;
   }
   return 0 == accepted_value([&](NodeId node) -> uint64_t {
            const Progress* voter = progress_of(node);
-           return voter != nullptr && voter->suspect ? 1 : 0;
+           return voter != nullptr && voter->suspect && !(peer.uncertain && voter->uncertain) ? 1 : 0;
          });
 }
 
@@ -138,14 +148,16 @@ void LeaderLog::on_readmission(NodeId from, const Readmission& message) {
   if (message.term != hard_.term || leader() != from || message.incarnation != incarnation_) return;
   if (suspect_) {
     auto configuration = Configuration::decode(message.configuration);
-    if (!configuration || durable_index_ < message.index) return;
+    // Under Multi-Paxos the durable index ends with the chosen slots, and none is chosen while a quorum is uncertain.
+    if (!configuration || (state_lost_ && durable_index_ < message.index)) return;
+    const bool was_lost = std::exchange(state_lost_, false);
     suspect_ = false;
     readmitted_in_ = hard_.term;
     // The configuration at the start of this log may be outdated, so adopt the leader's. Entries after `index` still
     // apply.
     const auto in_force = std::find_if(configurations_.rbegin(), configurations_.rend(),
                                        [&](const auto& known) { return known.first <= message.index; });
-    if (in_force != configurations_.rend() && in_force->second != *configuration) {
+    if (was_lost && in_force != configurations_.rend() && in_force->second != *configuration) {
       in_force->second = std::move(*configuration);
       write(CompactOp{log_.start_index(), log_.start_term(), configurations_.front().second.encode()});
       configuration_changed();

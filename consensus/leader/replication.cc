@@ -169,7 +169,7 @@ void LeaderLog::retry(Progress& peer) {
 
 // ---- answers ----
 
-void LeaderLog::on_append_reply(NodeId from, const AppendReply& reply, bool suspect) {
+void LeaderLog::on_append_reply(NodeId from, const AppendReply& reply, const SuspectReply* suspect) {
   if (reply.term > hard_.term) {
     become_follower(reply.term, {});
     return;

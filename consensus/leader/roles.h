@@ -21,7 +21,9 @@ struct Candidate {
   bool pre = false;
   WriteSeq own_vote;  // durable once this is; until then a won election does not count
   std::vector<std::pair<NodeId, Ballot>> ballots;
-  Term began_in;  // In a transfer this is the term of the leader that has sent the candidate.
+  Term began_in;                      // In a transfer this is the term of the leader that has sent the candidate.
+  bool unanimous = false;             // Every voter must agree, because uncertain replicas vote too.
+  std::vector<NodeId> suspects = {};  // The voters that have answered with VoteReply::suspect.
 };
 
 struct Leader {

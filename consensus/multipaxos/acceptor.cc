@@ -35,7 +35,7 @@ MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
 // in a promise.
 std::vector<Entry> MultiPaxos::stored_entries() const {
   std::vector<Entry> tail;
-  if (suspect_ || held_from() > first_index()) return tail;
+  if (state_lost_ || held_from() > first_index()) return tail;
   for (LogIndex i = first_index(); i <= chosen_; i = i.next())
     tail.push_back(wrap_value_in_slot(log_.at(i), hard_.term));
   for (const auto& [index, slot] : accepted_) tail.push_back(slot);

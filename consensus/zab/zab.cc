@@ -74,7 +74,7 @@ void Zab::elected() {
 }
 
 void Zab::on_history_request(NodeId from, const HistoryRequest& request) {
-  if (request.term != hard_.term || hard_.voted_for != from || suspect_) return;
+  if (request.term != hard_.term || hard_.voted_for != from || state_lost_) return;
   if (request.after >= log_.last_index() || request.after.next() < log_.held_from()) return;
   AppendRequest part{hard_.term, request.after, *log_.term_at(request.after), {}, 0, {}};
   uint64_t bytes = 0;

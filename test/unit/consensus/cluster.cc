@@ -39,12 +39,30 @@ const Entry* LogImage::find(LogIndex index) const {
 }
 
 void Node::damage_log() {
+  while (!machine.empty() && machine.back().index > applied) machine.pop_back();  // These were never applied.
   LogImage fresh;
   fresh.start_index = applied;
   fresh.start_term = machine.empty() ? durable.start_term : machine.back().term;
   fresh.start_configuration = durable.start_configuration;  // what is left says no more
   fresh.suspect = true;
   durable = std::move(fresh);
+}
+
+void Node::lose_last_writes(size_t syncs) {
+  uncertain = true;
+  for (; syncs > 0 && !earlier_images.empty(); --syncs, earlier_images.pop_back()) {
+    const LogImage& image = earlier_images.back();
+    const auto keeps = [&](LogIndex index) {
+      if (const auto slot = durable.slots.find(index); slot != durable.slots.end())
+        return image.slots.contains(index) && image.slots.at(index) == slot->second;
+      return image.find(index) != nullptr && *image.find(index) == *durable.find(index);
+    };
+    if (image.start_index != durable.start_index) return;
+    for (LogIndex index = durable.start_index.next(); index <= applied; index = index.next()) {
+      if (!keeps(index)) return;
+    }
+    durable = image;
+  }
 }
 
 void Cluster::boot(Node& node, LogIndex applied) {
@@ -57,6 +75,7 @@ void Cluster::boot(Node& node, LogIndex applied) {
   state.applied = applied;
   for (const auto& [index, slot] : node.durable.slots) state.slots.push_back(slot);
   state.suspect = node.durable.suspect;
+  state.uncertain = node.uncertain;
   if (!node.machine.empty()) state.time_ms = node.machine.back().time_ms;
   node.random = std::make_unique<SeededRandom>(seed_ * 1000003 + node.id.value * 101 + node.incarnation.value);
   node.written = node.durable;
@@ -107,11 +126,14 @@ void Cluster::step(NodeId id, const Input& input) {
     n.handed = entry.index;
   }
   if (n.pending.empty()) n.logged = n.handed;
+  if (n.pending.empty() && !n.core->suspect()) n.uncertain = false;
 }
 
 void Cluster::sync(NodeId id, size_t writes) {
   Node& n = node(id);
   if (!n.running || n.pending.empty()) return;
+  if (n.images_kept > 0) n.earlier_images.push_back(n.durable);
+  if (n.earlier_images.size() > n.images_kept) n.earlier_images.pop_front();
   for (; writes > 0 && !n.pending.empty(); --writes) {
     n.durable.apply(n.pending.front());
     n.pending.pop_front();

@@ -67,6 +67,13 @@ struct Node {
   // The log turns out to be damaged when the node starts: it begins anew behind the state machine. Requires: not
   // running.
   void damage_log();
+
+  // The next start is told that the last writes may be lost. That ends when the core is trusted and all is durable.
+  bool uncertain = false;
+  size_t images_kept = 0;
+  std::deque<LogImage> earlier_images;  // What `durable` was before each of the last `images_kept` syncs.
+  // Undoes up to `syncs` of these, but nothing that the state machine depends on. Requires: not running.
+  void lose_last_writes(size_t syncs);
 };
 
 class Cluster {

@@ -108,9 +108,20 @@ TEST_CASE("every prefix and every extension of a message is refused, and damage 
 TEST_CASE("unknown versions, kinds, flags and entry types are refused") {
   CHECK(!decode_message(SharedBytes()));
   CHECK(!decode_message(SharedBytes(std::string("\x02\x05\x01", 3))));
-  CHECK(!decode_message(SharedBytes(std::string("\x01\x0A\x01\x01", 4))));
-  CHECK(!decode_message(SharedBytes(std::string("\x01\x02\x04\x01", 4))));
+  CHECK(!decode_message(SharedBytes(std::string("\x01\x0B\x01\x01", 4))));
+  CHECK(!decode_message(SharedBytes(std::string("\x01\x02\x08\x01", 4))));
   CHECK(decode_message(SharedBytes(std::string("\x01\x05\x01", 3))) == Message(TimeoutNow{{1}}));
+}
+
+TEST_CASE("the messages of uncertain replicas have a fixed wire form") {
+  const std::vector<std::pair<Message, std::string>> forms{
+      {VoteRequest{{3}, {4}, {2}, {1}, false, false, true}, "\x01\x01\x04\x03\x04\x02\x01"},
+      {VoteReply{{3}, true, true, true}, "\x01\x02\x07\x03"},
+      {SuspectReply{{{3}, true, {4}, {1}, {2}, 5, {6}, {7}}, true}, "\x01\x0A\x01\x03\x04\x01\x02\x05\x06\x07"}};
+  for (const auto& [message, bytes] : forms) {
+    CHECK(encoded(message) == bytes);
+    CHECK(decode_message(SharedBytes(std::string(bytes))) == message);
+  }
 }
 
 TEST_CASE("the wire form is fixed") {

@@ -55,6 +55,12 @@ class World final : public Cluster {
       check_serving();
     }
   }
+  // From now on, any node may start uncertain of its last writes, and one node really loses them.
+  void damage_tails() {
+    rots_ = false;
+    loses_tail_ = any();
+    node(loses_tail_).images_kept = 4;
+  }
   void heal() {
     cut_.clear();
     loss_ = 0;
@@ -90,7 +96,7 @@ class World final : public Cluster {
     }
     for (int i = 0; i < 20; ++i) {
       if (std::ranges::none_of(configuration.members(),
-                               [&](const Member& m) { return node(m.node).durable.suspect; })) {
+                               [&](const Member& m) { return node(m.node).core->suspect(); })) {
         return true;
       }
       run(1000, true);
@@ -227,8 +233,11 @@ class World final : public Cluster {
         }
       } else {
         if (rots_ && random_.below(3) == 0) damage_log(id);
+        if (loses_tail_.value != 0) damage_tail(id);
         restart(id);
       }
+    } else if (!calm && dice == 994 && loses_tail_.value != 0 && random_.below(3) == 0) {
+      fail_power_of_all();
     } else if (!calm) {
       const NodeId a = any(), b = any();
       if (!cut_.insert({a, b}).second) cut_.erase({a, b});
@@ -243,6 +252,22 @@ class World final : public Cluster {
       if (n->durable.suspect || (n->running && n->core->damaged())) return;
     }
     node(id).damage_log();
+    drop_votes_of(id);
+  }
+  void damage_tail(NodeId id) {
+    if (id != loses_tail_ && random_.below(2) == 0) return;
+    node(id).lose_last_writes(1 + random_.below(4));
+    drop_votes_of(id);
+  }
+  void fail_power_of_all() {
+    for (auto& [pair, support] : support_) support.granted = false;
+    for (auto& [id, n] : nodes) {
+      if (n->running) stop(id);
+      damage_tail(id);
+      restart(id);
+    }
+  }
+  void drop_votes_of(NodeId id) {
     // What a life has sent does not arrive once its successor is heard: connections end with it. Only for votes does it
     // matter, which do not say from which life they are.
     std::erase_if(network, [&](const Packet& packet) {
@@ -337,7 +362,7 @@ class World final : public Cluster {
     if (damaged.value == 0) {
       const NodeId id = any();
       // In a group of two nobody leads if the newest entry is on the damaged one only.
-      if (!calm && !reconfigure_ && sound() && node(id).running) step(id, Damaged{});
+      if (!calm && !reconfigure_ && loses_tail_.value == 0 && sound() && node(id).running) step(id, Damaged{});
     } else if (leader.value != 0) {
       wanted_.push_back({leader, damaged});
     }
@@ -350,7 +375,7 @@ class World final : public Cluster {
       if (dice < 3) input.voters.push_back({{id}, {id * 10}});
       if (dice == 3) input.learners.push_back({{id}, {id * 10}});
     }
-    if (rots_ && input.voters.size() < 3) return;  // fewer cannot spare one
+    if ((rots_ || loses_tail_.value != 0) && input.voters.size() < 3) return;  // fewer cannot spare one
     for (auto& [id, node] : nodes) {
       if (node->running && node->core->role() == Role::kLeader) {
         ++changes;
@@ -409,6 +434,7 @@ class World final : public Cluster {
   SeededRandom random_;
   bool reconfigure_;
   bool rots_ = false;
+  NodeId loses_tail_;
   bool quiet_ = false;
   double loss_ = 0;
   uint64_t counter_ = 0;
@@ -422,9 +448,10 @@ class World final : public Cluster {
   std::vector<std::pair<NodeId, NodeId>> wanted_;
 };
 
-void live(Protocol protocol, uint64_t seed, bool reconfigure, uint64_t* totals) {
+void live(Protocol protocol, uint64_t seed, bool reconfigure, bool damaged_tails, uint64_t* totals) {
   INFO(to_string(protocol) << ", seed " << seed << (reconfigure ? " with" : " without") << " membership changes");
   World world(protocol, seed, reconfigure);
+  if (damaged_tails) world.damage_tails();
   world.run(6000, false);
   world.heal();
   const size_t before = world.committed();
@@ -448,12 +475,14 @@ void live(Protocol protocol, uint64_t seed, bool reconfigure, uint64_t* totals) 
 
 TEST_CASE("random lives of a group keep the safety properties of a log, and go on after healing") {
   const Protocol protocol = GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab);
+  const bool damaged_tails = GENERATE(false, true);
+  INFO((damaged_tails ? "with" : "without") << " damage to the last writes");
   const char* from = std::getenv("CAIRN_SEED");
   const char* count = std::getenv("CAIRN_SEEDS");
   const uint64_t first = from != nullptr ? std::strtoull(from, nullptr, 10) : 1;
-  const uint64_t seeds = count != nullptr ? std::strtoull(count, nullptr, 10) : 600;
+  const uint64_t seeds = count != nullptr ? std::strtoull(count, nullptr, 10) : damaged_tails ? 200 : 600;
   uint64_t totals[7] = {};
-  for (uint64_t seed = first; seed < first + seeds; ++seed) live(protocol, seed, seed % 2 == 0, totals);
+  for (uint64_t seed = first; seed < first + seeds; ++seed) live(protocol, seed, seed % 2 == 0, damaged_tails, totals);
   INFO("entries " << totals[0] << " leaders " << totals[1] << " served " << totals[2] << " reads " << totals[3]
                   << " snapshots " << totals[4] << " changes " << totals[5] << " readmitted " << totals[6]);
   if (std::getenv("CAIRN_VERBOSE") != nullptr) {
