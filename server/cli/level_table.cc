@@ -150,6 +150,8 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStoredFencesLevel,
      "replicas store the fence of a restore, so [`--replace`](../operating/backups.md#what---replace-does) loses no "
      "write that a node with outdated metadata acknowledges"},
+    {kSectorStampsLevel,
+     "a node notices [damage to the last writes](../internals/formats/log.md#sector-stamps) of its log"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

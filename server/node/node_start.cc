@@ -9,16 +9,39 @@ namespace cairn::server {
 
 using storage::join_path;
 
+namespace {
+// A node can do without these files. Naming the missing ones helps to find out what else has touched the directory.
+std::string missing_auxiliary_files(storage::FileSystem& fs, const std::string& data_dir) {
+  std::string missing;
+  for (const std::string_view name : {"LOCK", "PEERS", "RESERVE", "SCRUB", "shard-0/ROWS"}) {
+    const auto status = fs.status(join_path(data_dir, name));
+    if (!status || (status->bytes == 0 && name != "LOCK")) missing.append(missing.empty() ? "" : ", ").append(name);
+  }
+  return missing;
+}
+}  // namespace
+
 Result<void> Node::start() {
   CAIRN_TRY_VOID(env_.fs->create_dirs(state_.options.data_dir));
+  const std::string missing = missing_auxiliary_files(*env_.fs, state_.options.data_dir);
   CAIRN_TRY(lock_, env_.fs->lock(join_path(state_.options.data_dir, "LOCK")));
   CAIRN_TRY_VOID(bootstrap_check_.load());
   CAIRN_TRY(state_.identity, load_identity(*env_.fs, state_.options.data_dir, *env_.random, &state_.first_life));
+  // IDENTITY is written before anything else. A new node must not take over the replicas and votes of an unknown one.
+  CAIRN_TRY(const bool has_data, env_.fs->exists(join_path(state_.options.data_dir, "shard-0/CURRENT")));
+  if (state_.first_life && has_data) {
+    return Error{ErrorCode::kCorruption,
+                 join_path(state_.options.data_dir, "IDENTITY") +
+                     " is missing, but the directory holds the data of a node. Restore that file, or empty the "
+                     "directory and join as a new node"};
+  }
   if (state_.identity.node.value == 0 && !state_.options.bootstrap && state_.options.join.empty()) {
     return Error{ErrorCode::kInvalidArgument,
                  state_.options.data_dir +
                      " holds no node yet: start with --bootstrap to create a cluster or --join to join one"};
   }
+  if (state_.identity.node.value != 0 && !missing.empty())
+    loop_.note(LogLevel::kInfo, "these files are missing or empty, and are written when they are needed: " + missing);
   // Durable before the first message of this life.
   state_.identity.incarnation = state_.identity.incarnation.next();
   data_plane_.range_router().forwarding().begin_life(state_.identity.incarnation);

@@ -13,6 +13,7 @@ NodeStorage::NodeStorage(const DataPlanePart& part, const DataPlaneEnvironment& 
   paths_.manifest = storage::join_path(data_dir, "shard-0");
   paths_.sstables = storage::join_path(data_dir, "sst");
   paths_.snapshots = storage::join_path(data_dir, "snap");
+  paths_.inventory = storage::join_path(data_dir, "SEGMENTS");
 }
 
 NodeStorage::~NodeStorage() = default;

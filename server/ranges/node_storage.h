@@ -19,6 +19,7 @@ struct DataPlaneEnvironment;
 // A node deletes the files in these folders that it does not know.
 struct StoragePaths {
   std::string log, manifest, sstables, snapshots;
+  std::string inventory;  // This file lies outside the folder of the log, so that it outlives that folder.
 };
 
 class NodeStorage : DataPlanePart {

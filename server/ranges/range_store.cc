@@ -35,13 +35,27 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   log_env.make_room = [this] { return node_host_.make_room(); };
   log_env.claim = [this](uint64_t bytes, storage::DiskUse use) { return node_host_.claim_disk(bytes, use); };
   log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { log_truncation_.flush_in_turn(ranges); };
+  log_env.inventory = paths.inventory;
+  log_env.opened_before = node_.identity.node.value != 0;  // A node opens its log before it joins a cluster.
+  log_env.may_stamp = [this] { return node_.level() >= kSectorStampsLevel; };
   CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
   storage_.set_shared_log(std::move(recovered));
   repairs_.log_damaged = recovery.set_aside;
+  repairs_.log_uncertain = recovery.uncertain;
+  if (recovery.inventory_missing) {
+    loop_.note(LogLevel::kInfo, fmt::format("{} was missing or corrupt, and is written again. That is normal at the "
+                                            "first start after an upgrade",
+                                            paths.inventory));
+  }
   if (recovery.suspect) {
     loop_.note(LogLevel::kError, fmt::format("the log is corrupt below what was acknowledged: {}. It is kept in {}/{}, "
                                              "and the replicas of this node are rebuilt by the leaders of their ranges",
                                              recovery.damage, paths.log, storage::kDamagedSegments));
+  } else if (recovery.uncertain) {
+    loop_.note(LogLevel::kError,
+               fmt::format("the last writes to the log may have been acknowledged, and are lost: {}. The replicas of "
+                           "this node count toward quorums again once all other replicas of their ranges have answered",
+                           recovery.damage.empty() ? "an earlier start found them damaged" : recovery.damage));
   } else if (recovery.torn_tail) {
     loop_.note(LogLevel::kInfo,
                "the last write to the log is incomplete, and was truncated. A leader that has heard it acknowledged "
@@ -81,6 +95,7 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
                "the filter of an SSTable cannot be read, so absent keys cost reads until a later try succeeds: " +
                    to_string(error));
   };
+  store_env.on_damaged_manifest = [this](const Error& error) { loop_.note(LogLevel::kError, to_string(error)); };
   storage::TabletStoreOptions options = node_.options.store;
   options.open_tables_max = node_.options.open_tables_at_start;
   options.expiry = &row_expiry;

@@ -42,6 +42,19 @@ void ReplicaRepairs::tick() {
   }
   for (const Replica* replica : ranges_.replicas_to_tick()) track_and_log_corruption(*replica);
   if ((log_damaged || !manifests_.empty()) && is_every_replica_repaired()) remove_quarantined_files();
+  if (log_uncertain && is_every_replica_repaired()) forget_damaged_tail();
+}
+
+// The file goes only when the readmissions are durable. If it stays, the replicas are uncertain again after a restart.
+void ReplicaRepairs::forget_damaged_tail() {
+  log_uncertain = false;
+  loop_.note(LogLevel::kInfo, "every replica has caught up after the damage to the last writes of the log");
+  storage_.when_log_durable([&env = storage_.env(), dir = storage_.paths().log] {
+    env.background->submit(JobPriority::kLow, [fs = env.fs, dir] {
+      if (fs->remove(join_path(dir, storage::kDamagedTail))) (void)fs->sync_dir(dir);
+      return false;
+    });
+  });
 }
 
 std::vector<RangeId> ReplicaRepairs::ranges_awaiting_repair() const {

@@ -37,12 +37,15 @@ class ReplicaRepairs : DataPlanePart {
   // True if the shared log was corrupt and has been replaced by a new one. Replicas that the new log does not know may
   // have existed in the old one.
   bool log_damaged = false;
+  // True if the last writes to the shared log were damaged. They may have concerned any replica, also an unknown one.
+  bool log_uncertain = false;
   void increment_repair_counters(RangeId range);
 
  private:
   void track_and_log_corruption(const Replica& replica);
   bool is_every_replica_repaired() const;
   void remove_quarantined_files();
+  void forget_damaged_tail();
 
   NodeStorage& storage_;
   Ranges& ranges_;

@@ -9,6 +9,7 @@
 
 #include "base/types.h"
 #include "storage/log/log_format.h"
+#include "storage/log/sector_stamps.h"
 
 namespace cairn::storage {
 
@@ -44,6 +45,14 @@ class BatchBuffer {
     reserve(0);
     const size_t padded = align_up(size_);
     std::memset(data_ + size_, 0, padded - size_);
+    return padded;
+  }
+  // Like pad(), for a segment whose sectors are stamped. Call it once, after the last record.
+  size_t pad_and_stamp(uint64_t segment) {
+    const size_t length = stamped_length(size_);
+    const size_t padded = align_up(length);
+    std::memset(reserve(length - size_), 0, padded - size_);
+    stamp_sectors(data_, std::exchange(size_, length), padded, segment);
     return padded;
   }
 

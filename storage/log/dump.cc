@@ -57,8 +57,8 @@ Result<std::string> dump_log_segment(FileSystem& fs, const std::string& path) {
     out += "batch " + number(batch.header.sequence) + " offset " + number(batch.offset) + " bytes " +
            number(batch.header.length) + " records " + number(batch.header.records) + " synced " +
            number(batch.header.synced_up_to) + " oldest " + number(batch.header.oldest_low) + "\n";
-    Decoder in(
-        std::string_view(bytes).substr(batch.offset + kBatchHeaderBytes, batch.header.length - kBatchHeaderBytes));
+    const std::string records = records_of_batch(bytes, batch);
+    Decoder in(records);
     for (uint32_t i = 0; i < batch.header.records; ++i) {
       Record record;
       if (!decode_record(in, record)) {
@@ -68,7 +68,8 @@ Result<std::string> dump_log_segment(FileSystem& fs, const std::string& path) {
       out += "  " + describe(record) + "\n";
     }
   }
-  if (scan.torn_end) out += "torn batch at offset " + number(end) + "\n";
+  if (scan.damaged_end || scan.torn_end)
+    out += std::string(scan.damaged_end ? "damaged" : "torn") + " batch at offset " + number(end) + "\n";
   return out;
 }
 

@@ -7,11 +7,29 @@
 #include "base/append.h"
 #include "base/checksum.h"
 #include "base/plant.h"
+#include "storage/log/sector_stamps.h"
 
 namespace cairn::storage {
 namespace {
 
 constexpr size_t kHeaderChecksumAt = 60;
+
+// A stamped batch repeats its length in this form. Otherwise a damaged length could reach into unwritten sectors, and
+// make an acknowledged batch look like an interrupted write.
+uint16_t check_of_length(uint32_t length) { return static_cast<uint16_t>(length * 0x9E3779B1U >> 16U); }
+
+// `rest` is what follows the last intact batch of a stamped segment.
+bool begins_with_damage(std::string_view rest, uint64_t sequence) {
+  if (rest.size() < kSectorBytes) return false;
+  const SectorState first = state_of_sector(rest, sequence);
+  if (first != SectorState::kWritten) return first == SectorState::kDamaged;
+  const auto length = get_fixed<uint32_t>(rest.data() + 4);
+  if (get_fixed<uint16_t>(rest.data() + 14) != check_of_length(length) || length > rest.size()) return true;
+  for (size_t at = kSectorBytes; at < length; at += kSectorBytes) {
+    if (state_of_sector(rest.substr(at), sequence) == SectorState::kUnwritten) return false;
+  }
+  return true;
+}
 
 }  // namespace
 
@@ -62,14 +80,14 @@ std::optional<uint64_t> parse_segment_name(std::string_view name) {
   return sequence;
 }
 
-// crc u32 | length u32 | records u32 | flags u16 | 0 u16 | segment u32 | oldest u32 | sequence u64 | synced
+// crc u32 | length u32 | records u32 | flags u16 | check u16 | segment u32 | oldest u32 | sequence u64 | synced
 // u64
 void encode_batch_header(char* batch, const BatchHeader& header) {
   const auto put = [batch](size_t at, auto value) { std::memcpy(batch + at, &value, sizeof value); };
   put(4, header.length);
   put(8, header.records);
   put(12, header.flags);
-  put(14, uint16_t{0});
+  put(14, (header.flags & kBatchIsStamped) != 0 ? check_of_length(header.length) : uint16_t{0});
   put(16, header.segment_low);
   put(20, header.oldest_low);
   put(24, header.sequence);
@@ -100,12 +118,14 @@ SegmentScan scan_segment(std::string_view segment, uint64_t sequence) {
   SegmentScan scan;
   scan.header = parse_segment_header(segment);
   const auto low = static_cast<uint32_t>(sequence);
-  uint64_t end = kLogAlign;
+  scan.stamped = scan.header && (scan.header->incompatible & kLogFeatureStamps) != 0;
+  uint64_t& end = scan.end;
   for (uint64_t offset = kLogAlign; offset + kBatchHeaderBytes <= segment.size();) {
     if (const auto header = parse_batch(segment, offset, low)) {
       scan.batches.push_back({offset, *header});
       offset += align_up(header->length);
       end = offset;
+      scan.stamped = (header->flags & kBatchIsStamped) != 0;
     } else {
       offset += kLogAlign;
     }
@@ -113,8 +133,16 @@ SegmentScan scan_segment(std::string_view segment, uint64_t sequence) {
   if (end + kBatchHeaderBytes <= segment.size()) {
     scan.torn_end =
         get_fixed<uint32_t>(segment.data() + end + 16) == low && get_fixed<uint64_t>(segment.data() + end + 24) != 0;
+    scan.damaged_end = scan.stamped && begins_with_damage(segment.substr(end), sequence);
   }
   return scan;
+}
+
+std::string records_of_batch(std::string_view segment, const ScannedBatch& batch) {
+  const std::string_view stored = segment.substr(batch.offset, batch.header.length);
+  std::string bytes = (batch.header.flags & kBatchIsStamped) != 0 ? remove_stamps(stored) : std::string(stored);
+  bytes.erase(0, kBatchHeaderBytes);
+  return bytes;
 }
 
 bool decode_record(Decoder& in, Record& record) {

@@ -15,8 +15,11 @@ namespace cairn::storage {
 inline constexpr uint64_t kLogMagic = 0x474F4C4E52494143ull;  // "CAIRNLOG"
 inline constexpr uint32_t kLogVersion = 1;
 inline constexpr uint32_t kLogFeatureSuspect = 1;  // some batch of the segment has a kSuspect record
-inline constexpr uint32_t kLogIncompatibleKnown = kLogFeatureSuspect;  // feature bits this code understands
-inline constexpr size_t kLogAlign = 4096;                              // of the file header and of every batch
+inline constexpr uint32_t kLogFeatureStamps = 2;   // Every sector after the header has a stamp (sector_stamps.h).
+inline constexpr uint32_t kLogIncompatibleKnown =
+    kLogFeatureSuspect | kLogFeatureStamps;     // feature bits this code understands
+inline constexpr uint16_t kBatchIsStamped = 1;  // A flag of a batch.
+inline constexpr size_t kLogAlign = 4096;       // of the file header and of every batch
 inline constexpr size_t kBatchHeaderBytes = 40;
 
 inline constexpr uint64_t align_up(uint64_t n) { return (n + kLogAlign - 1) / kLogAlign * kLogAlign; }
@@ -55,8 +58,14 @@ struct SegmentScan {
   std::optional<SegmentHeader> header;
   std::vector<ScannedBatch> batches;  // every intact one in file order, also behind damage
   bool torn_end = false;              // something of this segment follows the last intact batch
+  bool stamped = false;
+  // What follows the last intact batch is neither unwritten nor an interrupted write. Only stamps can show this.
+  bool damaged_end = false;
+  uint64_t end = kLogAlign;  // The offset after the last intact batch.
 };
 SegmentScan scan_segment(std::string_view segment, uint64_t sequence);
+// Returns the encoded records of an intact batch.
+std::string records_of_batch(std::string_view segment, const ScannedBatch& batch);
 
 enum class RecordKind : uint8_t {
   kAppend = 1,

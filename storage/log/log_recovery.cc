@@ -115,8 +115,8 @@ class Replayer {
 
 class Reader {
  public:
-  Reader(FileSystem& fs, const std::string& dir, GroupTable& table, LogRecovery& recovery)
-      : fs_(fs), dir_(dir), table_(table), recovery_(recovery) {}
+  Reader(FileSystem& fs, const std::string& dir, GroupTable& table, LogRecovery& recovery, const ExpectedLog& outside)
+      : fs_(fs), dir_(dir), table_(table), recovery_(recovery), outside_(outside) {}
 
   Result<RecoveredStream> run() {
     CAIRN_TRY(const auto names, fs_.list(dir_));
@@ -131,7 +131,7 @@ class Reader {
     if (!sequences_.empty()) stream_.next_segment = sequences_.back() + 1;
     CAIRN_TRY(const uint64_t oldest, find_oldest());
     if (oldest != 0 && !std::ranges::binary_search(sequences_, oldest)) {
-      damage("segment " + segment_name(oldest) + " is missing");
+      damage(path(oldest) + " is missing");
     }
     for (const uint64_t sequence : sequences_) {
       if (sequence < oldest) {
@@ -139,6 +139,11 @@ class Reader {
       } else {
         CAIRN_TRY_VOID(replay(sequence));
       }
+    }
+    if (!CAIRN_PLANTED("lost-segments-unnoticed")) find_lost_segments(oldest);
+    if (!damaged_end_.empty() && !CAIRN_PLANTED("damaged-tail-trusted")) {
+      note(damaged_end_);
+      recovery_.uncertain = true;
     }
     for (const auto& segment : empty_) stream_.spares.push_back(segment_name(segment.sequence));
     if (!stream_.segments.empty()) {
@@ -172,6 +177,29 @@ class Reader {
     }
     return uint64_t{0};
   }
+
+  // A lost segment that precedes a batch shows as a gap. Only the inventory can show the loss of the newest ones.
+  void find_lost_segments(uint64_t oldest) {
+    if (!outside_.inventory) {
+      if (outside_.opened_before && sequences_.empty()) damage(join_path(dir_, "*.log") + " are all missing");
+      return;
+    }
+    const SegmentInventory& inventory = *outside_.inventory;
+    const uint64_t newest = std::max(inventory.current, inventory.next);
+    // The number of a lost segment is not used again. After a crash, the new file would pass for the lost one.
+    stream_.next_segment = std::max(stream_.next_segment, newest + 1);
+    // An older build does not update the inventory, and removes the empty segments that it names.
+    const bool outdated = newest_with_batch() > newest;
+    for (const uint64_t sequence : {inventory.current, inventory.next}) {
+      if (sequence == 0 || sequence < oldest || outdated || std::ranges::binary_search(readable_, sequence)) continue;
+      damage(path(sequence) + (std::ranges::binary_search(sequences_, sequence) ? " is unreadable" : " is missing"));
+    }
+    if (stream_.next_batch > inventory.durable_batch) return;
+    damage(dir_ + ": batches " + std::to_string(stream_.next_batch) + " to " + std::to_string(inventory.durable_batch) +
+           " are missing although they were synced" +
+           (newest_with_batch() == 0 ? "" : ", after " + path(newest_with_batch())));
+  }
+  uint64_t newest_with_batch() const { return stream_.segments.empty() ? 0 : stream_.segments.back().sequence; }
 
   // A header of another sequence: the file was being recycled when the node stopped.
   static bool is_spare(const SegmentScan& scan, uint64_t sequence) {
@@ -207,8 +235,11 @@ class Reader {
     }
     recovery_.torn_tail = recovery_.torn_tail || scan.torn_end;
     if (cut_short(bytes, scan)) damage(path(sequence) + ": the file has lost its end");
+    if (scan.header || !scan.batches.empty()) readable_.push_back(sequence);
+    if (!scan.batches.empty()) damaged_end_.clear();  // If an earlier damaged end has cost a batch, a gap shows that.
+    if (scan.damaged_end) damaged_end_ = path(sequence) + " is damaged from offset " + std::to_string(scan.end);
     if (scan.batches.empty()) {
-      empty_.push_back({sequence, bytes.size(), 0, bytes.size()});
+      empty_.push_back({sequence, bytes.size(), 0, bytes.size(), scan.stamped});
       return {};
     }
     // Passed over because the first batch was too large for them. The newest header may name one of them as the oldest.
@@ -227,18 +258,18 @@ class Reader {
                " before offset " + std::to_string(batch.offset) + " are corrupt although they were synced");
       }
       expected_ = number + 1;
-      replay_batch(std::string_view(bytes).substr(batch.offset, batch.header.length), batch.header, sequence);
+      replay_batch(records_of_batch(bytes, batch), batch.header, sequence);
     }
     // Only what follows the newest intact batch of the whole stream can be torn.
     if (!scan.torn_end) recovery_.torn_tail = false;
     stream_.next_batch = expected_;
     const uint64_t needed = scan.torn_end ? bytes.size() : std::min<uint64_t>(shortest_size(scan), bytes.size());
-    stream_.segments.push_back({sequence, bytes.size(), scan.batches.back().offset, needed});
+    stream_.segments.push_back({sequence, bytes.size(), scan.batches.back().offset, needed, scan.stamped});
     return {};
   }
 
-  void replay_batch(std::string_view batch, const BatchHeader& header, uint64_t segment) {
-    Decoder in(batch.substr(kBatchHeaderBytes));
+  void replay_batch(std::string_view records, const BatchHeader& header, uint64_t segment) {
+    Decoder in(records);
     for (uint32_t i = 0; i < header.records; ++i) {
       Record record;
       if (!decode_record(in, record)) {
@@ -264,7 +295,10 @@ class Reader {
   const std::string& dir_;
   GroupTable& table_;
   LogRecovery& recovery_;
+  const ExpectedLog& outside_;
   std::vector<uint64_t> sequences_;
+  std::vector<uint64_t> readable_;  // The segments that have their own header or a batch.
+  std::string damaged_end_;         // Where damage follows the newest intact batch. Empty: nowhere.
   RecoveredStream stream_;
   std::vector<RecoveredSegment> empty_;  // without a batch, so far nothing behind them
   Replayer replayer_;
@@ -273,8 +307,9 @@ class Reader {
 
 }  // namespace
 
-Result<RecoveredStream> recover_log(FileSystem& fs, const std::string& dir, GroupTable& table, LogRecovery& recovery) {
-  return Reader(fs, dir, table, recovery).run();
+Result<RecoveredStream> recover_log(FileSystem& fs, const std::string& dir, GroupTable& table, LogRecovery& recovery,
+                                    const ExpectedLog& expected) {
+  return Reader(fs, dir, table, recovery, expected).run();
 }
 
 }  // namespace cairn::storage

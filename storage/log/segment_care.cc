@@ -17,8 +17,12 @@ constexpr uint64_t kLeastSegmentBytes = 4 * kLogAlign;
 
 Result<void> SharedLogImpl::start(LogRecovery& recovery) {
   CAIRN_TRY_VOID(env_.fs->create_dirs(dir_));
-  CAIRN_TRY(auto stream, recover_log(*env_.fs, dir_, groups_, recovery));
+  CAIRN_TRY(const auto inventory, load_inventory(*env_.fs, env_.inventory));
+  recovery.inventory_missing = !inventory && env_.opened_before && !env_.inventory.empty();
+  CAIRN_TRY(auto stream, recover_log(*env_.fs, dir_, groups_, recovery, {inventory, env_.opened_before}));
+  CAIRN_TRY_VOID(remember_damaged_tail(recovery));
   next_batch_ = stream.next_batch;
+  durable_batch_ = next_batch_ - 1;
   next_segment_ = stream.next_segment;
   if (recovery.suspect) {
     CAIRN_TRY_VOID(set_aside());
@@ -26,17 +30,34 @@ Result<void> SharedLogImpl::start(LogRecovery& recovery) {
     return begin_anew(recovery);
   }
   CAIRN_TRY(recovery.set_aside, env_.fs->exists(join_path(dir_, kDamagedSegments)));
+  for (const auto& segment : stream.segments) {
+    segments_.push_back({segment.sequence, segment.file_bytes, segment.data_bytes, std::nullopt, segment.stamped});
+  }
   if (!stream.spares.empty()) {
+    CAIRN_TRY_VOID(save_inventory_at_start());  // The old inventory may name a spare segment.
     for (const auto& name : stream.spares) CAIRN_TRY_VOID(env_.fs->remove(join_path(dir_, name)));
     CAIRN_TRY_VOID(env_.fs->sync_dir(dir_));
   }
-  for (const auto& segment : stream.segments) {
-    segments_.push_back({segment.sequence, segment.file_bytes, segment.data_bytes, std::nullopt});
-  }
-  durable_batch_ = next_batch_ - 1;
   end_ = durable_ = {stream.records};
   // Never append to a file that was read: its tail may hold pieces of a torn batch.
-  return create_first(kLeastSegmentBytes, stream.segments);
+  CAIRN_TRY_VOID(create_first(kLeastSegmentBytes, stream.segments));
+  return save_inventory_at_start();
+}
+
+// The first new batch hides the damage from later recoveries, so a file keeps the finding.
+Result<void> SharedLogImpl::remember_damaged_tail(LogRecovery& recovery) {
+  const std::string path = join_path(dir_, kDamagedTail);
+  CAIRN_TRY(const bool known, env_.fs->exists(path));
+  if (recovery.uncertain && !known) CAIRN_TRY_VOID(env_.fs->open(path, OpenMode::kCreateNew));
+  recovery.uncertain = recovery.uncertain || known;
+  return recovery.uncertain ? env_.fs->sync_dir(dir_) : Result<void>{};
+}
+
+Result<void> SharedLogImpl::save_inventory_at_start() {
+  const auto from_end = [this](size_t n) {
+    return segments_.size() < n ? 0 : segments_[segments_.size() - n].sequence;
+  };
+  return save_inventory(*env_.fs, env_.inventory, {durable_batch_, from_end(2), from_end(1)});
 }
 
 // It makes links where it can, which need no space. The old names go when nothing needs them any more.
@@ -87,19 +108,14 @@ Result<void> SharedLogImpl::begin_anew(const LogRecovery& recovery) {
     ++batch.records;
     groups_.note(record, next_segment_);
   }
-  const size_t padded = batch.pad();
-  CAIRN_TRY_VOID(create_first(std::max(kLeastSegmentBytes, align_up(kLogAlign + 2 * padded)), {}));
-  encode_batch_header(batch.data(), {.length = static_cast<uint32_t>(batch.size()),
-                                     .records = batch.records,
-                                     .segment_low = static_cast<uint32_t>(current()),
-                                     .oldest_low = static_cast<uint32_t>(current()),
-                                     .sequence = next_batch_,
-                                     .synced_up_to = next_batch_ - 1});
+  CAIRN_TRY_VOID(create_first(std::max(kLeastSegmentBytes, kLogAlign + 2 * align_up(batch.size())), {}));
+  const size_t padded = finish_batch(batch, next_batch_);
   CAIRN_TRY_VOID(file_->write_durable(write_at_, {batch.data(), padded}));
   write_at_ += padded;
   segments_.back().data_bytes = padded;
   durable_batch_ = next_batch_++;
   end_ = durable_ = {records.size()};
+  CAIRN_TRY_VOID(save_inventory_at_start());  // Until now, the old inventory may have been the only sign of the loss.
   CAIRN_TRY(const auto names, env_.fs->list(dir_));
   for (const std::string& name : names) {
     const auto sequence = parse_segment_name(name);
@@ -131,7 +147,7 @@ Result<void> SharedLogImpl::create_first(uint64_t least_bytes, std::span<const R
 }
 
 Result<void> SharedLogImpl::create_now(uint64_t bytes) {
-  SegmentMaker maker(*env_.fs, dir_, next_segment_, bytes, 0);
+  SegmentMaker maker(*env_.fs, dir_, {.sequence = next_segment_, .bytes = bytes, .stamped = wants_stamps()});
   while (maker.step()) {
   }
   if (!maker.result()) return std::move(maker.result()).error();
@@ -152,7 +168,7 @@ void SharedLogImpl::trim(std::span<const RecoveredSegment> recovered) {
 
 void SharedLogImpl::use(PreparedSegment segment) {
   (segment.recycled ? metrics_.segments_recycled : metrics_.segments_created).add_owned();
-  segments_.push_back({segment.sequence, segment.bytes, 0, std::nullopt});
+  segments_.push_back({segment.sequence, segment.bytes, 0, std::nullopt, segment.stamped});
   file_ = std::move(segment.file);
   write_at_ = kLogAlign;
   declared_ = false;
@@ -162,8 +178,9 @@ void SharedLogImpl::use(PreparedSegment segment) {
 // A build that does not know the record must not take the log for a sound one: it finds the feature and does not start.
 void SharedLogImpl::declare_suspects() {
   if (std::exchange(declared_, true) || failed_) return;
-  const std::string header = encode_segment_header(
-      {.incompatible = kLogFeatureSuspect, .sequence = current(), .bytes = segments_.back().file_bytes});
+  const uint32_t features = kLogFeatureSuspect | (segments_.back().stamped ? kLogFeatureStamps : 0);
+  const std::string header =
+      encode_segment_header({.incompatible = features, .sequence = current(), .bytes = segments_.back().file_bytes});
   BatchBuffer block;  // for its alignment
   block.reserve(kLogAlign);
   std::memcpy(block.data(), header.data(), header.size());
@@ -172,8 +189,14 @@ void SharedLogImpl::declare_suspects() {
   }
 }
 
+bool SharedLogImpl::wants_stamps() const {
+  return (file_ && segments_.back().stamped) || (env_.may_stamp && env_.may_stamp());
+}
+
+// Once stamps are allowed, the log leaves a segment without them as soon as it can.
 bool SharedLogImpl::room_for(uint64_t bytes) {
-  if (write_at_ + bytes <= segments_.back().file_bytes) return true;
+  const bool leaves_early = prepared_ && !segments_.back().stamped && wants_stamps();
+  if (write_at_ + bytes <= segments_.back().file_bytes && !leaves_early) return true;
   if (prepared_ && kLogAlign + bytes <= prepared_->bytes) {
     // A segment without any batch would look like a spare file to recovery; nothing in it, nothing to keep.
     use(std::move(*prepared_));
@@ -183,7 +206,7 @@ bool SharedLogImpl::room_for(uint64_t bytes) {
     return true;
   }
   if (prepared_) {  // too small for a very large record: it gets a segment of its own size
-    dead_.push_front({prepared_->sequence, 0, 0});
+    dead_.push_front({prepared_->sequence, 0, 0, wants_stamps()});
     prepared_.reset();
   }
   wanted_bytes_ = align_up(kLogAlign + bytes);
@@ -225,12 +248,15 @@ void SharedLogImpl::work_ahead() {
   const Segment& last = segments_.back();
   const bool half_full = (write_at_ + waiting_bytes()) * 2 > last.file_bytes;
   if (durable_ >= newest_rewrite_.end && (prepared_ || !half_full)) newest_rewrite_.claim.set(0);
-  if (wanted_bytes_ != 0 || (!prepared_ && half_full)) {
+  const bool may_remove = !dead_.empty() && dead_.front().named_by <= durable_batch_;
+  const bool lacks_stamps = !last.stamped && !no_space_ && wants_stamps();
+  if (may_remove && !dead_.front().stamped && wants_stamps()) {
+    remove_dead();  // It cannot be recycled, and the next segment may need its space.
+  } else if (wanted_bytes_ != 0 || (!prepared_ && (half_full || lacks_stamps))) {
     usual_bytes_ = next_segment_bytes(options_, live_bytes(), free_bytes_for_segments());
     spares_max_ = options_.recycled_segments_max;
     prepare(std::max(wanted_bytes_, usual_bytes_));
-  } else if (!dead_.empty() && dead_.front().named_by <= durable_batch_ &&
-             (dead_.size() > spares_max_ || !fits_again(dead_.front().file_bytes, usual_bytes_))) {
+  } else if (may_remove && (dead_.size() > spares_max_ || !fits_again(dead_.front().file_bytes, usual_bytes_))) {
     remove_dead();
   }
   watch();
@@ -293,12 +319,16 @@ void SharedLogImpl::prepare(uint64_t bytes) {
   uint64_t recycle = 0;
   // Oldest first, always: a hole in the middle of the old history would look like damage.
   if (!dead_.empty() && dead_.front().named_by <= durable_batch_ && fits_again(dead_.front().file_bytes, bytes)) {
+    CAIRN_ASSERT_MSG(dead_.front().stamped || !wants_stamps(), "a segment without stamps would be recycled");
     recycle = dead_.front().sequence;
     bytes = dead_.front().file_bytes;
     dead_.pop_front();
   }
   job_.runs = true;
-  auto maker = std::make_shared<SegmentMaker>(*env_.fs, dir_, next_segment_++, bytes, recycle);
+  const uint64_t sequence = next_segment_++;
+  auto maker = std::make_shared<SegmentMaker>(
+      *env_.fs, dir_,
+      SegmentOrder{sequence, bytes, wants_stamps(), recycle, env_.inventory, {durable_batch_, current(), sequence}});
   job_.maker = maker;
   if (wanted_bytes_ != 0) maker->hurry();
   auto claim = std::make_shared<TempBytes>(recycle == 0 ? claim_owed(env_.claim, bytes) : TempBytes());
@@ -357,7 +387,7 @@ void SharedLogImpl::collect() {
     }
     if (!oldest.doomed_at) oldest.doomed_at = end_;
     if (durable_ < *oldest.doomed_at) return;
-    dead_.push_back({oldest.sequence, oldest.file_bytes, next_batch_});
+    dead_.push_back({oldest.sequence, oldest.file_bytes, next_batch_, oldest.stamped});
     segments_.pop_front();
   }
 }

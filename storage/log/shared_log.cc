@@ -38,12 +38,7 @@ SharedLogImpl::SharedLogImpl(Environment env, std::string dir, SharedLogOptions 
 SharedLogImpl::~SharedLogImpl() {
   if (failed_ || in_flight_ || !unvouched_ || write_at_ + kLogAlign > segments_.back().file_bytes) return;
   BatchBuffer mark;
-  const size_t padded = mark.pad();
-  encode_batch_header(mark.data(), {.length = static_cast<uint32_t>(mark.size()),
-                                    .segment_low = static_cast<uint32_t>(current()),
-                                    .oldest_low = static_cast<uint32_t>(segments_.front().sequence),
-                                    .sequence = next_batch_,
-                                    .synced_up_to = durable_batch_});
+  const size_t padded = finish_batch(mark, next_batch_);
   (void)file_->write_durable(write_at_, {mark.data(), padded});  // a courtesy; its loss costs nothing
 }
 
@@ -147,7 +142,9 @@ void SharedLogImpl::pump() {
       if (filling_ && !filling_->empty()) seal();
       flush_requested_ = false;
     }
-    if (sealed_.empty() || !room_for(sealed_.front()->pad())) break;
+    if (sealed_.empty()) break;
+    const size_t length = sealed_.front()->size();
+    if (!room_for(align_up(env_.may_stamp ? stamped_length(length) : length))) break;
     write_front();
     if (alive.expired()) return;  // a callback destroyed the log
   }
@@ -155,17 +152,24 @@ void SharedLogImpl::pump() {
   work_ahead();
 }
 
+size_t SharedLogImpl::finish_batch(BatchBuffer& batch, uint64_t number) {
+  const bool stamped = segments_.back().stamped;
+  const size_t padded = stamped ? batch.pad_and_stamp(current()) : batch.pad();
+  encode_batch_header(batch.data(), {.length = static_cast<uint32_t>(batch.size()),
+                                     .records = batch.records,
+                                     .flags = stamped ? kBatchIsStamped : uint16_t{0},
+                                     .segment_low = static_cast<uint32_t>(current()),
+                                     .oldest_low = static_cast<uint32_t>(segments_.front().sequence),
+                                     .sequence = number,
+                                     .synced_up_to = durable_batch_});
+  return padded;
+}
+
 void SharedLogImpl::write_front() {
   in_flight_ = std::move(sealed_.front());
   sealed_.pop_front();
-  const size_t padded = in_flight_->pad();
   const uint64_t batch = next_batch_++;
-  encode_batch_header(in_flight_->data(), {.length = static_cast<uint32_t>(in_flight_->size()),
-                                           .records = in_flight_->records,
-                                           .segment_low = static_cast<uint32_t>(current()),
-                                           .oldest_low = static_cast<uint32_t>(segments_.front().sequence),
-                                           .sequence = batch,
-                                           .synced_up_to = durable_batch_});
+  const size_t padded = finish_batch(*in_flight_, batch);
   write_at_ += padded;
   segments_.back().data_bytes += padded;
   if (CAIRN_PLANTED("log-ack-before-sync")) {

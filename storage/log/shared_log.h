@@ -78,6 +78,10 @@ struct LogRecovery {
   bool set_aside = false;  // DIR/damaged is there, of this start or an earlier one
   std::string damage;      // what and where, for people; empty = none
   bool torn_tail = false;  // an unsynced tail was cut off
+  // The last batches were damaged, at this start or an earlier one, and may have been acknowledged. What precedes them
+  // is intact. This holds until the owner removes DIR/damaged-tail.
+  bool uncertain = false;
+  bool inventory_missing = false;  // The inventory was missing or corrupt, so deleted segments may have gone unnoticed.
 };
 
 struct SharedLogMetrics {
@@ -108,6 +112,11 @@ class SharedLog {
     // Hardly anything was written for a minute, and these groups keep older segments alive: flush their tablets.
     std::function<void(const std::vector<RangeId>&)> on_quiet = {};
     ClaimDisk claim = {};  // It is asked for each new segment. May be empty.
+    // The path of a file outside the log's directory that records which segments exist. Empty: there is no such file.
+    std::string inventory = {};
+    bool opened_before = false;  // If so, a directory without segments is a loss and not a new log.
+    // Whether segments may have sector stamps, which older builds cannot read. Empty: they have none.
+    std::function<bool()> may_stamp = {};
   };
 
   // Reads all segments of `dir`, fills `recovery`, and is ready to append. kCorruption only where nothing can
@@ -165,6 +174,8 @@ class SharedLog {
 
 // Where the segments of a damaged log are kept, in the log's directory, until somebody removes them.
 inline constexpr const char* kDamagedSegments = "damaged";
+// An empty file in the log's directory that keeps LogRecovery::uncertain set across restarts.
+inline constexpr const char* kDamagedTail = "damaged-tail";
 
 // For `cairnd dump log`: every record of one segment file as text lines, damage included.
 Result<std::string> dump_log_segment(FileSystem& fs, const std::string& path);

@@ -55,11 +55,13 @@ class SharedLogImpl final : public SharedLog {
     uint64_t file_bytes = 0;
     uint64_t data_bytes = 0;
     std::optional<LogPosition> doomed_at;  // nothing in it counts once this is durable
+    bool stamped = false;
   };
   struct Dead {
     uint64_t sequence;
     uint64_t file_bytes;
     uint64_t named_by;  // the first batch that no longer names this segment as needed
+    bool stamped;
   };
 
   // Batches.
@@ -69,12 +71,15 @@ class SharedLogImpl final : public SharedLog {
   void seal();
   void pump();
   void write_front();
-  void write_batch(uint64_t batch, size_t bytes);  // what is in flight, at the end of the current segment
+  size_t finish_batch(BatchBuffer& batch, uint64_t number);  // Writes its header, and returns its size on the disk.
+  void write_batch(uint64_t batch, size_t bytes);            // what is in flight, at the end of the current segment
   void written(uint64_t batch, LogPosition end, size_t bytes, uint64_t begun, Result<void> result);
   void fail(const Error& error);
 
   // Segments.
   Result<void> set_aside();
+  Result<void> remember_damaged_tail(LogRecovery& recovery);
+  Result<void> save_inventory_at_start();
   Result<void> begin_anew(const LogRecovery& recovery);
   Result<void> create_first(uint64_t least_bytes, std::span<const RecoveredSegment> recovered);
   Result<void> create_now(uint64_t bytes);
@@ -88,6 +93,7 @@ class SharedLogImpl final : public SharedLog {
   void prepare(uint64_t bytes);
   void prepared(Result<PreparedSegment> result);
   void remove_dead();
+  bool wants_stamps() const;
   bool fits_again(uint64_t file_bytes, uint64_t wanted) const;  // a dead segment, as the next one
   void watch();
   void shorten();

@@ -73,6 +73,8 @@ Result<void> StoreOpener::open_manifest(const std::string& manifest_dir) {
   if (!manifest && manifest.error().code == ErrorCode::kNoSpace && env.on_no_space && env.on_no_space())
     manifest = Manifest::open(*env.fs, manifest_dir);
   CAIRN_TRY(store_.shared()->manifest, std::move(manifest));
+  if (const auto& damage = store_.shared()->manifest->damage(); damage && env.on_damaged_manifest)
+    env.on_damaged_manifest(*damage);
   return {};
 }
 

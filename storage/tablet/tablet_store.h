@@ -81,6 +81,8 @@ class TabletStore {
     ClaimDisk claim = {};
     // The filter of an SSTable could not be read. The store serves without it, and tries again. May be empty.
     std::function<void(RangeId range, const Error& error)> on_unread_filter = nullptr;
+    // The manifest could not be read, and open() has begun an empty one. May be empty.
+    std::function<void(const Error& error)> on_damaged_manifest = nullptr;
   };
 
   // `manifest_dir` = DATA/shard-N, `sst_dir` = DATA/sst, `snap_dir` = DATA/snap. Reads the manifest; does not

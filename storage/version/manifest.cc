@@ -112,6 +112,7 @@ Result<std::unique_ptr<Manifest>> Manifest::open(FileSystem& fs, const std::stri
   CAIRN_TRY_VOID(fs.create_dirs(dir));
   if (auto loaded = manifest->load(); !loaded) {
     if (loaded.error().code != ErrorCode::kCorruption) return std::move(loaded).error();
+    manifest->damage_ = loaded.error();
     CAIRN_TRY_VOID(manifest->set_aside_damaged());
   }
   CAIRN_TRY_VOID(manifest->roll());
@@ -127,7 +128,15 @@ Result<void> Manifest::load() {
   }
   const std::string current_path = join_path(dir_, "CURRENT");
   CAIRN_TRY(const bool there, fs_.exists(current_path));
-  if (!there) return {};
+  if (!there) {
+    // A crash at the first start can leave a manifest without CURRENT, but such a manifest has no edits.
+    for (const auto& name : names) {
+      if (!name.starts_with("MANIFEST-") || name.ends_with(kDamagedManifest)) continue;
+      CAIRN_TRY(const FileStatus status, fs_.status(join_path(dir_, name)));
+      if (status.bytes > encode_record(0, header_payload(0)).size()) return corrupt(current_path, "is missing");
+    }
+    return {};
+  }
   CAIRN_TRY(std::string name, read_file(fs_, current_path));
   while (!name.empty() && name.back() == '\n') name.pop_back();
   if (!name.starts_with("MANIFEST-") || name.find('/') != std::string::npos)
@@ -149,7 +158,6 @@ Result<void> Manifest::load() {
 
 // CURRENT goes last: while it is there, it names what is not, and the next start comes here again.
 Result<void> Manifest::set_aside_damaged() {
-  set_aside_ = true;
   state_ = {};
   file_name_.clear();
   CAIRN_TRY(const auto names, fs_.list(dir_));
@@ -158,6 +166,7 @@ Result<void> Manifest::set_aside_damaged() {
     CAIRN_TRY_VOID(fs_.rename(join_path(dir_, name), join_path(dir_, name + std::string(kDamagedManifest))));
   }
   CAIRN_TRY_VOID(fs_.sync_dir(dir_));
+  if (!std::ranges::binary_search(names, "CURRENT")) return {};
   CAIRN_TRY_VOID(fs_.remove(join_path(dir_, "CURRENT")));
   return fs_.sync_dir(dir_);
 }

@@ -26,7 +26,8 @@ class Manifest {
   // that has one which it does not drop; it was not written then.
   // kNoSpace: nothing was written, may be tried again. Any other error is final.
   Result<bool> commit(const std::vector<TabletEdit>& edits);
-  bool set_aside() const { return set_aside_; }  // a damaged one, by open()
+  bool set_aside() const { return damage_.has_value(); }          // a damaged one, by open()
+  const std::optional<Error>& damage() const { return damage_; }  // Why open() has set a manifest aside.
   ManifestState state() const;
   bool has(uint64_t life) const;
   std::vector<TabletEdit> drops_of(const std::set<RangeId>& ranges) const;  // what takes away their tablets
@@ -52,7 +53,7 @@ class Manifest {
   uint64_t next_record_ = 0;
   uint64_t last_life_ = 0;
   std::optional<Error> broken_;
-  bool set_aside_ = false;
+  std::optional<Error> damage_;
 };
 
 }  // namespace cairn::storage

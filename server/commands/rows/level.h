@@ -93,6 +93,7 @@ inline constexpr uint32_t kStreamClaimLevel = 27;
 inline constexpr uint32_t kQueuedCommandsLevel = 27;
 inline constexpr uint32_t kReplyOutcomesLevel = 27;
 inline constexpr uint32_t kStoredFencesLevel = 28;
+inline constexpr uint32_t kSectorStampsLevel = 28;
 
 inline constexpr uint32_t kBuildLevel = 28;  // This build knows all levels up to this one.
 

@@ -17,7 +17,9 @@ SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self)
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
   SurvivingReplica survivor{State::kUseless, replica.shape()};
-  if (!replica.applier().sound() || replica.core().suspect() || !configuration.is_voter(self)) return survivor;
+  // The operator accepts that acknowledged writes may be lost, so an uncertain replica is good enough.
+  const bool has_lost_log = replica.core().suspect() && !replica.core().status().uncertain;
+  if (!replica.applier().sound() || has_lost_log || !configuration.is_voter(self)) return survivor;
   const bool has_all = replica.core().may_propose() && replica.applied() == replica.core().last_index();
   survivor.state = has_all || replica.leads() ? State::kLeads : State::kFollows;
   survivor.shape.members.clear();

@@ -10,6 +10,7 @@ from harness.cluster import Cluster, expect, wait_for
 from harness.health import well
 from harness.history import check_history
 from harness.load import Load, first_writes, key_in
+from harness.log_files import log_batches
 from harness.runner import Runner
 
 SETTINGS = {"cluster.ranges": 6, "storage.memtable_bytes": "256KiB"}
@@ -29,20 +30,15 @@ def flip(path, at):
         file.write(bytes([byte[0] ^ 0x04]))
 
 
-def used_bytes(path):
-    """Of a log segment, whose rest is zeros."""
-    with open(path, "rb") as file:
-        return len(file.read().rstrip(b"\0"))
-
-
 def log_bit(node):
-    path = newest(node, "log/0/*.log")
-    flip(path, used_bytes(path) // 2)
+    batches = log_batches(node)
+    middle = batches[len(batches) // 2]
+    flip(middle.path, middle.offset + middle.length // 2)
 
 
 def log_end(node):
-    path = newest(node, "log/0/*.log")
-    os.truncate(path, max(0, used_bytes(path) - 44_000))
+    last = log_batches(node)[-1]
+    os.truncate(last.path, max(0, last.offset + last.length - 44_000))
 
 
 def manifest_byte(node):

@@ -6,6 +6,7 @@
 #include "server/cluster/wire/peer_frames.h"
 #include "server/replica/replica.h"
 #include "storage/log/log_format.h"
+#include "storage/log/sector_stamps.h"
 #include "storage/tablet.h"
 #include "test/support/node_cluster.h"
 
@@ -149,11 +150,20 @@ TEST_CASE("a node of which the log has lost its end is filled up by leaders that
   const auto log = batches(t.h.fs, t.options);
   REQUIRE(log.size() > 60);
   const Batch& first = log[log.size() - 30];
-  SECTION("zeroes, as of a disk that has dropped its last writes") {
+  SECTION("zeroes") {
     for (size_t i = log.size() - 30; i < log.size(); ++i) {
       auto file = t.h.fs.open(log[i].path, storage::OpenMode::kReadWrite);
       REQUIRE(file);
       REQUIRE((*file)->write_at(log[i].found.offset, std::string(log[i].found.header.length, '\0')));
+    }
+    t.start();
+    CHECK(t.suspects() == 7);
+  }
+  SECTION("the earlier content, as of a disk that has only pretended to write") {
+    for (size_t i = log.size() - 30; i < log.size(); ++i) {
+      const auto sequence = storage::parse_segment_name(log[i].path.substr(log[i].path.rfind('/') + 1));
+      const std::string before = storage::unwritten_sectors(storage::align_up(log[i].found.header.length), *sequence);
+      REQUIRE(t.h.fs.open(log[i].path, storage::OpenMode::kReadWrite).value()->write_at(log[i].found.offset, before));
     }
     t.start();
     CHECK(t.suspects() == 0);  // it cannot know
@@ -196,6 +206,7 @@ TEST_CASE("a damaged manifest costs a node its SSTables, and the others have the
   current.pop_back();
   SECTION("a byte") { REQUIRE(t.h.fs.flip_bit(join_path(dir, current), 20 * 8)); }
   SECTION("the file is gone") { REQUIRE(t.h.fs.remove(join_path(dir, current))); }
+  SECTION("CURRENT is gone") { REQUIRE(t.h.fs.remove(join_path(dir, "CURRENT"))); }
   SECTION("CURRENT") { REQUIRE(t.h.fs.flip_bit(join_path(dir, "CURRENT"), 3)); }
   t.start();
   CHECK(t.suspects() == 0);
