@@ -1,15 +1,25 @@
 # The simulator links the production objects of storage, consensus, sharding and the core of server.
 file(GLOB_RECURSE parts CONFIGURE_DEPENDS *.cc)
 list(FILTER parts EXCLUDE REGEX "/(main|check_lists|[a-z_]*_test)\\.cc$")
-add_library(cairn_sim_parts OBJECT ${parts} ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
+# Every event of a run passes through these files, so they are optimized like the nodes.
+file(GLOB engine invariants.cc network.cc sim_node.cc world.cc)
+list(REMOVE_ITEM parts ${engine})
+add_library(cairn_sim_engine OBJECT ${engine} ${CMAKE_SOURCE_DIR}/server/net/peer_wire.cc)
+target_compile_definitions(cairn_sim_engine PRIVATE CAIRN_WITHOUT_PLANTS=1)
+target_link_libraries(cairn_sim_engine PRIVATE cairn_server_core)
+cairn_unity(cairn_sim_engine)
+add_library(cairn_sim_parts OBJECT ${parts})
 target_compile_definitions(cairn_sim_parts PRIVATE CAIRN_WITHOUT_PLANTS=1)
 cairn_cold(cairn_sim_parts)
 target_compile_options(cairn_sim_parts PRIVATE -O1)  # most of its time goes into the nodes
 target_link_libraries(cairn_sim_parts PRIVATE cairn_server_core)
 cairn_unity(cairn_sim_parts crossing "stays steady" "directed backups traces sizes")
-add_executable(cairn-sim main.cc $<TARGET_OBJECTS:cairn_sim_parts>)
-cairn_link_node(cairn-sim cairn_server_core OpenSSL::Crypto)
-add_executable(cairn-sim-zoo main.cc $<TARGET_OBJECTS:cairn_sim_parts>)
+# The linker takes the first copy of an inline function. As an archive that comes last, the less optimized parts supply
+# none to the nodes.
+add_library(cairn_sim_workloads STATIC $<TARGET_OBJECTS:cairn_sim_parts>)
+add_executable(cairn-sim $<TARGET_OBJECTS:cairn_sim_engine> main.cc)
+cairn_link_node(cairn-sim "$<LINK_GROUP:RESCAN,cairn_server_core,cairn_sim_workloads>" OpenSSL::Crypto)
+add_executable(cairn-sim-zoo main.cc $<TARGET_OBJECTS:cairn_sim_engine> $<TARGET_OBJECTS:cairn_sim_parts>)
 target_link_libraries(cairn-sim-zoo PRIVATE cairn_server_core_zoo OpenSSL::Crypto)
 if(TARGET cairn::jemalloc)
   target_link_libraries(cairn-sim-zoo PRIVATE cairn::jemalloc)

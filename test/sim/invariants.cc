@@ -32,7 +32,7 @@ void Invariants::after_turn(SimMachine& machine) {
     const auto& tablet = replica->tablet();
     const auto [entry, first_look] = seen_here.try_emplace(id);
     Seen& seen = entry->second;
-    if (first_look && !machine.fragile && core.status().suspect) {
+    if (first_look && !machine.fragile && core.suspect() && !(machine.garbled && core.status().uncertain)) {
       fail(fmt::format(
           "{}: what recovery found of range {} does not fit, though the disk kept what was synced: log {}..{}, "
           "commit {}, applied {}, term {}",

@@ -404,7 +404,7 @@ class Life {
           all = false;
           continue;
         }
-        all = all && !m->paused() && m->node()->cluster_ready(nullptr);
+        all = all && !m->paused() && !m->stopping() && m->node()->cluster_ready(nullptr);
       }
       return all && operator_.unrest().empty() && address_changes_.unrest().empty();
     });

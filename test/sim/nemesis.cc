@@ -53,7 +53,11 @@ const std::vector<std::string>& fault_kinds() {
                                                   "43 short read",
                                                   "44 damaged manifest",
                                                   "45 host pause",
-                                                  "46 hidden host pause"};
+                                                  "46 hidden host pause",
+                                                  "47 lost segments",
+                                                  "48 damaged last batch",
+                                                  "49 garbled writes",
+                                                  "50 graceful stop"};
   return kKinds;
 }
 
@@ -141,6 +145,7 @@ void Nemesis::next() {
 void Nemesis::revive(SimMachine& machine, Duration after) {
   world_.after(after, [this, running = running_, &machine] {
     if (!*running) return;  // healing starts what is down
+    if (&machine == stays_off_.machine && world_.now() < stays_off_.until) return;
     if (!machine.running() && !machine.retired && !machine.start()) revive(machine, 500 * kMillisecond);
   });
 }
@@ -177,6 +182,45 @@ bool Nemesis::pause_by_host(bool hidden) {
   world_.after(time + random_.between(1, 200) * kMillisecond, [this, running = running_] {
     if (*running) network_.heal_all();
   });
+  return true;
+}
+
+// One machine is cut off, so that others acknowledge writes without it. Then all stop, and the fragile one loses a part
+// of its log. It starts again beside the machine that lags, while one with an intact log stays off for a while.
+bool Nemesis::damage_log_while_another_lags(bool (SimMachine::*spoil)()) {
+  SimMachine *fragile = machines_[fragile_].get(), *lagging = any_running(), *intact = any_running();
+  if (!fragile->running() || lagging == fragile || intact == fragile || intact == lagging) return false;
+  for (const auto& m : machines_) {
+    if (m.get() != lagging) cut_both(m->address(), lagging->address());
+  }
+  world_.after(random_.between(600, 1500) * kMillisecond, [this, running = running_, fragile, intact, spoil] {
+    if (!*running) return;
+    for (const auto& m : machines_) m->kill(false);
+    (void)(fragile->*spoil)();
+    network_.heal_all();
+    for (const auto& m : machines_) revive(*m, m.get() == intact ? 2 * kSecond : 0);
+    stays_off_ = {intact, world_.now() + 2 * kSecond};
+  });
+  return true;
+}
+
+// A power failure leaves noise where the next batch was to go, on most machines. The fragile one may also lose batches
+// that it has acknowledged, if the run has that fault. The ranges then need every replica, and each must be able to
+// lead.
+bool Nemesis::garble_all_logs() {
+  const auto has = [&](std::string_view name) { return std::ranges::count(kinds_, name, &Kind::name) != 0; };
+  if (std::ranges::any_of(machines_, [](const auto& m) { return m->retired; }) || has("39 bit flip") ||
+      has("43 short read") || has("44 damaged manifest"))
+    return false;
+  for (const auto& m : machines_) {
+    m->kill(true);
+    if (m->fragile && has("48 damaged last batch")) {
+      (void)m->damage_last_batch();
+    } else if (random_.chance(0.8)) {
+      (void)m->garble_next_batch();
+    }
+    revive(*m, draw_exponential(random_, 300 * kMillisecond));
+  }
   return true;
 }
 
@@ -482,6 +526,17 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
   });
   add("45 host pause", "process", [this] { return pause_by_host(false); });
   add("46 hidden host pause", "process", [this] { return pause_by_host(true); });
+  add("47 lost segments", "disk", [this] { return damage_log_while_another_lags(&SimMachine::lose_segments); });
+  add("48 damaged last batch", "disk",
+      [this] { return damage_log_while_another_lags(&SimMachine::damage_last_batch); });
+  add("49 garbled writes", "disk", [this] { return garble_all_logs(); });
+  add("50 graceful stop", "process", [this] {
+    SimMachine* m = random_.chance(0.6) ? leader_machine() : any_running();
+    if (m == nullptr) return false;
+    return m->stop_gracefully([this, running = running_, m, off = draw_exponential(random_, 500 * kMillisecond)] {
+      if (*running) revive(*m, off);
+    });
+  });
   // Not a fault of the catalogue, but what makes rows come from disk.
   add("cold page cache", "disk", [this] {
     SimMachine& m = any();

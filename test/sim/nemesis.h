@@ -42,6 +42,8 @@ class Nemesis {
   SimMachine* leader_machine();  // leads some range
   void revive(SimMachine& machine, Duration after);
   void power_loss(SimMachine& machine);
+  bool damage_log_while_another_lags(bool (SimMachine::*spoil)());
+  bool garble_all_logs();
   bool pause_by_host(bool hidden);
   void cut_both(const std::string& a, const std::string& b);
   void for_a_while(Duration mean, Task undo);
@@ -58,6 +60,10 @@ class Nemesis {
   Duration mean_gap_ = kSecond;
   uint64_t count_ = 0;
   SimMachine* dies_after_vote_ = nullptr;
+  struct {
+    const SimMachine* machine = nullptr;
+    Instant until = 0;
+  } stays_off_;
   size_t fragile_ = 0;  // the one machine whose reads may come short: damage stays within one replica
   std::map<std::string, uint64_t> fired_;
   std::vector<std::string> problems_;

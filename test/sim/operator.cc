@@ -63,7 +63,9 @@ void Operator::next() {
 void Operator::lose_disk() {
   const auto lost =
       std::ranges::find_if(machines_, [](const auto& machine) { return machine->fragile && !machine->retired; });
-  if (lost == machines_.end()) return;
+  // A replica whose last write is garbled waits for all others, so only `cairnd recover` could end that wait.
+  if (lost == machines_.end() || std::ranges::any_of(machines_, [](const auto& machine) { return machine->garbled; }))
+    return;
   loses_a_disk_ = false;
   ++granted_["lost disk"];
   (*lost)->kill(true);

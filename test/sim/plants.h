@@ -47,6 +47,8 @@ inline std::vector<std::string_view> plants() {
           "chunks-share-a-version",
           "bulk-rows-share-a-version",
           "readmitted-at-once",
+          "lost-segments-unnoticed",
+          "damaged-tail-trusted",
           "pop-without-receipt",
           "timeout-without-a-look",
           "timeout-trusts-earlier-leader",

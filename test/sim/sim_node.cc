@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/output_job.h"
-#include "storage/log/log_format.h"
 #include "storage/tablet.h"
 
 namespace cairn::sim {
@@ -223,7 +222,7 @@ void SimMachine::bury(bool power, const storage::CrashOptions& crash) {
   life_->process->alive = false;
   clock_.resume();
   network_.detach(address_);
-  dead_disk_ = true;
+  dead_disk_ = dead_disk_ || !life_->exits_cleanly;
   crash_in_ = 0;
   life_->node.reset();
   life_.reset();
@@ -235,6 +234,24 @@ void SimMachine::kill(bool power, const storage::CrashOptions& crash) {
   if (!life_) return;
   world_.trace(power ? "power" : "kill", hash64(address_));
   bury(power, crash);
+}
+
+// The steps are those of the daemon. The simulated clients simply lose their connections at the exit.
+bool SimMachine::stop_gracefully(Task stopped) {
+  if (!life_ || std::exchange(life_->stopping, true)) return false;
+  auto exit = [this, process = life_->process, stopped = std::move(stopped)]() mutable {
+    node()->stop();
+    world_.after(0, [this, process, stopped = std::move(stopped)]() mutable {
+      if (!process->alive) return;
+      life_->exits_cleanly = true;
+      kill(false);
+      stopped();
+    });
+  };
+  auto leave = [this, exit = std::move(exit)]() mutable { node()->leave(500 * kMillisecond, std::move(exit)); };
+  auto flush = [this, leave = std::move(leave)]() mutable { node()->flush_all(1500 * kMillisecond, std::move(leave)); };
+  run_on_loop([this, flush = std::move(flush)]() mutable { node()->drain(2 * kSecond, std::move(flush)); });
+  return true;
 }
 
 void SimMachine::move_to(std::string address) {
@@ -279,60 +296,6 @@ bool SimMachine::flip_bit_of_sstable() {
   const storage::SstableInfo& chosen = tables[disk_random_.below(tables.size())];
   const std::string path = storage::sstable_path(storage::join_path(options_.data_dir, "sst"), chosen.id);
   return fs_.flip_bit(path, disk_random_.below(chosen.bytes * 8)).has_value();
-}
-
-std::vector<SimMachine::LogBatch> SimMachine::vouched_batches() {
-  const std::string dir = storage::join_path(options_.data_dir, "log/0");
-  const auto names = fs_.list(dir);
-  std::vector<LogBatch> batches;
-  std::vector<uint64_t> numbers;
-  uint64_t synced = 0;
-  if (!names) return {};
-  for (const std::string& name : *names) {
-    const auto sequence = storage::parse_segment_name(name);
-    const std::string path = storage::join_path(dir, name);
-    const auto bytes = sequence ? storage::read_file(fs_, path) : Result<std::string>(std::string());
-    if (!sequence || !bytes) continue;
-    for (const auto& batch : storage::scan_segment(*bytes, *sequence).batches) {
-      if (!numbers.empty() && batch.header.sequence <= numbers.back()) continue;
-      batches.push_back({path, batch.offset, batch.header.length});
-      numbers.push_back(batch.header.sequence);
-      synced = std::max(synced, batch.header.synced_up_to);
-    }
-  }
-  while (!numbers.empty() && numbers.back() > synced) {
-    numbers.pop_back();
-    batches.pop_back();
-  }
-  return batches;
-}
-
-bool SimMachine::flip_bit_of_log() {
-  const auto batches = vouched_batches();
-  if (life_ || batches.empty()) return false;
-  const LogBatch& chosen = batches[disk_random_.below(batches.size())];
-  return fs_.flip_bit(chosen.path, (chosen.offset + disk_random_.below(chosen.bytes)) * 8 + disk_random_.below(8))
-      .has_value();
-}
-
-bool SimMachine::cut_log() {
-  const auto batches = vouched_batches();
-  if (life_ || batches.empty()) return false;
-  // Within the newest file that has any.
-  const LogBatch& last = batches.back();
-  const auto first =
-      std::ranges::find_if(batches, [&](const LogBatch& batch) { return batch.path == last.path; })->offset;
-  auto file = fs_.open(last.path, storage::OpenMode::kReadWrite);
-  return file && (*file)->truncate(first + disk_random_.below(last.offset + last.bytes - first)) && (*file)->sync();
-}
-
-bool SimMachine::spoil_manifest() {
-  const std::string dir = storage::join_path(options_.data_dir, "shard-0");
-  const auto current = storage::read_file(fs_, storage::join_path(dir, "CURRENT"));
-  if (life_ || !current || current->empty()) return false;
-  const std::string path = storage::join_path(dir, current->substr(0, current->size() - 1));
-  const auto status = fs_.status(path);
-  return status && status->bytes > 0 && fs_.flip_bit(path, disk_random_.below(status->bytes * 8));
 }
 
 void SimMachine::hang_disk(Duration d) {

@@ -64,8 +64,12 @@ class SimMachine {
   bool running() const { return life_ != nullptr; }
   // kill -9: what was written stays, synced or not. With `power`: unsynced writes are lost, reordered, torn.
   void kill(bool power, const storage::CrashOptions& crash = {});
+  // As after SIGTERM: the node hands over its leaderships, flushes and exits. Then `stopped` runs. False: it is off, or
+  // is already stopping.
+  bool stop_gracefully(Task stopped);
   void pause(Duration d);
   bool paused() const;
+  bool stopping() const { return life_ && life_->stopping; }
   void set_slowness(uint64_t slowness);  // CPU
   void set_disk_slowness(uint64_t slowness);
   // Background threads (flushes, fetches) take so many times as long, in later lives too.
@@ -81,6 +85,9 @@ class SimMachine {
   bool flip_bit_of_log();
   bool cut_log();
   bool spoil_manifest();
+  bool lose_segments();      // Deletes all segments of the log, or the newest ones.
+  bool damage_last_batch();  // Flips a bit of the last batch, or overwrites the last batches with zeros or noise.
+  bool garble_next_batch();  // As a power failure on a cheap disk may do. It destroys nothing that was durable.
   // Dies at the n-th file operation from now.
   void crash_at_operation(uint64_t n) { crash_in_ = n; }
   void set_wait_for_leader(Duration time);  // in later lives too
@@ -89,6 +96,7 @@ class SimMachine {
   void stop_balancing();         // in later lives too
   bool retired = false;          // it never starts again: its disk is lost, or it was removed from the cluster
   bool fragile = false;          // its disk may lie: reads come short
+  bool garbled = false;          // garble_next_batch() has struck it.
   bool cold_reads = false;       // nothing is in the page cache: rows come from disk in the background
   bool has_client_port = false;  // Its client address names a port. Sentinel lists only such nodes.
   // A second process on the same directory must be refused. True: it was.
@@ -121,7 +129,10 @@ class SimMachine {
     std::string path;
     uint64_t offset = 0;
     uint64_t bytes = 0;
+    uint64_t number = 0;
+    bool stamped = false;
   };
+  std::vector<LogBatch> log_batches();      // oldest first
   std::vector<LogBatch> vouched_batches();  // that a later one says were synced, oldest first
   struct Life {
     std::shared_ptr<Process> process = std::make_shared<Process>();
@@ -134,6 +145,8 @@ class SimMachine {
     std::unique_ptr<SeededRandom> random;
     std::unique_ptr<server::Node> node;
     bool turn_scheduled = false;
+    bool stopping = false;
+    bool exits_cleanly = false;  // Its destructors still reach the disk.
   };
   void end_turn();  // Ends an iteration of the event loop, and checks the invariants.
   void bury(bool power, const storage::CrashOptions& crash);

@@ -274,12 +274,18 @@ std::optional<Happening> restart_nodes(const Scene& scene) {
   }
   const Duration off = random.below(victims.size() == 1 ? 300 : 1) * kMillisecond;
   const auto started = std::make_shared<bool>(false);
-  return Happening{[&cluster, victims, off, started, power = random.chance(0.5)] {
+  const auto start = [victims, started] {
+    for (SimMachine* victim : victims) victim->start();
+    *started = true;
+  };
+  if (victims.size() == 1 && random.chance(0.25)) {
+    const auto stop = [&cluster, victim = victims.front(), off, start] {
+      victim->stop_gracefully([&cluster, off, start] { cluster.world().after(off, start); });
+    };
+    return Happening{stop, [started] { return *started; }};
+  }
+  return Happening{[&cluster, victims, off, start, power = random.chance(0.5)] {
                      for (SimMachine* victim : victims) victim->kill(power);
-                     const auto start = [victims, started] {
-                       for (SimMachine* victim : victims) victim->start();
-                       *started = true;
-                     };
                      off == 0 ? start() : cluster.world().after(off, start);
                    },
                    [started] { return *started; }};
