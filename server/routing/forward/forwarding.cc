@@ -153,9 +153,11 @@ Forwarding::Item& Forwarding::insert(Stream& stream, const CommandCall& call, In
 
 void Forwarding::add(uint64_t session, RangeId range, const CommandCall& call, Instant deadline) {
   const auto at = open_stream({session, range});
-  insert(at->second, call, deadline);
+  const Item& item = insert(at->second, call, deadline);
   ++waiting_;
-  pump(at);
+  // A replica that stops leading hands its commands back one by one, ahead of those that have waited here. Sending
+  // the stream now would let the waiting commands overtake the ones that the replica has yet to hand back.
+  &item == at->second.items.back().get() ? pump(at) : pump_later(0);
 }
 
 void Forwarding::add_located(uint64_t session, RangeId range, const CommandCall& call) {

@@ -124,6 +124,25 @@ TEST_CASE("a reply that brings the next command of its connection keeps the orde
   CHECK_FALSE(forwarding.busy(7, kRange));
 }
 
+TEST_CASE("a read that waits during a leadership transfer stays behind all commands that the replica hands back") {
+  Host host;
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  add(forwarding, "read", 3);
+  const bool leads_again = GENERATE(false, true);
+  host.here = leads_again;
+  host.leader = {2};
+  add_write(forwarding, "first", 1);
+  add_write(forwarding, "second", 2);
+  forwarding.pump_all();
+  std::vector<std::string> keys = host.ran;
+  for (const std::string& frame : host.frames) {
+    for (const char* key : {"first", "second", "read"}) {
+      if (frame.contains(key)) keys.emplace_back(key);
+    }
+  }
+  CHECK(keys == std::vector<std::string>{"first", "second", "read"});
+}
+
 TEST_CASE("a reply that ends its connection takes along what waits behind it") {
   Host host;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
