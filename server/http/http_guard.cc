@@ -60,7 +60,7 @@ bool HttpGuard::known_host(const std::string& host) const {
 
 std::optional<Problem> HttpGuard::refuse(const AdminRequest& request, bool open) const {
   const std::string* host = request.header("host");
-  if (host != nullptr && !known_host(host_of(*host))) {
+  if (host != nullptr && !known_host(host_of(*host)) && request.header(kNoBrowserHeader) == nullptr) {
     metrics_.wrong_host.add();
     return Problem{.status = 421,
                    .detail = "the Host header does not name this node",

@@ -10,6 +10,10 @@
 
 namespace cairn::server {
 
+// The command line sends this header, and may then use any name of a node. The check of Host protects only against web
+// pages, and browsers let no page set a header that begins with Sec- (Fetch Standard, "forbidden request-header").
+inline constexpr std::string_view kNoBrowserHeader = "sec-cairn-cli";
+
 struct GuardOptions {
   std::string token;               // empty: nobody needs one
   std::vector<std::string> hosts;  // names this node is reached by, beside localhost and IP addresses

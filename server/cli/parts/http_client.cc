@@ -1,6 +1,5 @@
 #include "server/cli/parts/http_client.h"
 
-#include <arpa/inet.h>
 #include <fmt/format.h>
 
 #include <array>
@@ -20,17 +19,19 @@ std::string authorization_line(const HttpCall& call) {
   return "Authorization: Basic " + backup::base64_of(call.login) + "\r\n";
 }
 
-// Every node accepts an IP address and "localhost". It refuses other names unless its configuration lists them, which
-// the client cannot know.
-std::string host_header(const std::string& address) {
-  const std::string host = host_of(address);
-  in6_addr parsed{};
-  return ::inet_pton(host.contains(':') ? AF_INET6 : AF_INET, host.c_str(), &parsed) == 1 ? address : "localhost";
+// A proxy chooses the site by this header, so it names the host that was dialled (RFC 9110, 7.2). It leaves out the
+// default port of the scheme, and the zone of an IPv6 address, which has a meaning only on this machine.
+std::string host_header(const HttpCall& call) {
+  std::string host = call.address;
+  if (const size_t zone = host.find('%'); zone != std::string::npos) host.erase(zone, host.find(']', zone) - zone);
+  const std::string_view default_port = call.tls.context != nullptr ? ":443" : ":80";
+  if (host.ends_with(default_port)) host.resize(host.size() - default_port.size());
+  return host;
 }
 
 std::string request_text(const HttpCall& call) {
-  return fmt::format("{} {} HTTP/1.1\r\nHost: {}\r\n{}{}Content-Length: {}\r\nConnection: close\r\n\r\n{}", call.method,
-                     call.path, host_header(call.address), authorization_line(call),
+  return fmt::format("{} {} HTTP/1.1\r\nHost: {}\r\n{}: 1\r\n{}{}Content-Length: {}\r\nConnection: close\r\n\r\n{}",
+                     call.method, call.path, host_header(call), kNoBrowserHeader, authorization_line(call),
                      call.body.empty() ? "" : fmt::format("Content-Type: {}\r\n", call.body_type), call.body.size(),
                      call.body);
 }

@@ -1,15 +1,18 @@
 #!/usr/bin/env python3
 """Nodes and the command line reach a name whose first address hangs, and a node listens on a name whose first address it lacks.
+The command line names the host that it has dialled in the Host header.
 The processes get an /etc/hosts of their own, which needs root.
 """
 import contextlib
 import http.client
+import http.server
 import json
 import os
 import socket
 import subprocess
+import threading
 
-from harness.admin_api import TOKEN, Answer
+from harness.admin_api import TOKEN, Answer, ask, single
 from harness.cluster import BINARY, Cluster, Node, Skipped, expect, free_base, need_root, wait_for
 from harness.logins import ROOT_LOGIN, call
 from harness.network import Namespace
@@ -78,9 +81,41 @@ def listens_on_an_address_that_it_has(workspace):
     network.end()
 
 
+def host_header(workspace):
+    """A proxy sees the name and the port of the address, and the node behind it accepts that name only from the command line."""
+    prefix, node, seen = with_hosts(workspace, "127.0.0.1 db.test\n"), single(workspace, SECRETS), []
+
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            seen.append(self.headers["host"])
+            answer = ask(node.admin, "GET", self.path, None, dict(self.headers))
+            self.send_response_only(answer.status)
+            self.end_headers()
+            self.wfile.write(answer.body)
+
+    class Ipv6Server(http.server.HTTPServer):
+        address_family = socket.AF_INET6
+
+    network = Namespace()
+    for kind, port, address, host in ((http.server.HTTPServer, 8080, "db.test:8080", "db.test:8080"), (http.server.HTTPServer, 80, "http://db.test", "db.test"),
+                                      (http.server.HTTPServer, 8080, "127.0.0.1:8080", "127.0.0.1:8080"), (Ipv6Server, 8080, "http://[::1]:8080", "[::1]:8080"),
+                                      (Ipv6Server, 80, "http://[::1]/", "[::1]"), (Ipv6Server, 8080, "[::1%1]:8080", "[::1]:8080")):
+        with network.inside():
+            proxy = kind(("::1" if kind is Ipv6Server else "127.0.0.1", port), Proxy)
+        with proxy:
+            threading.Thread(target=proxy.serve_forever, args=(0.01,), daemon=True).start()
+            done = subprocess.run([*network.prefix, *prefix, BINARY, "node", "list", "--address", address], capture_output=True, timeout=30,
+                                  env={**os.environ, "CAIRN_ADMIN__TOKEN": TOKEN})
+            proxy.shutdown()
+        expect(done.returncode == 0 and set(seen) == {host}, "%s has the Host %s: %s" % (address, seen, done.stderr))
+        seen.clear()
+    network.end()
+    expect(call(node, {**ROOT_LOGIN, "Host": "db.test"}, "GET", "/v1/nodes").status == 421, "another client uses a name that is not in admin.hosts")
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (first_address_hangs, listens_on_an_address_that_it_has):
+    for check in (first_address_hangs, listens_on_an_address_that_it_has, host_header):
         runner.check("host_names_" + check.__name__, check)
     runner.finish()
 
