@@ -117,7 +117,7 @@ void AdminApi::handle(AdminRequest request, AdminDone done) const {
   forward(std::move(request), std::move(*destination), std::move(done));
 }
 
-// Only a caller who may ask this node is forwarded. Whether the role suffices is decided where the request runs. An
+// Only a caller who may ask this node is forwarded. The forwarder checks the role for each target. An
 // open route needs no login here either; a login only adds the names of the nodes to its answer.
 void AdminApi::forward(AdminRequest request, AdminDestination destination, AdminDone done) const {
   const Route* route = router_->route_of(request);

@@ -7,9 +7,11 @@
 #include "config/node_config.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/node_names.h"
+#include "server/commands/acl/user_table.h"
 #include "server/net/peer_transport.h"
 #include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
+#include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
@@ -18,6 +20,8 @@ namespace {
 using nlohmann::json;
 
 constexpr std::string_view kAskDirectly = "Ask that node at its own admin address.";
+// Nodes report the version of their users every second.
+constexpr Duration kUsersReportAwaited = 3 * kSecond, kUsersReportLook = 20 * kMillisecond;
 
 // Whether the request or its reply has a password, a token or a secret of the configuration in its body.
 bool has_secret_in_body(const Route* route, const AdminRequest& request) {
@@ -141,7 +145,7 @@ void AdminForwarder::forward_to_named_node(const ErrandPointer& errand, const Ad
   const auto is_down = [&](const PeerView& peer) { return peer.record.id == *node && !peer.reachable; };
   if (*node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
     return done(node_down_reply(*node));
-  send_to_node(directory.nodes().at(*node), errand, [id = *node, errand, done](AdminReply reply) {
+  send_when_node_has_users(*node, errand, [id = *node, errand, done](AdminReply reply) {
     if (errand->destination.in_query) add_node_to_link_headers(id, reply);
     reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
     done(std::move(reply));
@@ -173,7 +177,7 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
     // A node that is known to be down must not delay the answers of the others.
     const NodeId id = members[i].record.id;
     if (members[i].reachable || id == sources_.node->identity().node) {
-      send_to_node(members[i].record, errand, gather);
+      send_when_node_has_users(id, errand, gather);
     } else {
       gather(node_down_reply(id));
     }
@@ -184,6 +188,29 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
 bool AdminForwarder::would_expose_secret(const NodeRecord& node, const Errand& errand) const {
   return errand.request.tls && sources_.tls->dialling_context() == nullptr &&
          !config::is_loopback(node.addresses.peer) && has_secret_in_body(errand.route, errand.request);
+}
+
+// The target may run an older release, which ignores the verified role and takes anybody for an admin until it has
+// loaded the users. So this node checks the role too, and sends nothing to a node whose users are older than its own.
+void AdminForwarder::send_when_node_has_users(NodeId node, const ErrandPointer& errand, const AdminDone& done) {
+  const AdminRequest& request = errand->request;
+  const Route* route = errand->route;
+  if (route != nullptr) {
+    if (const auto missing = problem_if_role_is_missing(sources_, request, request.caller, route, route->access.least))
+      return done(missing->reply());
+  }
+  const auto& members = sources_.node->directory().nodes();
+  if (!members.contains(node)) return done(node_down_reply(node));
+  const bool needs_users = node != sources_.node->identity().node &&
+                           request.caller.proof != Caller::Proof::kAdminToken &&
+                           (route == nullptr || route->access.least != Access::kOpen) && !errand->is_stranger();
+  const std::optional<NodeFacts> facts = sources_.node->report_of(node).facts;
+  if (!needs_users || (facts ? facts->users.version : 0) >= sources_.node->users().table()->version())
+    return send_to_node(members.at(node), errand, done);
+  if (RealClock().now() >= errand->arrived + kUsersReportAwaited)
+    return done(not_forwarded_reply(fmt::format("node {} has not loaded the current users", node.value)));
+  sources_.range_executor->run_after(kUsersReportLook,
+                                     [this, node, errand, done] { send_when_node_has_users(node, errand, done); });
 }
 
 void AdminForwarder::send_to_node(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done) {
@@ -205,7 +232,7 @@ void AdminForwarder::send_to_node(const NodeRecord& node, const ErrandPointer& e
                     .reply());
   }
   ForwardedRequest forwarded{self.cluster, self.node, errand->request.caller.proof != Caller::Proof::kNone,
-                             errand->request};
+                             errand->request, errand->request.caller.role};
   forwarded.request.login = hashed_login_of(errand->request);
   const uint64_t call = ++last_call_;
   sent_.emplace(call, done);
@@ -239,6 +266,9 @@ std::optional<Problem> AdminForwarder::problem_with_forwarded_request(
                    .detail = "that node needs no login, so it serves only callers on loopback",
                    .hint = "Give all nodes the same admin.token."};
   }
+  // An older release does not say whom it has verified. It may be a viewer, whom this node would take for an admin.
+  if (!logins_.needs_login() && forwarded->logged_in && !forwarded->verified_role && !is_probe(request.target))
+    return login_not_shared_problem();
   return std::nullopt;
 }
 
@@ -261,6 +291,7 @@ void AdminForwarder::serve_forwarded_request(std::string_view bytes, Transport::
       waiting.mapped()(std::move(encoded));
     });
   };
+  forwarded->request.role_limit = forwarded->verified_role.value_or(Access::kAdmin);
   forwarded->request.peer_host += fmt::format(" via node {}", forwarded->from.value);
   sources_.admin_executor->post(
       [this, request = std::move(forwarded->request), answer]() mutable { serve_(std::move(request), answer); });

@@ -15,7 +15,8 @@ struct AdminSources;
 struct NodeRecord;
 class AdminLogins;
 
-// The node that executes a request judges its login and role itself, by its own admin.token and its own users.
+// Both nodes check the login and the role of a request, each by its own admin.token and its own users.
+// Invariant: a forwarded request has no higher role than the forwarding node has verified.
 // Invariant: a forwarded request goes straight to `serve`, so it takes one hop and cannot loop.
 // Thread safety: forward() on any thread. Its state lives on the range loop, as the directory and the transport do.
 class AdminForwarder {
@@ -48,6 +49,7 @@ class AdminForwarder {
   using ErrandPointer = std::shared_ptr<const Errand>;
   void forward_to_named_node(const ErrandPointer& errand, const AdminDone& done);
   void forward_to_all_nodes(const ErrandPointer& errand, const AdminDone& done);
+  void send_when_node_has_users(NodeId node, const ErrandPointer& errand, const AdminDone& done);
   void send_to_node(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done);
   bool would_expose_secret(const NodeRecord& node, const Errand& errand) const;
   void serve_forwarded_request(std::string_view bytes, Transport::CallDone done);

@@ -7,10 +7,12 @@
 #include <array>
 #include <ranges>
 
+#include "config/node_config.h"
 #include "server/admin/admin_api.h"
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
 #include "server/http/arguments.h"
+#include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
@@ -23,6 +25,8 @@ using Proof = Caller::Proof;
 
 constexpr Duration kUsersLook = 2 * kMillisecond;
 constexpr Duration kUsersAwaited = 8 * kSecond;
+// A node without stored users waits less, because status and recovery must answer while the system range is down.
+constexpr Duration kFirstUsersAwaited = kSecond;
 constexpr Duration kRangeLoopAwaited = 3 * kSecond;
 // Logged instead of an unknown user name, which may be a password typed into the wrong field.
 constexpr std::string_view kUnknownUser = "(unknown)";
@@ -112,6 +116,36 @@ Problem login_required_problem(std::string why, bool with_roles) {
                   : "Send the header Authorization: Bearer TOKEN, with admin.token of this node's configuration."};
 }
 
+Problem users_outdated_problem() {
+  return {.status = 503,
+          .detail = "this node cannot tell whether its users are current",
+          .hint = "Ask another node, or use admin.token."};
+}
+
+Problem users_not_loaded_problem() {
+  return {.status = 503,
+          .detail = "this node has not loaded the users of its cluster yet",
+          .hint = "Ask another node, or use admin.token."};
+}
+
+// Adds the likely cause, because the routes that would show it are refused. Thread safety: on the range loop.
+Problem explain_users_not_loaded(const AdminSources& sources) {
+  Problem problem = users_not_loaded_problem();
+  if (const std::string why = sources.node->readiness().obstacle(); !why.empty()) problem.detail += ": " + why;
+  if (sources.config != nullptr) {
+    problem.hint += fmt::format(" A majority of the nodes must run, and reach this one at its peer.advertise, {}.",
+                                sources.config->peer_advertise);
+  }
+  return problem;
+}
+
+bool has_peer_reported_users(const NodeAdmin& node) {
+  return std::ranges::any_of(node.directory().nodes() | std::views::keys, [&](NodeId peer) {
+    const std::optional<NodeFacts> facts = node.report_of(peer).facts;
+    return facts && facts->users.version != 0;
+  });
+}
+
 }  // namespace
 
 struct AdminLogins::Admission {
@@ -129,9 +163,8 @@ void AdminLogins::adopt(Table table) {
 }
 
 AdminLogins::Table AdminLogins::user_table() const {
-  static const Table kInitial = std::make_shared<const acl::UserTable>();
   const std::scoped_lock lock(mutex_);
-  return table_ != nullptr ? table_ : kInitial;
+  return table_;
 }
 
 bool AdminLogins::has_valid_admin_token(const AdminRequest& request) const {
@@ -140,19 +173,25 @@ bool AdminLogins::has_valid_admin_token(const AdminRequest& request) const {
          acl::constant_time_hash_equals(request.login->hash, acl::sha256_hex_of_secret(guard_.token()));
 }
 
-bool AdminLogins::needs_login() const { return guard_.has_token() || acl::has_user_with_admin_api_role(*user_table()); }
+bool AdminLogins::needs_login() const {
+  const Table table = user_table();
+  return guard_.has_token() || (table != nullptr && acl::has_user_with_admin_api_role(*table));
+}
 
 void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Access needed,
                         Admitted done) const {
   const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
   const Table last = user_table();
-  if (route == nullptr || last->version() == 0 || has_valid_admin_token(*request))
-    return decide_access(*admission, last, false);
+  // In a cluster without users, only the routes of operators and admins ask whether the first ones have been created.
+  const bool is_for_viewers = route == nullptr || route->access.least <= Access::kViewer;
+  const bool needs_no_check =
+      last != nullptr && (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers));
+  if (needs_no_check || has_valid_admin_token(*request)) return decide_access(*admission, last, std::nullopt);
   // Diagnostic routes must work while the range loop hangs, so they wait for it only briefly.
-  if (route->runs_on == RunsOn::kAdminThread && route->method == "GET") {
+  if (route == nullptr || (route->runs_on == RunsOn::kAdminThread && route->method == "GET")) {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
-      decide_access(*admission, user_table(), false);
+      decide_access(*admission, user_table(), std::nullopt);
     });
   }
   sources_.range_executor->post([this, admission] { await_current_user_table(admission); });
@@ -162,44 +201,88 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
   using enum UserStore::Standing;
   Users& users = sources_.node->users();
   const UserStore::Standing standing = users.store->user_table_freshness();
-  if (standing == kAsking && (admission->waited += kUsersLook) < kUsersAwaited) {
+  if (standing == kAsking &&
+      (admission->waited += kUsersLook) < (users.stored() ? kUsersAwaited : kFirstUsersAwaited)) {
     sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }
-  sources_.admin_executor->post([this, admission, outdated = standing == kAsking || standing == kOutdated] {
+  std::optional<Problem> doubt;
+  if (!users.loaded()) {
+    doubt = explain_users_not_loaded(sources_);
+  } else if (standing == kCurrent) {
+    confirmed_ = true;
+  } else if (users.stored() ? standing != kStale : has_peer_reported_users(*sources_.node)) {
+    doubt = users_outdated_problem();
+  }
+  sources_.admin_executor->post([this, admission, table = users.table(), doubt = std::move(doubt)] {
     if (admission->limit != 0) sources_.admin_executor->cancel(admission->limit);
-    decide_access(*admission, user_table(), outdated);
+    decide_access(*admission, table, doubt);
   });
 }
 
-void AdminLogins::decide_access(Admission& admission, const Table& table, bool outdated) const {
-  const Admitted done = std::exchange(admission.done, nullptr);
-  if (!done) return;
-  const AdminRequest& request = *admission.request;
-  const bool with_roles = acl::has_user_with_admin_api_role(*table);
-  if (!with_roles && !guard_.has_token()) return done(Caller{.role = Access::kAdmin, .users_outdated = outdated});
-  const Identified caller = has_valid_admin_token(request) ? Caller{Proof::kAdminToken, Access::kAdmin}
-                                                           : authenticate_request(request, *table, sources_.tls);
+// `table` is null, or there is a `doubt`, if the node cannot rely on its users.
+std::expected<Caller, Problem> AdminLogins::identify(const AdminRequest& request, const Table& table,
+                                                     std::optional<Problem> doubt) const {
+  if (has_valid_admin_token(request)) return Caller{Proof::kAdminToken, Access::kAdmin};
+  if (table == nullptr && !doubt) doubt = users_not_loaded_problem();
+  const bool with_roles = table != nullptr && acl::has_user_with_admin_api_role(*table);
+  const bool is_open = !with_roles && !guard_.has_token();
+  const bool names_login =
+      hashed_login_of(request).kind != HashedLogin::Kind::kNone || !request.certificate_name.empty();
+  // The login may be that of a user whom this node does not know yet, so it must not be reported as wrong.
+  if (doubt && !with_roles && (is_open || names_login)) return std::unexpected(*doubt);
+  if (is_open) return Caller{.role = Access::kAdmin};
+  const Identified caller = table != nullptr ? authenticate_request(request, *table, sources_.tls) : Identified();
   if (!caller || caller->proof == Proof::kNone) {
     guard_.metrics().wrong_token.add();
     if (!caller) record_denied_request(sources_, request, caller.error().user, "auth", "admin-api");
     const std::string why = !caller ? caller.error().why : with_roles ? "a login is needed" : "a token is needed";
-    return done(std::unexpected(login_required_problem(why, with_roles)));
+    return std::unexpected(login_required_problem(why, with_roles));
   }
-  if (outdated) return done(std::unexpected(users_outdated_problem()));
-  const Access needed = admission.needed;
-  if (caller->role < needed) {
-    record_denied_request(sources_, request, name_of(*caller), "role", audited_text(request, admission.route));
-    return done(
-        std::unexpected(Problem{.status = 403,
-                                .detail = fmt::format("this needs the role {}, and '{}' has {}", to_string(needed),
-                                                      name_of(*caller), acl::to_string(caller->user->role))}));
+  if (doubt) return std::unexpected(*doubt);
+  return *caller;
+}
+
+void AdminLogins::decide_access(Admission& admission, const Table& table, std::optional<Problem> doubt) const {
+  const Admitted done = std::exchange(admission.done, nullptr);
+  if (!done) return;
+  const AdminRequest& request = *admission.request;
+  std::expected<Caller, Problem> caller = identify(request, table, std::move(doubt));
+  if (!caller) return done(caller);
+  if (caller->role > request.role_limit) {
+    // Only a user can have a lower role than admin.
+    if (caller->user == nullptr) return done(std::unexpected(login_not_shared_problem()));
+    caller->role = request.role_limit;
   }
-  if (sources_.audit) {
+  if (auto missing = problem_if_role_is_missing(sources_, request, *caller, admission.route, admission.needed))
+    return done(std::unexpected(std::move(*missing)));
+  if (sources_.audit && caller->proof != Proof::kNone) {
     const std::string object = fmt::format("admin-api {}", to_string(caller->proof));
     sources_.audit({"login", name_of(*caller), request.peer_host, object, "ok"}, true);
   }
-  done(*caller);
+  done(caller);
+}
+
+std::optional<Problem> problem_if_role_is_missing(const AdminSources& sources, const AdminRequest& request,
+                                                  const Caller& caller, const Route* route, Access needed) {
+  if (caller.role >= needed) return std::nullopt;
+  record_denied_request(sources, request, name_of(caller), "role", audited_text(request, route));
+  return Problem{.status = 403,
+                 .detail = fmt::format("this needs the role {}, and '{}' has {}", to_string(needed), name_of(caller),
+                                       acl::to_string(static_cast<acl::Role>(caller.role)))};
+}
+
+bool keeps_role(const AdminSources& sources, const AdminRequest& request, const acl::UserTable& table) {
+  if (request.caller.proof == Proof::kAdminToken) return true;
+  if (request.caller.proof == Proof::kNone) return !acl::has_user_with_admin_api_role(table);
+  const Identified now = authenticate_request(request, table, sources.tls);
+  return now && now->role >= request.caller.role;
+}
+
+Problem login_not_shared_problem() {
+  return {.status = 503,
+          .detail = "that node does not know the login that the forwarding node has verified",
+          .hint = "Try again when it has loaded the users, and give all nodes the same admin.token."};
 }
 
 HashedLogin hashed_login_of(const AdminRequest& request) {
@@ -214,12 +297,6 @@ HashedLogin hashed_login_of(const AdminRequest& request) {
   const size_t colon = user != nullptr ? user->name.size() : pair.find(':');
   if (colon >= pair.size()) return {HashedLogin::Kind::kPassword};
   return {HashedLogin::Kind::kPassword, pair.substr(0, colon), acl::sha256_hex_of_secret(pair.substr(colon + 1))};
-}
-
-Problem users_outdated_problem() {
-  return {.status = 503,
-          .detail = "this node cannot tell whether its users are current",
-          .hint = "Ask another node, or use admin.token."};
 }
 
 std::string_view to_string(Caller::Proof proof) {

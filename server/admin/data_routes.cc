@@ -44,9 +44,7 @@ std::optional<acl::Denial> find_acl_denial(const AdminSources& sources, const ac
 }  // namespace
 
 std::optional<Problem> problem_if_token_required(const AdminSources& sources, const RouteCall& call) {
-  const Caller& caller = call.request.caller;
-  if (caller.proof != Caller::Proof::kNone) return std::nullopt;
-  if (caller.users_outdated) return users_outdated_problem();
+  if (call.request.caller.proof != Caller::Proof::kNone) return std::nullopt;
   if (acl::lets_anybody_in(*sources.node->users().table(), sources.node->has_password())) return std::nullopt;
   return Problem{.status = 403,
                  .detail = "clients need a password, and this API needs none",

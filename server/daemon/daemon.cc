@@ -212,12 +212,13 @@ struct UserRecords {
     return audit_log.start(audit_file);
   }
   void prepare(Users& users) const {
+    users.starts = true;
     if (at_start != nullptr) users.adopt(at_start);
     users.audit = audit;
   }
 
   UserFile file;
-  Users::Table at_start;  // null: there was no file
+  Users::Table at_start;  // Null if the users are unknown.
   AuditLog audit_log;
   std::function<void(const AuditEvent&)> audit;  // null: there is no audit.file
 };
@@ -394,7 +395,7 @@ class Daemon {
     CAIRN_TRY_VOID(records_.start(config_.audit_file));
     Users& users = data_plane_.router().hub().users;
     records_.prepare(users);
-    api_.adopt_users(users.table());
+    api_.adopt_users(records_.at_start);
     users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
       log_opened_access({*last, locks}, {*table, locks});
       last = table;

@@ -45,8 +45,13 @@ Users::Table deny_all_user_table() {
 }  // namespace
 
 Users::Table UserFile::load() {
-  exists_ = ::access(path_.c_str(), F_OK) == 0;
-  if (!exists_) return nullptr;
+  const auto exists = [](const std::string& path) { return ::access(path.c_str(), F_OK) == 0; };
+  // A directory without an identity may join any cluster, so what it has known of another one does not count.
+  if (!exists(dir_ + "/IDENTITY")) {
+    ::unlink(no_users_path_.c_str());
+    ::unlink(path_.c_str());
+  }
+  if (!exists(path_)) return exists(no_users_path_) ? std::make_shared<const acl::UserTable>() : nullptr;
   const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path_);
   Result<acl::UserTable> table = bytes ? decode_user_file(*bytes) : bytes.error();
   if (!table) {
@@ -61,7 +66,6 @@ Users::Table UserFile::load() {
 
 void UserFile::save(Users::Table table) {
   if (!thread_.joinable()) {
-    if (table->version() == 0 && !exists_) return;
     thread_ = std::jthread([this](const std::stop_token& stop) {
       pthread_setname_np(pthread_self(), "cairn-users");
       run_writer_thread(stop);
@@ -83,19 +87,25 @@ void UserFile::run_writer_thread(const std::stop_token& stop) {
     if (is_new) unwritten = std::exchange(next_, nullptr);
     lock.unlock();
     if (unwritten == nullptr) continue;
-    const Result<void> done = replace_or_delete_file(*unwritten);
+    const Result<void> done = write_files(*unwritten);
     if (done) unwritten.reset();
     if (!done && is_new)
       log_line(LogLevel::kWarn, fmt::format("{} could not be written: {}", path_, done.error().message));
   }
 }
 
-Result<void> UserFile::replace_or_delete_file(const acl::UserTable& table) {
+Result<void> UserFile::write_files(const acl::UserTable& table) {
   const auto fs = storage::make_real_file_system();
   if (table.version() == 0) {
     written_.clear();
-    return ::unlink(path_.c_str()) == 0 ? fs->sync_dir(dir_) : Result<void>();
+    const int fd = ::open(no_users_path_.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0) return Error{ErrorCode::kIoError, std::generic_category().message(errno)};
+    ::close(fd);
+    ::unlink(path_.c_str());
+    return fs->sync_dir(dir_);
   }
+  // This comes first, so that the users count as unknown if they cannot be written.
+  if (::unlink(no_users_path_.c_str()) == 0) CAIRN_TRY_VOID(fs->sync_dir(dir_));
   std::string bytes = encode_user_file(table.encode());
   if (bytes == written_) return {};
   const std::string fresh = path_ + ".tmp";

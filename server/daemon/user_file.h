@@ -1,5 +1,5 @@
 // The file DATA/USERS caches the last known users, for the time after a start before the node has read the cluster's
-// metadata (docs/internals/formats/users.md).
+// metadata. The empty file DATA/NO_USERS records that there were none (docs/internals/formats/users.md).
 #pragma once
 
 #include <condition_variable>
@@ -15,19 +15,20 @@ namespace cairn::server {
 // the file.
 class UserFile {
  public:
-  explicit UserFile(const std::string& data_dir) : dir_(data_dir), path_(data_dir + "/USERS") {}
+  explicit UserFile(const std::string& data_dir)
+      : dir_(data_dir), path_(data_dir + "/USERS"), no_users_path_(data_dir + "/NO_USERS") {}
 
-  // Null: there is no file. For a corrupt one it logs the cause, and gives a table that lets nobody in.
+  // Null: there is neither file, so the users are unknown. For a corrupt file it logs the cause, and gives a table that
+  // lets nobody in.
   Users::Table load();
   void save(Users::Table table);
 
  private:
   void run_writer_thread(const std::stop_token& stop);
-  Result<void> replace_or_delete_file(const acl::UserTable& table);
+  Result<void> write_files(const acl::UserTable& table);
 
-  const std::string dir_, path_;
+  const std::string dir_, path_, no_users_path_;
   std::string written_;  // The encoded users that the file has now.
-  bool exists_ = false;
   std::mutex mutex_;
   std::condition_variable_any changed_;
   Users::Table next_;    // guarded by mutex_

@@ -27,7 +27,6 @@ struct Caller {
   Proof proof = Proof::kNone;
   Access role = Access::kOpen;
   std::shared_ptr<const acl::User> user = {};  // null: the proof is none, or admin.token
-  bool users_outdated = false;                 // the node may have missed a change of the users
 };
 
 // A login without its secret, which stands in for the header Authorization in a forwarded request and in a session of
@@ -51,6 +50,7 @@ struct AdminRequest {
   bool from_loopback = false;
   std::optional<HashedLogin> login = {};  // If this is set, the header Authorization does not count.
   Caller caller = {};                     // AdminApi sets it
+  Access role_limit = Access::kAdmin;  // The role that the forwarding node has verified. The caller gets no higher one.
 
   const std::string* header(std::string_view name) const {  // `name` in lower case; null: absent
     for (const auto& [known, value] : headers) {

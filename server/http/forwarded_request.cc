@@ -15,7 +15,9 @@ using HeaderList = std::vector<std::pair<std::string, std::string>>;
 
 constexpr auto kForwardedHeaders =
     std::to_array<std::string_view>({"accept", "content-type", "content-encoding", "if-match", "if-none-match"});
-constexpr unsigned kByTls = 1, kFromLoopback = 2, kLoggedIn = 4, kOfSession = 8;
+constexpr unsigned kByTls = 1, kFromLoopback = 2, kLoggedIn = 4, kOfSession = 8, kHasRole = 16;
+constexpr unsigned kRoleShift = 5, kRoleMask = 3;  // Older releases ignore the bits that they do not know.
+static_assert(static_cast<unsigned>(Access::kAdmin) == kRoleMask);
 
 void encode_http_headers(std::string& out, const HeaderList& headers) {
   put_varint(out, headers.size());
@@ -70,7 +72,8 @@ std::string ForwardedRequest::encode() const {
   std::string out(1, kAdminCallKind);
   put_bytes(out, cluster);
   put_varint(out, from.value);
-  put_varint(out, (request.tls ? kByTls : 0) | (request.from_loopback ? kFromLoopback : 0) |
+  const unsigned role = verified_role ? kHasRole | (static_cast<unsigned>(*verified_role) << kRoleShift) : 0;
+  put_varint(out, role | (request.tls ? kByTls : 0) | (request.from_loopback ? kFromLoopback : 0) |
                       (logged_in ? kLoggedIn : 0) | (login.of_session ? kOfSession : 0));
   put_u8(out, static_cast<uint8_t>(login.kind));
   for (const std::string* text : {&login.user, &login.hash, &request.certificate_name, &request.peer_host,
@@ -96,6 +99,7 @@ std::optional<ForwardedRequest> ForwardedRequest::decode(std::string_view bytes)
   request.from_loopback = (flags & kFromLoopback) != 0;
   forwarded.logged_in = (flags & kLoggedIn) != 0;
   login.of_session = (flags & kOfSession) != 0;
+  if ((flags & kHasRole) != 0) forwarded.verified_role = static_cast<Access>((flags >> kRoleShift) & kRoleMask);
   login.kind = static_cast<HashedLogin::Kind>(in.u8());
   for (std::string* text : {&login.user, &login.hash, &request.certificate_name, &request.peer_host, &request.method,
                             &request.target, &request.body}) {

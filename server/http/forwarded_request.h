@@ -27,6 +27,8 @@ struct ForwardedRequest {
   bool logged_in = false;  // The forwarding node has accepted a login. False: it needs none, or the route is open.
   // It must have its `login`. Of the headers only those that handlers read are sent, so no secret is.
   AdminRequest request;
+  // The role that the forwarding node has verified. None: it runs an older release, which does not send the role.
+  std::optional<Access> verified_role = std::nullopt;
 
   std::string encode() const;
   static std::optional<ForwardedRequest> decode(std::string_view bytes);

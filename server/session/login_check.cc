@@ -1,6 +1,7 @@
 #include "server/session/login_check.h"
 
 #include <algorithm>
+#include <array>
 
 #include "base/ascii.h"
 #include "server/commands/acl/user_table.h"
@@ -22,6 +23,17 @@ bool concerns_only_this_node(const Invocation& command) {
   };
   if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("notify-keyspace-events");
   return spec.name != "SCRIPT" || !has("FLUSH");
+}
+
+// Whether a node that has not loaded the users may answer the command: it only sets up the connection, or tells a
+// health check that the node is not a member yet.
+bool is_safe_without_users(const Invocation& command, bool is_member) {
+  constexpr auto kOfConnection = std::to_array<std::string_view>(
+      {"AUTH", "CLIENT", "COMMAND", "ECHO", "HELLO", "PING", "QUIT", "READONLY", "READWRITE", "RESET", "SELECT"});
+  constexpr auto kOfState = std::to_array<std::string_view>({"CLUSTER", "INFO", "ROLE", "SENTINEL"});
+  const std::string_view name = command.spec->name;
+  return (command.flags() & kAdmin) == 0 &&
+         (std::ranges::count(kOfConnection, name) != 0 || (!is_member && std::ranges::count(kOfState, name) != 0));
 }
 
 // Whether an AUTH or HELLO names a user other than `default`. Only the system range knows such users.
@@ -86,7 +98,9 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
   const bool is_member = sink_.hub().keyspaces.known,
              logs_in = own == SessionCommand::kAuth || own == SessionCommand::kHello;
   const bool needs_users = logs_in && (is_member || is_non_default_user_login(command));
-  if (!users.stored() && concerns_only_this_node(command) && !needs_users && !users.store->has_lease()) return {};
+  const bool is_local =
+      concerns_only_this_node(command) && (users.loaded() || is_safe_without_users(command, is_member));
+  if (!users.stored() && is_local && !needs_users && !users.store->has_lease()) return {};
   if (!checked_) {
     const UserStore::Standing standing = users.store->user_table_freshness();
     postponed = standing == UserStore::Standing::kAsking;

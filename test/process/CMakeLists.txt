@@ -50,6 +50,8 @@ endfunction()
 # access
 cairn_process_test(admin_forwarding CI 30)
 cairn_process_test(doors CI 8)
+cairn_process_test(node_states CI 14 ONLY during_joins forwarded_role without_users)
+cairn_process_test(node_states DEEP 90)
 cairn_process_test(roles USUAL 4 ONLY every_route)
 cairn_process_test(roles CI 8)
 cairn_process_test(secrets USUAL 5)

@@ -27,7 +27,10 @@ Error name_not_found_error(std::string_view what) {
 }
 
 AdminReply user_edit_error_reply(const Error& error) {
-  const unsigned status = error.code == ErrorCode::kNotFound ? 404 : error.code == ErrorCode::kInUse ? 409 : 400;
+  const unsigned status = error.code == ErrorCode::kNotFound      ? 404
+                          : error.code == ErrorCode::kInUse       ? 409
+                          : error.code == ErrorCode::kUnavailable ? 403
+                                                                  : 400;
   return Problem{.status = status, .detail = error.message, .hint = "Nothing was changed"}.reply();
 }
 
@@ -52,10 +55,15 @@ void commit_user_edit_and_reply(const AdminSources& s, const CallPointer& call, 
                                 const std::string& change, const acl::Intent& intent, const UserEdit& edit) {
   const auto outcome = std::make_shared<Result<AdminReply>>();
   // The store checks every edit too. A dry run does not reach the store, and the store's reply has no remarks.
-  const auto judged = [&s, edit, intent](acl::UserTable& table) -> Result<AdminReply> {
+  const auto judged = [&s, call, edit, intent](acl::UserTable& table) -> Result<AdminReply> {
     const acl::UserTable before = table;
     const acl::NodeLocks& locks = s.node->users().locks;
-    CAIRN_TRY(UserReply reply, edit(table));
+    Result<UserReply> edited = edit(table);
+    // The request was admitted under this node's copy of the users, and `table` may be newer. An edit that changes
+    // nothing passes, because the store may repeat one that it has applied.
+    if (!keeps_role(s, call->request, before) && (!edited || table.encode() != before.encode()))
+      return Error{ErrorCode::kUnavailable, "the users have changed, and the caller's login is no longer sufficient"};
+    CAIRN_TRY(UserReply reply, std::move(edited));
     CAIRN_TRY(const acl::Words remarks, acl::check_access_change({before, locks}, {table, locks}, intent));
     for (const std::string& remark : remarks) reply.body["notes"].push_back(remark);
     return json_reply(reply.body, reply.status);

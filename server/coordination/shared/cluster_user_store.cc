@@ -27,11 +27,15 @@ void ClusterUserStore::reload_users_from_directory() {
   if (!std::exchange(knows_directory_, true)) {
     stale_ = false;
     unanswered_ = 0;
+    // The node loads its users without waiting for a client, so that it has them if it is cut off later.
+    if (!hub_.users.loaded()) loop_.run_later([this] { user_table_freshness(); });
   }
+  // The directory of a node that joins or replays its log may be of a time before the users were created.
+  if (!hub_.users.loaded() && !has_lease()) return;
   const Directory::Shared& row = node_.directory.shared(static_cast<char>(ClusterWideValues::Name::kUsers));
   const bool same = row.hash == row_hash_ && (row.bytes.empty() || by_number_ == hub_.keyspaces.by_number);
   behind_ = behind_ || (row.bytes.empty() && hub_.users.stored());
-  if (same && !(behind_ && has_lease())) return;
+  if (same && hub_.users.loaded() && !(behind_ && has_lease())) return;
   row_hash_ = row.hash;
   by_number_ = hub_.keyspaces.by_number;
   acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
@@ -82,7 +86,8 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
 
 bool ClusterUserStore::try_renew_lease() {
   if (shared_.check_freshness_and_renew_lease() != ClusterWideValues::Currency::kCurrent) return false;
-  if (behind_) shared_.reload_settings_from_directory();
+  if (behind_ || !hub_.users.loaded()) shared_.reload_settings_from_directory();
+  if (!hub_.users.loaded()) return false;
   current_at_ = loop_.now();
   unanswered_ = 0;
   stale_ = hub_.users.starts = false;
@@ -98,7 +103,7 @@ UserStore::Standing ClusterUserStore::user_table_freshness() {
   }
   if (current_at_ == 0) current_at_ = used_at_;
   if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
-  if (has_lease()) return Standing::kCurrent;
+  if (has_lease() && hub_.users.loaded()) return Standing::kCurrent;
   if (!stale_) return Standing::kAsking;
   return is_user_table_outdated() ? Standing::kOutdated : Standing::kStale;
 }
@@ -119,7 +124,7 @@ bool ClusterUserStore::is_user_table_outdated() const {
   const auto newer = [&](const auto& peer) {
     return peer.second > hub_.users.table()->version() && node_.directory.nodes().contains(peer.first);
   };
-  return !knows_directory_ || std::ranges::any_of(node_.users_versions, newer) ||
+  return !knows_directory_ || !hub_.users.loaded() || std::ranges::any_of(node_.users_versions, newer) ||
          (most != 0 && hub_.users.stored() && loop_.now() > current_at_ + most);
 }
 

@@ -59,7 +59,9 @@ InfoSections LoadingSink::info_sections() const {
 }
 
 LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
-    : session_(id, sink, options), parser_(non_consuming_limits(options.limits.parser)) {}
+    : session_(id, sink, options),
+      parser_(non_consuming_limits(options.limits.parser)),
+      has_users_(sink.hub().users.loaded()) {}
 
 void LoadingSession::run_or_hold_client_input(std::string_view bytes) {
   input_ += bytes;
@@ -93,7 +95,9 @@ void LoadingSession::run_or_refuse_command(std::string_view command) {
   // A transaction would queue the stand-in, but it does not queue WATCH, or the EXEC behind a CAIRN.WITH.
   const bool as_it_is = valid && transaction.open() &&
                         (spec->session == SessionCommand::kWatch || spec->session == SessionCommand::kWith);
-  const bool refused = valid && !as_it_is && session_.login().authenticated() && !is_allowed_while_loading(asked);
+  // Without the users, the node cannot tell whether the client may read its configuration or end other connections.
+  const bool allowed = valid && is_allowed_while_loading(asked) && (has_users_ || (asked.flags() & kAdmin) == 0);
+  const bool refused = valid && !as_it_is && session_.login().authenticated() && !allowed;
   forward_to_inner_session(refused ? kAnyCommand : command);
   if (transaction.commands().size() > queued_.size()) {
     queued_.emplace_back(argv.begin(), argv.end());

@@ -87,7 +87,7 @@ void AccessGuard::begin() {
   named != nullptr && named->enabled ? switch_user(named, true)
                                      : switch_user(usual, usual->enabled && usual->accepts_any_password(passwords_));
   login.password_hash.clear();
-  login.provisional = users_.store == nullptr || (users_.in_doubt() && !users_.store->has_lease());
+  login.provisional = users_.store == nullptr || users_.starts || (users_.in_doubt() && !users_.store->has_lease());
 }
 
 bool AccessGuard::log_in(std::string_view name, std::string_view password) {

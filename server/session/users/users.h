@@ -63,6 +63,9 @@ class Users {
   // Whether commands must ask the UserStore first. It is false if the cluster is known to have no stored users.
   bool in_doubt() const { return stored_ || starts; }
   bool stored() const { return stored_; }
+  // False: the table is only the built-in one, which lets everybody in, and the cluster may have users. A node that
+  // starts adopts a table only from its own file, or once the system range has confirmed it.
+  bool loaded() const { return generation_ > 1 || !starts; }
   // The node has started, and the system range has not told it yet whether there are users.
   bool starts = false;
 

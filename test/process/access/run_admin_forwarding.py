@@ -97,10 +97,10 @@ def own_token_tls_and_audit(workspace):
     set_user(first, "vera", role="viewer", password=SECRET)
     expect(call(first, basic("ada"), "POST", "/v1/storage/flush?on=birch", {"range": 1}).status < 300, "a flush")
     expect(call(first, basic("vera"), "POST", "/v1/storage/flush?on=birch").status == 403, "a viewer's flush")
-    wanted = {("admin", "ada", "POST /v1/storage/flush?range=1"), ("denial", "vera", "role POST /v1/storage/flush")}
-    wait_for(lambda: wanted <= {(line["action"], line["user"], line["object"]) for line in audit_lines(second)
-                                if line["address"] == "127.0.0.1 via node %d" % first.id}, "the audit lines")
-    expect(not any("flush" in line["object"] for line in audit_lines(first)), "the forwarding node logs the change too")
+    for node, wanted in ((second, ("admin", "ada", "POST /v1/storage/flush?range=1", "127.0.0.1 via node %d" % first.id)),
+                         (first, ("denial", "vera", "role POST /v1/storage/flush", "127.0.0.1"))):
+        wait_for(lambda: [(line["action"], line["user"], line["object"], line["address"]) for line in audit_lines(node)
+                          if "flush" in line["object"]] == [wanted], "the one audit line of node %d" % node.number)
 
     def by_certificate(user, target):
         connection = http.client.HTTPSConnection("127.0.0.1", first.admin, context=context_for(certs.ca, certs.client(user)))
