@@ -6,6 +6,8 @@
 #include <array>
 #include <ranges>
 
+#include "server/replica/replica.h"
+#include "server/replica/transaction_participant.h"
 #include "test/sim/crossing/node_events.h"
 
 namespace cairn::sim::crossing {
@@ -111,18 +113,20 @@ class KeyQueue : public std::enable_shared_from_this<KeyQueue> {
   void add(std::vector<Client>& clients, std::vector<Words> request);
   static void ask(Client& client);
   void take_replies(Client& client);
+  bool is_far_range_locked();
   void look();
   void set_script_time(Duration time);
 
   Stage& stage_;
   const bool kills_scripts_, flushes_;
+  const std::string far_key_;
   std::vector<Client> holders_, waiters_;
   std::optional<Violation> fault_;
   bool over_ = false;
 };
 
 KeyQueue::KeyQueue(const Scene& scene, const SlowKeys& keys)
-    : stage_(scene.stage), kills_scripts_(scene.kills_scripts), flushes_(scene.flushes) {
+    : stage_(scene.stage), kills_scripts_(scene.kills_scripts), flushes_(scene.flushes), far_key_(keys.far) {
   const std::string& key = scene.key;
   for (uint64_t left = stage_.random().between(6, 8); left > 0; --left)
     add(holders_, {{"EVAL", kScript, "1", key, std::to_string(kStepsBeyondLoop), "2", "TYPE", key}});
@@ -166,6 +170,14 @@ void KeyQueue::take_replies(Client& client) {
   }
 }
 
+// Only a lock on the whole range covers a key that no client uses.
+bool KeyQueue::is_far_range_locked() {
+  const RangeId range = stage_.range_of(far_key_);
+  SimMachine* leader = stage_.subject().leader_of(range);
+  const auto* participant = leader != nullptr ? leader->node()->replicas().at(range)->participant() : nullptr;
+  return participant != nullptr && participant->locks("unused");
+}
+
 void KeyQueue::look() {
   for (Client& waiter : waiters_) {
     if (waiter.waits && waiter.connection->has_all_replies()) take_replies(waiter);
@@ -175,6 +187,12 @@ void KeyQueue::look() {
     if (waiter == waiters_.end() || !holder.connection->has_all_replies()) continue;
     take_replies(holder);
     ask(holder);
+  }
+  // A script that has once listed keys locks whole ranges, and may hold that of the far key while it queues for the
+  // busy one. A transaction that waits behind it has not reached the queue of the busy key yet, and so has lost no turn
+  // there.
+  if (is_far_range_locked()) {
+    for (Client& holder : holders_) holder.turns = 0;
   }
   const uint64_t turns = std::ranges::max(holders_ | std::views::transform(&Client::turns));
   over_ = fault_ || waiter == waiters_.end() || turns > kTurnsOfOthersMax;
