@@ -14,6 +14,8 @@ struct BackupSettings {
   std::string stores;  // see parse_stores()
   std::string credentials_file, ca_file, key_file;
   uint64_t bytes_per_second = 64U << 20;  // Limits this node's upload rate. 0 means no limit.
+  uint64_t expire_after =
+      0;  // The age in nanoseconds at which the stores delete objects. 0 means that it is not known.
 };
 
 struct NamedStore {

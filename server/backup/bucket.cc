@@ -1,11 +1,14 @@
-// Objects in S3: four kinds of requests, signed by Signature Version 4.
+// Objects in S3: five kinds of requests, signed by Signature Version 4.
 #include <curl/curl.h>
 #include <dlfcn.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
+#include <cctype>
 #include <charconv>
+#include <ctime>
 #include <future>
 
 #include "base/clock.h"
@@ -22,7 +25,9 @@ namespace {
 constexpr int kBucketTries = 8;  // The backoff between the tries adds up to 13 s.
 constexpr uint64_t kFirstPauseMs = 100;
 constexpr long kConnectSeconds = 10, kStallSeconds = 20;
-constexpr long kNotImplemented = 501;
+constexpr long kMethodNotAllowed = 405, kNotImplemented = 501;
+constexpr uint64_t kDayMs = uint64_t{24} * 3600 * 1000;
+constexpr const char *kHeaderTime = "%a, %d %b %Y %H:%M:%S", *kListingTime = "%Y-%m-%dT%H:%M:%S";
 
 // libcurl and its dependencies take 6 MiB of memory, so they are loaded only when a bucket is first used.
 struct Libcurl {
@@ -73,6 +78,13 @@ std::string xml_element_text(std::string_view xml, std::string_view name) {
   return text;
 }
 
+// Parses the time in UTC with which `text` begins. Returns 0 if there is none.
+uint64_t parse_time_ms(const std::string& text, const char* format) {
+  std::tm time{};
+  if (::strptime(text.c_str(), format, &time) == nullptr) return 0;
+  return static_cast<uint64_t>(std::max<time_t>(::timegm(&time), 0)) * 1000;
+}
+
 class BucketObjects final : public ObjectStore {
  public:
   BucketObjects(const config::NamedStore& store, config::BackupSettings settings, const Clock& clock, GoOn go_on)
@@ -116,7 +128,7 @@ class BucketObjects final : public ObjectStore {
     return all;
   }
 
-  Result<Listing> list(const std::string& folder) override {
+  Result<Listing> list_written_since(const std::string& folder, uint64_t wall_ms) override {
     const std::string prefix = prefix_ + folder + "/";
     Listing found;
     for (std::string token;;) {
@@ -130,6 +142,7 @@ class BucketObjects final : public ObjectStore {
         // Skip objects whose names Cairn cannot have created.
         const std::string name = key.starts_with(prefix) ? key.substr(prefix.size()) : "";
         if (name.empty() || percent_encode(name) != name) continue;
+        if (wall_ms != 0 && parse_time_ms(xml_element_text(*item, "LastModified"), kListingTime) < wall_ms) continue;
         std::from_chars(size.data(), size.data() + size.size(), found[name]);
         const std::string storage_class = xml_element_text(*item, "StorageClass");
         if (storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE") found[name] = kArchivedObject;
@@ -141,6 +154,22 @@ class BucketObjects final : public ObjectStore {
       if (more != "true" || next.empty() || std::exchange(token, next) == next)
         return Error{ErrorCode::kIoError, "S3 gives a malformed listing of " + folder};
     }
+  }
+
+  // S3 reports a rule as `x-amz-expiration: expiry-date="DATE", rule-id="ID"`. If the object has just vanished or a
+  // date cannot be read, the lifetime is 0, so that nothing is trusted to last.
+  Result<std::optional<uint64_t>> reported_lifetime_ms(const std::string& name) override {
+    constexpr std::string_view kDateField = "expiry-date=\"";
+    CAIRN_TRY(const Reply reply, ask({"HEAD", prefix_ + name}));
+    if (reply.status == 404) return std::optional<uint64_t>(0);
+    if (reply.status != 200 && reply.status != kMethodNotAllowed && reply.status != kNotImplemented)
+      return refusal(reply, "HEAD " + name);
+    const size_t date = reply.expiration.find(kDateField);
+    if (date == std::string::npos) return std::optional<uint64_t>();
+    const uint64_t expires_ms = parse_time_ms(reply.expiration.substr(date + kDateField.size()), kHeaderTime),
+                   written_ms = parse_time_ms(reply.last_modified, kHeaderTime);
+    // Rules count whole days, and S3 rounds the date up to the next midnight.
+    return std::optional(written_ms != 0 && expires_ms > written_ms ? (expires_ms - written_ms) / kDayMs * kDayMs : 0);
   }
 
   Result<void> remove(const std::string& name) override {
@@ -161,6 +190,7 @@ class BucketObjects final : public ObjectStore {
   struct Reply {
     long status = 0;
     std::string body;
+    std::string expiration, last_modified;  // The headers x-amz-expiration and Last-Modified of the reply to HEAD.
   };
 
   struct Address {
@@ -243,6 +273,15 @@ class BucketObjects final : public ObjectStore {
     std::string& body = static_cast<Reply*>(reply)->body;
     return body.append(bytes, count).size() <= kObjectBytesMax ? count : 0;
   }
+  static size_t take_header(char* bytes, size_t /*one*/, size_t count, void* reply) {
+    const std::string_view line(bytes, count);
+    std::string name(line.substr(0, line.find(':')));
+    const std::string_view value = line.substr(std::min(line.find_first_not_of(": \t", name.size()), count));
+    std::ranges::transform(name, name.begin(), [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+    if (name == "x-amz-expiration") static_cast<Reply*>(reply)->expiration = value;
+    if (name == "last-modified") static_cast<Reply*>(reply)->last_modified = value;
+    return count;
+  }
   static int ask_go_on(void* self, curl_off_t /*all*/, curl_off_t /*got*/, curl_off_t /*own*/, curl_off_t /*sent*/) {
     return static_cast<BucketObjects*>(self)->go_on_() ? 0 : 1;
   }
@@ -272,6 +311,11 @@ class BucketObjects final : public ObjectStore {
     if (!settings_.ca_file.empty()) {
       libcurl().easy_setopt(curl, CURLOPT_CAINFO, settings_.ca_file.c_str());
       libcurl().easy_setopt(curl, CURLOPT_CAPATH, nullptr);
+    }
+    if (question.method == "HEAD") {
+      libcurl().easy_setopt(curl, CURLOPT_NOBODY, 1L);
+      libcurl().easy_setopt(curl, CURLOPT_HEADERFUNCTION, take_header);
+      libcurl().easy_setopt(curl, CURLOPT_HEADERDATA, &reply);
     }
     if (question.method == "PUT") {
       libcurl().easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(question.body.size()));

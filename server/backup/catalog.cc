@@ -185,6 +185,9 @@ Result<uint64_t> remove_unreferenced_objects(const Store& store) {
   uint64_t freed = 0;
   for (const std::string folder : {"parts", "drafts", "damaged"})
     CAIRN_TRY_VOID(remove_unneeded_objects(store, folder, needed, freed));
+  std::set<std::string> ids;
+  for (const auto& [id, bytes] : backups) ids.insert(id);
+  CAIRN_TRY_VOID(remove_unneeded_objects(store, "labels", ids, freed));
   CAIRN_TRY(const std::vector<std::string> chunks, find_unneeded_objects(store, "chunks", needed, freed));
   CAIRN_TRY_VOID(store.remove_chunks(chunks));
   return freed;

@@ -1,6 +1,7 @@
 #include "server/backup/object_store.h"
 
 #include <poll.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include <algorithm>
@@ -12,6 +13,12 @@
 namespace cairn::server::backup {
 namespace {
 using storage::join_path;
+
+// Returns when the file was last written, or 0 if that is not known.
+uint64_t modified_ms(const std::string& path) {
+  struct stat status {};
+  return ::stat(path.c_str(), &status) == 0 && status.st_mtime > 0 ? static_cast<uint64_t>(status.st_mtime) * 1000 : 0;
+}
 
 class DirectoryObjects final : public ObjectStore {
  public:
@@ -28,7 +35,7 @@ class DirectoryObjects final : public ObjectStore {
     return storage::read_file(*fs_, path);
   }
 
-  Result<Listing> list(const std::string& folder) override {
+  Result<Listing> list_written_since(const std::string& folder, uint64_t wall_ms) override {
     const std::string dir = join_path(root_, folder);
     Listing found;
     CAIRN_TRY(const bool exists, fs_->exists(dir));
@@ -37,7 +44,7 @@ class DirectoryObjects final : public ObjectStore {
     for (const std::string& name : names) {
       const auto status = fs_->status(join_path(dir, name));
       if (!status && status.error().code != ErrorCode::kNotFound) return status.error();
-      if (status) found[name] = status->bytes;
+      if (status && (wall_ms == 0 || modified_ms(join_path(dir, name)) >= wall_ms)) found[name] = status->bytes;
     }
     return found;
   }
@@ -96,6 +103,10 @@ std::vector<Result<std::string>> ObjectStore::get_batch(std::span<const std::str
   std::vector<Result<std::string>> all;
   for (const std::string& name : names) all.push_back(get(name));
   return all;
+}
+
+Result<std::optional<uint64_t>> ObjectStore::reported_lifetime_ms(const std::string& /*name*/) {
+  return std::optional<uint64_t>();
 }
 
 // Never creates the directory, because that would hide an unmounted network share.

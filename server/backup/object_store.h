@@ -44,7 +44,11 @@ class ObjectStore {
   // Reads at most kReadsAtOnce objects, in parallel where that is faster. Several threads may then call the store's
   // GoOn.
   virtual std::vector<Result<std::string>> get_batch(std::span<const std::string> names);
-  virtual Result<Listing> list(const std::string& folder) = 0;
+  Result<Listing> list(const std::string& folder) { return list_written_since(folder, 0); }
+  // Lists the objects that were last written at `wall_ms` or later. An object of unknown age counts as written at 0.
+  virtual Result<Listing> list_written_since(const std::string& folder, uint64_t wall_ms) = 0;
+  // The age at which a lifecycle rule will delete the object, if the storage service reports such a rule.
+  virtual Result<std::optional<uint64_t>> reported_lifetime_ms(const std::string& name);
   virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.
   // Whether a request of remove() has got no answer, so that the storage service may still delete the object at any
   // time.

@@ -3,7 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
+#include "base/assert.h"
+#include "base/clock.h"
 #include "base/codec.h"
 #include "base/fields.h"
 #include "base/text.h"
@@ -35,10 +38,23 @@ bool is_missing_or_corrupt(const Error& error) {
   return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorruption;
 }
 
-// Both copies of the label have the same bytes.
+// All copies of the label have the same bytes.
 Result<std::string> load_store_label_object(ObjectStore& objects, std::string_view name) {
   CAIRN_TRY(std::string stored, objects.get(std::string(name)));
   return verify_and_strip_hmac(kLabelName, std::move(stored));
+}
+
+// Returns the copy of the label that the newest backup carries, or else that of an older one. The copy of a deleted
+// backup does not count, because the store may have been emptied by hand.
+Result<std::string> load_label_of_newest_backup(ObjectStore& objects) {
+  CAIRN_TRY(const Listing backups, objects.list("backups"));
+  CAIRN_TRY(const Listing labels, objects.list("labels"));
+  for (const auto& [id, bytes] : std::views::reverse(labels)) {
+    if (!backups.contains(id)) continue;
+    Result<std::string> label = load_store_label_object(objects, "labels/" + id);
+    if (label || !is_missing_or_corrupt(label.error())) return label;
+  }
+  return Error{ErrorCode::kNotFound, "no backup has a copy of the label"};
 }
 
 Result<std::vector<std::string>> read_key_file(const std::string& path) {
@@ -74,6 +90,8 @@ Result<Store> Store::open(const config::NamedStore& named, const config::BackupS
   store.name_ = named.name;
   store.place_ = named.place;
   store.go_on_ = std::move(check_cancelled);
+  store.clock_ = &clock;
+  store.expire_after_ms_ = settings.expire_after / kMillisecond;
   const auto open = [&]() -> Result<void> {
     CAIRN_TRY(const std::vector<std::string> keys, read_key_file(settings.key_file));
     CAIRN_TRY(store.objects_, named.is_directory() ? open_directory_object_store(named.place)
@@ -113,19 +131,46 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
   }
   put_u8(label, kStoreFormat);
   for (const std::string& field : {id_, cluster_, wrapped}) put_bytes(label, field);
-  label = with_hmac_appended(kLabelName, label);
-  CAIRN_TRY_VOID(objects_->put(std::string(kLabelName), label, replace));
-  return replace ? objects_->put(std::string(kLabelCopyName), label, true) : Result<void>();
+  label_ = with_hmac_appended(kLabelName, label);
+  CAIRN_TRY_VOID(objects_->put(std::string(kLabelName), label_, replace));
+  return replace ? objects_->put(std::string(kLabelCopyName), label_, true) : Result<void>();
 }
 
-// The store's label file exists twice, and either copy suffices. A writer repairs the other one.
+// After a key rotation the copies of the older backups are replaced too, so that the old key opens none of them. The
+// newest of them shows whether that is needed, so it is replaced last.
+Result<void> Store::renew_label_for_backup(const std::string& backup_id) const {
+  CAIRN_ASSERT(!label_.empty());
+  std::vector<std::string> names{std::string(kLabelName), std::string(kLabelCopyName)};
+  CAIRN_TRY(const Listing labels, encrypted() ? objects_->list("labels") : Listing());
+  if (!labels.empty()) {
+    const Result<std::string> newest = objects_->get("labels/" + labels.rbegin()->first);
+    if (!newest && !is_missing_or_corrupt(newest.error())) return newest.error();
+    if (!newest || *newest != label_) {
+      for (const auto& [id, bytes] : labels) names.push_back("labels/" + id);
+    }
+  }
+  names.push_back("labels/" + backup_id);
+  for (const std::string& name : names) {
+    CAIRN_TRY_VOID(go_on_());
+    CAIRN_TRY_VOID(objects_->put(name, label_, true));
+  }
+  return {};
+}
+
+// The store's label file exists twice, and each backup has a copy too. Any of them suffices. A writer repairs the first
+// two.
 Result<void> Store::read_and_repair_label(const std::vector<std::string>& keys, std::string_view writer) {
   const Result<std::string> first = load_store_label_object(*objects_, kLabelName);
   if (first && writer.empty()) return decode_and_check_label(*first, keys, writer);
   if (!first && !is_missing_or_corrupt(first.error())) return first.error();
   const Result<std::string> copy = load_store_label_object(*objects_, kLabelCopyName);
   if (!copy && !is_missing_or_corrupt(copy.error())) return copy.error();
-  if (!first && !copy) return first.error();
+  if (!first && !copy) {
+    const Result<std::string> carried = load_label_of_newest_backup(*objects_);
+    if (!carried) return is_missing_or_corrupt(carried.error()) ? first.error() : carried.error();
+    CAIRN_TRY_VOID(decode_and_check_label(*carried, keys, writer));
+    return writer.empty() ? Result<void>() : objects_->put(std::string(kLabelName), label_, true);
+  }
   const std::string& label = first ? *first : *copy;
   CAIRN_TRY_VOID(decode_and_check_label(label, keys, writer));
   if (writer.empty() || (first && copy && *first == *copy)) return {};
@@ -137,6 +182,7 @@ Result<void> Store::read_and_repair_label(const std::vector<std::string>& keys, 
 
 Result<void> Store::decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
                                            std::string_view writer) {
+  label_ = with_hmac_appended(kLabelName, label);
   Decoder in(label);
   const bool known = in.raw(kLabelMagic.size()) == kLabelMagic && in.u8() == kStoreFormat;
   id_ = in.bytes();
@@ -224,6 +270,30 @@ Result<Listing> Store::list_intact_chunks() const {
       chunks.erase(chunk);
     }
   }
+  return chunks;
+}
+
+// A rule may be limited to objects above or below some size, so this asks about the smallest and the largest chunk.
+Result<std::optional<uint64_t>> Store::shortest_lifetime_ms(const Listing& chunks) const {
+  std::optional<uint64_t> shortest = expire_after_ms_ != 0 ? std::optional(expire_after_ms_) : std::nullopt;
+  auto readable = chunks | std::views::filter([](const auto& chunk) { return chunk.second != kArchivedObject; });
+  if (readable.empty()) return shortest;
+  const auto [smallest, largest] = std::ranges::minmax_element(readable, {}, &Listing::value_type::second);
+  for (const std::string& name : std::set{smallest->first, largest->first}) {
+    CAIRN_TRY(const std::optional<uint64_t> reported, objects_->reported_lifetime_ms("chunks/" + name));
+    if (reported) shortest = std::min(*reported, shortest.value_or(UINT64_MAX));
+  }
+  return shortest;
+}
+
+Result<Listing> Store::list_reusable_chunks() const {
+  CAIRN_TRY(Listing chunks, list_intact_chunks());
+  CAIRN_TRY(const std::optional<uint64_t> lifetime_ms, shortest_lifetime_ms(chunks));
+  if (!lifetime_ms) return chunks;
+  const uint64_t now_ms = clock_->wall_ms();
+  CAIRN_TRY(const Listing recent,
+            objects_->list_written_since("chunks", now_ms - std::min(*lifetime_ms / 2, now_ms - 1)));
+  std::erase_if(chunks, [&](const auto& chunk) { return !recent.contains(chunk.first); });
   return chunks;
 }
 

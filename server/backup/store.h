@@ -34,6 +34,10 @@ class Store {
   ObjectStore& objects() const { return *objects_; }
   const GoOn& go_on() const { return go_on_; }
 
+  // Writes both copies of the store's label again, so that a lifecycle rule counts their age from now, and gives the
+  // backup `backup_id` a copy of its own. Requires: the store is open for writing.
+  Result<void> renew_label_for_backup(const std::string& backup_id) const;
+
   Result<void> put(const std::string& name, std::string_view document) const;
   Result<std::string> get(const std::string& name) const;
   // Reads many documents, several at once. An error of `visit` ends the reading.
@@ -46,6 +50,9 @@ class Store {
   // Reads and checks a chunk. If it is damaged, that is noted in the store.
   Result<std::string> get_chunk(const std::string& name) const;
   Result<Listing> list_intact_chunks() const;  // Lists the chunks, without those that are known to be damaged.
+  // Lists the intact chunks that a new backup may rely on. If a lifecycle rule deletes old objects, these are the
+  // chunks that have at least half of their lifetime left. The backup uploads the others again.
+  Result<Listing> list_reusable_chunks() const;
   // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
   void mark_chunk_as_corrupt(const std::string& name) const;
 
@@ -57,6 +64,7 @@ class Store {
 
  private:
   Result<std::string> decrypt_or_verify(const std::string& name, Result<std::string> sealed) const;
+  Result<std::optional<uint64_t>> shortest_lifetime_ms(const Listing& chunks) const;
   Result<void> read_or_create_label(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
   Result<void> read_and_repair_label(const std::vector<std::string>& keys, std::string_view writer);
   Result<void> decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
@@ -65,6 +73,9 @@ class Store {
 
   std::unique_ptr<ObjectStore> objects_;
   GoOn go_on_;
+  const Clock* clock_ = nullptr;
+  uint64_t expire_after_ms_ = 0;  // The value of backup.expire_after.
+  std::string label_;             // The bytes of the label, as they are stored.
   std::string name_, place_, id_, cluster_, cipher_key_, naming_key_;
 };
 

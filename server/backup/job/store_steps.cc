@@ -106,7 +106,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
   if (backup_task.level >= kFencedRestoresLevel) {
     CAIRN_TRY(condemned, store.chunks_pending_deletion());
   }
-  CAIRN_TRY(Listing present, store.list_intact_chunks());
+  CAIRN_TRY(Listing present, store.list_reusable_chunks());
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
@@ -165,6 +165,7 @@ Result<Manifest> assemble_and_write_manifest(const BackupTask& backup_task, cons
   }
   CAIRN_TRY_VOID(manifest.check_chunks_present(store));
   CAIRN_TRY_VOID(record_key_count_drops(backup_task, store, manifest));
+  CAIRN_TRY_VOID(store.renew_label_for_backup(manifest.id));
   CAIRN_TRY_VOID(manifest.write(store, "backups/" + manifest.id));
   return manifest;
 }

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Stores of backups as people have them: archives, many backups, shares that are not mounted, lost objects, virtual hosts, late removals."""
 import os
+import shutil
 import threading
+import time
 import urllib.parse
 from pathlib import Path
 
@@ -84,8 +86,70 @@ def plain_store_without_label(workspace):
     site.send(strings(100) + [("SAVE",)])
     for file in store.glob("cairn-store*"):
         file.unlink()
+    shutil.rmtree(store / "labels")
     expect_restores(site, "copy")
     site.run("backup create", 1, "has lost its files")
+
+
+def lifecycle_rule(workspace):
+    """A rule deletes objects after 30 days. The data does not change, so each backup could reuse the chunks of the first."""
+    key = Path(workspace.path, "key")
+    key.write_text("12" * 32)
+    bucket = s3_mock.Bucket(SECRET)
+    site = Place(workspace, "site", "main=" + bucket.url, settings={"backup.credentials_file": credentials(workspace, SECRET), "backup.key_file": str(key)})
+    site.send(strings(100) + [("SAVE",)])
+
+    def renews_after(days):
+        """Whether a backup writes the largest of the first chunks again."""
+        bucket.pass_days(days)
+        before = bucket.written.get(chunk)
+        site.run("backup create")
+        return bucket.written[chunk] != before
+    chunk = max((name for name in bucket.objects if name.startswith("chunks/")), key=lambda name: len(bucket.objects[name]))
+    expect(not renews_after(20), "a chunk is uploaded again although the bucket has no rule")
+    bucket.expiry_days = 30
+    expect(renews_after(9), "a backup relies on a chunk that expires tomorrow")
+    expect(not renews_after(14), "a chunk is uploaded again before half of its lifetime is over")
+    bucket.pass_days(15)
+    site.run("backup verify --deep", says="100 keys")
+    bucket.reports_expiry = False
+    site.send([("CONFIG", "SET", "backup.expire_after", "720h")])
+    expect(renews_after(0), "backup.expire_after is ignored")
+    bucket.pass_days(29)
+    expect("cairn-store" in bucket.objects and "cairn-store.copy" in bucket.objects, "the label has expired before the newest backup")
+    expect_restores(site, "copy")
+
+
+def cleaned_directory(workspace):
+    store = Path(workspace.sub("store"))
+    site = Place(workspace, "site", "main=%s" % store)
+    site.send(strings(100) + [("SAVE",), ("CONFIG", "SET", "backup.expire_after", "720h")])
+    old = int(time.time()) - 29 * s3_mock.DAY
+    for file in store.rglob("*"):
+        os.utime(file, (old, old))
+    site.run("backup create")
+    for file in [file for file in store.rglob("*") if file.is_file() and file.stat().st_mtime == old]:
+        file.unlink()
+    expect_restores(site, "copy")
+
+
+def backups_carry_the_label(workspace):
+    store, key = Path(workspace.sub("store")), Path(workspace.path, "key")
+    key.write_text("12" * 32)
+    site = Place(workspace, "site", "main=%s" % store, settings={"backup.key_file": str(key)})
+    site.send(strings(100) + [("SAVE",)])
+    first, = site.ids()
+    key.write_text("34" * 32 + "\n" + "12" * 32)
+    site.run("backup create")
+    second = site.ids()[0]
+    key.write_text("34" * 32)
+    site.run("backup delete %s --yes" % second)
+    expect(os.listdir(store / "labels") == [first], "the label of a deleted backup stays")
+    for file in store.glob("cairn-store*"):
+        file.unlink()
+    cairnd("backup", "verify", "--from", store, "--key-file", key, "--deep", says="100 keys")
+    site.run("backup create")
+    expect(len({file.read_bytes() for file in [store / "cairn-store", store / "cairn-store.copy", *store.glob("labels/*")]}) == 1, "the labels differ")
 
 
 def unmounted_share(workspace):
@@ -201,7 +265,7 @@ def no_conditional_writes(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (archived_chunks, many_backups, lost_objects, plain_store_without_label, unmounted_share, late_removal, virtual_host, botocore_agrees,
-                  files_of_credentials, no_conditional_writes):
+                  files_of_credentials, no_conditional_writes, lifecycle_rule, cleaned_directory, backups_carry_the_label):
         runner.check("stores_" + check.__name__, check)
     runner.finish()
 

@@ -1,14 +1,17 @@
 """A bucket of S3 on loopback that checks signatures, lists in small pages, and has faults on request."""
 import base64
+import email.utils
 import hashlib
 import hmac
 import http.server
 import re
 import ssl
 import threading
+import time
 import urllib.parse
 
 KEY_ID, REGION, BUCKET = "tester", "test-1", "bucket"
+DAY = 24 * 3600
 
 
 def signature(secret, method, target, headers, names):
@@ -42,10 +45,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         key, query = url.path.removeprefix("/" if virtual else "/%s/" % BUCKET), dict(urllib.parse.parse_qsl(url.query))
         if "list-type" in query:
             keys = [k for k in sorted(objects) if k.startswith(query["prefix"]) and "+&=" + k > query.get("continuation-token", "")]
-            page = "".join("<Contents><Key>%s</Key><Size>%d</Size><StorageClass>%s</StorageClass></Contents>" % (
-                k, len(objects[k]), "DEEP_ARCHIVE" if k in archived else "STANDARD") for k in keys[:3])
+            page = "".join("<Contents><Key>%s</Key><LastModified>%s</LastModified><Size>%d</Size><StorageClass>%s</StorageClass></Contents>" % (
+                k, time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(self.server.written.get(k))), len(objects[k]),
+                "DEEP_ARCHIVE" if k in archived else "STANDARD") for k in keys[:3])
             more = "true</IsTruncated><NextContinuationToken>+&amp;=%s</NextContinuationToken>" % keys[2] if keys[3:] else "false</IsTruncated>"
             return 200, ("<ListBucketResult><IsTruncated>%s%s</ListBucketResult>" % (more, page)).encode()
+        if self.command == "HEAD":
+            self.more_headers = self.server.headers_of(key)
+            return 200 if key in objects else 404, b""
         if self.command == "GET" and archived.get(key) == "frozen":
             return 403, b"<Error><Code>InvalidObjectState</Code></Error>"
         if self.command == "GET":
@@ -55,13 +62,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return 204, b""
         if key in objects and self.headers["if-none-match"] == "*":
             return 412, b""
-        objects[key] = body
+        objects[key], self.server.written[key] = body, time.time()
         archived.pop(key, None)
         return 200, b""
 
     def do_GET(self):
         length = int(self.headers["content-length"] or 0)
-        body = self.rfile.read(length)
+        body, self.more_headers = self.rfile.read(length), {}
         self.server.requests.append((self.command, self.path))
         self.server.observe(self.command, self.path, self.headers, body)
         fault = self.server.fault(self.command, self.path)
@@ -72,28 +79,49 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.send_response(status)
             self.send_header("Content-Length", str(len(answer)))
             self.send_header("Location", "/elsewhere")
+            for name, value in self.more_headers.items():
+                self.send_header(name, value)
             self.end_headers()
-            self.wfile.write(answer[:len(answer) // 2] if fault == "cut" else answer)
+            if self.command != "HEAD":
+                self.wfile.write(answer[:len(answer) // 2] if fault == "cut" else answer)
 
-    do_PUT = do_DELETE = do_GET
+    do_PUT = do_DELETE = do_HEAD = do_GET
 
 
 class Bucket(http.server.ThreadingHTTPServer):
     """`fault(method, target)` may wait, and gives None, a status, or what becomes of the answer: "lost" or "cut".
 
-    It has Object Lock, so it wants a checksum of each object. `archived` maps keys to "frozen" or "thawed"."""
+    It has Object Lock, so it wants a checksum of each object. `archived` maps keys to "frozen" or "thawed". If `expiry_days` is set,
+    a lifecycle rule deletes objects of that age in `pass_days`."""
     request_queue_size = 64
 
     def __init__(self, secret, pair=None):
         super().__init__(("127.0.0.1", 0), Handler)
         self.secret, self.objects, self.requests, self.lock, self.fault = secret, {}, [], threading.Lock(), lambda *_: None
         self.archived, self.observe = {}, lambda method, target, headers, body: None
+        self.written, self.expiry_days, self.reports_expiry = {}, None, True
         self.url = "%s://127.0.0.1:%d/%s" % ("https" if pair else "http", self.server_port, BUCKET)
         if pair:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(*pair)
             self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def headers_of(self, key):
+        written = self.written.get(key, time.time())
+        headers = {"Last-Modified": email.utils.formatdate(written, usegmt=True)}
+        if self.expiry_days and self.reports_expiry:
+            midnight = (written // DAY + self.expiry_days + 1) * DAY
+            headers["X-Amz-Expiration"] = 'expiry-date="%s", rule-id="old"' % email.utils.formatdate(midnight, usegmt=True)
+        return headers
+
+    def pass_days(self, days):
+        """Makes all objects older, and applies the lifecycle rule."""
+        with self.lock:
+            for key in list(self.objects):
+                self.written[key] -= days * DAY
+                if self.expiry_days and self.written[key] + self.expiry_days * DAY <= time.time():
+                    del self.objects[key]
 
     def handle_error(self, *_):
         """Its clients get killed."""
