@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ranges>
 
 #include "server/call/outcome.h"
 #include "server/cluster/state/data_plane_metrics.h"
@@ -225,35 +226,48 @@ NodeId RangeRouter::leader_of(RangeId range) {
     const NodeId origin = convergent_.coordinator_of(range);
     return origin == node_.identity.node ? NodeId{} : origin;
   }
-  const auto takes_commands = [this](NodeId node) {
-    return node.value != 0 && node != node_.identity.node && !node_.leaving.closing(node) &&
-           relay_.hop_to(node).value != 0;
+  // A node that is cut off from the leader cannot name it, or names a former one, for as long as the fault lasts. So no
+  // node is asked again before all others have refused too.
+  if (const auto refusers = refusers_.find(range); refusers != refusers_.end()) {
+    if (const NodeId next = next_node_to_ask(range, replica, &refusers->second); next.value != 0) return next;
+    refusers_.erase(refusers);
+  }
+  return next_node_to_ask(range, replica, nullptr);
+}
+
+NodeId RangeRouter::next_node_to_ask(RangeId range, const Replica* replica, const std::set<NodeId>* refusers) const {
+  const auto can_ask = [&](NodeId node) {
+    return node.value != 0 && node != node_.identity.node && (refusers == nullptr || !refusers->contains(node)) &&
+           !node_.leaving.closing(node) && relay_.hop_to(node).value != 0;
   };
-  const NodeId hint = last_leader(range);
   if (replica != nullptr && !replica->blank()) {
     const NodeId leader = replica->core().leader();
-    // If this node is the leader, it does not accept commands yet.
-    if (leader.value != 0) return takes_commands(leader) ? leader : NodeId{};
-    // Others may still follow a leader that this node is cut off from.
-    const auto cut_off = [&](NodeId node) { return !node_.peer(node).reachable && takes_commands(node); };
-    if (cut_off(hint)) return hint;
+    if (leader == node_.identity.node) return {};  // This node does not accept commands yet.
+    if (can_ask(leader)) return leader;
+    // The replica hears of every new leader, except one that this node is cut off from.
+    const auto cut_off = [&](NodeId node) { return !node_.peer(node).reachable && can_ask(node); };
+    if (const NodeId hint = last_leader(range); cut_off(hint)) return hint;
     for (const auto& member : replica->core().configuration().voters) {
       if (cut_off(member.node)) return member.node;
     }
     return {};
   }
-  if (takes_commands(hint)) return hint;
-  if (const NodeId owner = node_.directory.owner(range); takes_commands(owner)) return owner;
+  if (const NodeId hint = last_leader(range); can_ask(hint)) return hint;
+  if (const NodeId owner = node_.directory.owner(range); can_ask(owner)) return owner;
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
   if (row == nullptr) return {};
-  for (const auto& [node, replica] : row->members) {
-    if (takes_commands(node)) return node;
+  for (const NodeId node : row->members | std::views::keys) {
+    if (can_ask(node)) return node;
   }
   return {};
 }
 
-void RangeRouter::learn_leader(RangeId range, NodeId leader) {
+void RangeRouter::learn_leader(RangeId range, NodeId refuser, NodeId leader) {
   if (is_convergent(range)) return convergent_.record_coordinator_hint(range, leader);
+  std::set<NodeId>& refusers = refusers_[range];
+  refusers.insert(refuser);
+  refusers.erase(leader);
+  if (refusers.empty()) refusers_.erase(range);
   if (leader.value != 0 && leader != node_.identity.node) {
     leader_hints_[range] = leader;
   } else {
@@ -346,6 +360,7 @@ void RangeRouter::record_leader_and_retry_forwards(const Replica& replica) {
   if (replica.core().role() == consensus::Role::kLeader) leader_hints_[replica.range()] = node_.identity.node;
   if (replica.core().leader().value != 0) {
     leader_hints_[replica.range()] = replica.core().leader();
+    refusers_.erase(replica.range());
     known_logs_[replica.range()] = {replica.core().term(), replica.core().commit_index()};
   }
   forwarding_.pump_later(0);
@@ -357,6 +372,7 @@ void RangeRouter::invalidate_routes_of_ranges(const std::vector<RangeId>& change
     for (const uint64_t session : follower_reads_.sessions_of(range)) forwarding_.connections().outdate(session, range);
     if (ranges_.map().has(range)) continue;
     leader_hints_.erase(range);
+    refusers_.erase(range);
     known_logs_.erase(range);
   }
   forwarding_.pump_later(0);

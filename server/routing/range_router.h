@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 
 #include "server/call/peers.h"
 #include "server/replica/commit/replica_host.h"
@@ -101,7 +102,7 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool leads(RangeId range) override;
   bool execute_here(RangeId range, const CommandCall& call, std::string& reply) override;
   NodeId leader_of(RangeId range) override;
-  void learn_leader(RangeId range, NodeId leader) override;
+  void learn_leader(RangeId range, NodeId refuser, NodeId leader) override;
   void inquire(InDoubtQuery inquiry) override { in_doubt_resolver_.schedule_outcome_query(std::move(inquiry)); }
   bool resume(const CommandCall& call, Instant deadline) override { return resume_(call, deadline); }
 
@@ -114,6 +115,9 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   bool run_locally_or_forward(uint64_t stream, RangeId range, const CommandCall& call, RespWriter& reply,
                               Instant deadline = kNever);
   void refuse_with_leader_hint(const ReplyTarget& target, RangeId range, NodeId leader);
+  // Returns the node that most likely leads the range or knows its leader, apart from those in `refusers`, or 0.
+  // `replica` is the local one, or null.
+  NodeId next_node_to_ask(RangeId range, const Replica* replica, const std::set<NodeId>* refusers) const;
   bool is_convergent(RangeId range) const;
   // This node is the leader of the range, even if it takes no commands just now.
   bool is_elected_leader(RangeId range) const;
@@ -128,6 +132,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   FollowerReads follower_reads_{*this, *this, ranges_, hub_};
   ForwardedCommandServer peer_commands_{*this, *this, ranges_, relay_};
   std::map<RangeId, NodeId> leader_hints_;
+  // The nodes that have refused commands for a range, and that nobody has named as its leader since.
+  std::map<RangeId, std::set<NodeId>> refusers_;
   std::map<RangeId, KnownLog> known_logs_;
   std::string spare_reply_;
   ClosedClients withdrawn_;

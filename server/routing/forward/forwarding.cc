@@ -368,7 +368,7 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   take_back(stream, *item);
   if (is_in_grace(stream, *item, item->range, frame.leader.value != 0)) stream.lacks_leader = lacked_leader;
   const Duration age = loop_.now() - item->arrived;
-  host_.learn_leader(item->range, frame.leader);
+  host_.learn_leader(item->range, from, frame.leader);
   // Tried again after a pause, when everything sent has come back; or never.
   if (closed(key.first) && stream.lacks_leader) return pump(key);
   pump_later(age < kEarly || stream.sent_back ? kEarlyRetry : kRetry);

@@ -54,7 +54,8 @@ class ForwardingHost {
   virtual bool execute_here(RangeId range, const CommandCall& call, std::string& reply) = 0;
   // Returns the node to which commands for the range are forwarded, or 0 if they have to wait.
   virtual NodeId leader_of(RangeId range) = 0;
-  virtual void learn_leader(RangeId range, NodeId leader) = 0;
+  // `refuser` has refused a command for the range, and has named `leader`, which is 0 if it knows none.
+  virtual void learn_leader(RangeId range, NodeId refuser, NodeId leader) = 0;
   virtual void deliver(const ReplyTarget& target, std::string_view reply) = 0;
   // None: the range keeps no receipts, so nobody can be asked about its writes.
   virtual std::optional<KnownLog> known_log(RangeId /*range*/) { return std::nullopt; }

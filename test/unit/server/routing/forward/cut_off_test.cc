@@ -3,6 +3,7 @@
 
 #include "server/replica/replica.h"
 #include "test/support/node_cluster.h"
+#include "test/support/unwell_nodes.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -139,4 +140,27 @@ TEST_CASE("what a node leads goes to both others when it is stopped in order, an
   const uint64_t forwarded = c.nodes[1]->node->data_plane().range_router().forwarding().metrics().refused.get();
   for (const std::string& key : keys) CHECK(c.ask(other, {"SET", key, "b"}) == "+OK\r\n");
   CHECK(c.nodes[1]->node->data_plane().range_router().forwarding().metrics().refused.get() == forwarded);
+}
+
+TEST_CASE("five nodes in a ring, each of which reaches only its neighbours, serve every range that has a leader") {
+  constexpr size_t kNodes = 5;
+  constexpr uint32_t kRanges = 10;
+  // With the steps 1 and 2, each link is cut once.
+  const size_t step = GENERATE(size_t{1}, size_t{2});
+  UnwellNodes c(kNodes, kNodes, [](NodeOptions& options) { options.ranges = kRanges; });
+  std::map<RangeId, std::string> keys;
+  for (int i = 0; keys.size() < kRanges; ++i) keys.try_emplace(c.range_of(std::to_string(i)), std::to_string(i));
+  for (size_t i = 0; i < kNodes; ++i) {
+    const std::string one = c.nodes[i].name + ":7379", other = c.nodes[(i + step) % kNodes].name + ":7379";
+    c.h.cut.insert({{one, other}, {other, one}});
+  }
+  c.h.run_for(10 * kSecond);
+  for (const auto& [range, key] : keys) {
+    REQUIRE(c.leader_of(range) != nullptr);
+    int count = 0;
+    for (UnwellNode& node : c.nodes) {
+      INFO("range " << range.value << " through " << node.name);
+      REQUIRE(c.ask(node, {"INCR", key}) == ":" + std::to_string(++count) + "\r\n");
+    }
+  }
 }

@@ -64,7 +64,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
     return true;
   }
   NodeId leader_of(RangeId) override { return leader; }
-  void learn_leader(RangeId, NodeId) override {}
+  void learn_leader(RangeId, NodeId, NodeId) override {}
   std::optional<KnownLog> known_log(RangeId) override { return log; }
   void inquire(InDoubtQuery query) override {
     if (!log) FAIL("these ranges keep no receipts");
