@@ -48,7 +48,8 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.decision.time_ms);
   put_u8(out, d.decision.by_operator ? 1 : 0);
   put_bytes(out, d.decision.text);
-  const bool has_tail = d.accept_quorum != 0 || d.index_version != 0 || !d.feed.empty();
+  const bool needs_feed = !d.feed.empty() || d.fence_index.value != 0;
+  const bool has_tail = d.accept_quorum != 0 || d.index_version != 0 || needs_feed;
   if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty() && !has_tail) return;
   put_bytes(out, d.order.key);
   put_u8(out, d.order.fences ? 1 : 0);
@@ -56,10 +57,11 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.fenced.size());
   for (const std::string& prefix : d.fenced) put_bytes(out, prefix);
   if (has_tail) put_varint(out, d.accept_quorum);
-  if (d.index_version == 0 && d.feed.empty()) return;
+  if (d.index_version == 0 && !needs_feed) return;
   put_varint(out, d.index_version);
   put_bytes(out, d.indexes);
-  if (!d.feed.empty()) put_bytes(out, d.feed);
+  if (needs_feed) put_bytes(out, d.feed);
+  if (d.fence_index.value != 0) put_varint(out, d.fence_index.value);
 }
 
 void get_later_fields(Decoder& in, RangeDescriptor& d) {
@@ -95,6 +97,7 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
     d.indexes = in.bytes();
   }
   if (!in.at_end()) d.feed = in.bytes();
+  if (!in.at_end()) d.fence_index = in.number<LogIndexTag>();
   if (d.order.kind == RangeOrder::Kind::kSplit && (slot >= kSlots || !splits_at(d, d.order.slot, d.order.key)))
     in.fail();
 }

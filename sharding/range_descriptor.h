@@ -70,6 +70,9 @@ struct RangeDescriptor {
   uint64_t index_version = 0;  // of `indexes`; 0: its keyspace has never had one
   std::string indexes = {};    // the definitions that its writes follow; the server reads them
   std::string feed = {};       // Where its changes go; the server reads it. Empty: its keyspace has never had a feed.
+  // An index of the system range at which a restore or an import had closed the keyspace to clients, or 0. A node that
+  // has not applied that index must not accept writes. Replicas learn it from their log, and not from an order.
+  LogIndex fence_index = {};
 
   bool has_indexes() const { return indexes.size() > sizeof(uint32_t); }  // behind the last id that was given out
 

@@ -28,9 +28,21 @@ std::string cut_step_id(NodeId origin, uint64_t cut) {
   return id;
 }
 
-std::string snapshot_marker_row_key(std::string_view step_id, LogIndex fence_index) {
+void CutFence::append_to(std::string& out) const {
+  if (index.value == 0) return;
+  put_varint(out, index.value);
+  if (is_stored) put_u8(out, 1);
+}
+
+CutFence CutFence::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  const LogIndex index{in.at_end() ? 0 : in.varint()};
+  return {index, !in.at_end() && in.u8() != 0};
+}
+
+std::string snapshot_marker_row_key(std::string_view step_id, const CutFence& fence) {
   std::string row = std::string(kMarkRows).append(step_id);
-  if (fence_index.value != 0) put_varint(row, fence_index.value);
+  fence.append_to(row);
   return row;
 }
 
@@ -42,7 +54,7 @@ std::optional<CutMark> decode_snapshot_marker(std::string_view operations) {
   Decoder id(op.key.substr(kMarkRows.size()));
   id.varint();
   const uint64_t cut = id.u64();
-  return CutMark{cut, {id.at_end() ? 0 : id.varint()}};
+  return CutMark{cut, CutFence::decode(id.rest())};
 }
 
 std::string MarkAnswer::encode() const {

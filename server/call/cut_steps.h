@@ -19,12 +19,21 @@ extern const CommandSpec kUnmarkStep;
 inline constexpr std::array kCutSteps{&kDrainStep, &kMarkStep, &kUnmarkStep};
 
 std::string cut_step_id(NodeId origin, uint64_t cut);
+
+// What a snapshot tells a range about the restore or import that has closed its keyspace to clients.
+struct CutFence {
+  LogIndex index = {};  // The keyspace had a fence when the system range was at this index. 0: it had none.
+  // The replicas keep the index in RangeDescriptor::fence_index. This needs kStoredFencesLevel.
+  bool is_stored = false;
+
+  void append_to(std::string& out) const;
+  static CutFence decode(std::string_view bytes);
+};
 // Returns the key of the row whose deletion is the only operation of a mark, the log entry of a cluster-wide snapshot.
-std::string snapshot_marker_row_key(std::string_view step_id, LogIndex fence_index);
+std::string snapshot_marker_row_key(std::string_view step_id, const CutFence& fence);
 struct CutMark {
   uint64_t cut = 0;
-  // The range's keyspace had a fence when the system range was at this index. 0: it had none.
-  LogIndex fence_index = {};
+  CutFence fence = {};
 };
 // If a log entry with these operations marks a cluster-wide snapshot (a cut), returns what it says.
 std::optional<CutMark> decode_snapshot_marker(std::string_view operations);

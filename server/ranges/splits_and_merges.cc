@@ -82,8 +82,10 @@ bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor&
   for (Replica* parent : parents) parent->applier().begin_reshape();
   ranges_.record_descriptor_in_log(row);
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
+  sharding::RangeDescriptor merged = row;
+  for (const Replica* parent : parents) merged.fence_index = std::max(merged.fence_index, parent->shape().fence_index);
   storage::Reshape what{
-      {parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {make_reshape_child(row)}, at};
+      {parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {make_reshape_child(merged)}, at};
   const storage::RowSum keys = key_counts_of_parent(ranges_, *parents[0]) + key_counts_of_parent(ranges_, *parents[1]);
   storage_.when_log_durable(loop_.unless_stopped([this, what = std::move(what), row, keys]() mutable {
     storage_.store().reshape(std::move(what), loop_.unless_stopped([this, row, keys](const Result<void>& result) {

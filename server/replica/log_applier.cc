@@ -22,6 +22,14 @@ std::string_view leading_batch_operations(std::string_view operations, size_t& c
   count = found;
   return reader.ok() ? operations.substr(0, operations.size() - reader.rest().size()) : operations;
 }
+
+// The tablet's state outlives a restart and travels with a snapshot, so no later leader of the range misses the fence.
+Result<void> store_fence_index(ReplicaState& replica, const storage::AppliedPosition& position, LogIndex fence_index) {
+  replica.shape.fence_index = std::max(replica.shape.fence_index, fence_index);
+  std::string state;
+  sharding::encode(state, replica.shape);
+  return replica.tablet.apply_state(position, std::move(state));
+}
 }  // namespace
 
 LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
@@ -108,7 +116,10 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
   const bool whole = entry.payload.size() <= replica_.options.applied_whole_max && part_place_ == 0;
   const std::string_view part = whole ? operations : leading_batch_operations(operations, count);
   const bool last = part.size() == operations.size();
-  if (const auto applied = replica_.tablet.apply_part(position, part, parts_applied_, last); !applied) {
+  const bool stores_fence = cut && cut->fence.is_stored && !CAIRN_PLANTED("fence-not-stored");
+  if (const auto applied = stores_fence ? store_fence_index(replica_, position, cut->fence.index)
+                                        : replica_.tablet.apply_part(position, part, parts_applied_, last);
+      !applied) {
     parts_applied_ = part_place_ = 0;
     return skip_entry_and_fail_replica(applied.error());
   }
@@ -125,8 +136,8 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
     replica_.metrics.entries_applied.add_owned();
     if (TracedEntries& traced = replica_.traces.entries(); traced.any()) [[unlikely]]
       traced.record_entry_applied(replica_.range, entry.index);
-    if (cut && cut->fence_index.value != 0)
-      replica_.host.block_writes_if_metadata_lags(replica_.self, cut->fence_index);
+    if (cut && cut->fence.index.value != 0)
+      replica_.host.block_writes_if_metadata_lags(replica_.self, cut->fence.index);
     if (cut && sound()) replica_.host.snapshot_replica_at_marker(replica_.self, cut->cut);
   }
   if (leadership_)
@@ -136,10 +147,11 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
 
 // False: the entry is not applied yet.
 bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const storage::AppliedPosition& position) {
-  const auto shape = ShapeEntry::decode(entry.payload.view());
+  auto shape = ShapeEntry::decode(entry.payload.view());
   // A read triggers heartbeats, which tell the followers of the commit at once.
   if (leadership_) replica_.log.step(consensus::Read{0});
   if (!shape) return skip_entry_and_fail_replica({ErrorCode::kCorruption, "a shape entry is malformed"});
+  shape->range.fence_index = std::max(shape->range.fence_index, replica_.shape.fence_index);
   if (shape->step == ShapeEntry::Step::kSplit) {
     // A corrupt replica does not split. It waits for a snapshot that was taken after this entry.
     if (!sound() || replica_.loop.now() < reshape_at_) return false;
@@ -148,7 +160,9 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
     replica_.host.apply_range_split(replica_.self, shape->range, position);
     return false;
   }
-  const auto applied = replica_.tablet.apply_state(position, std::string(entry.payload.view().substr(1)));
+  std::string state;
+  sharding::encode(state, shape->range);
+  const auto applied = replica_.tablet.apply_state(position, std::move(state));
   if (!applied) return skip_entry_and_fail_replica(applied.error());
   load_descriptor_from_tablet();
   shape_index_ = entry.index;

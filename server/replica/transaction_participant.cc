@@ -71,11 +71,11 @@ Duration snapshot_lock_duration_of(const TransactionStep& step) {
   return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
 }
 
-// Decodes CutMark::fence_index from a request of a consistent snapshot.
-LogIndex fence_index_of(const TransactionStep& step) {
+// Decodes the fence that follows the duration in a request of a consistent snapshot.
+CutFence snapshot_fence_of(const TransactionStep& step) {
   Decoder in(step.body);
   (void)in.varint();
-  return {in.at_end() ? 0 : in.varint()};
+  return CutFence::decode(in.rest());
 }
 
 ReplyDelivery write_step_reply(RespWriter& reply, std::string_view text) {
@@ -534,8 +534,8 @@ std::string TransactionParticipant::lock_and_write_snapshot_marker(const Transac
   ProposalBatcher& batches = runner_.batches();
   // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
   // the backup taken before the restore.
-  const LogIndex fence_index = fence_index_of(step);
-  if (fence_index.value != 0) replica_.host.block_writes_if_metadata_lags(replica_.self, fence_index);
+  const CutFence fence = snapshot_fence_of(step);
+  if (fence.index.value != 0) replica_.host.block_writes_if_metadata_lags(replica_.self, fence.index);
   if (drain_transactions_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
   batches.propose_open();
   if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
@@ -545,10 +545,11 @@ std::string TransactionParticipant::lock_and_write_snapshot_marker(const Transac
   holder.of_cut = true;
   holder.seen_batch = runner_.evaluator().pending().batch_number();
   MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
+  answer.range.fence_index = {};  // Backups contain this descriptor, and older builds must be able to read them.
   for (const consensus::Member& member : replica_.core().configuration().members()) {
     if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);
   }
-  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(snapshot_marker_row_key(step.id, fence_index)); });
+  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(snapshot_marker_row_key(step.id, fence)); });
   batches.propose_open();
   if (runner_.leads() && !batches.has_open()) return answer.encode();
   note_write();

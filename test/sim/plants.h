@@ -110,6 +110,8 @@ inline std::vector<std::string_view> plants() {
           "late-checkpoint",
           "restore-without-fence",
           "fence-checked-only-at-start",
+          "fence-only-at-coordinator",
+          "fence-not-stored",
           "flush-after-the-cut",
           "flush-without-epoch",
           "users-without-lease",

@@ -6,6 +6,7 @@
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/call/outcome.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/key_access.h"
 #include "server/coordination/cut/key_pages.h"
@@ -29,9 +30,20 @@ std::string describe_range_snapshot_failure(RangeId range, std::string_view repl
   return fmt::format("range {} {}", range.value, what);
 }
 
-// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
+// Whether a restore is waiting for this snapshot, and will then delete the keys of the range.
+bool is_about_to_be_replaced(const CutPart& part, const Directory& directory) {
+  if (directory.import_of(part.range.keyspace_id) == 0) return false;
+  const BackupCatalog catalog = BackupCatalog::of(directory);
+  return catalog.job && catalog.job->replacement.paused;
+}
+
+// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site. Before
+// a restore deletes the keys, they must also overlap every majority, and every quorum with stand-ins. The only replica
+// in such a sloppy quorum may be its coordinator.
 bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory) {
   const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
+  const bool is_replaced = is_about_to_be_replaced(part, directory);
+  if (is_replaced && chosen.sloppy) return part.holders.size() == part.range.members.size() + part.range.joining.size();
   // For each site: the number of replicas, and how many of them have no snapshot.
   std::map<std::string_view, std::pair<size_t, size_t>> sites;
   for (const auto& [node, replica] : part.range.members) {
@@ -42,7 +54,9 @@ bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory
   }
   return std::ranges::all_of(sites, [&](const auto& site) {
     const auto [members, missing] = site.second;
-    return missing < (chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : members / 2 + 1);
+    const size_t majority = members / 2 + 1;
+    const size_t quorum = chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : majority;
+    return missing < (is_replaced ? std::min(quorum, majority) : quorum);
   });
 }
 }  // namespace
@@ -100,7 +114,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     put_varint(hold, plan_.hold);
     if (const Replica* system = cuts_.ranges_.find(kSystemRange);
         &spec == &kMarkStep && system != nullptr && has_fence(range))
-      put_varint(hold, system->applied().value);
+      CutFence{system->applied(), cuts_.node_.level() >= kStoredFencesLevel}.append_to(hold);
     const std::string_view argv[] = {spec.name, {}, id, token, hold};
     cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
   }
@@ -209,7 +223,10 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
 
   void copy(NodeId node, size_t part) {
     ++awaited_;
-    cuts_.calls_.send_request(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}},
+    std::string fence;
+    if (directory_->level() >= kStoredFencesLevel && directory_->import_of(cut_.parts[part].range.keyspace_id) != 0)
+      CutFence{cut_.parts.front().mark, true}.append_to(fence);
+    cuts_.calls_.send_request(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}, std::move(fence)},
                               in_phase([=, this](const Result<std::string>& answer) {
                                 std::vector<NodeId>& holders = cut_.parts[part].holders;
                                 if (answer && std::ranges::count(holders, node) == 0) holders.push_back(node);

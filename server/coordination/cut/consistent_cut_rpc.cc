@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/assert.h"
+#include "server/call/cut_steps.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/wire/frame_codec.h"
 #include "server/coordination/cut/key_pages.h"
@@ -88,7 +89,8 @@ void ConsistentCutRpc::handle_request(const CutRequest& request, Done done) {
   };
   const CutPart& part = request.cut.parts.front();
   if (request.kind == CutRequest::Kind::kCopy)
-    return cut_images_.capture_convergent_image(request.cut.id, part.range.id, std::move(read));
+    return cut_images_.capture_convergent_image(request.cut.id, part.range.id, CutFence::decode(request.body).index,
+                                                std::move(read));
   cut_images_.await_image(request.cut.id, part.range.id, part.mark, std::move(read));
 }
 

@@ -11,7 +11,7 @@ struct CutRequest {
   enum class Kind : uint8_t {
     kKeep,     // Keeps the snapshot from expiring, by renewing its lease. This request has no answer.
     kRelease,  // Drops the receiver's data of the snapshot. This request has no answer.
-    kCopy,     // Takes a snapshot of the receiver's replica of a convergent (leaderless) range.
+    kCopy,     // Takes a snapshot of the receiver's replica of a convergent range. The body is a CutFence.
     kPage,     // The body is an ExportPageRequest, and the answer is a KeyPage.
     kRows,     // The body says where to continue, and the answer is the result of read_versioned_rows().
   };

@@ -33,7 +33,16 @@ void CutImages::capture_image(Replica& replica, uint64_t cut, LogIndex mark) {
 
 // Waits until the replica has applied everything, because a large write is acknowledged before that. A node with a full
 // disk would soon drop its snapshot, so it offers none.
-void CutImages::capture_convergent_image(uint64_t cut, RangeId convergent, Opened done) {
+void CutImages::capture_convergent_image(uint64_t cut, RangeId convergent, LogIndex fence_index, Opened done) {
+  if (fence_index.value != 0 && !CAIRN_PLANTED("fence-only-at-coordinator")) {
+    return convergent_.store_fence_index(
+        convergent, fence_index, [this, cut, convergent, done = std::move(done)](bool ok) {
+          loop_.run_later([this, cut, convergent, done, ok] {
+            if (ok) return capture_convergent_image(cut, convergent, {}, done);
+            done(Error{ErrorCode::kUnavailable, fmt::format("range {} cannot store its fence", convergent.value)});
+          });
+        });
+  }
   const auto ready = [this, convergent] {
     const Replica* replica = ranges_.find(convergent);
     return replica != nullptr && convergent_.can_coordinate(convergent) && replica->leads() &&

@@ -36,7 +36,8 @@ class CutImages : DataPlanePart {
   // Snapshots the replica's rows. It has just applied the log entry that marks the cluster-wide snapshot `cut`.
   void snapshot_replica_at_marker(Replica& replica, uint64_t cut);
   // Snapshots this node's replica of a convergent range as it is now, and keeps the result under the log index 0.
-  void capture_convergent_image(uint64_t cut, RangeId convergent, Opened done);
+  // If `fence_index` is not 0, the replica stores it first, so it acknowledges no client's write that the image lacks.
+  void capture_convergent_image(uint64_t cut, RangeId convergent, LogIndex fence_index, Opened done);
   // Renews the lease of the cluster-wide snapshot `cut`, so that its data is not dropped.
   void renew_lease(uint64_t cut);
   void release(uint64_t cut) { held_.erase(cut); }

@@ -2,11 +2,18 @@
 
 #include "server/cluster/state/node_state.h"
 #include "server/commands/import.h"
+#include "server/coordination/shared/leased_import.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
+
+uint64_t ImportFenceUpdater::active_import_id(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
+
+bool ImportFenceUpdater::check_metadata_is_current() {
+  return shared_.check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent;
+}
 
 uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
   const uint64_t import = node_.directory.import_of(replica.keyspace());
@@ -22,7 +29,19 @@ uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
 
 bool ImportFenceUpdater::has_applied_system_index(LogIndex system_index) const {
   const Replica* system = ranges_.find(kSystemRange);
-  return system != nullptr && node_.directory_loaded && system->applied() >= system_index;
+  return system != nullptr && node_.directory_loaded && std::max(system->applied(), caught_up_with_) >= system_index;
+}
+
+void ImportFenceUpdater::on_settings_reloaded() {
+  if (const Replica* system = ranges_.find(kSystemRange)) reloaded_at_ = system->applied();
+}
+
+void ImportFenceUpdater::catch_up_with_newest_fence() {
+  if (newest_fence_ <= known_system_index() || !node_.directory_loaded || std::exchange(catching_up_, true)) return;
+  shared_.refresh_keyspaces([this, fence_index = newest_fence_](std::string_view reply) {
+    catching_up_ = false;
+    if (!reply.starts_with('-')) caught_up_with_ = fence_index;
+  });
 }
 
 void ImportFenceUpdater::update_import_fence(Replica& replica) const {
@@ -39,10 +58,12 @@ void ImportFenceUpdater::block_writes_if_metadata_lags(Replica& replica, LogInde
   if (has_applied_system_index(system_index) || rumored_[replica.keyspace()] >= system_index)
     return update_import_fence(replica);
   rumored_[replica.keyspace()] = system_index;
+  note_fence_index(system_index);
   update_fences_of_keyspace(replica.keyspace());
 }
 
 void ImportFenceUpdater::update_fences_once_caught_up() {
+  catch_up_with_newest_fence();
   std::erase_if(rumored_, [this](const auto& rumor) {
     if (has_applied_system_index(rumor.second)) update_fences_of_keyspace(rumor.first);
     return has_applied_system_index(rumor.second);

@@ -73,6 +73,7 @@ void SystemRowStore::reload_settings_from_directory() {
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
+  import_watch_.on_settings_reloaded();
   followed();
 }
 

@@ -56,7 +56,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   RangeRouter& range_router_;
   ClusterPubSub& pub_sub_;
   SessionHub& hub_;
-  ImportFenceUpdater import_watch_{*this, ranges_, *this};
+  ImportFenceUpdater import_watch_{*this, ranges_, *this, hub_};
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   FunctionLibraries libraries_;

@@ -1,6 +1,5 @@
 #include "server/node/data_plane/data_plane.h"
 
-#include "server/coordination/shared/leased_import.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
 #include "storage/log/shared_log.h"
@@ -114,7 +113,5 @@ void DataPlane::redispatch_with_callback(CommandCall call, RangeId range, ReplyD
   call.target.reply_to(range_router().register_reply_callback(std::move(done)));
   range_router().redispatch(call, range);
 }
-
-uint64_t DataPlane::active_import_id(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
 
 }  // namespace cairn::server

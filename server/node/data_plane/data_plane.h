@@ -84,7 +84,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   void redispatch_with_callback(CommandCall call, RangeId range, ReplyDone done) override;
   void release_replicas() override { ranges().rebuild_map_and_reconcile_later(); }
   void renew(RangeId range) override { range_store_.destroy_replica_for_rebuild(range); }
-  uint64_t active_import_id(KeyspaceId keyspace) override;
+  KnownFences& fences() override { return system_rows().import_watch(); }
   uint64_t accepted_import_id(const Replica& replica) override {
     return system_rows().import_watch().accepted_import_id(replica);
   }

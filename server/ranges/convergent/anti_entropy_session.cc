@@ -33,6 +33,7 @@ void AntiEntropy::serve_hashes_or_rows(ConvergentRange& range, const Note& reque
   if (!copy.surveyed() || !fenced || (request.kind == Note::Kind::kRows && first >= end))
     return exchange_.send_response(source, request.id, {});
   Note answer{.kind = Note::Kind::kDone,
+              .epoch = copy.fence_index().value,
               .sequence = exchange_.next_local_source_stamp(0).mark.sequence,
               .number = copy.filled() ? 1U : 0U};
   if (request.kind == Note::Kind::kRows) {
@@ -78,6 +79,7 @@ void AntiEntropy::send_request(const SessionPointer& session, Note request, Next
   const auto answered = [this, session, next](const Note& answer, const Source& source) {
     ConvergentRange* range = find_range_if_unchanged(*session);
     if (range == nullptr || answer.refused()) return session->done(false, false);
+    range->copy->raise_fence_index(answer.fence_index());  // A rebuilt replica gets the fence before its rows.
     session->filled = session->filled && answer.number == 1;
     (this->*next)(session, *range, answer, source);
   };

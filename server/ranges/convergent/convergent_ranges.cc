@@ -67,8 +67,11 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
       *vouches = now.has_sites() || counts_for_quorum(now, source);
       return now.accepts_rows_from(source);
     };
-    const auto done = [this, source, vouches, id = request.id](const ConvergentReplica::Merged& merged) {
-      const Note taken{.kind = *vouches ? Note::Kind::kDone : Note::Kind::kSame, .number = merged.newest};
+    const auto done = [this, source, vouches, id = request.id,
+                       copy = range.copy.get()](const ConvergentReplica::Merged& merged) {
+      const Note taken{.kind = *vouches ? Note::Kind::kDone : Note::Kind::kSame,
+                       .epoch = copy->fence_index().value,
+                       .number = merged.newest};
       exchange.send_response(source, id, merged.taken ? taken : Note());
     };
     range.copy->merge_remote_row({.key = std::string(request.key),
@@ -92,9 +95,10 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
     const auto found = std::make_shared<std::pair<Note, std::string>>();
     range.copy->read_row(
         request.key,
-        [this, found, hash = request.number](std::string_view row) {
+        [this, found, hash = request.number, copy = range.copy.get()](std::string_view row) {
           const bool same = hash64(row) == hash;
           found->first = {.kind = same ? Note::Kind::kSame : Note::Kind::kDone,
+                          .epoch = copy->fence_index().value,
                           .sequence = exchange.next_local_source_stamp(0).mark.sequence};
           if (!same) found->first.body = found->second = row;
         },
@@ -160,6 +164,13 @@ ConvergentRowSteps& ConvergentRanges::row_steps() { return *parts_; }
 
 void ConvergentRanges::complete_row_step(uint64_t step, std::string_view reply) {
   if (auto taken = parts_->steps.take(step)) taken->done(reply.starts_with('-') ? reply : std::string_view());
+}
+
+void ConvergentRanges::store_fence_index(RangeId range, LogIndex fence_index, std::function<void(bool ok)> done) {
+  ConvergentReplica* copy = parts_->ranges.local_replica_of(range);
+  if (copy == nullptr) return done(false);
+  copy->raise_fence_index(fence_index);
+  copy->persist_control_rows([done = std::move(done)](std::string_view error) { done(error.empty()); });
 }
 
 // ---- commands ----
@@ -240,7 +251,7 @@ void ConvergentRanges::tick(Instant now) {
   Parts& p = *parts_;
   p.ranges.update_reachability_and_prune();
   p.exchange.tick(now);
-  p.coordinator.fail_expired_calls(now);
+  p.coordinator.tick(now);
   for (const RangeId id : std::vector(p.ranges.local().begin(), p.ranges.local().end())) {
     p.ranges.local_replica_of(id)->recover_and_sync_control_row();
     p.replace_if_corrupt(id);

@@ -2,6 +2,7 @@
 // node knows only this class of the folder.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -37,6 +38,9 @@ class ConvergentRanges {
   bool must_keep_for_handover(RangeId range);
   ConvergentRowSteps& row_steps();
   void complete_row_step(uint64_t step, std::string_view reply);
+  // Raises the fence index of the local replica (docs/design/backups.md#fencing). `done` gets true once that is
+  // durable, maybe inside this call.
+  void store_fence_index(RangeId range, LogIndex fence_index, std::function<void(bool ok)> done);
 
   // ---- commands ----
   // Checks a command of this node's clients, and may change its consistency. Returns the error that refuses it, or

@@ -21,6 +21,7 @@ namespace {
 using consensus::MerkleTree;
 
 constexpr std::string_view kControlRow = "\xff\xff\xff\xff\x04";
+constexpr std::string_view kFenceRow = "\xff\xff\xff\xff\x04index";
 constexpr std::string_view kHintRows = "\xff\xff\xff\xff\x05";
 constexpr size_t kPositionAt = 5, kPositionBytes = 6;  // The offset and length of the key's position within a row key.
 constexpr uint64_t kPageRowsMax = 1000, kPageBytesMax = 128U << 10;
@@ -168,7 +169,7 @@ void ConvergentReplica::recover_and_sync_control_row() {
     control_.reset();
     replica_.give_up_pending();
   }
-  if (debts_unsaved_ && !saving_debts_) persist_missed_write_records();
+  if (control_unsaved_ && !saving_control_) persist_changed_control_rows();
   if ((control_ && (filled() || !born_filled_)) || std::exchange(loading_, true)) return;
   const auto load = [this](RowView& rows) {
     if (!load_control_row(rows)) return false;
@@ -200,8 +201,13 @@ void ConvergentReplica::run_row_step(std::string_view key, StepUse use, RowStep 
 
 bool ConvergentReplica::load_control_row(RowView& rows) {
   if (control_) return true;
+  const RowResult fence = rows.get(kFenceRow);
+  if (!fence.value.empty()) {
+    fence_index_ = std::max(fence_index_, Decoder(fence.value).number<LogIndexTag>());
+    host_.fences().note_fence_index(fence_index_);
+  }
   const RowResult row = rows.get(kControlRow);
-  if (row.state == RowState::kNeedsRows) return false;
+  if (row.state == RowState::kNeedsRows || fence.state == RowState::kNeedsRows) return false;
   Decoder in(row.value);
   control_ = {in.u8() != 0, in.varint()};
   purged_.observe(in.varint());
@@ -227,6 +233,10 @@ void ConvergentReplica::write_control_row(RowView& rows) const {
     put_varint(row, debt.since_ms);
   }
   rows.put(kControlRow, row);
+  if (fence_index_.value == 0) return;
+  std::string fence;
+  put_varint(fence, fence_index_.value);
+  rows.put(kFenceRow, fence);
 }
 
 void ConvergentReplica::mark_initial_sync_done(StepDone done) {
@@ -255,26 +265,37 @@ void ConvergentReplica::record_missed_writes(NodeId node, uint64_t since_ms) {
   const auto [debt, is_new] = debts_.try_emplace(node, Debt{since_ms, true});
   if (!is_new && debt->second.since_ms <= since_ms) return;
   debt->second.since_ms = since_ms;
-  debts_unsaved_ = true;
+  control_unsaved_ = true;
 }
 
 void ConvergentReplica::mark_hints_lost(NodeId node) {
   if (const auto debt = debts_.find(node); debt != debts_.end()) debt->second.has_hints = false;
 }
 
-void ConvergentReplica::persist_missed_write_records() {
-  saving_debts_ = true;
-  debts_unsaved_ = false;
+void ConvergentReplica::raise_fence_index(LogIndex index) {
+  if (index <= fence_index_) return;
+  fence_index_ = index;
+  control_unsaved_ = true;
+  host_.fences().note_fence_index(index);
+}
+
+void ConvergentReplica::persist_control_rows(StepDone done) {
   run_row_step({}, StepUse::kFrees,
                {[this](RowView& rows) {
                   if (!load_control_row(rows)) return false;
                   write_control_row(rows);
                   return true;
                 },
-                [this](std::string_view error) {
-                  saving_debts_ = false;
-                  debts_unsaved_ = debts_unsaved_ || !error.empty();
-                }});
+                std::move(done)});
+}
+
+void ConvergentReplica::persist_changed_control_rows() {
+  saving_control_ = true;
+  control_unsaved_ = false;
+  persist_control_rows([this](std::string_view error) {
+    saving_control_ = false;
+    control_unsaved_ = control_unsaved_ || !error.empty();
+  });
 }
 
 std::string ConvergentReplica::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }

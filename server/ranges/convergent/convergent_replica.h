@@ -57,6 +57,12 @@ class ConvergentReplica : DataPlanePart {
   uint64_t purged_epoch() const { return control_ ? control_->purged_epoch : 0; }
   const consensus::MerkleTree& tree() const { return survey_.tree; }
 
+  // An index of the system range at which a restore had closed the keyspace to clients, or 0. It only rises. The
+  // replica does not count for a client's write whose coordinator had not reached that index.
+  LogIndex fence_index() const { return fence_index_; }
+  void raise_fence_index(LogIndex index);  // It takes effect at once, and is stored with the next tick.
+  void persist_control_rows(StepDone done);
+
   using Edit = RowEdit;
   // `writer`: the session whose command this is, if any.
   void change(std::string_view key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
@@ -101,7 +107,7 @@ class ConvergentReplica : DataPlanePart {
   const Debts& debts() const { return debts_; }
   void record_missed_writes(NodeId node, uint64_t since_ms);
   void mark_hints_lost(NodeId node);
-  void clear_debt(NodeId node) { debts_unsaved_ = debts_.erase(node) > 0 || debts_unsaved_; }
+  void clear_debt(NodeId node) { control_unsaved_ = debts_.erase(node) > 0 || control_unsaved_; }
 
   // Returns the next run of Merkle leaves that are flagged as perhaps having a deleted or expired key, and clears their
   // flags. None: there is no such leaf from `from` on.
@@ -141,7 +147,7 @@ class ConvergentReplica : DataPlanePart {
   Survey make_empty_merkle_state() const;
   void start_merkle_tree_scan();
   void run_row_step(std::string_view key, StepUse use, RowStep step, uint64_t writer = 0);
-  void persist_missed_write_records();
+  void persist_changed_control_rows();
   bool load_control_row(RowView& rows);
   void write_control_row(RowView& rows) const;
   void edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0,
@@ -158,7 +164,8 @@ class ConvergentReplica : DataPlanePart {
   std::optional<Control> control_;
   bool loading_ = false;
   Debts debts_;
-  bool debts_unsaved_ = false, saving_debts_ = false;
+  LogIndex fence_index_;
+  bool control_unsaved_ = false, saving_control_ = false;
   Survey survey_;
   bool surveyed_ = false;
   Instant restart_at_ = kNever;  // When the replica starts over, because the scan of its rows has failed.

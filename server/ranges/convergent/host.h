@@ -25,6 +25,20 @@ struct ConvergentMetrics {
   Counter rows_purged;
 };
 
+// What this node knows of the imports and restores that close keyspaces to clients (docs/design/backups.md#fencing).
+class KnownFences {
+ public:
+  virtual ~KnownFences() = default;
+  // The number of the data import that is active in the keyspace, or 0. See RowView::import.
+  virtual uint64_t active_import_id(KeyspaceId keyspace) = 0;
+  // active_import_id() knows of all fences up to this index of the system range.
+  virtual LogIndex known_system_index() = 0;
+  // Reports the fence index of a replica, so that this node catches up with it.
+  virtual void note_fence_index(LogIndex system_index) = 0;
+  // Whether this node has caught up with the system range in the last second. If not, it starts to do so.
+  virtual bool check_metadata_is_current() = 0;
+};
+
 // Thread safety: all functions are called on the range loop.
 class ConvergentHost {
  public:
@@ -38,8 +52,7 @@ class ConvergentHost {
   // Destroys the replicas that have left their ranges and that ConvergentRanges::keeps() no longer holds.
   virtual void release_replicas() = 0;
   virtual void renew(RangeId range) = 0;  // Destroys the local replica, so that an empty one takes its place.
-  // The number of the data import that is active in the keyspace, or 0. See RowView::import.
-  virtual uint64_t active_import_id(KeyspaceId keyspace) = 0;
+  virtual KnownFences& fences() = 0;
 };
 
 }  // namespace cairn::server

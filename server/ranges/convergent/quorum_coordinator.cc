@@ -19,6 +19,8 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kCallPause = 10 * kMillisecond;
+constexpr Duration kStall = 500 * kMillisecond;  // A node that has had no tick for this long was paused.
+constexpr Duration kMetadataAwaited = kSecond;
 constexpr std::string_view kTooFewReplicas =
     "-CLUSTERDOWN the key has fewer replicas than the write needs; the command was not applied\r\n";
 constexpr std::string_view kOtherSite =
@@ -172,12 +174,29 @@ void QuorumCoordinator::begin_call_attempt(const CallPointer& call) {
         call->level() == Consistency::kDefault)
       return call->next ? forward_to_other_coordinator(call) : reroute_call(call);
     if (target.trace != 0) loop_.traces().add_wait(target.trace, call->range, "enough replicas to be within reach");
+    call->doubts_metadata_until = loop_.now() + kMetadataAwaited;
     return retry_later(call, &QuorumCoordinator::begin_call_attempt);
   }
+  if (awaits_current_metadata(*call)) return retry_later(call, &QuorumCoordinator::begin_call_attempt);
   add_trace_event(*call, {.kind = TraceStepKind::kCoordinates, .first = range->replicas.all.size()});
   call->epoch = range->replicas.epoch;
   call->actor = range->copy->actor();
   reads ? begin_quorum_read(call, *range) : evaluate_on_local_replica(call, *range);
+}
+
+void QuorumCoordinator::doubt_metadata_after_stall(Instant now) {
+  if (now >= ticked_at_ + kStall) doubts_metadata_until_ = now + kMetadataAwaited;
+}
+
+// A node that was paused or cut off may have missed the start of a restore. The other replicas would not acknowledge
+// its writes, but only after it has stored them among the restored keys. So it catches up first. The wait is short,
+// because these keyspaces must stay writable without the system range.
+bool QuorumCoordinator::awaits_current_metadata(const Call& call) {
+  if ((call.command.spec()->flags & kWrite) == 0) return false;
+  const Instant now = loop_.now();
+  doubt_metadata_after_stall(now);
+  return now < std::max(doubts_metadata_until_, call.doubts_metadata_until) && now + kStall < call.deadline &&
+         !host_.fences().check_metadata_is_current();
 }
 
 void QuorumCoordinator::reroute_call(const CallPointer& call) {
@@ -256,6 +275,12 @@ void QuorumCoordinator::dequeue_and_start_next(const CallPointer& call) {
     loop_.now() < next->deadline ? begin_call_attempt(next) : finish_without_quorum(next, kNoQuorum);
   }
   beginning_ = false;
+}
+
+void QuorumCoordinator::tick(Instant now) {
+  doubt_metadata_after_stall(now);
+  ticked_at_ = now;
+  fail_expired_calls(now);
 }
 
 void QuorumCoordinator::fail_expired_calls(Instant now) {

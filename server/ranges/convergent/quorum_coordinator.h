@@ -34,7 +34,7 @@ class QuorumCoordinator : DataPlanePart {
   // Whether an earlier command of the same connection on the same key is under way here.
   bool has_earlier_call_on_key(const CommandCall& command) const;
   bool owes_peers() const { return for_peers_ > 0; }
-  void fail_expired_calls(Instant now);
+  void tick(Instant now);
   void stop_and_fail_calls();
 
  private:
@@ -72,6 +72,11 @@ class QuorumCoordinator : DataPlanePart {
     // The newest timestamp that a replica has reported, if it is later than that of this write. A write that does not
     // depend on the old value then gets a new timestamp.
     uint64_t newer = 0;
+    // For the write of a client: how far this node knew the system range when it checked the fence.
+    std::optional<LogIndex> fence_checked_at;
+    LogIndex replica_fence;  // The highest fence index that a replica has reported.
+    // Until this time the write waits for current metadata, because it has just found too few replicas.
+    Instant doubts_metadata_until = 0;
 
     Consistency level() const { return command.target().consistency; }
     TraceId trace() const { return command.target().trace; }
@@ -89,6 +94,9 @@ class QuorumCoordinator : DataPlanePart {
   // quorum_coordinator.cc
   void start_call_per_key(const CommandCall& command, RangeId range);
   void begin_call_attempt(const CallPointer& call);
+  void fail_expired_calls(Instant now);
+  void doubt_metadata_after_stall(Instant now);
+  bool awaits_current_metadata(const Call& call);
   void reroute_call(const CallPointer& call);  // Gives the call to another coordinator.
   void forward_to_other_coordinator(const CallPointer& call);
   bool can_reach_quorums(const ConvergentRange& range, const Call& call, bool reads) const;
@@ -118,6 +126,8 @@ class QuorumCoordinator : DataPlanePart {
   void hedge_slow_reads();
 
   // quorum_coordinator_writes.cc
+  uint64_t fence_of(const ConvergentRange& range);
+  void note_fence_of_replica(Call& call, LogIndex fence_index);
   KeyContext make_key_context(Call& call, const ConvergentRange& range);
   void evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range);
   bool may_edit_local_row(const Call& call, const ConvergentRange& range) const;
@@ -146,6 +156,9 @@ class QuorumCoordinator : DataPlanePart {
   std::deque<CallPointer> first_in_line_;
   bool beginning_ = false;
   bool stopped_ = false;
+  Instant ticked_at_ = loop_.now();
+  Instant doubts_metadata_until_ =
+      0;  // Until this time writes wait for current metadata, because the node has stalled.
   uint64_t bytes_ = 0;
   size_t for_peers_ = 0;
   std::deque<Speculation> speculations_;

@@ -109,7 +109,7 @@ void QuorumCoordinator::evaluate_in_background(const CallPointer& call, Converge
     const ConvergentRange& now = *ranges_.find_and_refresh(call->range);
     if (call->round != round || !may_edit_local_row(*call, now) || now.copy->actor() != job->context.actor)
       return std::nullopt;
-    if (!is_same_fence(job->context.import, host_.active_import_id(now.keyspace))) return std::nullopt;
+    if (!is_same_fence(job->context.import, fence_of(now))) return std::nullopt;
     return record_result_and_replicate(call, own, std::move(job->result));
   };
   const auto stored = [this, call, round](std::string_view error) { on_local_write_done(call, round, error); };

@@ -80,6 +80,7 @@ void QuorumCoordinator::send_read_requests(const CallPointer& call, ConvergentRa
 
 void QuorumCoordinator::on_read_answer(const CallPointer& call, const Note& answer, const Source& source) {
   --call->outstanding;
+  note_fence_of_replica(*call, answer.fence_index());
   if (!answer.refused()) call->answered.push_back(source.node);
   if (answer.kind == Note::Kind::kDone) call->others.emplace_back(source, answer.body);
   if (call->asked_at != 0) usual_read_ += (loop_.now() - call->asked_at) / 64 - usual_read_ / 64;

@@ -5,17 +5,36 @@
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/data_plane_metrics.h"
+#include "server/commands/import.h"
 #include "server/ranges/convergent/quorum_coordinator.h"
 #include "server/ranges/convergent/values/key_commands.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 
 namespace cairn::server {
 
+// The fence under which commands run here. The local replica may know of a restore that the node's metadata lacks.
+uint64_t QuorumCoordinator::fence_of(const ConvergentRange& range) {
+  const uint64_t import = host_.fences().active_import_id(range.keyspace);
+  return import == 0 && range.copy->fence_index() > host_.fences().known_system_index() ? kUnconfirmedImport : import;
+}
+
+void QuorumCoordinator::note_fence_of_replica(Call& call, LogIndex fence_index) {
+  if (fence_index <= call.replica_fence) return;
+  call.replica_fence = fence_index;
+  if (ConvergentReplica* copy = ranges_.local_replica_of(call.range)) copy->raise_fence_index(fence_index);
+}
+
 KeyContext QuorumCoordinator::make_key_context(Call& call, const ConvergentRange& range) {
   call.ran_at_ms = loop_.wall_ms();
-  return {std::max(exchange_.purged().last(), call.newer), range.copy->actor(), call.ran_at_ms,
-          range.chosen && range.chosen->siblings,          loop_.random(),      exchange_.cluster_level(),
-          host_.active_import_id(range.keyspace)};
+  const uint64_t fence = fence_of(range);
+  if (fence == 0) call.fence_checked_at = host_.fences().known_system_index();
+  return {std::max(exchange_.purged().last(), call.newer),
+          range.copy->actor(),
+          call.ran_at_ms,
+          range.chosen && range.chosen->siblings,
+          loop_.random(),
+          exchange_.cluster_level(),
+          fence};
 }
 
 void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range) {
@@ -54,7 +73,8 @@ std::optional<std::string> QuorumCoordinator::apply_to_local_row(const CallPoint
 std::optional<std::string> QuorumCoordinator::record_result_and_replicate(const CallPointer& call, std::string_view own,
                                                                           KeyRun run) {
   ConvergentRange& range = *ranges_.find_and_refresh(call->range);
-  call->reply = std::move(run.reply);
+  // A write that is refused when it is repeated with a new timestamp has still been applied once.
+  call->reply = call->wrote && run.reply.starts_with('-') ? std::string(kNoWriteQuorum) : std::move(run.reply);
   call->evaluated = true;
   call->wrote = call->wrote || run.wrote;
   call->actor = range.copy->actor();
@@ -100,6 +120,7 @@ void QuorumCoordinator::send_row_to_replica(const CallPointer& call, NodeId rece
                                             const Note& request) {
   const auto answered = [this, call, replica, round = call->round](const Note& answer, const Source& /*source*/) {
     if (answer.refused()) record_missed_write(*call, replica);
+    note_fence_of_replica(*call, answer.fence_index());
     if (call->round != round) return;
     --call->outstanding;
     // A write that has not read first relies on its quorum to report newer timestamps. A replica that is still being
@@ -149,6 +170,10 @@ void QuorumCoordinator::on_local_write_done(const CallPointer& call, uint64_t ro
 // overlap, so it then wins over every write acknowledged before it began, regardless of clock skew.
 void QuorumCoordinator::finish_or_retry_quorum_write(const CallPointer& call) {
   ConvergentRange* range = ranges_.find_and_refresh(call->range);
+  // A restore has closed the keyspace since this node checked the fence. Its safety backup may lack the write.
+  if (range != nullptr && range->copy) note_fence_of_replica(*call, range->copy->fence_index());
+  if (call->wrote && call->fence_checked_at && *call->fence_checked_at < call->replica_fence)
+    return finish_without_quorum(call, {});
   if (range == nullptr || !has_quorum(*range, *call)) {
     if (call->outstanding > 0) return;
     return call->wrote ? retry_later(call, &QuorumCoordinator::resend_local_row) : reply_and_dequeue(call, call->reply);

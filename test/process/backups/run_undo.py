@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Mistakes and their undoing: flushes that wait for a backup, restores in place, and the backups that a schedule keeps."""
 import concurrent.futures
+import contextlib
 import datetime
 import json
 import os
@@ -541,6 +542,40 @@ def a_flush_without_a_majority(workspace):
     expect(site.call("DBSIZE") == 20, "a refused flush has removed keys")
 
 
+def a_paused_node_loses_no_write(workspace):
+    """A node is paused while a restore closes a keyspace and saves it, and then runs the writes that its clients have sent meanwhile."""
+    store = HeldStore(workspace, 3, {"cluster.ranges": 1})
+    site, paused = store.site, store.site.nodes[2]
+    protocols = ["quorum", "sites", "raft"]
+    for protocol in protocols:
+        site.run("keyspace create %s --consensus %s --ranges 1" % (protocol, protocol))
+        site.send([("SELECT", site.number(protocol)), *strings(20)])
+    site.run("backup create")
+    with contextlib.ExitStack() as stack:
+        writers = []
+        for protocol, level in [*((protocol, "QUORUM") for protocol in protocols), ("quorum", "ONE")] * 3:
+            client = stack.enter_context(paused.client_connection(60))
+            client("SELECT", site.number(protocol))
+            writers.append((protocol, level, "late:%d" % len(writers), client))
+        os.kill(paused.pid, signal.SIGSTOP)
+        # Until then, news of the restore would wait for the node in its sockets.
+        wait_for(lambda: any(node["state"] == "unreachable" for node in site.get("nodes")), "the others miss the node")
+        store.hold()
+        restore = in_background(site.run, "backup restore --replace --yes", says="is restored")
+        store.wait()
+        for _, level, key, client in writers:
+            client.send("CAIRN.WITH", level, "SET", key, 1)
+        os.kill(paused.pid, signal.SIGCONT)
+        acknowledged = [(protocol, level, key) for protocol, level, key, client in writers if not isinstance(client.read(), Error)]
+    store.goes_on.set()
+    restore.result()
+    expect(not acknowledged, "these writes were acknowledged after the snapshot of the safety backup: %s" % acknowledged)
+    for protocol in protocols:
+        with paused.client_connection(60) as client:
+            client("SELECT", site.number(protocol))
+            wait_for(lambda: client("SET", "afterwards", 1) == b"OK", "writes resume in " + protocol)
+
+
 def during_an_upgrade(workspace, released):
     site = Place(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.upgrade_delay": "1s"}, released)
     site.send([*strings(100), ("SAVE",)])
@@ -567,7 +602,8 @@ def main():
               latest_is_not_the_mistake, a_deletion_is_undone_beside_clients, a_feed_hides_no_backup, a_later_rule_blocks_only_its_own_keys,
               replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
-              the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills]
+              the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills,
+              a_paused_node_loses_no_write]
     for check in checks + [a_flush_without_a_majority, a_full_node_and_a_restore] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)
     RUNNER.check_with("CAIRND_RELEASED", "undo_during_an_upgrade", during_an_upgrade)

@@ -32,7 +32,8 @@ struct Note {
   };
   Kind kind = Kind::kRefused;
   RangeId range = {};
-  uint64_t epoch = 0;     // The version of the range's replica set, as the asking node knows it.
+  // The version of the range's replica set, as the asking node knows it. An answer has fence_index() here.
+  uint64_t epoch = 0;
   uint64_t sequence = 0;  // The sender's logical time (Mark::sequence) when it read the rows in this message.
   uint64_t number = 0;
   std::string_view key = {};
@@ -41,6 +42,8 @@ struct Note {
   TraceId trace = 0;  // It is sent only if it is not 0, which needs kTraceLevel.
 
   bool is_answer() const { return kind <= Kind::kRefused; }
+  // In the answer to kMerge, kRead and kBranches: ConvergentReplica::fence_index() of the replica that answers.
+  LogIndex fence_index() const { return {epoch}; }
   bool refused() const { return kind == Kind::kRefused; }
 };
 
