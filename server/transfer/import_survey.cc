@@ -191,12 +191,17 @@ Result<void> ImportSurvey::plan_stream_groups_import(const Piece& last_piece) {
 Result<void> ImportSurvey::check_command_and_extend_plan(const Command& command, const ReplayAction& replay_action) {
   const bool too_early = replay_action.kind == ReplayAction::Kind::kIndex && !facts_.takes_modules;
   if (replay_action.kind == ReplayAction::Kind::kUnknown || too_early) {
+    if (!too_early && replay_action.named_keys.empty() && !can_omit_by_name(command.words)) {
+      return unsupported_import_error(command.describe_with_location() +
+                                      " is one that Cairn cannot take. It cannot be left out, because its keys are "
+                                      "unknown. Import an RDB file that was saved after it");
+    }
     if (!choices_.skip_unsupported)
       return unsupported_import_error(command.describe_with_location() +
                                       " is one that Cairn cannot take. --skip-unsupported leaves it out");
     warn("left out: the command " + quote_and_truncate_name(command.words[0]));
-    // The import deletes a document that such a command has changed.
-    const bool deletes = ascii_lower(command.words[0]).starts_with("json.");
+    // The import deletes the keys that such a command may have changed.
+    const bool deletes = !replay_action.named_keys.empty() || ascii_lower(command.words[0]).starts_with("json.");
     return deletes && !plan_.databases.contains(command.database) ? validate_and_map_database(command.database)
                                                                   : Result<void>();
   }

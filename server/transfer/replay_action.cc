@@ -1,7 +1,13 @@
 #include "server/transfer/replay_action.h"
 
+#include <algorithm>
+#include <array>
+
+#include "base/ascii.h"
 #include "server/commands/command.h"
+#include "server/commands/dump/module_parts.h"
 #include "server/resp/number.h"
+#include "server/transfer/left_out.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -46,6 +52,33 @@ ReplayAction replay_action_of(const Command& command) {
   const bool has_keys =
       spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter || spec.place == CommandPlace::kScript;
   return {has_keys ? kApply : kUnknown, &spec, command.database};
+}
+
+std::string unsupported_type_of_command(std::string_view command) {
+  constexpr auto kModules = std::to_array<std::pair<std::string_view, std::string_view>>({{"json.", "ReJSON-RL"},
+                                                                                          {"bf.", "MBbloom--"},
+                                                                                          {"cf.", "MBbloomCF"},
+                                                                                          {"cms.", "CMSk-TYPE"},
+                                                                                          {"topk.", "TopK-TYPE"},
+                                                                                          {"tdigest.", "TDIS-TYPE"},
+                                                                                          {"ft.sug", "trietype0"},
+                                                                                          {"vadd", "vectorset"},
+                                                                                          {"vrem", "vectorset"},
+                                                                                          {"vsetattr", "vectorset"}});
+  constexpr auto kOfArrays =
+      std::to_array<std::string_view>({"arset", "armset", "arinsert", "arring", "ardel", "ardelrange", "arseek"});
+  for (const auto& [prefix, type] : kModules) {
+    if (command.starts_with(prefix)) return std::string(rdb::kModuleData).append(type);
+  }
+  return std::ranges::count(kOfArrays, command) != 0 ? std::string(kRedisArray) : "";
+}
+
+bool can_omit_by_name(const std::vector<std::string>& words) {
+  constexpr auto kWithoutKeys = std::to_array<std::string_view>(
+      {"ft.synupdate", "ft.synadd", "ft.synforceupdate", "ft.dictadd", "ft.dictdel", "ft.config"});
+  const std::string name = ascii_lower(words[0]);
+  return std::ranges::count(kWithoutKeys, name) != 0 ||
+         (words.size() > 1 && !unsupported_type_of_command(name).empty());
 }
 
 }  // namespace cairn::server::transfer

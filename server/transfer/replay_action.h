@@ -30,8 +30,15 @@ struct ReplayAction {
   const CommandSpec* spec = nullptr;
   uint64_t database = 0;
   std::optional<uint64_t> other = {};
+  std::vector<std::string> named_keys = {};  // With kUnknown: the keys of the command, if a running source names them.
 };
 
 ReplayAction replay_action_of(const Command& command);
+
+// Returns the type of the key of a command in lower case, as the reason to leave it out, or nothing if it is unknown.
+std::string unsupported_type_of_command(std::string_view command);
+// Whether the name of a command that Cairn lacks tells which key it changes, if any. This holds for the commands of
+// known modules and for the arrays of Redis. Any other command may have changed any key.
+bool can_omit_by_name(const std::vector<std::string>& words);
 
 }  // namespace cairn::server::transfer

@@ -81,6 +81,9 @@ Result<void> SourceFile::open_files_in_manifest(const Part& manifest) {
     std::error_code failed;
     const bool packed = !std::filesystem::exists(path, failed) && std::filesystem::exists(path + ".gz", failed);
     CAIRN_TRY(Part part, open_plain_or_gzip_file(packed ? path + ".gz" : path));
+    // A file of commands may be empty, but an RDB file has a header even if it has no keys.
+    if (name.ends_with(".rdb") && read_first_bytes(part.file.get()).empty())
+      return invalid_source_file_error(part.path, "it is empty, so the keys of the base are missing");
     parts_.insert(type == "b" ? parts_.begin() : parts_.end(), std::move(part));
   }
   return parts_.empty() ? invalid_source_file_error(manifest.path, "the manifest names no file") : Result<void>();
@@ -92,6 +95,8 @@ Result<void> SourceFile::read_all_into_sink(size_t piece_bytes, Sink& sink,
   for (const Part& part : parts_) all += static_cast<double>(part.size);
   std::string space(kReadBytes, '\0');
   for (const Part& part : parts_) {
+    if (!listed_ && (part.path.ends_with(".incr.aof") || part.path.ends_with(".incr.aof.gz")))
+      sink.warn("this is an increment of an append-only file; name its directory to get the base too");
     gzrewind(part.file.get());
     const auto more = [&] {
       const int got = gzread(part.file.get(), space.data(), kReadBytes);

@@ -11,6 +11,7 @@
 #include "server/commands/command.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/live/source_replication_link.h"
+#include "server/transfer/live/source_sentinels.h"
 #include "server/transfer/rdb_source.h"
 
 namespace cairn::server::transfer {
@@ -39,6 +40,7 @@ class ShardFeed final : private Sink {
       : job_(job),
         following_(following),
         whole_source_(shard.slots.all()),
+        addresses_(shard.addresses),
         spool_(spool),
         left_out_(spool.rewind_to_checkpoint()),
         survey_(job.target, job.facts, job.choices, job.clock),
@@ -114,17 +116,38 @@ class ShardFeed final : private Sink {
   }
   Result<void> take_command(const Command& command) override {
     using enum ReplayAction::Kind;
-    const ReplayAction replay_action = replay_action_of(command);
+    ReplayAction replay_action = replay_action_of(command);
     if (replay_action.kind == kSwap || is_slot_flush_command(command) ||
         (!whole_source_ && (replay_action.kind == kFlush || replay_action.kind == kFlushAll)))
       return Error{ErrorCode::kNotFound, "the source has run " + quote_and_truncate_name(command.words[0])};
+    if (replay_action.kind == kUnknown && !can_omit_by_name(command.words)) {
+      auto keys = ask_source_for_keys(command.words);
+      if (!keys) {
+        return with_context(keys.error(), command.describe_with_location() +
+                                              " is one that Cairn cannot take, and its keys are unknown");
+      }
+      replay_action.named_keys = std::move(*keys);
+    }
     CAIRN_TRY_VOID(suppress_full_resync(survey_.check_command_and_extend_plan(command, replay_action)));
     return suppress_full_resync(replay_.replay_command(command, replay_action, kCommandPositions + command.offset));
+  }
+
+  // The source may have closed an idle connection, or failed over. So each of its servers gets one new connection.
+  Result<Words> ask_source_for_keys(const Words& command) {
+    Result<Words> keys = asked_ ? asked_->fetch_keys_of_command(command) : Error{ErrorCode::kUnavailable, ""};
+    for (const std::string& address : addresses_) {
+      if (keys || keys.error().code != ErrorCode::kUnavailable) break;
+      auto client = SourceClient::connect_and_log_in(job_.source, address);
+      keys = client ? asked_.emplace(std::move(*client)).fetch_keys_of_command(command) : client.error();
+    }
+    return keys;
   }
 
   const LiveJob& job_;
   ImportProgress& following_;
   const bool whole_source_;
+  const std::vector<std::string> addresses_;
+  std::optional<SourceClient> asked_;  // The connection for COMMAND GETKEYS, once one was needed.
   ReplicationSpool& spool_;
   LeftOutKeys left_out_;  // The keys that are left out, as of the last command sent.
   size_t reasons_told_ = 0;
@@ -145,6 +168,7 @@ class LiveImport {
   Result<LeftOutKeys> run() {
     CAIRN_TRY(shards_, discover_source_shards(job_.source, job_.source.address));
     CAIRN_TRY(version_, ask_version());
+    CAIRN_TRY_VOID(check_sentinels());
     CAIRN_TRY_VOID(make_spool_directory(job_.spool));
     for (size_t i = 0; i < shards_.size(); ++i) {
       CAIRN_TRY(spools_.emplace_back(), ReplicationSpool::open(fmt::format("{}/shard-{}", job_.spool, i)));
@@ -192,12 +216,20 @@ class LiveImport {
     return major != 0 ? std::to_string(major) : "";
   }
 
-  // Checks the target databases early, before the source spends work on a full copy.
+  // A switch checks this before it begins, before the pause, and before the cluster takes writes.
+  Result<void> check_sentinels() const {
+    if (pause_s_.value_or(0) == 0 || shards_[0].in_cluster) return {};
+    CAIRN_TRY(SourceClient master, SourceClient::connect_and_log_in(job_.source, shards_[0].addresses[0]));
+    return check_pause_causes_no_failover(master);
+  }
+
+  // Checks the target databases early, before the source spends work on a full copy. Those that INFO omits are checked
+  // when their keys arrive.
   Result<void> check_databases(ImportProgress& following) const {
     CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(job_.source, job_.source.address));
-    CAIRN_TRY(const std::vector<uint64_t> databases, client.fetch_nonempty_databases());
+    CAIRN_TRY(const std::string listing, client.info("keyspace"));
     const auto& chosen = job_.choices.databases;
-    for (const uint64_t own : databases)
+    for (const uint64_t own : parse_listed_databases(listing))
       CAIRN_TRY_VOID(following.check_keyspace_empty_and_unclaimed(chosen.contains(own) ? chosen.at(own) : own));
     return {};
   }
@@ -298,12 +330,19 @@ class LiveImport {
 
   Result<void> pause() {
     CAIRN_TRY_VOID(look_at_slots());
+    CAIRN_TRY_VOID(check_sentinels());
     const uint64_t seconds = pause_s_.value_or(0);
     const auto until = static_cast<std::time_t>(job_.clock.wall_ms() / 1000 + seconds);
     pause_ends_ = seconds == 0 ? kNever : job_.clock.now() + seconds * kSecond;
     for (const SourceShard& shard : shards_) {
       CAIRN_TRY(const std::string info, replication_of(shard, seconds != 0));
-      last_offsets_.push_back(parse_number_after_label(info, "master_repl_offset:"));
+      constexpr std::string_view kOffset = "master_repl_offset:";
+      if (!info.contains(kOffset)) {
+        return Error{ErrorCode::kUnsupported,
+                     "the source's INFO has no master_repl_offset, so it is unknown when all writes have arrived. "
+                     "--scan does not need it"};
+      }
+      last_offsets_.push_back(parse_number_after_label(info, kOffset));
     }
     if (seconds != 0) job_.tell(fmt::format("the source takes no writes until {:%F %T} UTC", fmt::gmtime(until)));
     return {};
@@ -325,6 +364,7 @@ class LiveImport {
       if (info.contains("master_replid:") && !info.contains("master_replid:" + spools_[i]->state().history))
         return Error{ErrorCode::kUnavailable, "the source has got another master during the switch"};
     }
+    CAIRN_TRY_VOID(check_sentinels());
     if (job_.clock.now() < pause_ends_) return {};
     return Error{ErrorCode::kUnavailable, "the pause has ended before the cluster had all. Choose a longer --pause"};
   }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <fstream>
 #include <unordered_set>
 
@@ -12,6 +13,7 @@
 #include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
 #include "server/transfer/live/replication_spool.h"
+#include "server/transfer/live/source_sentinels.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -30,8 +32,8 @@ class SourceScan {
     exact_ = !is_error(probe, kUnknownCommand);
     scanned.exact_expiries = scanned.exact_expiries && exact_;
     if (only_ != nullptr) return take_named(client, slots);
-    if (first && exact_) CAIRN_TRY_VOID(take_functions(client));
-    CAIRN_TRY(const std::vector<uint64_t> databases, client.fetch_nonempty_databases());
+    if (first) CAIRN_TRY_VOID(take_functions(client));
+    CAIRN_TRY(const std::set<uint64_t> databases, client.fetch_all_databases());
     for (const uint64_t database : databases) CAIRN_TRY_VOID(take_database(client, database));
     return {};
   }
@@ -66,7 +68,8 @@ class SourceScan {
     constexpr std::string_view kCount = "number_of_libraries:";
     const std::string memory = client.info("memory").value_or("");
     scanned.has_functions = parse_number_after_label(memory, kCount) != 0;
-    if (scanned.has_functions || !memory.contains(kCount)) scanned.functions_refused = dump.error().message;
+    // A server without PEXPIRETIME that counts no libraries is older than functions.
+    if (scanned.has_functions || (exact_ && !memory.contains(kCount))) scanned.functions_refused = dump.error().message;
     return {};
   }
 
@@ -150,7 +153,12 @@ Result<Scanned> scan_source_into_file(const std::string& path, const SourceAcces
   for (const SourceShard& shard : shards) {
     CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(access, shard.addresses[0]));
     CAIRN_TRY_VOID(scan.take_shard(client, shard.slots, &shard == shards.data()));
+    if (only == nullptr) CAIRN_TRY_VOID(check_server_is_current(access, shard.addresses[0], clock));
   }
+  // Keys that have moved to a shard after its scan would be missing.
+  CAIRN_TRY(const std::vector<SourceShard> afterwards, discover_source_shards(access, access.address));
+  if (!std::ranges::equal(shards, afterwards, {}, &SourceShard::slots, &SourceShard::slots))
+    return Error{ErrorCode::kInUse, "the source was resharded during the scan. Try again when the resharding is over"};
   if (!scan.finish()) return errno_error_for_path(path);
   CAIRN_TRY(scan.scanned.file, SourceFile::open(path));
   return std::move(scan.scanned);

@@ -66,12 +66,39 @@ Result<std::string> SourceClient::info(std::string_view section) {
   return std::move(text[0]);
 }
 
-Result<std::vector<uint64_t>> SourceClient::fetch_nonempty_databases() {
-  CAIRN_TRY(const std::string text, info("keyspace"));
-  std::vector<uint64_t> numbers;
-  for (const auto line : std::views::split(text, '\n')) {
+Result<std::set<uint64_t>> SourceClient::fetch_all_databases() {
+  constexpr uint64_t kProbedMax = 1024;
+  CAIRN_TRY(const std::string listing, info("keyspace"));
+  std::set<uint64_t> databases = parse_listed_databases(listing);
+  const bool is_listed = !databases.empty() || listing.contains("# Keyspace");
+  databases.insert(0);
+  std::string reply;
+  uint64_t next = 1;
+  for (; next < kProbedMax; ++next) {
+    CAIRN_TRY(reply, call_for_raw_reply({"SELECT", std::to_string(next)}));
+    if (reply.starts_with('-')) break;
+    databases.insert(next);
+  }
+  if (next > 1) CAIRN_TRY_VOID(call_and_flatten_reply({"SELECT", "0"}));
+  // ERR says that no client can select the database, unlike NOPERM.
+  if (is_listed || reply.starts_with("-ERR")) return databases;
+  Error unknown = unexpected_reply_error(fmt::format("SELECT {}", std::min(next, kProbedMax - 1)), reply);
+  unknown.message += ", and its INFO has no keyspace section. So it is unknown which databases have keys";
+  return unknown;
+}
+
+Result<std::vector<std::string>> SourceClient::fetch_keys_of_command(std::span<const std::string> words) {
+  CAIRN_TRY_VOID(send(Request().add_command({"COMMAND", "GETKEYS"}, words).bytes));
+  CAIRN_TRY(const std::string_view reply, receive_error_or_last_reply());
+  if (!reply.starts_with('*')) return unexpected_reply_error("COMMAND GETKEYS", reply);
+  return flatten_reply(reply);
+}
+
+std::set<uint64_t> parse_listed_databases(std::string_view info) {
+  std::set<uint64_t> numbers;
+  for (const auto line : std::views::split(info, '\n')) {
     if (std::string_view(line).starts_with("db"))
-      numbers.push_back(parse_number_after_label(std::string_view(line), "db"));
+      numbers.insert(parse_number_after_label(std::string_view(line), "db"));
   }
   return numbers;
 }
@@ -86,8 +113,11 @@ uint64_t parse_number_after_label(std::string_view info, std::string_view name) 
 Result<std::vector<SourceShard>> discover_source_shards(const SourceAccess& access, const std::string& address) {
   CAIRN_TRY(SourceClient client, SourceClient::connect_and_log_in(access, address));
   CAIRN_TRY(const std::string info, client.info("cluster"));
-  if (!info.contains("cluster_enabled:1")) return std::vector<SourceShard>{{Slots().set(), {address}}};
+  const std::vector<SourceShard> standalone{{Slots().set(), {address}, false}};
+  if (info.contains("cluster_enabled:0")) return standalone;
   CAIRN_TRY(const std::string reply, client.call_for_raw_reply({"CLUSTER", "SLOTS"}));
+  // If INFO does not tell, only a server that rejects the command for every user counts as standalone.
+  if (!info.contains("cluster_enabled:1") && reply.starts_with("-ERR")) return standalone;
   std::string_view rest = reply;
   const auto next = [&] {
     ReplyHead head;

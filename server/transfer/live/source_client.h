@@ -26,7 +26,11 @@ class SourceClient : public RespConnection {
   // unexpected_reply_error().
   Result<std::vector<std::string>> call_and_flatten_reply(std::initializer_list<std::string_view> words);
   Result<std::string> info(std::string_view section);
-  Result<std::vector<uint64_t>> fetch_nonempty_databases();  // Returns the numbers of the databases that have keys.
+  // Returns the numbers of all databases that may have keys: those that INFO lists, and those that SELECT accepts. It
+  // fails if neither of them gives a complete answer. Database 0 is selected afterwards.
+  Result<std::set<uint64_t>> fetch_all_databases();
+  // Returns the keys of a command that Cairn does not know, as COMMAND GETKEYS names them.
+  Result<std::vector<std::string>> fetch_keys_of_command(std::span<const std::string> words);
   Result<std::string> read_line();  // Returns the next line without its end, and skips bare newlines.
   // Returns the error to report when the source has answered `command` with an unwanted `reply`.
   Error unexpected_reply_error(std::string_view command, std::string_view reply) const;
@@ -35,9 +39,13 @@ class SourceClient : public RespConnection {
 // Returns the number that follows the first `name` in the text of INFO, or 0 if there is none.
 uint64_t parse_number_after_label(std::string_view info, std::string_view name);
 
+// Returns the databases that the text of INFO lists. A managed service may omit some or all of them.
+std::set<uint64_t> parse_listed_databases(std::string_view info);
+
 struct SourceShard {
   Slots slots;
   std::vector<std::string> addresses;  // The master comes first, then its replicas.
+  bool in_cluster = true;
 };
 // Returns the shards of the source in the order of their first slots. A server that is no cluster is one shard.
 Result<std::vector<SourceShard>> discover_source_shards(const SourceAccess& access, const std::string& address);

@@ -1,11 +1,12 @@
 #include "server/transfer/replay/omission.h"
 
 #include <algorithm>
-#include <array>
 
 #include "base/ascii.h"
+#include "base/assert.h"
 #include "server/commands/dump/module_parts.h"
 #include "server/commands/keys.h"
+#include "server/transfer/replay_action.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -170,21 +171,6 @@ class Omission {
   Words words_;
   const std::vector<KeyUse> uses_;
 };
-
-// Returns the reason for the keys of a command in lower case, or nothing if its family is unknown.
-std::string unsupported_type_of_command(std::string_view command) {
-  constexpr auto kModules = std::to_array<std::pair<std::string_view, std::string_view>>({{"json.", "ReJSON-RL"},
-                                                                                          {"bf.", "MBbloom--"},
-                                                                                          {"cf.", "MBbloomCF"},
-                                                                                          {"cms.", "CMSk-TYPE"},
-                                                                                          {"topk.", "TopK-TYPE"},
-                                                                                          {"tdigest.", "TDIS-TYPE"},
-                                                                                          {"vadd", "vectorset"}});
-  for (const auto& [prefix, type] : kModules) {
-    if (command.starts_with(prefix)) return std::string(rdb::kModuleData).append(type);
-  }
-  return equals_any_ignoring_case(command, {"ARSET", "ARMSET", "ARINSERT", "ARRING"}) ? std::string(kRedisArray) : "";
-}
 }  // namespace
 
 Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const CommandSpec& spec, Words words,
@@ -193,13 +179,20 @@ Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const Command
   return Omission(left_out, database, spec, std::move(words)).run(unsupported_reason);
 }
 
-Words omit_key_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words) {
+Words omit_keys_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words,
+                                       const Words& named_keys) {
+  if (!can_omit_by_name(words)) {
+    CAIRN_ASSERT_MSG(!named_keys.empty(), "a command would be skipped although its keys are unknown");
+    for (const std::string& key : named_keys)
+      left_out.add(database, key, "a value that was used by the command " + quote_and_truncate_name(words[0]));
+    return named_keys;
+  }
   const std::string name = ascii_lower(words[0]), type = unsupported_type_of_command(name);
-  if (type.empty() || words.size() < 2 || left_out.find_skip_reason(database, words[1]) != nullptr) return {};
+  if (type.empty() || left_out.find_skip_reason(database, words[1]) != nullptr) return {};
   const bool of_document = name.starts_with("json.");
   left_out.add(database, words[1],
                of_document ? "a JSON document that was changed by " + quote_and_truncate_name(words[0]) : type);
-  return of_document ? Words{"DEL", words[1]} : Words();
+  return of_document ? Words{words[1]} : Words();
 }
 
 }  // namespace cairn::server::transfer

@@ -24,8 +24,9 @@ using Words = std::vector<std::string>;
 Words omit_left_out_keys(LeftOutKeys& left_out, uint64_t database, const CommandSpec& spec, Words words,
                          const std::string& unsupported_reason);
 
-// Notes the key of a command that Cairn lacks, if the command belongs to a known module or to the arrays of Redis.
-// Returns the command that deletes the key if the cluster may have it, and otherwise no words.
-Words omit_key_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words);
+// Notes the keys of a command that Cairn lacks, and returns those that the cluster must delete.
+// Requires: can_omit_by_name(), or `named_keys` has the keys that the source names for the command.
+Words omit_keys_of_unsupported_command(LeftOutKeys& left_out, uint64_t database, const Words& words,
+                                       const Words& named_keys);
 
 }  // namespace cairn::server::transfer

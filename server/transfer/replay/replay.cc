@@ -65,8 +65,11 @@ Result<void> Replay::replay_index_command(const Command& command, uint64_t posit
 }
 
 Result<void> Replay::take_command(const Command& command) {
-  return ++commands_ > plan_.commands ? Result<void>()
-                                      : replay_command(command, replay_action_of(command), position_++);
+  if (++commands_ > plan_.commands) return {};
+  const ReplayAction replay_action = replay_action_of(command);
+  if (replay_action.kind == ReplayAction::Kind::kUnknown && !can_omit_by_name(command.words))
+    return Error{ErrorCode::kCorruption, "the file has changed since it was checked"};
+  return replay_command(command, replay_action, position_++);
 }
 
 Result<void> Replay::replay_command(const Command& command, const ReplayAction& replay_action, uint64_t position) {
@@ -74,10 +77,14 @@ Result<void> Replay::replay_command(const Command& command, const ReplayAction& 
     return head.describe_with_location();
   };
   switch (replay_action.kind) {
-    case ReplayAction::Kind::kUnknown: {  // The survey has let it pass.
-      const Words deletion = omit_key_of_unsupported_command(left_out_, command.database, command.words);
-      if (deletion.empty()) break;
-      return send_write_at_position(command.database, deletion[1], position, deletion, what);
+    case ReplayAction::Kind::kUnknown: {    // The survey has let it pass.
+      std::map<uint16_t, Words> deletions;  // A slot takes one write at each position.
+      for (const std::string& key :
+           omit_keys_of_unsupported_command(left_out_, command.database, command.words, replay_action.named_keys))
+        deletions.try_emplace(sharding::key_slot(key), 1, "DEL").first->second.push_back(key);
+      for (const auto& [slot, deletion] : deletions)
+        CAIRN_TRY_VOID(send_write_at_position(command.database, deletion[1], position, deletion, what));
+      break;
     }
     case ReplayAction::Kind::kIndex: return replay_index_command(command, position);
     case ReplayAction::Kind::kNothing: break;

@@ -137,7 +137,7 @@ def master(copy, stream, version=b"8.2.0"):
     """Yields the port of a server that sends a replica this full copy and these commands, and takes no further writes."""
     class Connection(socketserver.StreamRequestHandler):
         def handle(self):
-            info = b"redis_version:%s\r\nrole:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % (version, len(stream))
+            info = b"redis_version:%s\r\ncluster_enabled:0\r\nrole:master\r\nmaster_repl_offset:%d\r\ndb0:keys=1\r\n" % (version, len(stream))
             replies = {b"INFO": b"$%d\r\n%s\r\n" % (len(info), info), b"PSYNC": b"+FULLRESYNC history 0\r\n$%d\r\n%s%s" % (len(copy), copy, stream)}
             with contextlib.suppress(ConnectionError):
                 while head := self.rfile.readline():
