@@ -98,7 +98,7 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
     CHECK_THAT(c.write_unaware({"INCR", "late"}), Catch::StartsWith("-READONLY"));
   }
   SECTION("a write that does not read first fails, and the next ones are not applied") {
-    // If anti-entropy has brought the fence already, the write is not even applied.
+    // The write is not even applied if its coordinator knows the fence, as the leader of a site may.
     CHECK_THAT(c.write_unaware({"SET", "late", "1"}),
                Catch::StartsWith("-INDETERMINATE") || Catch::StartsWith("-READONLY"));
     CHECK_THAT(c.write_unaware({"SET", "later", "1"}), Catch::StartsWith("-READONLY"));
