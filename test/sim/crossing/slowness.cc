@@ -108,7 +108,7 @@ class KeyQueue : public std::enable_shared_from_this<KeyQueue> {
     std::shared_ptr<Connection> connection;
     std::vector<Words> request;
     bool waits = false;
-    uint64_t turns = 0;
+    uint64_t turns = 0, excused = 0;
   };
   void add(std::vector<Client>& clients, std::vector<Words> request);
   static void ask(Client& client);
@@ -186,13 +186,13 @@ void KeyQueue::look() {
   for (Client& holder : holders_) {
     if (waiter == waiters_.end() || !holder.connection->has_all_replies()) continue;
     take_replies(holder);
+    // A script that has once listed keys locks whole ranges, and may hold that of the far key while it queues for the
+    // busy one. A transaction behind it has not reached the queue of the busy key yet, and so loses no turn there.
+    if (&*waiter == &waiters_.back() && holder.excused < kTurnsOfOthersMax && is_far_range_locked()) {
+      ++holder.excused;
+      --holder.turns;
+    }
     ask(holder);
-  }
-  // A script that has once listed keys locks whole ranges, and may hold that of the far key while it queues for the
-  // busy one. A transaction that waits behind it has not reached the queue of the busy key yet, and so has lost no turn
-  // there.
-  if (is_far_range_locked()) {
-    for (Client& holder : holders_) holder.turns = 0;
   }
   const uint64_t turns = std::ranges::max(holders_ | std::views::transform(&Client::turns));
   over_ = fault_ || waiter == waiters_.end() || turns > kTurnsOfOthersMax;
