@@ -173,8 +173,7 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_consensus_core(const shar
 Replica& Ranges::construct_and_register_replica(const sharding::RangeDescriptor& range, ReplicaId id,
                                                 consensus::RecoveredState state, storage::Tablet& tablet) {
   state.damaged = tablet.stats().corrupt;
-  // An eventually consistent replica has no votes to forget, and anti-entropy restores its last writes.
-  state.uncertain = repairs_.log_uncertain && !consensus::is_convergent(range.keyspace_id);
+  state.uncertain = repairs_.log_uncertain;
   if (consensus::is_convergent(range.keyspace_id)) state.start_configuration = voters_only({{node_.identity.node, id}});
   auto core = make_consensus_core(range, id, std::move(state));
   Replica::Options options = node_.options.replica;

@@ -35,7 +35,7 @@ void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, 
   chosen.protocol = protocol;
   chosen.siblings = random.chance(0.15);
   // Nothing can notice that such a log has lost its end.
-  choice.spared = {"41 log cut short", "48 damaged last batch"};
+  choice.spared = {"41 log cut short"};
   if (protocol == Protocol::kSites) {
     choice.sites = random.between(2, 3);
     choice.keyspace.replication_factor = static_cast<uint32_t>(random.between(3, nodes));
@@ -52,8 +52,8 @@ void draw_convergent(ProtocolChoice& choice, Protocol protocol, uint64_t nodes, 
   choice.loses_disks = random.chance(0.2);
   choice.keeps_writes = !choice.loses_disks;
   if (!choice.loses_disks)
-    choice.spared.insert(choice.spared.end(),
-                         {"39 bit flip", "40 damaged log", "43 short read", "44 damaged manifest", "47 lost segments"});
+    choice.spared.insert(choice.spared.end(), {"39 bit flip", "40 damaged log", "43 short read", "44 damaged manifest",
+                                               "47 lost segments", "48 damaged last batch"});
 }
 
 // `together`: the keys of one request lie in one slot, or in a keyspace that has only one range.

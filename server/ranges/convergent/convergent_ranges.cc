@@ -113,7 +113,8 @@ class ConvergentRanges::Parts final : public ConvergentRowSteps, public DataPlan
   void replace_if_corrupt(RangeId id) {
     const ConvergentRange* range = ranges.find_and_refresh(id);
     const Replica& replica = range->copy->replica();
-    if ((!replica.core().suspect() && !replica.core().damaged()) || !node_.directory_loaded) return;
+    const bool has_lost_log = replica.core().suspect() && !replica.core().status().uncertain;
+    if ((!has_lost_log && !replica.core().damaged()) || !node_.directory_loaded) return;
     const std::vector<NodeId>& present = range->replicas.present;
     const auto others = static_cast<size_t>(std::ranges::count_if(
         present, [&](NodeId other) { return other != exchange.own_node_id() && exchange.can_reach(other); }));

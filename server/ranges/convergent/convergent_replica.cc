@@ -143,7 +143,13 @@ void ConvergentReplica::start_merkle_tree_scan() {
 
 ConvergentReplica::ConvergentReplica(Replica& replica, IdTable<RowStep>& steps, const DataPlanePart& part,
                                      ConvergentHost& host, consensus::StampClock& purged, bool born_filled)
-    : DataPlanePart(part), replica_(replica), steps_(steps), host_(host), purged_(purged), born_filled_(born_filled) {}
+    : DataPlanePart(part),
+      replica_(replica),
+      steps_(steps),
+      host_(host),
+      purged_(purged),
+      lacks_last_writes_(replica.core().status().uncertain),
+      born_filled_(born_filled && !lacks_last_writes_) {}
 
 bool ConvergentReplica::is_open() const { return replica_.leads(); }
 
@@ -209,7 +215,9 @@ bool ConvergentReplica::load_control_row(RowView& rows) {
   const RowResult row = rows.get(kControlRow);
   if (row.state == RowState::kNeedsRows || fence.state == RowState::kNeedsRows) return false;
   Decoder in(row.value);
-  control_ = {in.u8() != 0, in.varint()};
+  control_ = {in.u8() != 0 && !lacks_last_writes_, in.varint()};
+  control_unsaved_ = control_unsaved_ || lacks_last_writes_;
+  born_filled_ = born_filled_ && row.value.empty();  // Otherwise a restart would end the wait for the other replicas.
   purged_.observe(in.varint());
   while (!in.at_end()) {
     const NodeId node = in.number<NodeIdTag>();
@@ -243,6 +251,7 @@ void ConvergentReplica::mark_initial_sync_done(StepDone done) {
   run_row_step({}, StepUse::kFrees,
                {[this](RowView& rows) {
                   if (!load_control_row(rows)) return false;
+                  lacks_last_writes_ = false;
                   control_ = {true, purged_epoch()};
                   write_control_row(rows);
                   return true;

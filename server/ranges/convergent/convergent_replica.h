@@ -158,7 +158,10 @@ class ConvergentReplica : DataPlanePart {
   IdTable<RowStep>& steps_;
   ConvergentHost& host_;
   consensus::StampClock& purged_;
-  const bool born_filled_;
+  // The last writes of the log may be lost. The replica keeps its rows, but counts as filled only after it has fetched
+  // from the others again.
+  bool lacks_last_writes_;
+  bool born_filled_;
   const Instant made_at_ = loop_.now();
   uint64_t actor_ = 0;
   std::optional<Control> control_;
