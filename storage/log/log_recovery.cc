@@ -125,6 +125,8 @@ class Reader {
         sequences_.push_back(*sequence);
       } else if (name.ends_with(".tmp")) {
         stream_.spares.push_back(name);
+      } else if (name == kDamagedSegments) {
+        has_set_aside_ = true;
       }
     }
     std::ranges::sort(sequences_);
@@ -189,7 +191,9 @@ class Reader {
     // The number of a lost segment is not used again. After a crash, the new file would pass for the lost one.
     stream_.next_segment = std::max(stream_.next_segment, newest + 1);
     // An older build does not update the inventory, and removes the empty segments that it names.
-    const bool outdated = newest_with_batch() > newest;
+    // A start of this build that found the loss, and then crashed, has set the damaged segments aside.
+    const bool outdated =
+        newest_with_batch() > newest || (!has_set_aside_ && !readable_.empty() && readable_.back() > newest);
     for (const uint64_t sequence : {inventory.current, inventory.next}) {
       if (sequence == 0 || sequence < oldest || outdated || std::ranges::binary_search(readable_, sequence)) continue;
       damage(path(sequence) + (std::ranges::binary_search(sequences_, sequence) ? " is unreadable" : " is missing"));
@@ -238,8 +242,9 @@ class Reader {
     if (scan.header || !scan.batches.empty()) readable_.push_back(sequence);
     if (!scan.batches.empty()) damaged_end_.clear();  // If an earlier damaged end has cost a batch, a gap shows that.
     if (scan.damaged_end) damaged_end_ = path(sequence) + " is damaged from offset " + std::to_string(scan.end);
+    const bool has_stamps = scan.stamped && !scan.damaged_end;  // If it were recycled, its damage would be found again.
     if (scan.batches.empty()) {
-      empty_.push_back({sequence, bytes.size(), 0, bytes.size(), scan.stamped});
+      empty_.push_back({sequence, bytes.size(), 0, bytes.size(), has_stamps});
       return {};
     }
     // Passed over because the first batch was too large for them. The newest header may name one of them as the oldest.
@@ -264,7 +269,7 @@ class Reader {
     if (!scan.torn_end) recovery_.torn_tail = false;
     stream_.next_batch = expected_;
     const uint64_t needed = scan.torn_end ? bytes.size() : std::min<uint64_t>(shortest_size(scan), bytes.size());
-    stream_.segments.push_back({sequence, bytes.size(), scan.batches.back().offset, needed, scan.stamped});
+    stream_.segments.push_back({sequence, bytes.size(), scan.batches.back().offset, needed, has_stamps});
     return {};
   }
 
@@ -298,7 +303,8 @@ class Reader {
   const ExpectedLog& outside_;
   std::vector<uint64_t> sequences_;
   std::vector<uint64_t> readable_;  // The segments that have their own header or a batch.
-  std::string damaged_end_;         // Where damage follows the newest intact batch. Empty: nowhere.
+  bool has_set_aside_ = false;
+  std::string damaged_end_;  // Where damage follows the newest intact batch. Empty: nowhere.
   RecoveredStream stream_;
   std::vector<RecoveredSegment> empty_;  // without a batch, so far nothing behind them
   Replayer replayer_;

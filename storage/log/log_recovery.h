@@ -15,7 +15,7 @@ struct RecoveredSegment {
   uint64_t file_bytes = 0;
   uint64_t data_bytes = 0;
   uint64_t needed_bytes = 0;  // If the file is truncated to this size, the next recovery finds the same in it.
-  bool stamped = false;
+  bool stamped = false;       // Every sector has a stamp.
 };
 
 struct RecoveredStream {

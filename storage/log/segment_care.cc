@@ -255,7 +255,7 @@ void SharedLogImpl::work_ahead() {
   } else if (wanted_bytes_ != 0 || (!prepared_ && (half_full || lacks_stamps))) {
     usual_bytes_ = next_segment_bytes(options_, live_bytes(), free_bytes_for_segments());
     spares_max_ = options_.recycled_segments_max;
-    prepare(std::max(wanted_bytes_, usual_bytes_));
+    prepare(std::max({wanted_bytes_, usual_bytes_, lacks_stamps ? options_.first_segment_bytes : 0}));
   } else if (may_remove && (dead_.size() > spares_max_ || !fits_again(dead_.front().file_bytes, usual_bytes_))) {
     remove_dead();
   }

@@ -37,6 +37,8 @@ SharedLogImpl::SharedLogImpl(Environment env, std::string dir, SharedLogOptions 
 
 SharedLogImpl::~SharedLogImpl() {
   if (failed_ || in_flight_ || !unvouched_ || write_at_ + kLogAlign > segments_.back().file_bytes) return;
+  // The prepared segment stays empty, so its loss would be none.
+  if (prepared_) (void)save_inventory(*env_.fs, env_.inventory, {durable_batch_, current(), 0});
   BatchBuffer mark;
   const size_t padded = finish_batch(mark, next_batch_);
   (void)file_->write_durable(write_at_, {mark.data(), padded});  // a courtesy; its loss costs nothing

@@ -159,7 +159,7 @@ TEST_CASE("an inventory that is missing, or that an older build has left behind,
   SECTION("outdated") {
     const std::string path = std::exchange(w.inventory, "");
     REQUIRE(w.open());
-    w.write("entry");
+    if (GENERATE(false, true)) w.write("entry");
     w.inventory = path;
     is_missing = false;
   }
@@ -200,6 +200,21 @@ TEST_CASE("damage anywhere in the last batch makes a log uncertain until its own
   REQUIRE(w.open());
   CHECK(w.recovery.uncertain);
   REQUIRE(w.fs.remove(join_path("/log", kDamagedTail)));
+  REQUIRE(w.open());
+  CHECK_FALSE(w.recovery.uncertain);
+}
+
+TEST_CASE("damage that was found once is not found again in a recycled segment") {
+  WatchedLog w;
+  for (int i = 0; i < 3; ++i) w.write("entry");
+  w.kill();
+  const auto [path, batch] = w.last_batch();
+  w.overwrite(path, batch.offset, std::string((64 << 10) - batch.offset, '\0'));
+  REQUIRE(w.open());
+  REQUIRE(w.fs.remove(join_path("/log", kDamagedTail)));
+  --w.last;
+  w.write_until_a_segment_is_recycled();
+  for (int i = 0; i < 3; ++i) w.write("entry");
   REQUIRE(w.open());
   CHECK_FALSE(w.recovery.uncertain);
 }
