@@ -47,11 +47,18 @@ Users::Table deny_all_user_table() {
 Users::Table UserFile::load() {
   const auto exists = [](const std::string& path) { return ::access(path.c_str(), F_OK) == 0; };
   // A directory without an identity may join any cluster, so what it has known of another one does not count.
-  if (!exists(dir_ + "/IDENTITY")) {
+  // If it has data, the node refuses to start, and the operator may yet restore the identity.
+  const bool has_run = exists(dir_ + "/IDENTITY") || exists(dir_ + "/shard-0/CURRENT");
+  if (!has_run) {
     ::unlink(no_users_path_.c_str());
     ::unlink(path_.c_str());
   }
-  if (!exists(path_)) return exists(no_users_path_) ? std::make_shared<const acl::UserTable>() : nullptr;
+  if (!exists(path_)) {
+    if (exists(no_users_path_)) return std::make_shared<const acl::UserTable>();
+    if (has_run)
+      log_line(LogLevel::kInfo, "neither USERS nor NO_USERS exists, so the users come from the system range");
+    return nullptr;
+  }
   const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path_);
   Result<acl::UserTable> table = bytes ? decode_user_file(*bytes) : bytes.error();
   if (!table) {

@@ -262,7 +262,7 @@ void NodeAdmin::gather_acl_logs(std::function<void(RangeReport)> done) {
 }
 
 Result<Losses> NodeAdmin::assess_loss_of_nodes(const std::set<NodeId>& lost) const {
-  return recovery_.assess_loss_of_nodes(lost);
+  return recovery_.assess_loss_of_nodes(lost, health_.ranges_with_damaged_replicas());
 }
 
 Result<void> NodeAdmin::declare_nodes_lost(const std::set<NodeId>& lost) {

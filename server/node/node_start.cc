@@ -11,10 +11,11 @@ using storage::join_path;
 
 namespace {
 // A node can do without these files. Naming the missing ones helps to find out what else has touched the directory.
-std::string missing_auxiliary_files(storage::FileSystem& fs, const std::string& data_dir) {
+std::string missing_auxiliary_files(storage::FileSystem& fs, const NodeOptions& options) {
   std::string missing;
   for (const std::string_view name : {"LOCK", "PEERS", "RESERVE", "SCRUB", "shard-0/ROWS"}) {
-    const auto status = fs.status(join_path(data_dir, name));
+    if (name == "PEERS" && options.join.empty() && options.initial_nodes <= 1) continue;
+    const auto status = fs.status(join_path(options.data_dir, name));
     if (!status || (status->bytes == 0 && name != "LOCK")) missing.append(missing.empty() ? "" : ", ").append(name);
   }
   return missing;
@@ -23,7 +24,7 @@ std::string missing_auxiliary_files(storage::FileSystem& fs, const std::string& 
 
 Result<void> Node::start() {
   CAIRN_TRY_VOID(env_.fs->create_dirs(state_.options.data_dir));
-  const std::string missing = missing_auxiliary_files(*env_.fs, state_.options.data_dir);
+  const std::string missing = missing_auxiliary_files(*env_.fs, state_.options);
   CAIRN_TRY(lock_, env_.fs->lock(join_path(state_.options.data_dir, "LOCK")));
   CAIRN_TRY_VOID(bootstrap_check_.load());
   CAIRN_TRY(state_.identity, load_identity(*env_.fs, state_.options.data_dir, *env_.random, &state_.first_life));

@@ -48,7 +48,8 @@ void ReplicaRepairs::tick() {
 // The file goes only when the readmissions are durable. If it stays, the replicas are uncertain again after a restart.
 void ReplicaRepairs::forget_damaged_tail() {
   log_uncertain = false;
-  loop_.note(LogLevel::kInfo, "every replica has caught up after the damage to the last writes of the log");
+  loop_.note(LogLevel::kInfo,
+             "every replica has caught up after the damage to the log, except for writes that no other node had");
   storage_.when_log_durable([&env = storage_.env(), dir = storage_.paths().log] {
     env.background->submit(JobPriority::kLow, [fs = env.fs, dir] {
       if (fs->remove(join_path(dir, storage::kDamagedTail))) (void)fs->sync_dir(dir);

@@ -63,7 +63,7 @@ void Operator::next() {
 void Operator::lose_disk() {
   const auto lost =
       std::ranges::find_if(machines_, [](const auto& machine) { return machine->fragile && !machine->retired; });
-  // A replica whose last write is garbled waits for all others, so only `cairnd recover` could end that wait.
+  // A replica whose last write is garbled waits for all others, and this operator does not run `cairnd recover`.
   if (lost == machines_.end() || std::ranges::any_of(machines_, [](const auto& machine) { return machine->garbled; }))
     return;
   loses_a_disk_ = false;

@@ -195,7 +195,8 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
   return replicas;
 }
 
-Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const PlannerFacts& facts) {
+Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const PlannerFacts& facts,
+                                          const std::set<RangeId>& damaged) {
   const auto refusal = [](std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; };
   const Directory& directory = *facts.directory;
   if (facts.group0 == nullptr) return refusal("this node has not read the rows of the system range yet");
@@ -223,11 +224,14 @@ Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const Pl
   for (const consensus::Member& voter : facts.group0->configuration.voters) voters.push_back(voter.node);
   if (without_lost_nodes(voters, lost).empty())
     return refusal("no voter of the system range has survived; restore a backup");
-  if (!has_quorums_without_lost_nodes(voters, lost))
-    found.ranges.push_back({kSystemRange, without_lost_nodes(voters, lost), "system", {}});
+  const auto is_stuck = [&](RangeId range, uint32_t accept_quorum) {
+    return !has_quorums_without_lost_nodes(voters, lost, accept_quorum) ||
+           (damaged.contains(range) && without_lost_nodes(voters, lost).size() < voters.size());
+  };
+  if (is_stuck(kSystemRange, 0)) found.ranges.push_back({kSystemRange, without_lost_nodes(voters, lost), "system", {}});
   for (const auto& [id, row] : directory.ranges()) {
     voters = sharding::nodes_of(row.members);
-    if (!has_quorums_without_lost_nodes(voters, lost, row.accept_quorum))
+    if (is_stuck(id, row.accept_quorum))
       found.ranges.push_back({id, without_lost_nodes(voters, lost), row.keyspace, sharding::bounds_text(row)});
   }
   return found;

@@ -42,8 +42,10 @@ struct Losses {
   std::vector<std::string> others;  // The admin addresses of the other survivors.
   std::vector<NodeId> other_nodes;  // The same nodes, in the same order.
 };
-// Works out what declaring these nodes lost permanently would cost. An error says why that is not allowed.
-Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const PlannerFacts& facts);
+// Works out what declaring these nodes lost permanently would cost. An error says why that is not allowed. The
+// `damaged` ranges have a corrupt replica, which waits for every other voter. So they cannot do without any of them.
+Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const PlannerFacts& facts,
+                                          const std::set<RangeId>& damaged = {});
 
 // `given_up` are the nodes that the operator has declared lost permanently. Returns true if the cluster's metadata does
 // not record all of them as lost yet.

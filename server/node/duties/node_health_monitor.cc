@@ -49,6 +49,20 @@ void NodeHealthMonitor::tick(Instant now) {
   if (survey_) survey_next_replicas(now);
 }
 
+std::set<RangeId> NodeHealthMonitor::ranges_with_damaged_replicas() const {
+  std::set<RangeId> ranges;
+  const auto add = [&](const HealthReport& report) {
+    for (const auto& part : report.unhealthy) {
+      if (part.state == CopyState::kDamaged) ranges.insert(part.ranges.begin(), part.ranges.end());
+    }
+  };
+  add(own_);
+  for (const auto& [node, peer] : peers_) {
+    if (state_.peer(node).reachable) add(peer.report);
+  }
+  return ranges;
+}
+
 // Whether to report early, because peers need to know quickly who leads and who can accept leadership.
 bool NodeHealthMonitor::needs_early_report() const {
   return own_.has_room == state_.full.own || own_.log_full != lacks_space_for_log_entries() ||

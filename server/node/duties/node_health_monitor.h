@@ -6,6 +6,7 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -36,6 +37,9 @@ class NodeHealthMonitor : NodePart {
   bool should_avoid_as_leader(NodeId node) const;
   DiskPace disk_speed_class(NodeId node) const;
   const HealthReport& own_report() const { return own_; }  // The report that this node has sent last.
+
+  // The ranges of which this node or a reachable one has last reported a corrupt replica.
+  std::set<RangeId> ranges_with_damaged_replicas() const;
 
   // The health of the whole cluster. The result is cached for up to 100 ms.
   const HealthSummary& summary() const;

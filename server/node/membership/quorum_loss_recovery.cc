@@ -47,7 +47,8 @@ Directory with_unapplied_log_entries(Directory directory, const Replica& system)
 }
 }  // namespace
 
-Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(const std::set<NodeId>& lost) const {
+Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(const std::set<NodeId>& lost,
+                                                        const std::set<RangeId>& damaged) const {
   PlannerFacts facts = planner_.build_planner_input();
   std::optional<consensus::Status> group0;
   std::optional<Directory> directory;
@@ -57,7 +58,7 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(const std::set<NodeId>& 
   }
   std::set<NodeId> all = state_.identity.given_up;
   all.insert(lost.begin(), lost.end());
-  return server::assess_permanent_node_loss(all, facts);
+  return server::assess_permanent_node_loss(all, facts, damaged);
 }
 
 Result<void> QuorumLossRecovery::declare_nodes_permanently_lost(const std::set<NodeId>& lost) {

@@ -16,7 +16,7 @@ class QuorumLossRecovery : NodePart {
   QuorumLossRecovery(const NodePart& part, const PlannerDriver& planner, ClusterJoin& joining)
       : NodePart(part), planner_(planner), joining_(joining) {}
 
-  Result<Losses> assess_loss_of_nodes(const std::set<NodeId>& lost) const;
+  Result<Losses> assess_loss_of_nodes(const std::set<NodeId>& lost, const std::set<RangeId>& damaged) const;
   // Declares the nodes lost permanently. Requires: assess_loss_of_nodes() has no objection.
   Result<void> declare_nodes_permanently_lost(const std::set<NodeId>& lost);
   // Whether the operator has declared nodes lost on this node, and the cluster's metadata does not record that yet.

@@ -9,7 +9,9 @@ from harness.admin_api import ask
 from harness.cluster import Cluster, expect, wait_for
 from harness.health import said, well
 from harness.log_files import log_batches
+from harness.operations import create_keyspace
 from harness.recovery import recover
+from harness.resp import Error
 from harness.runner import Runner
 
 SETTINGS = {"cluster.ranges": 2, "cluster.wait_for_leader": "1500ms", "storage.reserve_bytes": "1MiB"}
@@ -33,10 +35,19 @@ def text_of_log(node):
     return node.tail(lines=10_000)
 
 
-def acknowledge_without_third(workspace):
+def connect(node, database):
+    client = node.client_connection()
+    wait_for(lambda: client("SELECT", database) == b"OK", "database %d" % database)
+    return client
+
+
+def acknowledge_without_third(workspace, keyspace=None):
     cluster = Cluster(workspace.path, settings=SETTINGS).start()
     intact, _, lagging = cluster.nodes
-    client = intact.client_connection()
+    if keyspace:
+        create_keyspace(cluster, number=1, **keyspace)
+        cluster.wait_ready()
+    client = connect(intact, 1 if keyspace else 0)
     for key in KEYS:
         expect(client("SET", key, "new") == b"OK", "a first write")
     expect(ask(intact.admin, "POST", "/v1/storage/flush?on=all").status == 200, "a flush")
@@ -141,19 +152,35 @@ def power_failure_garbles_all_logs(workspace):
 
 
 def operator_recovers_from_garbled_log(workspace):
+    """The power failure destroys one node. The only other one with the writes cannot know that it still has them."""
     cluster = acknowledge_without_third(workspace)
-    survivor = cluster.nodes[0]
-    garble_next_batch(survivor)
-    lost = ",".join(str(number_in_identity(node)) for node in cluster.nodes[1:])
-    del cluster.nodes[1:]
-    survivor.start()
-    recover(cluster, "/v1/recovery?lost=" + lost)
-    expect_all_writes(survivor)
+    lost = cluster.nodes.pop(0)
+    garble_next_batch(cluster.nodes[0])
+    for node in cluster.nodes:
+        node.start()
+    recover(cluster, "/v1/recovery?lost=%d" % number_in_identity(lost))
+    expect_all_writes(cluster.nodes[1])
+
+
+def quorum_keyspace_with_zeroed_tail(workspace):
+    cluster = acknowledge_without_third(workspace, {"name": "carts", "replication": {"protocol": "quorum"}})
+    intact, damaged, lagging = cluster.nodes
+    first = log_batches(damaged)[-20]
+    overwrite(first.path, first.offset, bytes(os.path.getsize(first.path) - first.offset))
+    for node in damaged, lagging:
+        node.start()
+    for node in damaged, lagging:
+        wait_for(lambda node=node: has_started_or_refused(node), "node %d to start" % node.number)
+        reply = connect(node, 1)("GET", KEYS[-1])
+        expect(isinstance(reply, Error), "a quorum read without the intact replica returns %r" % reply)
+    intact.start().wait_ready()
+    wait_for(lambda: connect(damaged, 1)("GET", KEYS[-1]) == b"paid", "the last write")
 
 
 def main():
     runner = Runner(__doc__)
-    for check in log_folder_deleted, log_tail_zeroed, last_batch_damaged, power_failure_garbles_all_logs, operator_recovers_from_garbled_log:
+    for check in (log_folder_deleted, log_tail_zeroed, last_batch_damaged, power_failure_garbles_all_logs,
+                  operator_recovers_from_garbled_log, quorum_keyspace_with_zeroed_tail):
         runner.check(check.__name__, check)
     for pattern in KINDS:
         kind = os.path.basename(pattern).strip("*.-").lower()
