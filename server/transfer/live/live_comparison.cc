@@ -1,7 +1,9 @@
 #include "server/transfer/live/live_comparison.h"
 
+#include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <ranges>
 
 #include "server/transfer/live/scan_source.h"
@@ -65,6 +67,34 @@ class LiveComparison {
   }
 
  private:
+  // The cluster may have keys of a database that is empty in the source, as after a FLUSHDB that the import has missed.
+  // A keyspace that an operator has named may belong to another application, so that gets only a warning.
+  Result<void> add_empty_databases(const Scanned& scanned, Plan& plan) const {
+    const bool is_source_empty = plan.databases.empty();
+    for (const uint64_t own : scanned.databases) {
+      const auto chosen = job_.choices.databases.find(own);
+      const bool is_chosen = chosen != job_.choices.databases.end();
+      const uint64_t number = is_chosen ? chosen->second : own;
+      const auto keyspace = job_.facts.keyspaces.find(number);
+      const auto is_target = [&](const auto& pair) { return pair.second == number; };
+      if (plan.databases.contains(own) || keyspace == job_.facts.keyspaces.end() ||
+          std::ranges::any_of(plan.databases, is_target) ||
+          (!is_chosen && std::ranges::any_of(job_.choices.databases, is_target)))
+        continue;
+      if (is_chosen || (own == 0 && is_source_empty) || keyspace->second.name == fmt::format("db{}", number)) {
+        plan.databases[own] = number;
+        continue;
+      }
+      CAIRN_TRY(const std::string size, job_.target.send_and_await_reply(number, {"DBSIZE"}));
+      if (size == ":0\r\n") continue;
+      job_.tell(
+          fmt::format("warning: database {0} of the source is empty, and the keyspace {1} is not. --db {0}={1} "
+                      "compares them",
+                      own, keyspace->second.name));
+    }
+    return {};
+  }
+
   Result<void> compare(Scanned& scanned, const std::vector<KeyName>* only) {
     const auto pass = [&](Sink& sink) {
       return scanned.file.read_all_into_sink(job_.facts.max_piece_bytes(), sink, [](double) {});
@@ -81,7 +111,7 @@ class LiveComparison {
     comparison.collect_in(differing_);
     CAIRN_TRY_VOID(pass(comparison));
     if (only == nullptr) {
-      if (plan.databases.empty()) plan.databases[0] = 0;
+      CAIRN_TRY_VOID(add_empty_databases(scanned, plan));
       for (const auto& [own, database] : plan.databases) of_source_[database] = own;
       for (const auto& [text, times] : plan.warnings) job_.tell("warning: " + text);
       verdict_.keys = plan.keys;

@@ -34,6 +34,7 @@ class SourceScan {
     if (only_ != nullptr) return take_named(client, slots);
     if (first) CAIRN_TRY_VOID(take_functions(client));
     CAIRN_TRY(const std::set<uint64_t> databases, client.fetch_all_databases());
+    scanned.databases.insert(databases.begin(), databases.end());
     for (const uint64_t database : databases) CAIRN_TRY_VOID(take_database(client, database));
     return {};
   }
@@ -95,8 +96,30 @@ class SourceScan {
     return select(client, 0);
   }
 
+  // A proxy may answer SCAN for only some of its servers, or for none. So an empty scan is compared with DBSIZE, and
+  // repeated in case the keys have just arrived.
   Result<void> take_database(SourceClient& client, uint64_t database) {
+    constexpr int kTries = 3;
     CAIRN_TRY_VOID(select(client, database));
+    for (int tries = 1;; ++tries) {
+      CAIRN_TRY(const size_t found, take_selected_database(client));
+      if (found != 0) break;
+      CAIRN_TRY(const std::string size, client.call_for_raw_reply({"DBSIZE"}));
+      const uint64_t keys = size.starts_with(':') ? parse_number_after_label(size, ":") : 0;
+      // DBSIZE also counts keys that have expired.
+      if (keys == 0 ||
+          client.info("keyspace").value_or("").contains(fmt::format("db{0}:keys={1},expires={1},", database, keys)))
+        break;
+      if (tries == kTries) {
+        return client.failure(ErrorCode::kUnsupported,
+                              fmt::format("SCAN finds no key in database {}, but DBSIZE counts {}", database, keys));
+      }
+    }
+    return select(client, 0);
+  }
+
+  // Returns the number of keys that SCAN has named.
+  Result<size_t> take_selected_database(SourceClient& client) {
     std::unordered_set<std::string> seen;  // SCAN may name a key twice
     std::string cursor = "0";
     do {
@@ -107,7 +130,7 @@ class SourceScan {
       std::erase_if(page, [&](const std::string& key) { return !seen.insert(key).second; });
       CAIRN_TRY_VOID(take_keys(client, page));
     } while (cursor != "0");
-    return select(client, 0);
+    return seen.size();
   }
 
   Result<void> take_keys(SourceClient& client, std::span<const std::string> keys) {

@@ -18,6 +18,7 @@ struct Scanned {
   std::string functions_refused = {};
   // The source says that it has functions. If it does not say so, a refusal may mean that it knows no FUNCTION command.
   bool has_functions = false;
+  std::set<uint64_t> databases = {};  // All databases that were scanned, including the empty ones.
 };
 
 // Returns a warning or nothing. It fails if functions would be lost and the user has not allowed that.

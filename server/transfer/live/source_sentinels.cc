@@ -32,7 +32,8 @@ bool lists_promotable_replica(std::string_view replication) {
 // Returns the address of the master that the next sentinel announces. The connection is of no other use afterwards.
 Result<std::string> await_announced_master(SourceClient& server, const Clock& clock) {
   constexpr size_t kHostField = 5, kPortField = 6;
-  CAIRN_TRY_VOID(server.call_and_flatten_reply({"SUBSCRIBE", kHelloChannel}));
+  if (const auto subscribed = server.call_and_flatten_reply({"SUBSCRIBE", kHelloChannel}); !subscribed)
+    return with_context(subscribed.error(), fmt::format("the user needs +subscribe and &{}", kHelloChannel));
   const Instant deadline = clock.now() + kHelloWait;
   for (size_t length = 0; reply_length(server.received(), length) == ReplyState::kIncomplete;) {
     if (clock.now() >= deadline)

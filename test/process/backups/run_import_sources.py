@@ -28,13 +28,13 @@ class Sentinel(RedisServer):
 
 
 @contextlib.contextmanager
-def rewritten(port, replies):
-    """Yields --from for a proxy that replaces texts in the server's replies with others of the same length."""
+def rewritten(port, replies, pad=True):
+    """Yields --from for a proxy that replaces texts in the server's replies with others, padded to the same length."""
     def pump(one, other, changes):
         with contextlib.suppress(OSError):
             while data := one.recv(65536):
                 for text, replacement in changes.items():
-                    data = data.replace(text, replacement.ljust(len(text)))
+                    data = data.replace(text, replacement.ljust(len(text) if pad else 0))
                 other.sendall(data)
             other.shutdown(socket.SHUT_RDWR)
 
@@ -112,7 +112,13 @@ def hidden_facts(workspace):
                env={"CAIRN_SOURCE_PASSWORD": "pw"})
         cairnd("import", to(node), source, "--scan", says="imported 2 keys and 1 library", cwd=workspace.path)
         cairnd("verify", to(node), source, says="compared 2 keys: all equal", cwd=workspace.path)
+        run_all(old, [("FLUSHDB",)])
+        cairnd("verify", to(node), source, code=1, says="db 3 key 'b'", cwd=workspace.path)
+        run_all(old, [("SET", "b", 2)])
         run_all(new, [("FLUSHALL",)])
+        with rewritten(old.port, {b"0\r\n*1\r\n$1\r\nb\r\n": b"0\r\n*0\r\n"}, pad=False) as without_keys:
+            for words in ("import", "--scan"), ("verify",):
+                cairnd(*words, to(node), without_keys, code=1, says="SCAN finds no key in database 3", cwd=workspace.path)
         cairnd("import", to(node), source, "--switch", code=1, says="no master_repl_offset", cwd=workspace.path)
         expect(old("INCR", "b") == 3, "the source stays paused")
     with redis(workspace, "--replicaof", "127.0.0.1", free_base()) as empty:
