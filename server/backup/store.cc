@@ -140,7 +140,12 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
 // newest of them shows whether that is needed, so it is replaced last.
 Result<void> Store::renew_label_for_backup(const std::string& backup_id) const {
   CAIRN_ASSERT(!label_.empty());
-  std::vector<std::string> names{std::string(kLabelName), std::string(kLabelCopyName)};
+  // A bucket may forbid overwriting an object. The backup does not depend on these two, because it has its own copy.
+  for (const std::string_view shared : {kLabelName, kLabelCopyName}) {
+    CAIRN_TRY_VOID(go_on_());
+    (void)objects_->put(std::string(shared), label_, true);
+  }
+  std::vector<std::string> names;
   CAIRN_TRY(const Listing labels, encrypted() ? objects_->list("labels") : Listing());
   if (!labels.empty()) {
     const Result<std::string> newest = objects_->get("labels/" + labels.rbegin()->first);
