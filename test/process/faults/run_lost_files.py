@@ -53,9 +53,8 @@ def acknowledge_without_third(workspace, keyspace=None):
     expect(ask(intact.admin, "POST", "/v1/storage/flush?on=all").status == 200, "a flush")
     wait_for(lambda: all(glob.glob(data_path(cluster.nodes[1], kind)) for kind in KINDS), "a file of each kind")
     lagging.kill()
-    wait_for(lambda: client("MSET", *(word for key in KEYS for word in (key, "open"))) == b"OK", "writes on two nodes")
     for key in KEYS:
-        expect(client("SET", key, "paid") == b"OK", "a write on two nodes")
+        wait_for(lambda key=key: client("SET", key, "paid") == b"OK", "a write on two nodes")
     cluster.kill()
     return cluster
 
@@ -163,7 +162,7 @@ def operator_recovers_from_garbled_log(workspace):
 
 
 def quorum_keyspace_with_zeroed_tail(workspace):
-    cluster = acknowledge_without_third(workspace, {"name": "carts", "replication": {"protocol": "quorum"}})
+    cluster = acknowledge_without_third(workspace, {"name": "carts", "consensus": "quorum"})
     intact, damaged, lagging = cluster.nodes
     first = log_batches(damaged)[-20]
     overwrite(first.path, first.offset, bytes(os.path.getsize(first.path) - first.offset))
