@@ -27,6 +27,7 @@ constexpr Duration kUsersLook = 2 * kMillisecond;
 constexpr Duration kUsersAwaited = 8 * kSecond;
 // A node without stored users waits less, because status and recovery must answer while the system range is down.
 constexpr Duration kFirstUsersAwaited = kSecond;
+constexpr Duration kLeaseAwaited = 5 * kSecond;
 constexpr Duration kRangeLoopAwaited = 3 * kSecond;
 // Logged instead of an unknown user name, which may be a password typed into the wrong field.
 constexpr std::string_view kUnknownUser = "(unknown)";
@@ -125,7 +126,7 @@ Problem users_outdated_problem() {
 Problem users_not_loaded_problem() {
   return {.status = 503,
           .detail = "this node has not loaded the users of its cluster yet",
-          .hint = "Ask another node, or use admin.token."};
+          .hint = "Ask another node, or restart this one with an admin.token and use that."};
 }
 
 // Adds the likely cause, because the routes that would show it are refused. Thread safety: on the range loop.
@@ -137,6 +138,16 @@ Problem explain_users_not_loaded(const AdminSources& sources) {
                                 sources.config->peer_advertise);
   }
   return problem;
+}
+
+// Whether the route makes a change that needs the system range. A new route counts as one, unless it is listed here.
+bool changes_cluster(const Route* route) {
+  constexpr auto kWithoutSystemRange =
+      std::to_array<std::string_view>({"/v1/config", "/v1/jobs/", "/v1/node/", "/v1/probe", "/v1/ranges/{id}/transfer",
+                                       "/v1/recovery", "/v1/storage/"});
+  return route != nullptr && route->method != "GET" && route->access.least > Access::kViewer &&
+         std::ranges::none_of(kWithoutSystemRange,
+                              [&](std::string_view path) { return route->path.starts_with(path); });
 }
 
 bool has_peer_reported_users(const NodeAdmin& node) {
@@ -201,8 +212,11 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
   using enum UserStore::Standing;
   Users& users = sources_.node->users();
   const UserStore::Standing standing = users.store->user_table_freshness();
-  if (standing == kAsking &&
-      (admission->waited += kUsersLook) < (users.stored() ? kUsersAwaited : kFirstUsersAwaited)) {
+  // Such a request would wait for the system range anyway, and then run for a caller who may have been deleted
+  // meanwhile.
+  const bool lacks_lease = standing != kCurrent && users.loaded() && changes_cluster(admission->route);
+  const Duration limit = lacks_lease ? kLeaseAwaited : users.stored() ? kUsersAwaited : kFirstUsersAwaited;
+  if ((standing == kAsking || lacks_lease) && (admission->waited += kUsersLook) < limit) {
     sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }
@@ -211,6 +225,11 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
     doubt = explain_users_not_loaded(sources_);
   } else if (standing == kCurrent) {
     confirmed_ = true;
+  } else if (lacks_lease) {
+    doubt = Problem{
+        .status = 503,
+        .detail = "no leader of the system range answers, so this node cannot tell whether its users are current",
+        .hint = "Nothing was changed. Start the nodes that are down, or ask another node."};
   } else if (users.stored() ? standing != kStale : has_peer_reported_users(*sources_.node)) {
     doubt = users_outdated_problem();
   }

@@ -47,6 +47,7 @@ class Coordination : DataPlanePart {
   ClusterPubSub& pub_sub() { return pub_sub_; }
   SystemRowStore& system_rows() { return system_rows_; }
   const ClusterUserStore& user_store() const { return user_store_; }
+  ClusterUserStore& user_store() { return user_store_; }
   SizeLimits& size_limits() { return size_limits_; }
   TransactionCoordinator& transactions() { return transactions_; }
   IndexMaintenance& index_maintenance() { return index_maintenance_; }

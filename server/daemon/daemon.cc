@@ -397,6 +397,7 @@ class Daemon {
     records_.prepare(users);
     api_.adopt_users(records_.at_start);
     users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
+      if (table == nullptr) return api_.adopt_users(nullptr);
       log_opened_access({*last, locks}, {*table, locks});
       last = table;
       api_.adopt_users(table);

@@ -119,12 +119,23 @@ void ClusterUserStore::renew_lease_or_mark_stale() {
   if (stale_) hub_.resume_postponed();
 }
 
+// A node without users asks for no lease. If it is cut off from the system range's leader, only the reports of its
+// peers can tell it that the first users were created. It would otherwise let everybody in for as long as that lasts.
+void ClusterUserStore::note_version_of_peer(uint64_t version) {
+  if (version == 0 || hub_.users.stored() || !hub_.users.loaded()) return;
+  hub_.users.mark_first_users_missed();
+  loop_.run_later([this] { user_table_freshness(); });
+}
+
+bool ClusterUserStore::has_peer_with_newer_users() const {
+  return std::ranges::any_of(node_.users_versions, [&](const auto& peer) {
+    return peer.second > hub_.users.table()->version() && node_.directory.nodes().contains(peer.first);
+  });
+}
+
 bool ClusterUserStore::is_user_table_outdated() const {
   const Duration most = hub_.settings.users_staleness_max;
-  const auto newer = [&](const auto& peer) {
-    return peer.second > hub_.users.table()->version() && node_.directory.nodes().contains(peer.first);
-  };
-  return !knows_directory_ || !hub_.users.loaded() || std::ranges::any_of(node_.users_versions, newer) ||
+  return !knows_directory_ || !hub_.users.loaded() || has_peer_with_newer_users() ||
          (most != 0 && hub_.users.stored() && loop_.now() > current_at_ + most);
 }
 

@@ -21,6 +21,9 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   void edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) override;
 
   UsersFacts version_and_staleness() const;
+  void note_version_of_peer(uint64_t version);
+  // Whether the node refuses its clients, because a peer has newer users and the system range does not answer.
+  bool has_missed_a_change() const { return stale_ && has_peer_with_newer_users(); }
 
  private:
   void reload_users_from_directory();
@@ -29,6 +32,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
                            // current.
   void renew_lease_or_mark_stale();
   bool is_user_table_outdated() const;
+  bool has_peer_with_newer_users() const;
 
   SystemRowStore& shared_;
   SessionHub& hub_;

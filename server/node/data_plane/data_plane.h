@@ -38,6 +38,7 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   ReplicaRepairs& repairs() { return range_store_.repairs(); }
   Snapshots& snapshots() { return range_store_.snapshots(); }
   const ClusterUserStore& user_store() const { return coordination_.user_store(); }
+  ClusterUserStore& user_store() { return coordination_.user_store(); }
   SystemRowStore& system_rows() { return coordination_.system_rows(); }
   ReplicaReports& reports() { return reports_; }
   SizeLimits& size_limits() { return coordination_.size_limits(); }

@@ -308,7 +308,10 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   for (const HealthReport::UnhealthyReplicas& copies : report->unhealthy) {
     if (copies.state == CopyState::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
   }
-  if (report->facts) state_.users_versions[from.node] = report->facts->users.version;
+  if (report->facts) {
+    state_.users_versions[from.node] = report->facts->users.version;
+    data_plane_.user_store().note_version_of_peer(report->facts->users.version);
+  }
   peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);
   summary_.reset();

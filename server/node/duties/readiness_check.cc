@@ -133,7 +133,7 @@ std::string ReadinessCheck::why_not_ready_locally() const {
     case Ailment::kBroken: return "this node is cut off from most others";
     case Ailment::kNone: break;
   }
-  return {};
+  return data_plane_.user_store().has_missed_a_change() ? "this node has missed a change of the users" : "";
 }
 
 size_t ReadinessCheck::count_leaderless_ranges() const {

@@ -9,8 +9,14 @@ Users::Users() : table_(std::make_shared<const acl::UserTable>()) {}
 void Users::adopt(Table table) {
   table_ = std::move(table);
   stored_ = table_->version() != 0;
+  missed_ = false;
   ++generation_;
   if (changed) changed(table_);
+}
+
+void Users::mark_first_users_missed() {
+  missed_ = true;
+  if (changed) changed(nullptr);
 }
 
 }  // namespace cairn::server

@@ -59,19 +59,21 @@ class Users {
   const Table& table() const { return table_; }
   uint64_t generation() const { return generation_; }  // Counts the tables that this node has had, from 1.
   void adopt(Table table);
+  // Another node has users, and this one has none. Its table counts as not loaded until the next adopt().
+  void mark_first_users_missed();
 
   // Whether commands must ask the UserStore first. It is false if the cluster is known to have no stored users.
-  bool in_doubt() const { return stored_ || starts; }
+  bool in_doubt() const { return stored_ || starts || missed_; }
   bool stored() const { return stored_; }
   // False: the table is only the built-in one, which lets everybody in, and the cluster may have users. A node that
   // starts adopts a table only from its own file, or once the system range has confirmed it.
-  bool loaded() const { return generation_ > 1 || !starts; }
+  bool loaded() const { return (generation_ > 1 || !starts) && !missed_; }
   // The node has started, and the system range has not told it yet whether there are users.
   bool starts = false;
 
   acl::NodeLocks locks;                          // These follow from this node's present configuration.
   UserStore* store = nullptr;                    // Null while the node loads its data.
-  std::function<void(const Table&)> changed;     // If set, this is called with each new table.
+  std::function<void(const Table&)> changed;     // If set, it gets each new table, or null for an unknown one.
   std::function<void(const AuditEvent&)> audit;  // If set, this writes a line of the audit log.
   DenialLog log;
   Counter denials, failed_logins;
@@ -79,7 +81,7 @@ class Users {
  private:
   Table table_;
   uint64_t generation_ = 1;
-  bool stored_ = false;
+  bool stored_ = false, missed_ = false;
 };
 
 }  // namespace cairn::server

@@ -15,7 +15,7 @@ import urllib.parse
 
 from harness.admin_api import TOKEN, ask
 from harness.cluster import BINARY, Cluster, Node, Skipped, expect, free_base, wait_for
-from harness.logins import ROOT_LOGIN, SECRET, basic, call, read, set_user
+from harness.logins import ROOT_LOGIN, SECRET, basic, call, set_user
 from harness.network import Network
 from harness.resp import Client, Error
 from harness.runner import Runner
@@ -346,35 +346,68 @@ def without_users(workspace):
     expect(call(second, {}, "GET", "/v1/cluster").status == 401, "a stranger on that node")
 
 
+def cut_off_third(network, others):
+    for node in others:
+        network.cut(node, network.nodes[2])
+        network.cut(network.nodes[2], node)
+
+
 def revoked_during_a_partition(workspace):
-    """An isolated node admits a request by its last known users, and the partition ends while the request waits."""
-    network = Network(workspace.path, 3, {**QUIET, "cluster.wait_for_leader": "9s", "audit.file": "audit"}).start()
+    """An isolated node gets requests from an admin who was deleted, and the partition ends while they wait."""
+    network = Network(workspace.path, 3, {**QUIET, "cluster.wait_for_leader": "9s"}).start()
     first, _, third = network.nodes
     with first.inside():
         wait_for(lambda: call(first, {}, "POST", "/v1/probe").status == 200, "a probe")
+        expect(call(first, {}, "POST", "/v1/keyspaces", {"name": "carts", "ranges": 1}).status == 201, "a keyspace")
         add_roles(first)
         set_user(first, "bob", ADMIN, **NEW_ADMIN)
-        for node in network.nodes[:2]:
-            network.cut(node, third)
-            network.cut(third, node)
+        cut_off_third(network, network.nodes[:2])
         wait_for(lambda: call(first, ADMIN, "DELETE", "/v1/users/bob").status in (200, 404), "the revocation")
 
-    def intrude():
+    def intrude(*request):
         with third.inside():
-            return call(third, basic("bob"), "PUT", "/v1/users/intruder", NEW_ADMIN)
+            return call(third, basic("bob"), *request)
 
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        answer = pool.submit(intrude)
-        wait_for(lambda: b'"user":"bob"' in read(third, "audit"), "the login on the isolated node")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        answers = [pool.submit(intrude, "PUT", "/v1/users/intruder", NEW_ADMIN), pool.submit(intrude, "DELETE", "/v1/keyspaces/carts")]
+        wait_for(lambda: intrude("GET", "/v1/whoami").status == 200, "a login by the last known users")
         network.heal()
+    for answer in answers:
+        expect(answer.result().status in (401, 503), "a deleted admin gets %d %s" % (answer.result().status, answer.result().body))
     with first.inside():
-        expect(call(first, ADMIN, "GET", "/v1/users/intruder").status == 404, "a deleted admin has created a user: %s" % answer.result().body)
-    expect(answer.result().status in (403, 503), "the answer is %d" % answer.result().status)
+        expect(call(first, ADMIN, "GET", "/v1/users/intruder").status == 404, "a deleted admin has created a user")
+        expect(call(first, ADMIN, "GET", "/v1/keyspaces/carts").status == 200, "a deleted admin has deleted a keyspace")
+
+
+def first_users_missed(workspace):
+    """In a ring of five nodes, two are cut off from the leader of the system range while the first users are created."""
+    network = Network(workspace.path, 5, {**QUIET, "cluster.wait_for_leader": "9s"}).start()
+    for node in network.nodes:
+        with node.inside():
+            wait_for(lambda node=node: call(node, {}, "POST", "/v1/probe").status == 200, "a probe")
+    for number, node in enumerate(network.nodes):
+        for distance in 2, 3:
+            network.cut(node, network.nodes[(number + distance) % 5])
+
+    def locks_the_cluster(node):
+        with node.inside():
+            return call(node, {}, "PUT", "/v1/users/ada", {**NEW_ADMIN, "rules": "~* &* +@all"}).status in (201, 401)
+
+    leader = wait_for(lambda: next(filter(locks_the_cluster, network.nodes), None), "the first admin", 60)
+    with leader.inside():
+        wait_for(lambda: call(leader, ADMIN, "PUT", "/v1/users/default", {"password": SECRET}).status < 300, "a password for clients")
+    for node in network.nodes:
+        with node.inside():
+            wait_for(lambda node=node: call(node, {}, "POST", "/v1/commands", {"commands": [["PING"]]}).status in (401, 503), "a refusal")
+            for command in ("GET", "key"), ("CONFIG", "GET", "maxclients"):
+                wait_for(lambda node=node, command=command: str(node.client_connection()(*command)).startswith(REFUSALS),
+                         "node %d to refuse %s" % (node.number, command[0]))
 
 
 def main():
     runner = Runner(__doc__)
-    for check in (every_listener_and_route, during_joins, forwarded_role_is_a_limit, without_users, revoked_during_a_partition):
+    for check in (every_listener_and_route, during_joins, forwarded_role_is_a_limit, without_users, revoked_during_a_partition,
+                  first_users_missed):
         runner.check("node_states_" + check.__name__, check)
     runner.check_with("CAIRND_RELEASED", "node_states_beside_an_older_release", beside_an_older_release)
     runner.finish()
