@@ -11,7 +11,7 @@ foreach(source ${programs})
 endforeach()
 
 # A rolling upgrade from each release, which is built from the git history.
-foreach(release 82ce15c 4511fcb 297023d 487dd2d 4442ccb)
+foreach(release 82ce15c 4511fcb 297023d 487dd2d 4442ccb d58c835)
   set(upgrade_from ${CMAKE_SOURCE_DIR}/test/support/upgrade_from ${release})
   cairn_add_build(build_${release} ${release}_built ${upgrade_from} build)
   cairn_add_test(run_upgrade_from_${release} upgrade 1 DEEP CLOCKS AFTER ${release}_built
