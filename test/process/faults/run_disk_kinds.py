@@ -205,10 +205,15 @@ def tokens_spare_the_reserve(workspace):
     """A token stores its reply, so it could add data behind a command that adds none."""
     with Volume(workspace, "tmpfs", 64 << 20).serving(workspace) as (_, client):
         keys = fill(client, "key")
-        for number in range(3000):
+        stored = 0
+        # Writes resume for a moment whenever the node has freed some of its log, so any single call may be accepted.
+        for number in itertools.count():
             reply = client("CAIRN.ONCE", "t%d" % number, "GETEX", keys[0], "EX", 1000 + number)
             expect(isinstance(reply, bytes) or reply.startswith("MISCONF"), "call %d: %s" % (number, reply))
-        expect(str(reply).startswith("MISCONF"), "tokens have stored 48 MB on a full disk")
+            stored += isinstance(reply, bytes)
+            expect(stored < 3000, "tokens have stored 48 MB on a full disk")
+            if number >= 3000 and not isinstance(reply, bytes):
+                break
         expect([client("CAIRN.ONCE", "t", "DEL", key) for key in keys[1:100]] == [1] * 99, "deletions afterwards")
 
 
