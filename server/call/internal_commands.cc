@@ -56,6 +56,11 @@ constexpr CommandSpec step_command(std::string_view name, uint64_t flags) {
   return spec;
 }
 
+// Only a command with a function is routed by its key, so the commands that a node runs itself have this one.
+EvalStatus refuse_on_replica(EvalContext& ctx, Argv /*argv*/) {
+  return fail(ctx, "ERR internal error: a replica cannot run this command");
+}
+
 }  // namespace
 
 // Those without a function are answered by Replica::execute.
@@ -71,6 +76,12 @@ const CommandSpec kFlushGenerationCommand =
     internal_command("\x01GENFLUSH", -2, kWrite | kForRange, &evaluate_flush_of_range);
 const CommandSpec kRequestCommand = internal_command("\x01REQUEST", 2, kWrite, nullptr);
 const CommandSpec kOutcomeCommand = internal_command("\x01OUTCOME", 2, kReadOnly, nullptr);
+const CommandSpec kCoordinateWritesCommand =
+    internal_command("\001COORDINATE", -4, kWrite | kRunsScripts | kPlacedByArgument, &refuse_on_replica);
+const CommandSpec kCoordinateReadsCommand =
+    internal_command("\001COORDINATE_RO", -4, kReadOnly | kRunsScripts | kPlacedByArgument, &refuse_on_replica);
+const CommandSpec kReadKeysCommand =
+    internal_command("\x01READKEYS", -3, kReadOnly | kPlacedByArgument, &refuse_on_replica);
 const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
 const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
 const CommandSpec kFreeingStepCommand = step_command("\001FREE", kWrite);
@@ -92,10 +103,11 @@ const CommandSpec* find_client_or_internal_command(std::string_view name) {
                                           &indexing::kIndexDrainCommand,  &indexing::kQueryRanksCommand};
   static constexpr std::array kOfFeeds{&feeds::kTakeCommand, &feeds::kAppendCommand, &feeds::kTendCommand,
                                        &feeds::kEndCommand};
+  static constexpr std::array kOfNodes{&kCoordinateWritesCommand, &kCoordinateReadsCommand, &kReadKeysCommand};
   if (!is_internal(name)) return find_command(name);
   using Family = std::span<const CommandSpec* const>;
-  for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfRanges, kOfKeys,
-                                                           kOfSeries, kOfIndexing, kCutSteps, kOfFeeds}) {
+  for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfNodes, kOfRanges,
+                                                           kOfKeys, kOfSeries, kOfIndexing, kCutSteps, kOfFeeds}) {
     if (const auto found = std::ranges::find(family, name, &CommandSpec::name); found != family.end()) return *found;
   }
   return find_queued_command(name);

@@ -33,6 +33,12 @@ extern const CommandSpec kRequestCommand;  // Brings an encoded OperatorRequest 
 // Asks what became of the write that its argument, an encoded InDoubtWrite, names. It replies with the write's own
 // reply as a bulk string, or else with a WriteStatus as an integer.
 extern const CommandSpec kOutcomeCommand;
+// The next three are run by the node that leads the range of their first argument, and not by the replica, because they
+// concern other ranges too (ReplicaReplies::run_on_node()). The first two bring transactions across ranges for that
+// node to coordinate: with writes, and without. The third reads keys of all ranges that the node leads.
+extern const CommandSpec kCoordinateWritesCommand;
+extern const CommandSpec kCoordinateReadsCommand;
+extern const CommandSpec kReadKeysCommand;
 // Finds a command by name, among those of clients and then among the internal ones.
 const CommandSpec* find_client_or_internal_command(std::string_view name);
 

@@ -16,6 +16,9 @@ Coordination::Coordination(const DataPlanePart& part, DataPlaneHost& host, Range
   hub.peers = &pub_sub_;
   hub.shared = &system_rows_;
   hub.size_limits = &size_limits_;
+  range_router_.set_node_handlers(
+      [this](const CommandCall& call, Replica& /*leader*/) { transactions_.reader().serve(call); },
+      [](const ClosedClients& /*clients*/) {});
 }
 
 void Coordination::tick(Instant now) {

@@ -92,6 +92,11 @@ Handled submit_operator_request(const Context& leader, const CommandCall& call, 
   return ReplyDelivery::kDeferred;
 }
 
+Handled hand_to_node(const Context& leader, const CommandCall& call, RespWriter& /*reply*/) {
+  leader.replica.replies.run_on_node(call, leader.replica.self);
+  return ReplyDelivery::kDeferred;
+}
+
 Handled kill_scripts(const Context& leader, const CommandCall& /*call*/, RespWriter& reply) {
   const size_t in_background = leader.runner.background().end_scripts(0, kScriptKilled);
   reply.integer(static_cast<int64_t>(in_background + leader.runner.participant().kill_scripts()));
@@ -127,6 +132,9 @@ constexpr std::array kRows{
     Row{.spec = &kCountDatabaseCommand, .handler = &count_database_keys},
     Row{.spec = &kFlushGenerationCommand, .checks_generation = true},
     Row{.spec = &kRequestCommand, .handler = &submit_operator_request},
+    Row{.spec = &kCoordinateWritesCommand, .handler = &hand_to_node},
+    Row{.spec = &kCoordinateReadsCommand, .handler = &hand_to_node},
+    Row{.spec = &kReadKeysCommand, .handler = &hand_to_node},
     Row{.spec = &kKillScriptsCommand, .handler = &kill_scripts},
     Row{.spec = &kPublishCommand, .handler = &refuse_publish_if_congested},
 };

@@ -235,6 +235,8 @@ NodeId RangeRouter::leader_of(RangeId range) {
   return next_node_to_ask(range, replica, nullptr);
 }
 
+NodeId RangeRouter::expected_leader(RangeId range) { return leads(range) ? node_.identity.node : leader_of(range); }
+
 NodeId RangeRouter::next_node_to_ask(RangeId range, const Replica* replica, const std::set<NodeId>* refusers) const {
   const auto can_ask = [&](NodeId node) {
     return node.value != 0 && node != node_.identity.node && (refusers == nullptr || !refusers->contains(node)) &&
@@ -352,6 +354,7 @@ void RangeRouter::cancel_closed_client_commands() {
   while (!withdrawn_.empty()) {
     const ClosedClients clients = std::exchange(withdrawn_, {});
     for (const auto& [range, replica] : ranges_.all()) replica->withdraw(clients);
+    withdraw_on_node_(clients);
   }
 }
 

@@ -46,7 +46,17 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   void resolve_in_doubt_write(const CommandCall& call, RangeId range, const InDoubtWrite& doubt,
                               std::string reply) override;
   void hold_behind(const ReplyTarget& script, RangeId range) override;
+  void run_on_node(const CommandCall& call, Replica& leader) override { run_on_node_(call, leader); }
   void send_queued_keepalive(const ReplyTarget& target) override { peer_commands_.send_queued_keepalive(target); }
+
+  // Coordination sets what run_on_node() does, and who else learns of the clients that have closed their connections.
+  using NodeCommand = std::function<void(const CommandCall& call, Replica& leader)>;
+  void set_node_handlers(NodeCommand run, std::function<void(const ClosedClients&)> withdraw) {
+    run_on_node_ = std::move(run);
+    withdraw_on_node_ = std::move(withdraw);
+  }
+  // The node to which the next call for the range would go: this one if it leads, or 0 if no leader is known.
+  NodeId expected_leader(RangeId range);
 
   std::optional<KnownLog> known_log(RangeId range) override;
   void learn_log(const KnownLogFrame& log) { known_logs_[log.range] = {log.term, log.commit}; }
@@ -127,6 +137,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   Relay& relay_;
   SessionHub& hub_;
   const Resume resume_;
+  NodeCommand run_on_node_;
+  std::function<void(const ClosedClients&)> withdraw_on_node_;
   Forwarding forwarding_;
   InDoubtResolver in_doubt_resolver_;
   FollowerReads follower_reads_{*this, *this, ranges_, hub_};

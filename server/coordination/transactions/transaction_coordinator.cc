@@ -85,53 +85,13 @@ bool can_share_transaction(const TransactionCoordinator::Member& member) {
 
 bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply) {
   const bool only_reads = (call.spec->flags & kWrite) == 0;
-  if (only_reads && call.spec->place == CommandPlace::kScatter && !lines_.contains(call.target.id) &&
-      try_read_without_locks(call, reply)) {
+  if (reads_each_key_alone(*call.spec) && !lines_.contains(call.target.id) && reader_.try_read_at_once(call, reply)) {
     add_load_to_first_key_range(call);
     return true;
   }
   enqueue_for_session(
       {.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
   return false;
-}
-
-// MGET and EXISTS need no locks if this node leads all their ranges, because no other command can run between their
-// reads.
-bool TransactionCoordinator::try_read_without_locks(const CommandCall& call, RespWriter& reply) {
-  if (audience_->events() != 0 || call.argv.size() > kGroupMax) return false;
-  const Argv keys = call.argv.subspan(1);
-  std::array<std::pair<Replica*, uint16_t>, kGroupMax> places;
-  std::array<uint64_t, kGroupMax> hashes{};
-  std::string row_key;
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const KeyPlace place{call.place.keyspace, sharding::key_slot(keys[i])};
-    Replica* replica = is_ordered(place.keyspace) ? ranges_.find_replica_for_key(place, keys[i]) : ranges_.at(place);
-    if (replica == nullptr || !replica->leads()) return false;
-    places.at(i) = {replica, place.slot};
-    row_key.clear();
-    sharding::append_meta_key(row_key, place.keyspace, place.slot, keys[i]);
-    replica->tablet().expect(hashes.at(i) = hash64(row_key), storage::Tablet::Hint::kPlace);
-  }
-  for (size_t i = 0; i < keys.size(); ++i)
-    places.at(i).first->tablet().expect(hashes.at(i), storage::Tablet::Hint::kRow);
-  const size_t start = reply.size();
-  const bool counts = call.spec->name != "MGET";
-  if (!counts) reply.array(keys.size());
-  int64_t found = 0;
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const std::array argv{call.argv[0], keys[i]};
-    const size_t own = reply.size();
-    const auto [replica, slot] = places.at(i);
-    if (!replica->read_at_once({call.spec, argv, {call.place.keyspace, slot}, call.proto, call.target}, reply) ||
-        reply.buffer()[own] == '-' || !reply.has_room(0)) {
-      reply.rollback(start);
-      return false;
-    }
-    found += reply.buffer()[own + 1] - '0';
-    reply.buffer().erase(own, 4);  // ":1\r\n", or the head of an array of one
-  }
-  if (counts) reply.integer(found);
-  return true;
 }
 
 TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace, Consistency level) const {
@@ -182,7 +142,14 @@ void TransactionCoordinator::start_next_of_session(uint64_t session) {
     members.emplace_back(std::move(waiting.front())).began = loop_.now();
   }
   found->second.running = members.size();
-  start_or_join_group(std::move(members));
+  const auto is_plain_read = [](const Member& member) { return reads_each_key_alone(*member.command.spec()); };
+  if (!std::ranges::all_of(members, is_plain_read)) return start_or_join_group(std::move(members));
+  std::vector<OwnedCommand> commands;
+  for (const Member& member : members) commands.push_back(member.command);
+  reader_.read(std::move(commands), [this, members = std::move(members)](std::span<const std::string> replies) mutable {
+    if (replies.empty()) return start_or_join_group(std::move(members));
+    for (size_t i = 0; i < members.size(); ++i) reply_and_start_next(members[i], replies[i]);
+  });
 }
 
 void TransactionCoordinator::start_or_join_group(std::vector<Member> members) {

@@ -9,6 +9,7 @@
 #include <unordered_set>
 
 #include "server/cluster/wire/range_facts.h"
+#include "server/coordination/transactions/lock_free_reader.h"
 #include "server/coordination/transactions/transaction_attempt.h"
 
 namespace cairn::server {
@@ -46,6 +47,8 @@ class TransactionCoordinator : DataPlanePart {
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
+  LockFreeReader& reader() { return reader_; }
+
   void end_turn() { intent_resolver_.resolve_early_if_node_unhealthy(); }
   void tick();
   void fail_all_for_shutdown();
@@ -79,7 +82,6 @@ class TransactionCoordinator : DataPlanePart {
   void add_load_to_first_key_range(const CommandCall& call);
   void start_next_of_session(uint64_t session);
   void start_or_join_group(std::vector<Member> members);
-  bool try_read_without_locks(const CommandCall& call, RespWriter& reply);
   // Whether the transaction may commit in one batch with transactions of other connections.
   bool can_batch_across_connections(const Member& member) const;
   bool is_client_still_waiting(const Member& member) const;
@@ -102,6 +104,7 @@ class TransactionCoordinator : DataPlanePart {
   SessionHub& hub_;
   const std::shared_ptr<const SubscriberCounts> audience_;
   IntentResolver intent_resolver_{*this, ranges_, router_};
+  LockFreeReader reader_{*this, ranges_, router_, audience_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
   std::map<uint64_t, Group> groups_;
   // For each key, the number of the batch of transactions that has locked it or is about to.

@@ -74,6 +74,9 @@ class ReplicaReplies {
   // Reports that a script returns to the client's node, to run as a transaction across ranges (leaving.h). Later
   // commands of its connection must not run before it.
   virtual void hold_behind(const ReplyTarget& script, RangeId range) = 0;
+  // Hands a command that concerns several ranges to the node, which answers it. The node may call any replica inside
+  // this call.
+  virtual void run_on_node(const CommandCall& call, Replica& leader) = 0;
 };
 
 // Tells a replica whether the node can take more writes. WriteAdmission implements it.
