@@ -15,7 +15,7 @@ from harness.resp import Error
 from harness.runner import Runner
 from harness.sized_values import sized_values
 
-LEVEL = 28
+LEVEL = 29
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
