@@ -2,6 +2,7 @@
 // step may run.
 #include "server/call/transaction_steps.h"
 
+#include "base/plant.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
 #include "server/commands/rows/glob.h"
@@ -20,7 +21,7 @@ constexpr std::string_view kMalformedStep = "ERR internal error: the step of a t
 // The tag in front of each item of an encoded RowAnswer.
 enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys };
 // The bits of the third byte of a request.
-constexpr uint8_t kWithoutText = 1, kWantsScriptTime = 2, kWantsKeys = 4;
+constexpr uint8_t kWithoutText = 1, kWantsScriptTime = 2, kWantsKeys = 4, kOverwrites = 8;
 
 storage::RowPage decode_row_page_request(Decoder& in) {
   storage::RowPage page{std::string(in.bytes()), std::string(in.bytes()), in.u8() != 0, in.u8() != 0};
@@ -41,12 +42,22 @@ bool any_watched_key_changed(EvalContext& ctx, std::string_view marks) {
 
 void put_answer_item_tag(std::string& out, Item item) { put_u8(out, static_cast<uint8_t>(item)); }
 
+// Whether the key of this meta row certainly has no element rows, which overwriting it would have to delete. The same
+// test lets SET go without a read (load_to_overwrite()).
+bool is_only_row_of_key(RowView& rows, std::string row_key) {
+  if (!sharding::is_meta_row(row_key)) return false;
+  if (!rows.may_be_exploded(row_key) || CAIRN_PLANTED("overwrite-keeps-elements")) return true;
+  row_key.back() = static_cast<char>(sharding::RowKind::kMark);
+  return rows.has_marks(std::string_view(row_key).substr(0, row_key.size() - 1)) &&
+         rows.get(row_key).state == RowState::kAbsent;
+}
+
 // Returns false if the row must first be read from disk.
-bool read_row_into_answer(RowView& rows, const std::string& row_key, bool without_text, std::string& out) {
-  RowResult row = rows.get(row_key);
+bool read_row_into_answer(RowView& rows, const std::string& row_key, const RowRequest& request, std::string& out) {
+  RowResult row = request.overwrites && is_only_row_of_key(rows, row_key) ? RowResult() : rows.get(row_key);
   put_answer_item_tag(out, row.state == RowState::kFound ? Item::kRow : Item::kAbsentRow);
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent;
-  if (MetaRow meta; without_text && sharding::is_meta_row(row_key) && decode_meta_row(row.value, meta) &&
+  if (MetaRow meta; request.without_text && sharding::is_meta_row(row_key) && decode_meta_row(row.value, meta) &&
                     meta.encoding == Encoding::kString)
     row.value.remove_suffix(meta.payload.size());
   put_bytes(out, row.value);
@@ -110,7 +121,7 @@ EvalStatus evaluate_row_read_step(EvalContext& ctx, Argv argv) {
   bool complete = !request->keys || read_matching_keys_into_answer(ctx, *request->keys, out), begun = false;
   const auto has_room = [&] { return !std::exchange(begun, true) || out.size() < end; };
   for (const std::string& row : request->rows) {
-    if (has_room()) complete = read_row_into_answer(ctx.rows, row, request->without_text, out) && complete;
+    if (has_room()) complete = read_row_into_answer(ctx.rows, row, *request, out) && complete;
   }
   for (const storage::RowPage& page : request->pages) {
     if (has_room()) complete = read_row_page_into_answer(ctx.rows, page, out) && complete;
@@ -150,7 +161,7 @@ EvalStatus prepare_or_commit_writes(EvalContext& ctx, Argv argv) {
 EvalStatus resolve_intent(EvalContext& ctx, Argv argv) {
   const TransactionStep step = TransactionStep::of(argv);
   const std::string row_key = transaction_row_key(step.id);
-  if (Decoder(step.body).u8() != 0) {
+  if (decode_commits(step.body)) {
     const RowResult row = ctx.rows.get(row_key);
     if (row.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
     if (const auto share = PrepareRequest::decode(row.value)) apply_prepared_writes(*share, ctx.rows);
@@ -197,7 +208,8 @@ std::string RowRequest::encode() const {
   std::string out;
   put_u8(out, static_cast<uint8_t>(mode));
   put_u8(out, watches ? 1 : 0);
-  put_u8(out, (without_text ? kWithoutText : 0) | (wants_script_time ? kWantsScriptTime : 0) | (keys ? kWantsKeys : 0));
+  put_u8(out, (without_text ? kWithoutText : 0) | (wants_script_time ? kWantsScriptTime : 0) | (keys ? kWantsKeys : 0) |
+                  (overwrites ? kOverwrites : 0));
   put_bytes(out, marks);
   if (keys) {
     put_bytes(out, keys->start_after);
@@ -215,6 +227,7 @@ std::optional<RowRequest> RowRequest::decode(std::string_view bytes) {
   const uint8_t options = in.u8();
   request.without_text = (options & kWithoutText) != 0;
   request.wants_script_time = (options & kWantsScriptTime) != 0;
+  request.overwrites = (options & kOverwrites) != 0;
   request.marks = in.bytes();
   if ((options & kWantsKeys) != 0) request.keys = {std::string(in.bytes()), in.varint(), std::string(in.bytes())};
   request.rows = take_strings(in);
@@ -272,14 +285,34 @@ std::string PrepareRequest::encode() const {
   std::string out = encode_commit_or_abort(decides, writer);
   put_varint(out, last_version);
   for (const std::string_view part : {keys, others, effects, notices}) put_bytes(out, part);
+  out += receipts;
   return out;
 }
 
 std::optional<PrepareRequest> PrepareRequest::decode(std::string_view bytes) {
   Decoder in(bytes);
-  const PrepareRequest share{in.u8() != 0, in.varint(), in.varint(), in.bytes(), in.bytes(), in.bytes(), in.bytes()};
-  return in.ok() && in.at_end() ? std::optional(share) : std::nullopt;
+  const PrepareRequest share{in.u8() != 0, in.varint(), in.varint(), in.bytes(),
+                             in.bytes(),   in.bytes(),  in.bytes(),  in.rest()};
+  return in.ok() ? std::optional(share) : std::nullopt;
 }
+
+void TransactionReceipt::append_to(std::string& receipts) const {
+  for (const uint64_t part : {uint64_t{origin.value}, request, uint64_t{range.value}, term.value})
+    put_varint(receipts, part);
+  put_bytes(receipts, reply);
+}
+
+std::vector<TransactionReceipt> TransactionReceipt::decode_all(std::string_view receipts) {
+  std::vector<TransactionReceipt> all;
+  for (Decoder in(receipts); in.ok() && !in.at_end();) {
+    const TransactionReceipt one{in.number<NodeIdTag>(), in.varint(), in.number<RangeIdTag>(), in.number<TermTag>(),
+                                 in.bytes()};
+    if (in.ok()) all.push_back(one);
+  }
+  return all;
+}
+
+bool decode_commits(std::string_view body) { return Decoder(body).u8() != 0; }
 
 // The bodies of kShareStep and kResolveStep start with the same fields, so this reads both.
 uint64_t decode_step_writer_id(Argv argv) {

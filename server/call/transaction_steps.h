@@ -54,6 +54,9 @@ struct RowRequest {
   // The next two fields may be used only from kScriptTimeLevel and kScriptListingsLevel on.
   bool wants_script_time = false;
   std::optional<KeysRequest> keys = {};
+  // The keys are going to be overwritten unread. So a meta row may be reported as absent if its key has no other rows.
+  // Older leaders ignore this.
+  bool overwrites = false;
 
   std::string encode() const;
   static std::optional<RowRequest> decode(std::string_view bytes);
@@ -84,6 +87,19 @@ struct RowAnswer {
   static std::optional<RowAnswer> decode(std::string_view reply);
 };
 
+// The reply to a request that another node has forwarded to `range` in `term`, and that commits with the transaction.
+// It becomes one of the range's WriteReceipts. The view points into the encoded bytes.
+struct TransactionReceipt {
+  NodeId origin;
+  uint64_t request = 0;
+  RangeId range;
+  Term term;
+  std::string_view reply = {};
+
+  void append_to(std::string& receipts) const;
+  static std::vector<TransactionReceipt> decode_all(std::string_view receipts);
+};
+
 // What a transaction does in one range. The views point into the encoded bytes.
 struct PrepareRequest {
   bool decides = false;  // This range is the anchor: its log entry decides whether the whole transaction commits.
@@ -95,11 +111,13 @@ struct PrepareRequest {
   std::string_view others = {};
   std::string_view effects = {};
   std::string_view notices = {};
+  std::string_view receipts = {};  // Encoded TransactionReceipts. They need kNodeTransactionsLevel.
 
   std::string encode() const;
   static std::optional<PrepareRequest> decode(std::string_view bytes);
 };
 std::string encode_commit_or_abort(bool commits, uint64_t writer = 0);
+bool decode_commits(std::string_view body);
 uint64_t decode_step_writer_id(Argv argv);
 
 // The words that follow the body of a kShareStep or kReleaseStep, in the place of keys. Each is a varint.

@@ -17,8 +17,8 @@ Coordination::Coordination(const DataPlanePart& part, DataPlaneHost& host, Range
   hub.shared = &system_rows_;
   hub.size_limits = &size_limits_;
   range_router_.set_node_handlers(
-      [this](const CommandCall& call, Replica& /*leader*/) { transactions_.reader().serve(call); },
-      [](const ClosedClients& /*clients*/) {});
+      [this](const CommandCall& call, Replica& leader) { transactions_.serve_forwarded(call, leader); },
+      [this](const ClosedClients& clients) { transactions_.withdraw_forwarded(clients); });
 }
 
 void Coordination::tick(Instant now) {
@@ -47,9 +47,11 @@ void Coordination::on_peer_liveness_changed(NodeId peer, bool newly_connected) {
   if (newly_connected) pub_sub_.resend_subscriptions_on_connect(peer);
 }
 
-// Only consistent snapshots send requests directly to a peer. The other parts use Routing, which handles the loss.
+// Only consistent snapshots send requests directly to a peer. Routing handles the loss for the requests of other parts.
 void Coordination::on_peer_lost(const PeerLoss& loss) {
-  if (loss.concerns_commands()) cuts_.calls().peer_lost(loss.peer);
+  if (!loss.concerns_commands()) return;
+  cuts_.calls().peer_lost(loss.peer);
+  if (loss.cause != PeerLoss::Cause::kUnsent) transactions_.drop_forwarded_of(loss.peer);
 }
 
 // The order matters: the tablets learn of imports from the system rows, and the size limits depend on that.

@@ -54,6 +54,8 @@ Handled answer_write_outcome(const Context& leader, const CommandCall& call, Res
   const NodeId origin = call.target.node.value != 0 ? call.target.node : leader.replica.core().leader();
   WriteReceipts::Answer answer{write ? WriteStatus::kNotYet : WriteStatus::kCannotTell};
   if (write && write->term <= leader.leadership.term()) answer = leader.replica.write_receipts.settle(origin, *write);
+  if (answer.finding == WriteStatus::kNotApplied && write->request != 0)
+    answer.finding = leader.runner.participant().status_by_intents(origin, write->request);
   const auto is_the_write = [&](const auto& waiting) {
     const ReplyTarget& target = waiting.second.command.target();
     return target.wants_receipt && target.node == origin && target.id == write->request;

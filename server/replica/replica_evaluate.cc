@@ -318,7 +318,7 @@ void CommandRunner::send_back(const CommandCall& call, std::string& reply, const
 void CommandRunner::write(const std::function<void(RowView&)>& effects, const ReplyTarget& target) {
   begin_turn();
   if (!evaluator_.write(effects)) return replica_.replies.deliver(target, "+OK\r\n");
-  participant_.note_write();
+  participant_.end_snapshot_lock();
   leadership_.gate().add({target, "+OK\r\n", batches_.next_order()}, evaluator_.pending().batch_number());
 }
 

@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
-#include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
 #include "server/commands/eviction.h"
@@ -67,17 +66,6 @@ bool can_lock_whole_range(const CommandQueues& queues, const LockTable& locks, c
   return first && locks.empty() && std::ranges::none_of(queues.all(), is_under_way);
 }
 
-Duration snapshot_lock_duration_of(const TransactionStep& step) {
-  return std::min<Duration>(Decoder(step.body).varint(), kLockLease);
-}
-
-// Decodes the fence that follows the duration in a request of a consistent snapshot.
-CutFence snapshot_fence_of(const TransactionStep& step) {
-  Decoder in(step.body);
-  (void)in.varint();
-  return CutFence::decode(in.rest());
-}
-
 ReplyDelivery write_step_reply(RespWriter& reply, std::string_view text) {
   reply.raw(text);
   return ReplyDelivery::kWritten;
@@ -91,16 +79,21 @@ void TransactionParticipant::begin() {
   CAIRN_ASSERT(!begun_ && holds_nothing());
   begun_ = true;
   if (CAIRN_PLANTED("serve-before-intents")) return;
-  const Instant now = replica_.loop.now(), due = now + kLockRenewal;
+  const Instant now = replica_.loop.now();
   for (const auto& [id, record] : replica_.intents.records()) {
     if (record.keys.empty() || record.others.empty()) continue;
+    // A coordinator that is alive finishes its transaction by itself. If it led this range and has died, nobody will.
+    const NodeId coordinator = coordinator_of_transaction(id);
+    const bool is_alive =
+        coordinator == replica_.core().leader() || replica_.host.liveness().peer(coordinator).reachable;
+    const Instant due = is_alive ? now + kLockRenewal : now;
     if (record.decides) {
       decisions_[id] = {record.keys.front(), record.others, now, due};
       continue;
     }
     Holder& holder = locks_.add_holder({id, {}, LockMode::kExclusive, due});
     for (const std::string& key : record.keys) locks_.lock_key(holder, key);
-    convert_locks_to_intent(holder, record.others.front());
+    convert_locks_to_intent(holder, record.others.front(), record.receipts);
   }
 }
 
@@ -117,7 +110,7 @@ std::optional<TransactionParticipant::Obstacle> TransactionParticipant::find_blo
   const CommandSpec& spec = *call.spec;
   if (is_transaction_step(spec) && !is_lock_step(call)) return std::nullopt;
   if (CAIRN_PLANTED("evicts-locked-key") && &spec == &kEvictCommand) return std::nullopt;
-  if (is_locked_for_snapshot() && spec.place != CommandPlace::kHome)
+  if (snapshot_ && spec.place != CommandPlace::kHome)
     return is_read_or_shared_lock(call) && !is_lock_step(call) ? std::nullopt : std::optional(Obstacle{});
   if (write_holder_ != 0 && spec.place != CommandPlace::kHome && is_write_or_exclusive_lock(call)) return Obstacle{};
   if (&spec == &kFlushGenerationCommand || is_database_swap_or_flush(spec, call.argv)) {
@@ -202,8 +195,8 @@ void TransactionParticipant::await_release(WaitingCommand& waiting) {
 // the event loop would otherwise spin.
 void TransactionParticipant::retry_lock_waiters() {
   const WaitingCommand* whole = has_earlier_range_lock_request(nullptr) ? queues_.find(whole_waiter_) : nullptr;
-  const bool whole_is_free =
-      whole != nullptr && whole->waits_for == WaitsFor::kLock && can_lock_whole_range(queues_, locks_, whole);
+  const bool whole_is_free = !snapshot_ && whole != nullptr && whole->waits_for == WaitsFor::kLock &&
+                             can_lock_whole_range(queues_, locks_, whole);
   if (std::exchange(released_, false) || whole_is_free) {
     for (size_t left = queues_.held(WaitsFor::kLock); left > 0 && queues_.held(WaitsFor::kLock) > 0; --left) {
       if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLock)) runner_.start_again(*waiting);
@@ -217,6 +210,7 @@ void TransactionParticipant::retry_lock_waiters() {
 void TransactionParticipant::expire_locks_and_waiters() {
   const Instant now = replica_.loop.now();
   release_unprepared_locks_if([&](const Holder& holder) { return now >= holder.lease_end; });
+  if (snapshot_ && now >= snapshot_->lease_end) end_snapshot_lock();
   change_waiters_.expire_waiters_and_reservations(now);
   // Reset the backoff if try_drain_transactions() has not been called for a long time.
   if (now >= drains_until_ + drain_time_ + kLongestDrain) drains_until_ = drain_time_ = 0;
@@ -271,6 +265,7 @@ bool TransactionParticipant::try_drain_transactions() {
     drain_time_ = drain_time_ == 0 ? kFirstDrain : std::min(2 * drain_time_, kLongestDrain);
     drains_until_ = now + drain_time_;
     release_unprepared_locks_if([](const Holder& /*holder*/) { return true; });
+    end_snapshot_lock();
   }
   if (holds_nothing()) drains_until_ = drain_time_ = 0;
   return holds_nothing();
@@ -334,8 +329,20 @@ ReplyDelivery TransactionParticipant::reply_after_leadership_check(const Command
   return runner_.batches().settle_read(call, reply, start, runner_.batches().next_order(), seen_batch);
 }
 
+std::string TransactionParticipant::try_lock_at_once(const CommandCall& call) {
+  CAIRN_ASSERT(call.spec == &kTryStep);
+  runner_.begin_turn();
+  const std::string_view id = TransactionStep::of(call.argv).id;
+  const bool had_locks = locks_.find(id) != nullptr;
+  std::string bytes;
+  RespWriter reply(bytes, call.proto);
+  if (lock_keys_and_read(call, reply, nullptr, false) == ReplyDelivery::kWritten) return bytes;
+  if (!had_locks) release_locks(*locks_.find(id));  // The coordinator has not learned the token.
+  return {};
+}
+
 ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call, RespWriter& reply,
-                                                         const WaitingCommand* waiting) {
+                                                         const WaitingCommand* waiting, bool may_wait) {
   const TransactionStep step = TransactionStep::of(call.argv);
   for (const std::string_view key : step.keys) {
     if (!replica_.shape.holds(sharding::key_slot(key), key)) return write_step_reply(reply, kReshaped);
@@ -346,7 +353,7 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
   if (holder != nullptr ? holder->intent_order != 0 : !step.token.empty()) return write_step_reply(reply, kLocksLost);
   const Instant now = replica_.loop.now();
   const LockMode mode = holder != nullptr ? holder->mode : requested_lock_mode(step);
-  if ((holder == nullptr && now < drains_until_) || !can_grant_locks(call, mode, holder)) {
+  if ((holder == nullptr && (now < drains_until_ || snapshot_)) || !can_grant_locks(call, mode, holder)) {
     replica_.trace(call.target, {TraceStepKind::kLocksTaken});
     return write_step_reply(reply, kKeysTaken);
   }
@@ -365,7 +372,7 @@ ReplyDelivery TransactionParticipant::lock_keys_and_read(const CommandCall& call
   std::vector<std::string_view> words(call.argv.begin(), call.argv.end());
   words[0] = kRowsStep.name;
   words[3] = token;
-  return read_locked_rows({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr);
+  return read_locked_rows({&kRowsStep, words, call.place, call.proto, call.target}, reply, nullptr, may_wait);
 }
 
 // Returns when the transaction's coordinator last confirmed that it still waits for the locks.
@@ -404,7 +411,7 @@ KeyNames TransactionParticipant::consume_key_reservations(const CommandCall& cal
 
 // The reply waits neither for a commit nor for a leadership check. The transaction's last step in this range does both.
 ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, RespWriter& reply,
-                                                       WaitingCommand* waiting) {
+                                                       WaitingCommand* waiting, bool may_wait) {
   Holder* holder = find_holder_by_step_token(TransactionStep::of(call.argv));
   if (holder == nullptr) return write_step_reply(reply, kLocksLost);
   const size_t start = reply.size();
@@ -416,7 +423,7 @@ ReplyDelivery TransactionParticipant::read_locked_rows(const CommandCall& call, 
     return ReplyDelivery::kWritten;
   }
   reply.rollback(start);
-  return runner_.conclude(call, reply, start, result, waiting);
+  return may_wait ? runner_.conclude(call, reply, start, result, waiting) : ReplyDelivery::kDeferred;
 }
 
 ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& call, RespWriter& reply,
@@ -438,6 +445,9 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   if (replica_.host.level() >= kLiveUndoLevel &&
       !runner_.batches().is_import_fence_unchanged(numeric_step_argument(step, StepWord::kFence)))
     return write_step_reply(reply, kLocksLost);
+  if (!admits_receipts(request->receipts) && !CAIRN_PLANTED("forwarded-transaction-unfenced"))
+    return write_step_reply(reply, kLocksLost);
+  if (!CAIRN_PLANTED("prepare-keeps-snapshot-lock")) end_snapshot_lock();
   runner_.evaluator().reserve_versions(request->last_version);
   advance_script_clock(step);
   const size_t start = reply.size();
@@ -448,8 +458,9 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());
   replica_.trace(call.target, {request->decides ? TraceStepKind::kDecided : TraceStepKind::kPrepared});
   if (!request->decides) {
-    convert_locks_to_intent(*holder, others.empty() ? "" : others.front());
+    convert_locks_to_intent(*holder, others.empty() ? "" : others.front(), request->receipts);
   } else {
+    result.seen_batch = std::max(result.seen_batch, log_receipts(request->receipts));
     const Instant now = replica_.loop.now();
     if (!others.empty()) decisions_[holder->id] = {holder->keys.front(), std::move(others), now, now + kLockLease};
     release_locks(*holder);
@@ -489,6 +500,8 @@ ReplyDelivery TransactionParticipant::commit_or_abort_intent(const CommandCall& 
   const size_t start = reply.size();
   const Evaluation result = runner_.run_evaluator(call, reply, waiting);
   if (result.outcome == Evaluation::Outcome::kReplied) {
+    if (decode_commits(TransactionStep::of(call.argv).body) && !CAIRN_PLANTED("intent-drops-receipts"))
+      log_receipts(holder->receipts);
     release_locks(*holder);
     replica_.trace(call.target, {TraceStepKind::kResolved});
   }
@@ -517,62 +530,39 @@ std::string_view TransactionParticipant::renew_lock_lease(const TransactionStep&
   if (holder == nullptr) return kLocksLost;
   holder->lease_end = replica_.loop.now() + kLockLease;
   holder->runs_script = !step.body.empty();
+  holder->was_renewed = true;
   return kStepDone;
 }
 
-// ---- cuts ----
+// ---- receipts of forwarded transactions ----
 
-std::string_view TransactionParticipant::drain_transactions_for_snapshot(const TransactionStep& step) {
-  drains_until_ = std::max(drains_until_, replica_.loop.now() + snapshot_lock_duration_of(step));
-  release_unprepared_locks_if([](const Holder& holder) { return !holder.of_cut; });
-  return locks_.empty() ? kStepDone : kKeysTaken;
+// The client's node may have asked about a request since it arrived, and heard that it was not applied. It must then
+// never commit, because that node sends it again.
+bool TransactionParticipant::admits_receipts(std::string_view receipts) {
+  return std::ranges::all_of(TransactionReceipt::decode_all(receipts), [this](const TransactionReceipt& receipt) {
+    return receipt.range == replica_.range && receipt.term == term_ &&
+           replica_.write_receipts.admit(receipt.origin, receipt.request, 0);
+  });
 }
 
-// Locks the range for a consistent snapshot, and writes its marker to the log. This reads no rows, so it need not wait
-// for running commands. They are held back when they try to write.
-std::string TransactionParticipant::lock_and_write_snapshot_marker(const TransactionStep& step) {
-  ProposalBatcher& batches = runner_.batches();
-  // Pass on the write fence of a restore. A node that did not know it would acknowledge writes that are missing from
-  // the backup taken before the restore.
-  const CutFence fence = snapshot_fence_of(step);
-  if (fence.index.value != 0) replica_.host.block_writes_if_metadata_lags(replica_.self, fence.index);
-  if (drain_transactions_for_snapshot(step) != kStepDone) return std::string(kKeysTaken);
-  batches.propose_open();
-  if (!runner_.leads() || batches.has_open() || !locks_.empty()) return std::string(kKeysTaken);
-  const std::string token = next_lock_token();
-  const Instant lease_end = replica_.loop.now() + snapshot_lock_duration_of(step);
-  Holder& holder = locks_.add_holder({std::string(step.id), token, LockMode::kWholeRange, lease_end});
-  holder.of_cut = true;
-  holder.seen_batch = runner_.evaluator().pending().batch_number();
-  MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
-  answer.range.fence_index = {};  // Backups contain this descriptor, and older builds must be able to read them.
-  for (const consensus::Member& member : replica_.core().configuration().members()) {
-    if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);
+uint64_t TransactionParticipant::log_receipts(std::string_view receipts) {
+  if (receipts.empty()) return 0;
+  runner_.batches().force_entry();  // A transaction that only publishes has no effects.
+  for (const TransactionReceipt& receipt : TransactionReceipt::decode_all(receipts))
+    replica_.write_receipts.add_to_next_entry(receipt.origin, receipt.request, receipt.reply);
+  return runner_.batches().newest();
+}
+
+WriteStatus TransactionParticipant::status_by_intents(NodeId origin, uint64_t request) {
+  const auto is_asked_for = [&](const TransactionReceipt& one) {
+    return one.origin == origin && one.request == request;
+  };
+  for (const auto& [id, holder] : locks_.holders()) {
+    if (std::ranges::none_of(TransactionReceipt::decode_all(holder.receipts), is_asked_for)) continue;
+    const bool is_stuck = replica_.loop.now() >= holder.intent_since + replica_.host.wait_for_leader();
+    return is_stuck ? WriteStatus::kCannotTell : WriteStatus::kNotYet;
   }
-  (void)runner_.evaluator().write([&](RowView& rows) { rows.remove(snapshot_marker_row_key(step.id, fence)); });
-  batches.propose_open();
-  if (runner_.leads() && !batches.has_open()) return answer.encode();
-  note_write();
-  return std::string(kKeysTaken);
-}
-
-// Releases the lock of a consistent snapshot. Writes continue at once, but the reply waits until the marker is
-// committed and the leadership is confirmed.
-ReplyDelivery TransactionParticipant::release_snapshot_lock(const CommandCall& call, RespWriter& reply) {
-  const TransactionStep step = TransactionStep::of(call.argv);
-  if (drain_time_ == 0) drains_until_ = 0;
-  const Holder* holder = locks_.find(step.id);
-  if (holder == nullptr) return write_step_reply(reply, kLocksLost);
-  const bool held = holder->token == step.token;
-  const uint64_t mark_batch = holder->seen_batch;
-  release_locks(*holder);
-  return held ? reply_after_leadership_check(call, reply, kStepDone, mark_batch) : write_step_reply(reply, kLocksLost);
-}
-
-void TransactionParticipant::note_write() {
-  CAIRN_ASSERT_MSG(!is_locked_for_snapshot() || locks_.of_whole_range()->intent_order == 0,
-                   "the locks of an intent would lapse");
-  if (is_locked_for_snapshot()) release_locks(*locks_.of_whole_range());
+  return WriteStatus::kNotApplied;
 }
 
 // ---- holders ----
@@ -589,13 +579,15 @@ LockTable::Holder* TransactionParticipant::find_holder_by_step_token(const Trans
   return holder != nullptr && holder->token == step.token ? holder : nullptr;
 }
 
-void TransactionParticipant::convert_locks_to_intent(Holder& holder, std::string_view anchor) {
+void TransactionParticipant::convert_locks_to_intent(Holder& holder, std::string_view anchor,
+                                                     std::string_view receipts) {
   CAIRN_ASSERT(holder.intent_order == 0 && holder.mode != LockMode::kShared && !holder.keys.empty());
   released_ = released_ || holder.mode == LockMode::kWholeRange;
   locks_.downgrade_to_key_locks(holder);
   holder.intent_order = runner_.batches().next_order();
   holder.intent_since = replica_.loop.now();
   holder.anchor = anchor;
+  holder.receipts = receipts;
 }
 
 void TransactionParticipant::release_locks(const Holder& holder) {
@@ -604,20 +596,13 @@ void TransactionParticipant::release_locks(const Holder& holder) {
   replica_.touch();
 }
 
-template <class Test>
-void TransactionParticipant::release_unprepared_locks_if(Test test) {
-  for (auto next = locks_.holders().begin(); next != locks_.holders().end();) {
-    if (const Holder& holder = (next++)->second; holder.intent_order == 0 && test(holder)) release_locks(holder);
-  }
-}
-
 // Even a key with a shared lock can change: a read does not wait for such locks, and deletes the key if it has expired.
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
   // Reserve keys only if all nodes support that. An older coordinator would never return an unused reservation.
   if (!change_waiters_.empty())
     change_waiters_.wake_waiters_of_written_keys(
         operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
-  if (is_locked_for_snapshot() && !is_read_or_shared_lock(call) && !is_transaction_step(*call.spec)) note_write();
+  if (snapshot_ && !is_read_or_shared_lock(call) && !is_transaction_step(*call.spec)) end_snapshot_lock();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }
 
@@ -636,6 +621,7 @@ void TransactionParticipant::set_range_write_lock_holder(uint64_t id) {
 
 void TransactionParticipant::drop_origin(NodeId node) {
   release_unprepared_locks_if([&](const Holder& holder) { return coordinator_of_transaction(holder.id) == node; });
+  if (snapshot_ && coordinator_of_transaction(snapshot_->id) == node) end_snapshot_lock();
   for (auto& [id, holder] : locks_.holders())
     holder.lease_end = coordinator_of_transaction(id) == node ? 0 : holder.lease_end;
   for (auto& [id, decision] : decisions_) decision.due = coordinator_of_transaction(id) == node ? 0 : decision.due;

@@ -1,12 +1,14 @@
 // The part of a range's leader in two-phase commit (docs/design/transactions.md). It answers the steps
 // that the origin of a transaction sends, keeps the LockTable, and says which ordinary commands must wait for a lock.
-// The origin is the node of the client. The anchor is the one range whose log entry decides the transaction. Every
+// The origin is the node that coordinates. The anchor is the one range whose log entry decides the transaction. Every
 // other range keeps its writes as an intent until it learns that decision.
 //
 // Invariant: the locks of an intent never lapse. Only the resolution of the intent releases them, and a new leader
 // takes them over from the rows before it serves. Other locks end with their lease at the latest.
 // Invariant: an anchor commits only while it has its locks, and it drops them when it is asked for the outcome. So the
 // answer "aborted" is final.
+// Invariant: the receipt of a forwarded transaction enters the log exactly when its writes in this range commit. Until
+// then an intent keeps it, and the transaction prepares only if its client's node has not asked about it.
 //
 // Example: node 1 runs MSET a 1 b 2. Key `a` lies in range 4, and key `b` in range 9, the anchor.
 // 1. Both leaders lock their key, and answer with its rows and a token.
@@ -47,7 +49,7 @@ class TransactionParticipant {
   void begin();  // Takes over the prepared transactions and commit decisions that earlier leaders have left.
   // Hands the requests of blocked clients that wait for a key to change on to the next leader.
   void hand_over_key_change_waiters(ReplyGate::Leftovers& leftovers);
-  bool holds_nothing() const { return locks_.empty() && decisions_.empty(); }
+  bool holds_nothing() const { return locks_.empty() && decisions_.empty() && !snapshot_; }
   bool idle() const {
     return holds_nothing() && change_waiters_.empty() && !change_waiters_.any_woken() && killed_.empty();
   }
@@ -63,13 +65,13 @@ class TransactionParticipant {
   }
   // True: a transaction has locked the key, or it is reserved for a blocked client.
   bool locks(std::string_view key) const {
-    return (!locks_.empty() && !is_locked_for_snapshot() && locks_.conflicting_holder(key, false) != nullptr) ||
+    return (!locks_.empty() && locks_.conflicting_holder(key, false) != nullptr) ||
            (change_waiters_.any_reserved() && change_waiters_.is_reserved(key));
   }
   // True: a cluster-wide snapshot (a cut) has locked the range, so writes wait.
-  bool is_locked_for_snapshot() const { return locks_.of_whole_range() != nullptr && locks_.of_whole_range()->of_cut; }
-  // Reports a write that could not wait. A cluster-wide snapshot that has locked the range loses its lock.
-  void note_write();
+  bool is_locked_for_snapshot() const { return snapshot_.has_value(); }
+  // Ends that lock, if there is one. Every write that does not wait for it has to call this.
+  void end_snapshot_lock();
   // The id of the long command that blocks all other writes (the write hold), or 0. Reads continue, and so do
   // transactions that already have locks here, so the holder's run still has to be validated.
   uint64_t write_holder() const { return write_holder_; }
@@ -82,6 +84,11 @@ class TransactionParticipant {
 
   // Runs one step of a transaction or of a cluster-wide snapshot.
   ReplyDelivery evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Runs a kTryStep of a coordinator on this node, and returns its reply. Empty: rows have to be read from disk. It
+  // runs no other command and delivers no reply, so it may be called in the middle of a script.
+  std::string try_lock_at_once(const CommandCall& call);
+  // Tells what the intents say about a forwarded request that has no receipt in the log. kNotApplied: none has it.
+  WriteStatus status_by_intents(NodeId origin, uint64_t request);
   // Reports the effects of any command. They may wake blocked clients, and end shared locks or the lock of a
   // cluster-wide snapshot.
   void note_effects(const CommandCall& call, std::string_view operations);
@@ -112,6 +119,13 @@ class TransactionParticipant {
     std::vector<std::string> others;
     Instant since = 0, due = 0;
   };
+  // The lock of a cluster-wide snapshot. It holds writes and new transactions back, and lets reads pass. A transaction
+  // that kept its locks may still prepare, which ends this lock, so that the snapshot is taken again.
+  struct SnapshotLock {
+    std::string id, token;
+    Instant lease_end = 0;
+    uint64_t marker_batch = 0;
+  };
   // What a command has to wait for.
   struct Obstacle {
     Instant since = kNever;  // When the intent or decision in the way began. kNever: something else is in the way.
@@ -123,40 +137,53 @@ class TransactionParticipant {
   Instant oldest_intent_time(uint64_t before_order);
   bool has_earlier_range_lock_request(const WaitingCommand* waiting);
 
-  ReplyDelivery lock_keys_and_read(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting);
+  ReplyDelivery lock_keys_and_read(const CommandCall& call, RespWriter& reply, const WaitingCommand* waiting,
+                                   bool may_wait = true);
   void prune_lock_requests(Instant now);
   void try_lock_without_waiting(WaitingCommand& waiting);
   Instant last_renewed_at(std::string_view id, Instant arrived) const;
   bool can_grant_locks(const CommandCall& call, LockMode mode, const Holder* holder);
   KeyNames consume_key_reservations(const CommandCall& step);  // Returns the keys that were reserved for this step.
-  ReplyDelivery read_locked_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
+  // Without `may_wait`, a step whose rows are not in memory is dropped.
+  ReplyDelivery read_locked_rows(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting,
+                                 bool may_wait = true);
   ReplyDelivery write_intent_or_commit(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   void advance_script_clock(const TransactionStep& step);
   bool used_outdated_indexes(const TransactionStep& step);
   ReplyDelivery commit_or_abort_intent(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery delete_commit_decisions(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting);
   ReplyDelivery release_locks_or_report_outcome(const CommandCall& call, RespWriter& reply);
-  std::string_view drain_transactions_for_snapshot(const TransactionStep& step);
-  std::string lock_and_write_snapshot_marker(const TransactionStep& step);
-  ReplyDelivery release_snapshot_lock(const CommandCall& call, RespWriter& reply);
   ReplyDelivery await_key_change(const CommandCall& call, RespWriter& reply);
   std::string_view renew_lock_lease(const TransactionStep& step);
   ReplyDelivery reply_after_leadership_check(const CommandCall& call, RespWriter& reply, std::string_view text,
                                              uint64_t seen_batch);
 
+  bool admits_receipts(std::string_view receipts);
+  uint64_t log_receipts(std::string_view receipts);  // Returns the batch that has them, or 0 if there are none.
+
+  // transaction_participant_snapshots.cc
+  std::string_view drain_transactions_for_snapshot(const TransactionStep& step);
+  std::string lock_and_write_snapshot_marker(const TransactionStep& step);
+  ReplyDelivery release_snapshot_lock(const CommandCall& call, RespWriter& reply);
+
   std::string next_lock_token();
   // Null: the step's token names no locks of this leader.
   Holder* find_holder_by_step_token(const TransactionStep& step);
-  void convert_locks_to_intent(Holder& holder, std::string_view anchor);
+  void convert_locks_to_intent(Holder& holder, std::string_view anchor, std::string_view receipts);
   void release_locks(const Holder& holder);
-  template <class Test>
-  void release_unprepared_locks_if(Test test);  // Releases the holders that pass the test, except those with an intent.
+  // Releases the holders that pass the test, except those with an intent.
+  void release_unprepared_locks_if(const auto& test) {
+    for (auto next = locks_.holders().begin(); next != locks_.holders().end();) {
+      if (const Holder& holder = (next++)->second; holder.intent_order == 0 && test(holder)) release_locks(holder);
+    }
+  }
 
   ReplicaState& replica_;
   CommandRunner& runner_;
   CommandQueues& queues_;
   const Term term_;
   LockTable locks_;
+  std::optional<SnapshotLock> snapshot_;
   KeyChangeWaiters change_waiters_;
   std::map<std::string, Decision, std::less<>> decisions_;  // The map's key is the id of the transaction.
   // For each transaction that waits for its first locks here, when its coordinating node last said that it still wants

@@ -31,41 +31,44 @@ void BlockedAcross::start_next_attempt() {
   argv.insert(argv.end(), words_.begin(), words_.end());
   transactions_.enqueue_for_session(
       {.command = OwnedCommand({&kAttemptCommand, argv, call_.place, call_.proto, call_.target}),
-       .done =
-           while_blocked([this](std::string_view reply, TransactionReadCache* rows) { on_attempt_reply(reply, rows); }),
+       .done = while_blocked(
+           [this](std::string_view reply, const KeyMoments* moments) { on_attempt_reply(reply, moments); }),
        // The first attempt runs even if the client has closed its sending side, so it still gets an
        // element that is there.
        .is_wanted = [this] { return attempts_ == 1 || end_ != Unblock::kClosed; },
        .only_reads = !takes_,
-       .watches = true});
+       .watches = true,
+       // A leader reserves a key for the node that it has woken, so that node has to lock it.
+       .may_forward = attempts_ == 1});
 }
 
-void BlockedAcross::on_attempt_reply(std::string_view reply, TransactionReadCache* rows) {
+void BlockedAcross::on_attempt_reply(std::string_view reply, const KeyMoments* moments) {
   under_way_ = false;
   if (reply.starts_with(verdict_text(Verdict::kReply))) return unblock_with_reply(reply.substr(1));
-  if (rows == nullptr || reply.starts_with('-')) return unblock_with_reply(reply);
+  if (moments == nullptr || reply.starts_with('-')) return unblock_with_reply(reply);
   if (end_) return finish_with_nil_or_error();
   if (std::vector<std::string_view> ids;
       reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
     std::ranges::copy_backward(ids, words_.end());
   if (recheck_interval_) schedule_next_attempt(std::min(deadline_, loop_.now() + *recheck_interval_));
-  await_key_changes(*rows);
+  await_key_changes(*moments);
 }
 
-void BlockedAcross::await_key_changes(TransactionReadCache& rows) {
+void BlockedAcross::await_key_changes(const KeyMoments& moments) {
   // For each range: one of its keys, for routing, and the watch marks of all its keys.
-  std::map<size_t, std::pair<std::string, std::string>> marks;
+  std::map<uint64_t, std::pair<std::string, std::string>> marks;
   for (const std::string& name : keys_) {
-    const TransactionReadCache::Key& key = rows.find_or_add_key(name);
-    const std::string mark = WatchMark{key.moment}.encode();
-    append_words(marks.try_emplace(key.share, name, "").first->second.second,
+    const auto found = moments.find(name);
+    const RowView::Moment moment = found != moments.end() ? found->second : RowView::Moment();
+    const std::string mark = WatchMark{moment}.encode();
+    append_words(marks.try_emplace(moment.range, name, "").first->second.second,
                  std::array<std::string_view, 2>{name, mark});
   }
   const TransactionStepSender sender = transactions_.make_step_sender(call_.place.keyspace);
-  for (const auto& [share, of_range] : marks) {
+  for (const auto& [range, of_range] : marks) {
     std::string client;
     ClientId{node_.identity.node, node_.identity.incarnation.value, call_.target.id}.encode(client);
-    put_varint(client, share);  // This keeps the ids distinct if two of the ranges have merged since.
+    put_varint(client, range);  // This keeps the ids distinct if two of the ranges have merged since.
     const auto report = [this, weak = weak_from_this(), attempt = attempts_, sender, client,
                          key = of_range.first](std::string_view reply) {
       const auto alive = weak.lock();

@@ -2,10 +2,10 @@
 #pragma once
 
 #include "server/coordination/blocking/blocked_connections.h"
+#include "server/coordination/transactions/transaction_batch.h"
 
 namespace cairn::server {
 
-class TransactionReadCache;
 class TransactionCoordinator;
 
 // Each attempt runs the form of the command that does not block, as a transaction. If it finds nothing, it asks the
@@ -19,8 +19,8 @@ class BlockedAcross final : public BlockedCommand {
 
  private:
   void start_next_attempt() override;
-  void on_attempt_reply(std::string_view reply, TransactionReadCache* rows);
-  void await_key_changes(TransactionReadCache& rows);
+  void on_attempt_reply(std::string_view reply, const KeyMoments* moments);
+  void await_key_changes(const KeyMoments& moments);
   bool schedule_retry_on_key_change(uint64_t attempt, std::string_view reply);  // Returns whether an attempt follows.
 
   TransactionCoordinator& transactions_;

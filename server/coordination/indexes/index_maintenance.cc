@@ -137,7 +137,7 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
                               {{ReplyTarget::Kind::kCallback, {}, kOwnLine | ++publications_, 0}}});
   chore.published = std::move(keys);
   auto done = [this, name, keyspace, pause, next = std::move(next)](std::string_view reply,
-                                                                    TransactionReadCache* /*rows*/) {
+                                                                    const KeyMoments* /*moments*/) {
     if (reply.starts_with('+')) {
       counters_.indexes.published.add_owned(chores_.at(name).published.size());
       // Run another step, because a publication may leave some terms for the next one.
@@ -157,7 +157,8 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
     }
     end_step_and_requeue(name, kAfterTrouble);
   };
-  transactions_.enqueue_for_session({.command = command, .done = std::move(done), .alone = true});
+  transactions_.enqueue_for_session(
+      {.command = command, .done = std::move(done), .may_forward = false, .batch_max = 1});
 }
 
 void IndexMaintenance::continue_or_finish_task(Name name, std::string next, Duration pause) {

@@ -74,7 +74,7 @@ void IntentResolver::resolve_overdue_transactions() {
       overdue.emplace_back(replica->keyspace(), std::move(item));
   }
   for (const auto& [keyspace, item] : overdue) {
-    const TransactionStepSender sender(router_, keyspace, node_.gate(keyspace));
+    const TransactionStepSender sender(ranges_, router_, keyspace, node_.gate(keyspace));
     // Even the anchor (the range with the decision record) has to ask, because its decision may not be committed yet.
     const auto told = [this, sender, item = item](std::string_view reply) {
       if (item.decided && reply == kCommitted) propagate_commit_to_participants(sender, item.id, item.key, item.others);

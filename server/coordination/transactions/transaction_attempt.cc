@@ -12,6 +12,7 @@
 #include "server/commands/rows/feed.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
+#include "server/replica/waiting/write_receipts.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server {
@@ -28,9 +29,8 @@ constexpr Duration kAskAnchorFor = 500 * kMillisecond;
 // evaluations, locking a key that does not exist no longer advances the script's time.
 constexpr uint32_t kEvaluationsTimedByAbsentKeys = 3;
 constexpr size_t kKeysInTurnMax = 1000;
-// A short script may exceed its time just because the thread was preempted, so a group tolerates a few overruns.
-// Splitting it would make every command on the hot key wait for one commit per member.
-constexpr uint32_t kOverrunsOfGroupMax = 3;
+// An evaluation fetches rows at once only up to this total. Further ones come in rounds, between which others run.
+constexpr uint64_t kFetchedAtOnceMax = 1U << 20;
 constexpr uint32_t kRoundsInOneTurn = 8;
 constexpr uint64_t kFreedOnLoopMax = 1U << 20;
 constexpr uint64_t kUncountedBytesMax = 64U << 10;  // A smaller transaction does not ask the memory budget.
@@ -63,7 +63,8 @@ TransactionAttempt::TransactionAttempt(const Loop& loop, IntentResolver& intent_
       keys_in_turn_max_(std::min<size_t>(kKeysInTurnMax, evaluation_->facts().options.origin_rows_max)),
       time_{.script_us = plan_.script_time_us},
       began_(loop.now()),
-      renew_at_(began_ + kLockRenewal) {}
+      renew_at_(began_ + kLockRenewal),
+      progress_at_(began_) {}
 
 TransactionEvaluator& TransactionAttempt::evaluator() {
   CAIRN_ASSERT_MSG(!lent_, "a background thread may be using the evaluation");
@@ -95,8 +96,7 @@ void TransactionAttempt::register_initial_keys() {
   if (!end_if_over_limits()) continue_later(&TransactionAttempt::register_initial_keys);
 }
 
-// Locks and reads the missing keys. To avoid deadlocks, it waits only for a range that sorts after all those in which
-// it holds locks.
+// Locks and reads the missing keys.
 void TransactionAttempt::lock_and_fetch_missing() {
   if (end_if_over_limits()) return;
   if (unplaced_.empty()) {
@@ -109,14 +109,26 @@ void TransactionAttempt::lock_and_fetch_missing() {
   evaluator().parts().resize(shares_.size());
   if (!assign_listing_to_range()) return end_and_notify_owner(plan_.is_group ? End::kApart : End::kLists);
   if (std::ranges::none_of(shares_, &RangeShare::needs_rows)) return evaluate_commands();
-  const auto unlocked = std::ranges::find_if(shares_, [](const RangeShare& share) { return share.token.empty(); });
-  const bool one_small_share = shares_.size() == 1 && shares_.front().keys.size() <= keys_in_turn_max_;
   begin_parallel_requests(&TransactionAttempt::lock_and_fetch_missing);
-  if (evaluations_ > 0 || unlocked == shares_.end() || !(plan_.in_order || one_small_share))
-    return send_to_ranges(&TransactionAttempt::try_lock_range);
-  unlocked->whole = plan_.mode == LockMode::kWholeRange;
-  request_locks_and_rows(static_cast<size_t>(unlocked - shares_.begin()), kLockStep, unlocked->lacking.size());
+  const std::optional<size_t> awaited = range_to_wait_for();
+  if (!awaited) return send_to_ranges(&TransactionAttempt::try_lock_range);
+  shares_[*awaited].whole = plan_.mode == LockMode::kWholeRange;
+  request_locks_and_rows(*awaited, kLockStep, shares_[*awaited].lacking.size());
   continue_if_last_reply();
+}
+
+// To avoid deadlocks, an attempt waits only while it has no locks, or for a range that sorts after all its locks.
+std::optional<size_t> TransactionAttempt::range_to_wait_for() const {
+  const auto is_unlocked = [](const RangeShare& share) { return share.token.empty(); };
+  auto awaited = std::ranges::find_if(shares_, is_unlocked);
+  if (evaluations_ > 0 || awaited == shares_.end()) return std::nullopt;
+  if (!plan_.in_order) {
+    if (shares_.size() > 1 && (!plan_.contested_key || !std::ranges::all_of(shares_, is_unlocked))) return std::nullopt;
+    if (shares_.size() > 1)
+      awaited = std::ranges::find(shares_, sender_.range_of(*plan_.contested_key), &RangeShare::range);
+    if (awaited == shares_.end() || awaited->keys.size() > keys_in_turn_max_) return std::nullopt;
+  }
+  return static_cast<size_t>(awaited - shares_.begin());
 }
 
 bool TransactionAttempt::end_if_over_limits() {
@@ -164,16 +176,15 @@ size_t TransactionAttempt::try_lock_range(size_t share) {
   return key_count;
 }
 
-// Requests locks and rows for the first `key_count` keys of this range that are still incomplete.
-void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec& spec, size_t key_count) {
+RowRequest TransactionAttempt::make_row_request(size_t share, LockMode mode, size_t key_count,
+                                                std::vector<std::string_view>& keys) {
   CAIRN_ASSERT_MSG(!preparing_, "a lock is asked for after the first intent");
   RangeShare& asked = shares_[share];
-  const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
   RowRequest request{mode, plan_.watches, plan_.without_text};
+  request.overwrites = plan_.overwrites;
   request.wants_script_time = plan_.runs_scripts && evaluator().facts().level >= kScriptTimeLevel;
   if (std::exchange(asked.lists, false)) request.keys = evaluator().rows().listing().wanted();
   const auto lacking = std::span(asked.lacking).first(key_count);
-  std::vector<std::string_view> keys;
   keys.reserve(key_count);
   for (const Key* key : lacking) {
     if (key->locked) continue;
@@ -182,6 +193,14 @@ void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec&
       append_words(request.marks, std::array<std::string_view, 2>{mark->first, mark->second});
   }
   evaluator().rows().add_missing_rows_to_request(lacking, request);
+  return request;
+}
+
+void TransactionAttempt::request_locks_and_rows(size_t share, const CommandSpec& spec, size_t key_count) {
+  const LockMode mode = &spec == &kTryStep ? std::min(plan_.mode, LockMode::kExclusive) : plan_.mode;
+  std::vector<std::string_view> keys;
+  RowRequest request = make_row_request(share, mode, key_count, keys);
+  RangeShare& asked = shares_[share];
   const std::string body = request.encode(), token = asked.token;
   if (token.empty()) asked.asked = loop_.now();
   ++unanswered_;
@@ -223,7 +242,61 @@ void TransactionAttempt::on_rows_reply(size_t share, size_t key_count, const Row
   asked.lacking.erase(std::remove_if(asked.lacking.begin(), end, is_complete), end);
 }
 
+// Runs in the middle of an evaluation. False: some keys still lack rows, and are left to the next round.
+bool TransactionAttempt::fetch_from_local_leaders() {
+  TransactionReadCache& rows = evaluator().rows();
+  if (rows.listing().wanted()) return false;
+  bool complete = true;
+  for (Key* key : rows.take_keys_to_fetch(false)) {
+    complete = complete && fetch_from_local_leader(*key);
+    if (!complete) rows.mark_key_for_fetch(*key);
+  }
+  return complete;
+}
+
+bool TransactionAttempt::fetch_from_local_leader(Key& key) {
+  const bool is_assigned = key.share != TransactionReadCache::kNoShare;
+  TransactionParticipant* leader =
+      sender_.local_participant(is_assigned ? shares_[key.share].range : sender_.range_of(key.name));
+  if (leader == nullptr) return false;
+  assign_to_range(key);
+  evaluator().parts().resize(shares_.size());
+  RangeShare& share = shares_[key.share];
+  CAIRN_ASSERT_MSG(share.lacking.size() == 1, "an evaluation has begun while rows were being fetched");
+  while (!share.lacking.empty() && !trouble_ && evaluator().rows().bytes() < kFetchedAtOnceMax) {
+    std::vector<std::string_view> keys;
+    const RowRequest request = make_row_request(key.share, std::min(plan_.mode, LockMode::kExclusive), 1, keys);
+    const std::string reply =
+        sender_.try_lock_at_once(*leader, share.first_key, {plan_.id, share.token, request.encode(), keys});
+    if (reply.empty()) break;
+    on_rows_reply(key.share, 1, request, reply);
+  }
+  const bool complete = share.lacking.empty() && !trouble_;
+  share.lacking.clear();
+  return complete;
+}
+
 // ---- the evaluation ----
+
+TransactionEvaluator::Time TransactionAttempt::evaluation_time() const {
+  return {time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
+}
+
+// The time of a run must not be earlier than a write that it reads. If this node leads one of the ranges, the run
+// begins at this node's present time. No local leader has written later than that, unless its range's time is ahead.
+Evaluated TransactionAttempt::evaluate_on_loop() {
+  const auto is_local = [this](const RangeShare& share) { return sender_.local_participant(share.range) != nullptr; };
+  if (sender_.trace() != 0 || std::ranges::none_of(shares_, is_local))
+    return evaluator().start_or_resume_run(evaluation_time(), &loop_);
+  if (evaluations_ <= kEvaluationsTimedByAbsentKeys) time_.now_ms = std::max(time_.now_ms, loop_.wall_ms());
+  const bool is_present = time_.now_ms >= loop_.wall_ms();
+  const TransactionEvaluator::Time began = evaluation_time();
+  return evaluator().start_or_resume_run(began, &loop_, [&]() -> std::optional<TransactionEvaluator::Time> {
+    if (!fetch_from_local_leaders()) return std::nullopt;
+    const bool is_covered = is_present && time_.now_ms <= loop_.wall_ms();
+    return TransactionEvaluator::Time{is_covered ? began.now_ms : time_.now_ms, time_.script_us};
+  });
+}
 
 // False: the run is going to pause for each missing row, so the first rows of all its keys are fetched beforehand in
 // one round trip. A group never pauses but guesses and runs again, so that each round trip serves all its members.
@@ -242,17 +315,16 @@ void TransactionAttempt::evaluate_commands() {
   CAIRN_ASSERT_MSG(unanswered_ == 0, "rows could arrive during the evaluation");
   if (plan_.killed && *plan_.killed) return end_and_notify_owner(End::kFailed, kScriptKilled);
   if (!evaluator().is_paused() && !try_begin_evaluation()) return lock_and_fetch_missing();
-  const TransactionEvaluator::Time time{time_.now_ms != 0 ? time_.now_ms : loop_.wall_ms(), time_.script_us};
   evaluator().time_passed(0);
   trace_coordinator_event(loop_, sender_,
                           {.kind = TraceStepKind::kEvaluated, .why = "the command on the rows that it has locked"});
   const bool is_group_of_scripts = plan_.is_group && plan_.runs_scripts;
-  const Evaluated here = evaluator().fits_loop() || is_group_of_scripts ? evaluator().start_or_resume_run(time, &loop_)
-                                                                        : Evaluated::kTooLong;
+  const Evaluated here = evaluator().fits_loop() || is_group_of_scripts ? evaluate_on_loop() : Evaluated::kTooLong;
+  if (trouble_) return end_and_notify_owner(*trouble_, std::string(error_));
+  if (here == Evaluated::kDone && end_if_over_limits()) return;
   if (here != Evaluated::kTooLong) return on_evaluated(here);
-  if (is_group_of_scripts)
-    return ++overruns_ < kOverrunsOfGroupMax ? continue_later(&TransactionAttempt::evaluate_commands)
-                                             : end_and_notify_owner(End::kApart);
+  if (is_group_of_scripts) return end_and_notify_owner(End::kTooLarge);
+  const TransactionEvaluator::Time time = evaluation_time();
   if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());
   if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew_lock_leases();
@@ -305,10 +377,22 @@ void TransactionAttempt::on_evaluated(Evaluated result) {
     return RowView::Effects{size(part), part.effects.count()}.within(evaluator().effects_limit_per_range());
   };
   if (!std::ranges::all_of(parts, fits)) return end_and_notify_owner(End::kFailed, kWritesTooMuch);
-  if (!owner_.is_wanted || !owner_.is_wanted()) return end_and_notify_owner(End::kAgain);
+  if (!owner_.before_prepare || !owner_.before_prepare()) return end_and_notify_owner(End::kAgain);
+  if (trouble_) return end_and_notify_owner(*trouble_);
   // The range with the most effects records the decision, because its effects are then logged only once.
   anchor_ = static_cast<size_t>(largest - parts.begin());
   begin_prepare_phase();
+}
+
+void TransactionAttempt::add_receipt(const TransactionReceipt& receipt) {
+  CAIRN_ASSERT(!preparing_);
+  const auto share = std::ranges::find(shares_, receipt.range, &RangeShare::range);
+  if (share == shares_.end()) return record_retry_or_failure(kLocksLost);  // The ranges have changed.
+  std::string& receipts = evaluator().parts()[static_cast<size_t>(share - shares_.begin())].receipts;
+  if (plan_.is_group && receipts.size() + receipt.reply.size() > WriteReceipts::kReplyMax) trouble_ = End::kTooLarge;
+  TransactionReceipt kept = receipt;
+  kept.reply = kept.reply.substr(0, WriteReceipts::kReplyMax + 1);  // Such a receipt only says that it was applied.
+  if (!trouble_) kept.append_to(receipts);
 }
 
 // ---- the end ----
@@ -378,9 +462,9 @@ void TransactionAttempt::send_prepare(size_t share, ReplyDone done) {
   for (size_t other = 0; other < shares_.size(); ++other) {
     if (other != share && (decides || other == anchor_)) put_bytes(other_keys, shares_[other].first_key);
   }
-  const std::string body =
-      PrepareRequest{decides, plan_.writer, part.last_version, keys, other_keys, part.effects.bytes(), part.notices}
-          .encode();
+  const std::string body = PrepareRequest{decides,    plan_.writer,         part.last_version, keys,
+                                          other_keys, part.effects.bytes(), part.notices,      part.receipts}
+                               .encode();
   const std::vector<std::string> words = optional_step_arguments();
   const std::vector<std::string_view> views(words.begin(), words.end());
   const bool takes_room = plan_.takes_room || evaluator().cache.took_room;
@@ -509,6 +593,7 @@ void TransactionAttempt::continue_if_last_reply() {
   CAIRN_ASSERT(unanswered_ > 0);
   if (--unanswered_ > 0 || over_) return;
   if (trouble_) return end_and_notify_owner(*trouble_, std::string(error_));
+  progress_at_ = loop_.now();
   if (++rounds_ % kRoundsInOneTurn != 0 && keys_in_turn_ < keys_in_turn_max_) return (this->*next_)();
   continue_later(next_);
 }
@@ -545,7 +630,7 @@ void TransactionAttempt::renew_locks_and_check_timeouts() {
       shares_.empty() ? kNever : std::ranges::min(shares_ | std::views::transform(&RangeShare::asked));
   const Duration silence = now - std::min(now, asked);
   if (silence >= kSilenceMax && plan_.is_group) return end_and_notify_owner(End::kApart);
-  if (silence >= (evaluations_ == 0 && !plan_.in_order ? kFirstSilenceMax : kSilenceMax) &&
+  if (silence >= (evaluations_ == 0 && !plan_.in_order && !plan_.contested_key ? kFirstSilenceMax : kSilenceMax) &&
       std::ranges::any_of(shares_, [](const RangeShare& share) { return !share.token.empty(); })) {
     record_retry_or_failure(kLocksLost);
     return release_locks();

@@ -1,4 +1,4 @@
-// One attempt of a transaction across ranges, on its origin, the node of the client
+// One attempt of a transaction across ranges, on its origin, the node that coordinates it
 // (docs/design/transactions.md). The attempt locks its keys and gathers their rows, evaluates the
 // commands, and commits in two rounds. First every range but one keeps its writes as an intent. Then the remaining
 // range, the anchor, commits its own writes together with the decision. An attempt that writes nothing only releases
@@ -23,17 +23,20 @@ inline constexpr Duration kAttemptsFor = 120 * kSecond;
 // The callbacks of its unanswered requests keep an attempt alive. Thread safety: on the range loop.
 class TransactionAttempt : public std::enable_shared_from_this<TransactionAttempt> {
  public:
-  // What the TransactionCoordinator has chosen for one attempt.
+  // What the TransactionGroups have chosen for one attempt.
   struct Plan {
     std::string id;  // Names the attempt in the whole cluster.
     LockMode mode = LockMode::kShared;
     // True: the attempt waits for the locks of its first keys, range by range. False: it tries all ranges at once.
     bool in_order = false;
+    // If set, the attempt first waits for the range of this key, while it holds no lock, and then tries all others.
+    std::optional<std::string> contested_key = {};
     // `watches`: the leaders watch the keys. `without_text`: no command reads the text of a string. `takes_room`: a
     // full disk refuses the transaction.
     bool watches = false, without_text = false, takes_room = false, runs_scripts = false;
-    bool is_group = false;  // The attempt runs several transactions under one set of locks.
-    uint64_t writer = 0;    // The connection that has sent the commands. 0: they are from several.
+    bool overwrites = false;  // See RowRequest::overwrites.
+    bool is_group = false;    // The attempt runs several transactions under one set of locks.
+    uint64_t writer = 0;      // The connection that has sent the commands. 0: they are from several.
     // The attempt ends only when every range has applied its writes, and not as soon as the commit is decided.
     bool awaits_all = false;
     // For each key that an EXEC watches, the token that WATCH got for it, which shows whether the key has changed
@@ -51,12 +54,13 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
     kLists,      // A script lists the keys of a range that is not locked as a whole.
     kWrites,     // The commands want to write, but the attempt has only shared locks.
     kApart,      // The transactions that this attempt has batched together have to run one by one.
+    kTooLarge,   // They need too much time on the event loop, or too many bytes of receipts. Fewer of them may fit.
     kFailed,     // Nothing was changed, and error() has the reply.
     kUnknown,    // The transaction may have committed, and error() has the reply.
   };
   struct Owner {
-    std::function<bool()> is_wanted;  // The attempt asks this before it prepares. False makes it give up.
-    std::function<void(End)> ended;   // Called once, perhaps inside start(), and never after cancel_for_shutdown().
+    std::function<bool()> before_prepare;  // It may call add_receipt(). False makes the attempt give up.
+    std::function<void(End)> ended;  // Called once, perhaps inside start(), and never after cancel_for_shutdown().
   };
 
   TransactionAttempt(const Loop& loop, IntentResolver& intent_resolver, TransactionStepSender sender, Plan plan,
@@ -66,6 +70,9 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void start(KeyNames extra_keys_to_lock);
   void renew_locks_and_check_timeouts();  // Renews the locks, and enforces the time limits.
   void cancel_for_shutdown();             // The node stops: cancels the evaluation, and tells the owner nothing more.
+
+  void add_receipt(const TransactionReceipt& receipt);
+  Instant last_progress() const { return progress_at_; }  // When the attempt began, or its last round was answered.
 
   // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any
   // other end, a cancelled run may still continue in the background.
@@ -107,9 +114,16 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void assign_to_range(Key& key);
   bool assign_listing_to_range();
   size_t try_lock_range(size_t share);
+  std::optional<size_t> range_to_wait_for() const;
+  // Returns the request for the first `key_count` incomplete keys of the range. `keys` gets those that are not locked.
+  RowRequest make_row_request(size_t share, LockMode mode, size_t key_count, std::vector<std::string_view>& keys);
   void request_locks_and_rows(size_t share, const CommandSpec& spec, size_t key_count);
   void on_rows_reply(size_t share, size_t key_count, const RowRequest& request, std::string_view reply);
+  bool fetch_from_local_leaders();
+  bool fetch_from_local_leader(Key& key);
   bool try_begin_evaluation();
+  TransactionEvaluator::Result evaluate_on_loop();
+  TransactionEvaluator::Time evaluation_time() const;
   void evaluate_commands();
   void evaluate_in_background(TransactionEvaluator::Time time, ScriptThread thread);
   void lock_dummy_key();
@@ -161,13 +175,12 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   TransactionEvaluator::Time time_;  // The latest clock reading that a leader has sent when it granted locks.
   uint32_t evaluations_ = 0, rounds_ = 0;  // A run that pauses counts as one evaluation.
   const Instant began_;
-  Instant renew_at_ = 0;
+  Instant renew_at_ = 0, progress_at_ = 0;
   // When a script first ran in the background, or in a run that may wait for rows. Each wait for a thread moves it on.
   Instant script_began_ = kNever;
   bool awaits_thread_ = false;
   Instant run_began_ = kNever;  // When the current run in the background began.
   bool was_in_background_ = false;
-  uint32_t overruns_ = 0;  // How often running a batch of scripts has taken too long.
   size_t unanswered_ = 0;  // The unanswered requests of this round, plus one while requests are still being sent.
   Next next_ = nullptr;
   MemoryReservation memory_;    // Counts the keys and rows that were gathered, if they are many.

@@ -4,113 +4,71 @@
 #include <ranges>
 
 #include "base/assert.h"
-#include "base/checksum.h"
+#include "base/plant.h"
 #include "server/call/command_sink.h"
+#include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
-#include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
-#include "server/commands/keys.h"
-#include "server/commands/scripting/script_call.h"
-#include "server/coordination/shared/leased_import.h"
+#include "server/commands/transaction.h"
+#include "server/coordination/transactions/forwarded_batch.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/resp/messages.h"
 #include "server/session/hub.h"
 #include "sharding/slot.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
 
-constexpr size_t kGroupMax = 128;
-constexpr size_t kBytesInGroupMax = 128U << 10;  // A larger command does not join a group.
-constexpr size_t kClaimsMax = 128;               // The most keys that one command claims for its group.
-constexpr size_t kFewKeysMax = 32;               // A command with more keys counts as having many.
-// A command waits this long behind a local group. After that, the leaders' lock queues order them.
-constexpr Duration kFollowsFor = 100 * kMillisecond;
-constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a group locks whole ranges.
-constexpr Duration kPauseMax = 20 * kMillisecond;
-// One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
-constexpr uint32_t kRangesListedSinglyMax = 2;
-// The node remembers this many scripts that list keys, and then starts over.
-constexpr size_t kListingScriptsMax = 1000;
+constexpr Duration kKeepaliveEvery = kSecond;
 
-constexpr std::string_view kNeverLocked =
-    "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
-constexpr std::string_view kStopsUndecided =
-    "-INDETERMINATE the request may have been applied: the node is shutting down\r\n";
-
-template <class Fn>
-void for_each_key(const OwnedCommand& command, Fn fn) {
-  std::vector<std::string_view> argv;
-  const CommandCall call = command.call(argv);
-  for_each_key(*call.spec, call.argv, fn);
-}
-
-bool has_many_keys(const OwnedCommand& command) {
-  size_t count = 0;
-  for_each_key(command, [&](std::string_view /*key*/) { ++count; });
-  return count > kFewKeysMax;
-}
-
-// Whether the command never reads a string's value, so that values need not be fetched.
-bool ignores_string_values(const CommandSpec& spec) {
-  static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
-  return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
-}
-
-std::string_view watch_marks_of(const OwnedCommand& command, std::vector<std::string_view>& argv) {
-  return is_exec(*command.spec()) ? command.call(argv).argv[1] : "";
-}
-
-// Identifies the script if the group consists of a single script call.
-std::optional<uint64_t> sole_script_identity(const std::vector<TransactionCoordinator::Member>& members) {
-  const CommandSpec& spec = *members.front().command.spec();
-  if (members.size() > 1 || is_exec(spec) || (spec.flags & kRunsScripts) == 0) return std::nullopt;
-  std::vector<std::string_view> argv;
-  return ScriptCall::parse(members.front().command.call(argv).argv).transform(&ScriptCall::program_identity_hash);
-}
-
-// Whether the command may share a transaction with others. It may not if it has watches or its own consistency, because
-// those would apply to the whole group, or if it is traced.
-bool can_share_transaction(const TransactionCoordinator::Member& member) {
-  std::vector<std::string_view> argv;
-  return !member.alone && member.command.size() <= kBytesInGroupMax && watch_marks_of(member.command, argv).empty() &&
-         member.command.spec() != &kWatchCommand && member.command.target().consistency == Consistency::kDefault &&
-         member.command.target().trace == 0;
+// Takes the transactions that can commit together from the front of a connection's queue. A script's source counts
+// once, because job queues send the same long scripts again and again.
+std::vector<PendingTransaction> take_next_batch(std::list<PendingTransaction>& waiting) {
+  std::vector<PendingTransaction> members;
+  size_t bytes = 0;
+  const auto follows = [&](const PendingTransaction& next) {
+    const PendingTransaction& first = members.front();
+    return members.size() < std::min(first.batch_max, next.batch_max) && bytes < kBytesInGroupMax &&
+           first.can_share_commit() && next.can_share_commit() &&
+           next.command.place().keyspace == first.command.place().keyspace;
+  };
+  for (; !waiting.empty() && (members.empty() || follows(waiting.front())); waiting.pop_front()) {
+    const std::string_view text = members.empty() ? std::string_view() : script_text_of(waiting.front().command);
+    const auto has_text = [text](const PendingTransaction& one) { return script_text_of(one.command) == text; };
+    bytes +=
+        waiting.front().command.size() - (!text.empty() && std::ranges::any_of(members, has_text) ? text.size() : 0);
+    members.push_back(std::move(waiting.front()));
+  }
+  return members;
 }
 
 }  // namespace
 
 bool TransactionCoordinator::execute(const CommandCall& call, RespWriter& reply) {
-  const bool only_reads = (call.spec->flags & kWrite) == 0;
   if (reads_each_key_alone(*call.spec) && !lines_.contains(call.target.id) && reader_.try_read_at_once(call, reply)) {
     add_load_to_first_key_range(call);
     return true;
   }
-  enqueue_for_session(
-      {.command = OwnedCommand(call), .only_reads = only_reads, .watches = call.spec == &kWatchCommand});
+  enqueue_for_session({.command = OwnedCommand(call),
+                       .only_reads = (call.spec->flags & kWrite) == 0,
+                       .watches = call.spec == &kWatchCommand});
   return false;
 }
 
-TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace, Consistency level) const {
-  return {router_, keyspace, node_.gate(keyspace), level};
+TransactionStepSender TransactionCoordinator::make_step_sender(KeyspaceId keyspace) const {
+  return {ranges_, router_, keyspace, node_.gate(keyspace)};
 }
 
-// ---- groups ----
+// ---- the queues of connections ----
 
-bool TransactionCoordinator::can_batch_across_connections(const Member& member) const {
-  return !member.only_reads && can_share_transaction(member) &&
-         !hub_.listeners.tracking.tracks(member.command.target().id);
-}
-
-void TransactionCoordinator::enqueue_for_session(Member member) {
-  if (stopped_) return reply_and_start_next(member, kShuttingDown);
-  const uint64_t session = member.command.target().id;
+void TransactionCoordinator::enqueue_for_session(PendingTransaction transaction) {
+  if (stopped_) return deliver(transaction, kShuttingDown);
+  const uint64_t session = transaction.command.target().id;
   std::vector<std::string_view> argv;
-  add_load_to_first_key_range(member.command.call(argv));
-  lines_[session].waiting.push_back(std::move(member));
+  add_load_to_first_key_range(transaction.command.call(argv));
+  lines_[session].waiting.push_back(std::move(transaction));
   start_next_of_session(session);
 }
 
@@ -127,306 +85,222 @@ void TransactionCoordinator::add_load_to_first_key_range(const CommandCall& call
 
 void TransactionCoordinator::start_next_of_session(uint64_t session) {
   const auto found = lines_.find(session);
-  if (found == lines_.end() || found->second.running > 0) return;
-  std::list<Member>& waiting = found->second.waiting;
-  if (waiting.empty()) return void(lines_.erase(found));
-  std::vector<Member> members;
-  size_t bytes = 0;
-  const auto follows = [&](const Member& next) {
-    const Member& first = members.front();
-    return members.size() < kGroupMax && bytes < kBytesInGroupMax && can_share_transaction(first) &&
-           can_share_transaction(next) && next.command.place().keyspace == first.command.place().keyspace;
-  };
-  for (; !waiting.empty() && (members.empty() || follows(waiting.front())); waiting.pop_front()) {
-    bytes += waiting.front().command.size();
-    members.emplace_back(std::move(waiting.front())).began = loop_.now();
-  }
-  found->second.running = members.size();
-  const auto is_plain_read = [](const Member& member) { return reads_each_key_alone(*member.command.spec()); };
-  if (!std::ranges::all_of(members, is_plain_read)) return start_or_join_group(std::move(members));
+  if (found == lines_.end() || found->second.running) return;
+  if (found->second.waiting.empty()) return void(lines_.erase(found));
+  found->second.running = true;
+  TransactionBatch batch{take_next_batch(found->second.waiting), loop_.now()};
+  const auto is_plain_read = [](const PendingTransaction& one) { return reads_each_key_alone(*one.command.spec()); };
+  if (!std::ranges::all_of(batch.members, is_plain_read)) return forward_or_coordinate(std::move(batch));
   std::vector<OwnedCommand> commands;
-  for (const Member& member : members) commands.push_back(member.command);
-  reader_.read(std::move(commands), [this, members = std::move(members)](std::span<const std::string> replies) mutable {
-    if (replies.empty()) return start_or_join_group(std::move(members));
-    for (size_t i = 0; i < members.size(); ++i) reply_and_start_next(members[i], replies[i]);
+  for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
+  reader_.read(std::move(commands), [this, batch = std::move(batch)](std::span<const std::string> replies) mutable {
+    if (replies.empty()) return forward_or_coordinate(std::move(batch));
+    end_batch_of_session(batch.first().target().id);
+    for (size_t i = 0; i < replies.size(); ++i) deliver(batch.members[i], replies[i]);
   });
 }
 
-void TransactionCoordinator::start_or_join_group(std::vector<Member> members) {
-  Member& member = members.front();
-  const bool joins = members.size() == 1 && can_batch_across_connections(member);
-  Group* leading = nullptr;
-  if (joins && !claims_.empty()) {
-    for_each_key(member.command, [&](std::string_view key) {
-      const auto claim =
-          leading != nullptr ? claims_.end() : claims_.find({member.command.place().keyspace, std::string(key)});
-      if (claim != claims_.end()) leading = &groups_.at(claim->second);
-    });
-  }
-  if (leading != nullptr) {
-    member.held_up = loop_.now();
-    // Claim the keys of a command with many of them, so that later commands on those keys join this group and do not
-    // conflict with it.
-    if (has_many_keys(member.command)) claim_keys_for_batching(*leading, member.command);
-    const bool gathers = leading->attempts == 0 && leading->members.size() < kGroupMax;
-    return (gathers ? leading->members : leading->followers).push_back(std::move(member));
-  }
-  start_attempt(add_group(std::move(members), joins).number);
+// Call this before the replies are delivered, because a reply may bring the connection's next command.
+void TransactionCoordinator::end_batch_of_session(uint64_t session) {
+  const auto line = lines_.find(session);
+  if (line == lines_.end()) return;
+  CAIRN_ASSERT(line->second.running);
+  line->second.running = false;
+  line->second.waiting.empty() ? void(lines_.erase(line))
+                               : loop_.run_later([this, session] { start_next_of_session(session); });
 }
 
-TransactionCoordinator::Group& TransactionCoordinator::add_group(std::vector<Member> members, bool claims) {
-  const uint64_t number = ++last_number_;
-  Group& group = groups_[number] = {.number = number, .members = std::move(members), .began = loop_.now()};
-  for (size_t i = 0; claims && i < group.members.size(); ++i) claim_keys_for_batching(group, group.members[i].command);
-  return group;
+void TransactionCoordinator::deliver(const PendingTransaction& transaction, std::string_view reply,
+                                     const KeyMoments* moments) {
+  transaction.done ? transaction.done(reply, moments) : router_.deliver(transaction.command.target(), reply);
 }
 
-void TransactionCoordinator::claim_keys_for_batching(Group& group, const OwnedCommand& command) {
-  size_t left = kClaimsMax;
-  for_each_key(command, [&](std::string_view key) {
-    if (left == 0) return;
-    --left;
-    const auto [claim, fresh] = claims_.try_emplace({command.place().keyspace, std::string(key)}, group.number);
-    if (fresh) group.claimed.push_back(claim->first);
+void TransactionCoordinator::coordinate_here(TransactionBatch batch) {
+  stopped_ ? on_failed(std::move(batch), kShuttingDown) : groups_.run(std::move(batch));
+}
+
+// ---- forwarding to another coordinator ----
+
+// The other node knows nothing of this connection. So it cannot send a tracking client its invalidations in time, show
+// a script's commands to this node's monitors, or rely on the import that this node knows. A receipt does not prove
+// that all replicas of the other ranges have the write.
+bool TransactionCoordinator::can_forward(const TransactionBatch& batch) const {
+  const auto may_go = [](const PendingTransaction& one) { return one.may_forward && one.can_share_commit(); };
+  return node_.level() >= kNodeTransactionsLevel && !stopped_ && std::ranges::all_of(batch.members, may_go) &&
+         !hub_.listeners.tracking.tracks(batch.first().target().id) && !audience_->any(Topic::kCommands) &&
+         !hub_.keyspaces.imports.contains(batch.keyspace()) && !make_step_sender(batch.keyspace()).needs_all_copies();
+}
+
+// Forwarding costs a round trip. That pays off if the other node leads all ranges, or if the batch can share its commit
+// there with the other users of a hot key.
+std::optional<std::string> TransactionCoordinator::choose_key_of_coordinator(const TransactionBatch& batch) {
+  const TransactionStepSender sender = make_step_sender(batch.keyspace());
+  std::optional<RangeId> last_range;
+  NodeId last_leader;
+  const auto leader_of = [&](std::string_view key) {
+    const std::optional<RangeId> range = sender.range_of(key);
+    if (std::exchange(last_range, range) != range) last_leader = range ? router_.expected_leader(*range) : NodeId();
+    return last_leader;
+  };
+  const std::optional<std::string> meeting_key =
+      batch.only_reads() ? std::nullopt : groups_.hot_keys().meeting_key(batch, loop_.now());
+  std::optional<NodeId> chosen = meeting_key.transform(leader_of);
+  std::optional<std::string> own_key;
+  bool is_spread = false;
+  batch.for_each_named_key([&](std::string_view key) {
+    if (is_spread || chosen == node_.identity.node || (meeting_key && own_key)) return;
+    const NodeId leader = leader_of(key);
+    if (!chosen) chosen = leader;
+    if (leader == chosen && !own_key) own_key = key;
+    is_spread = leader != chosen && !meeting_key;
+  });
+  const NodeId node = chosen.value_or(NodeId());
+  if (is_spread || node.value == 0 || node == node_.identity.node || node_.network.ill_nodes().contains(node))
+    return std::nullopt;
+  return own_key ? own_key : meeting_key;
+}
+
+void TransactionCoordinator::forward_or_coordinate(TransactionBatch batch) {
+  const std::optional<std::string> key = can_forward(batch) ? choose_key_of_coordinator(batch) : std::nullopt;
+  if (!key) return coordinate_here(std::move(batch));
+  // In the stream of its connection, the request is withdrawn like any other when the client closes that. But if a
+  // leader has sent a script back, later commands wait for it in that stream, and the request would wait for them.
+  const uint64_t session = batch.first().target().id;
+  const RangeId range = make_step_sender(batch.keyspace()).range_of(*key).value_or(kAnyRange);
+  if (router_.forwarding().busy(session, range)) return coordinate_here(std::move(batch));
+  const CommandSpec& spec = batch.only_reads() ? kCoordinateReadsCommand : kCoordinateWritesCommand;
+  const std::vector<std::string> arguments = ForwardedBatch::encode(batch, node_.level(), groups_.script_time_us());
+  std::vector<std::string_view> argv{spec.name, *key};
+  argv.insert(argv.end(), arguments.begin(), arguments.end());
+  bool is_own_key = false;
+  batch.for_each_named_key([&](std::string_view named) { is_own_key = is_own_key || named == *key; });
+  CommandCall call{&spec, argv, {batch.keyspace(), sharding::key_slot(*key)}, 2, {}};
+  call.target.reply_to(
+      router_.register_reply_callback([this, is_own_key, batch = std::move(batch)](std::string_view reply) mutable {
+        on_forwarded_reply(std::move(batch), is_own_key, reply);
+      }));
+  router_.run_locally_or_forward(session, range, call);
+}
+
+void TransactionCoordinator::on_forwarded_reply(TransactionBatch batch, bool is_own_key, std::string_view reply) {
+  const Outcome outcome = outcome_of(reply);
+  // A range without a leader must not fail a transaction that does not need it.
+  const bool is_shared_error = outcome == Outcome::kNotApplied && (batch.members.size() > 1 || !is_own_key);
+  if (reply == kBatchReturned || outcome == Outcome::kRangeChanged || is_shared_error)
+    return coordinate_here(std::move(batch));
+  std::optional<BatchResult> result = decode_batch_result(reply, batch.members.size());
+  if (!result) return on_failed(std::move(batch), reply.starts_with('-') ? reply : kNobodyTells);
+  groups_.note_script_time(result->script_time_us);
+  if (result->meeting_key) groups_.hot_keys().count_conflict(batch, loop_.now(), result->meeting_key);
+  on_done(std::move(batch), std::move(*result));
+}
+
+// ---- batches of other nodes ----
+
+void TransactionCoordinator::serve_forwarded(const CommandCall& call, Replica& leader) {
+  if (call.spec == &kReadKeysCommand) return reader_.serve(call);
+  // The request arrives from this node itself if it has become the leader meanwhile.
+  const bool is_of_peer = call.target.kind == ReplyTarget::Kind::kPeer;
+  std::optional<ForwardedBatch> request = is_of_peer && !stopped_ ? ForwardedBatch::decode(call) : std::nullopt;
+  if (!request || request->level > node_.level() || !router_.has_complete_range_map(call.place.keyspace) ||
+      (call.spec == &kCoordinateWritesCommand && !call.target.wants_receipt))
+    return router_.deliver(call.target, kBatchReturned);
+  groups_.note_script_time(std::max(request->script_time_us, groups_.script_time_us()));
+  groups_.run({.members = std::move(request->members),
+               .began = loop_.now(),
+               .origin = BatchOrigin{call.target, leader.range(), leader.core().term(), std::string(call.argv[1])}});
+}
+
+// The range of the receipt checks the same when the transaction prepares. This only spares the group that failure.
+bool TransactionCoordinator::can_still_commit(const BatchOrigin& origin, KeyspaceId keyspace) {
+  if (!origin.target.wants_receipt) return true;
+  Replica* replica = ranges_.find(origin.range);
+  return replica != nullptr && replica->leads() && make_step_sender(keyspace).range_of(origin.key) == origin.range &&
+         (replica->admits(origin.target, origin.term, 0) || CAIRN_PLANTED("forwarded-transaction-unfenced"));
+}
+
+void TransactionCoordinator::withdraw_forwarded(const ClosedClients& clients) {
+  groups_.for_each_batch([&](TransactionBatch& batch) {
+    if (!batch.origin) return;
+    const auto client = clients.find({batch.origin->target.node, batch.origin->target.session()});
+    if (client != clients.end()) (client->second ? batch.origin->gone : batch.origin->closed) = true;
   });
 }
 
-void TransactionCoordinator::start_transactions_queued_behind(Group& group) {
-  for (const KeyName& key : std::exchange(group.claimed, {})) claims_.erase(key);
-  std::vector<Member> followers = std::exchange(group.followers, {});
-  if (followers.empty()) return;
-  const auto rest = followers.begin() + static_cast<ptrdiff_t>(std::min(followers.size(), kGroupMax));
-  Group& next = add_group({std::make_move_iterator(followers.begin()), std::make_move_iterator(rest)}, true);
-  next.followers.assign(std::make_move_iterator(rest), std::make_move_iterator(followers.end()));
-  // Other nodes probably want the same hot key, so the next group queues for its locks at once, at one round trip per
-  // range. Commands with many keys overlap only by chance, and first try all their ranges in parallel.
-  next.in_order = !has_many_keys(next.members.front().command);
-  start_attempt_later(next, 0);
+// If the peer has died, its clients repeat their commands on other nodes. Those must not be overwritten by a
+// transaction that has kept waiting here.
+void TransactionCoordinator::drop_forwarded_of(NodeId peer) {
+  if (CAIRN_PLANTED("forwarded-transaction-unfenced")) return;
+  groups_.for_each_batch([peer](TransactionBatch& batch) {
+    if (batch.origin && batch.origin->target.node == peer) batch.origin->gone = true;
+  });
 }
 
-// ---- attempts ----
+// ---- the ends of batches ----
 
-bool TransactionCoordinator::is_client_still_waiting(const Member& member) const {
-  const ReplyTarget& target = member.command.target();
+bool TransactionCoordinator::is_wanted(const TransactionBatch& batch) {
+  const ReplyTarget& target = batch.first().target();
   // A client that has closed its sending side may have given up and may write the keys again. So its transaction stops
   // waiting for a leader or for locks, though it still waits for slow replies.
   const Forwarding& forwarding = router_.forwarding();
-  const Instant waits_since = forwarding.last_leader_search() >= member.began ? member.began : member.held_up;
-  const bool given_up =
-      forwarding.closed(target.id) && waits_since != kNever && loop_.now() > waits_since + kClosedClientGrace;
-  return router_.awaited(target) && (!member.is_wanted || member.is_wanted()) && !given_up;
+  const Instant waits_since = forwarding.last_leader_search() >= batch.began ? batch.began : batch.held_up;
+  const bool is_closed = batch.origin ? batch.origin->closed : forwarding.closed(target.id);
+  if (is_closed && waits_since != kNever && loop_.now() > waits_since + kClosedClientGrace) return false;
+  if (batch.origin) return !batch.origin->gone && can_still_commit(*batch.origin, batch.keyspace());
+  const auto is_member_wanted = [](const PendingTransaction& one) { return !one.is_wanted || one.is_wanted(); };
+  return router_.awaited(target) && std::ranges::all_of(batch.members, is_member_wanted);
 }
 
-void TransactionCoordinator::start_attempt_later(const Group& group, Duration delay) {
-  Task task = [this, number = group.number] { start_attempt(number); };
-  delay == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(delay, std::move(task)));
+void TransactionCoordinator::on_unwanted(TransactionBatch batch) {
+  if (batch.origin && !batch.origin->closed) return router_.deliver(batch.origin->target, kBatchReturned);
+  on_failed(std::move(batch), error_reply(kClientClosed));
 }
 
-void TransactionCoordinator::start_attempt(uint64_t number) {
-  if (!groups_.contains(number)) return;
-  Group& group = groups_.at(number);
-  CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
-  ++group.attempts;
-  const auto gone =
-      std::ranges::stable_partition(group.members, [&](const Member& m) { return is_client_still_waiting(m); });
-  std::vector<Member> unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
-  group.members.erase(gone.begin(), gone.end());
-  if (group.members.empty()) {
-    start_transactions_queued_behind(group);
-    groups_.erase(number);
-  } else {
-    std::vector<OwnedCommand> commands;
-    for (const Member& member : group.members) commands.push_back(member.command);
-    const KeyspaceId keyspace = commands.front().place().keyspace;
-    const auto script = listing_scripts_.empty() ? std::nullopt : sole_script_identity(group.members);
-    if (script && listing_scripts_.contains(*script))
-      group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
-    if (group.listings > kRangesListedSinglyMax) add_lock_key_per_range(group, keyspace);
-    const TraceId trace = commands.front().target().trace;
-    const TransactionStepSender sender =
-        make_step_sender(keyspace, commands.front().target().consistency).with_trace_id(trace);
-    if (trace != 0) loop_.traces().add(trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
-    const auto all_wanted = [this, number] {
-      return std::ranges::all_of(groups_.at(number).members,
-                                 [&](const Member& m) { return is_client_still_waiting(m); });
-    };
-    const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
-        loop_, intent_resolver_, sender, make_attempt_plan(group),
-        std::make_shared<TransactionEvaluator>(std::move(commands), evaluator_settings_for(keyspace)),
-        TransactionAttempt::Owner{all_wanted, [this, number](End how) { reply_or_retry_after_attempt(number, how); }});
-    attempt->start(std::exchange(group.further_keys, {}));
-  }
-  for (Member& member : unwanted) reply_and_start_next(member, error_reply(kClientClosed));
-}
-
-void TransactionCoordinator::add_lock_key_per_range(Group& group, KeyspaceId keyspace) const {
-  for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
-    const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
-    group.further_keys.insert(routing_key_for_position(keyspace, start));
+void TransactionCoordinator::on_done(TransactionBatch batch, BatchResult result) {
+  if (batch.origin) return router_.deliver(batch.origin->target, encode_batch_result(result));
+  for (const std::string& calls : result.script_calls) hub_.script_has_run(calls);
+  end_batch_of_session(batch.first().target().id);
+  const Duration duration = loop_.now() - batch.began;
+  for (size_t i = 0; i < batch.members.size(); ++i) {
+    counters_.transactions.duration.record_owned(duration);
+    deliver(batch.members[i], result.replies[i], &result.moments);
   }
 }
 
-TransactionAttempt::Plan TransactionCoordinator::make_attempt_plan(Group& group) {
-  TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = group.members.size() > 1};
-  for (const uint64_t part :
-       {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
-    put_varint(plan.id, part);
-  bool writes = group.writes;
-  for (const Member& member : group.members) {
-    const CommandSpec& spec = *member.command.spec();
-    writes = writes || !member.only_reads;
-    plan.watches = plan.watches || member.watches;
-    plan.without_text = plan.without_text && ignores_string_values(spec);
-    plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
-    plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
-  }
-  if (plan.runs_scripts && !plan.is_group && !group.killed) group.killed = std::make_shared<bool>(false);
-  plan.killed = group.killed;
-  // A time that is far ahead has come from a wrong clock, and is not passed on.
-  if (script_time_us_ / 1000 <= loop_.wall_ms() + RangeClock::kFarAheadMs) plan.script_time_us = script_time_us_;
-  const bool whole = group.collisions >= kCollisionsMax || group.listings > 0;
-  plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
-  plan.in_order = group.in_order || whole;
-  const OwnedCommand& command = group.members.front().command;
-  if (command.target().id != group.members.back().command.target().id) return plan;
-  plan.writer = command.target().id;
-  // A tracking client must get its invalidations together with the reply.
-  plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);
-  std::vector<std::string_view> argv;
-  for (Decoder in(watch_marks_of(command, argv)); !in.at_end();) {
-    const std::string_view key = in.bytes();
-    plan.marks.emplace(key, in.bytes());
-  }
-  return plan;
+void TransactionCoordinator::on_failed(TransactionBatch batch, std::string_view error) {
+  if (batch.origin) return router_.deliver(batch.origin->target, error == kShuttingDown ? kBatchReturned : error);
+  end_batch_of_session(batch.first().target().id);
+  for (const PendingTransaction& member : batch.members) deliver(member, error);
 }
 
-TransactionEvaluator::Facts TransactionCoordinator::evaluator_settings_for(KeyspaceId keyspace) const {
-  const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
-  TransactionEvaluator::Facts facts{
-      {},
-      audience_,
-      node_.level(),
-      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->cache_state_of(keyspace)},
-      node_.options.replica,
-      loop_.random() | 1};
-  facts.keyspace.keyspace_id = keyspace;
-  facts.keyspace.number = record.number;
-  facts.keyspace.feed = node_.directory.feed(keyspace);
-  facts.indexes = node_.directory.indexes(keyspace).catalog;
-  // This gives a script a proper error for a key that a prefix rule assigns to another keyspace. The leaders refuse
-  // such a key in any case.
-  for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
-    if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);
-  }
-  return facts;
-}
-
-void TransactionCoordinator::reply_or_retry_after_attempt(uint64_t number, End outcome) {
-  const std::shared_ptr<TransactionAttempt> attempt = groups_.at(number).attempt;
-  // Repeat a WATCH that has deleted an expired key, or its own deletion would count as a change.
-  if (outcome == End::kDone && attempt->wrote() && groups_.at(number).members.front().command.spec() == &kWatchCommand)
-    outcome = End::kAgain;
-  const bool again =
-      outcome == End::kAgain || outcome == End::kCollision || outcome == End::kLists || outcome == End::kWrites;
-  if (again && loop_.now() < groups_.at(number).began + kAttemptsFor)
-    return schedule_retry(groups_.at(number), outcome);
-  Group group = std::move(groups_.extract(number).mapped());
-  start_transactions_queued_behind(group);
-  if (outcome == End::kApart) return requeue_to_run_individually(std::move(group.members));
-  TransactionMetrics& metrics = counters_.transactions;
-  if (outcome == End::kDone) {
-    CAIRN_ASSERT(attempt->evaluator().replies().size() == group.members.size());
-    (attempt->wrote() ? metrics.committed : metrics.read).add_owned(group.members.size());
-    if (attempt->wrote()) metrics.groups.add_owned();
-    counters_.replica.lookups.add(attempt->evaluator().lookups());
-    for (const std::string& calls : attempt->evaluator().script_calls()) {
-      hub_.script_has_run(calls);
-    }
-    remember_script_time_and_listings(group, *attempt);
-  }
-  for (size_t i = 0; i < group.members.size(); ++i) {
-    Member& member = group.members[i];
-    if (outcome == End::kDone) {
-      metrics.duration.record_owned(loop_.now() - member.began);
-      reply_and_start_next(member, attempt->evaluator().replies()[i], &attempt->evaluator().rows());
-    } else {
-      metrics.failed.add_owned();
-      reply_and_start_next(member, again ? kNeverLocked : attempt->error());
-    }
-  }
-}
-
-void TransactionCoordinator::remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt) {
-  if (const uint64_t time_us = attempt.evaluator().last_script_time_us(); time_us != 0) {
-    const bool far_ahead = script_time_us_ / 1000 > time_us / 1000 + RangeClock::kFarAheadMs;
-    script_time_us_ = far_ahead ? time_us : std::max(script_time_us_, time_us);
-  }
-  const std::optional<uint64_t> script = group.listings > 0 ? sole_script_identity(group.members) : std::nullopt;
-  if (!script) return;
-  if (listing_scripts_.size() == kListingScriptsMax) listing_scripts_.clear();
-  listing_scripts_.erase(*script);
-  if (attempt.scanned_range_count() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
-}
-
-void TransactionCoordinator::schedule_retry(Group& group, End outcome) {
-  counters_.transactions.retries.add_owned();
-  group.further_keys = group.attempt->take_further_keys();
-  group.attempt.reset();
-  for (Member& member : group.members) member.held_up = std::min(member.held_up, loop_.now());
-  group.writes = group.writes || outcome == End::kWrites;
-  group.collisions += outcome == End::kCollision ? 1 : 0;
-  // An attempt that has locked all ranges can lack one only if the ranges have changed.
-  if (outcome == End::kLists && group.listings++ > kRangesListedSinglyMax) outcome = End::kAgain;
-  // After the first conflict, the group queues for its locks. Further failures come from ranges that are draining or
-  // have just changed, so it backs off.
-  const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && outcome == End::kAgain;
-  start_attempt_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
-}
-
-void TransactionCoordinator::requeue_to_run_individually(std::vector<Member> members) {
-  for (Member& member : std::views::reverse(members)) {
-    const uint64_t session = member.command.target().id;
-    Line& line = lines_.at(session);
-    CAIRN_ASSERT(line.running > 0);
-    member.alone = true;
-    line.waiting.push_front(std::move(member));
-    if (--line.running == 0) loop_.run_later([this, session] { start_next_of_session(session); });
-  }
-}
-
-void TransactionCoordinator::reply_and_start_next(Member& member, std::string_view reply, TransactionReadCache* rows) {
-  const uint64_t session = member.command.target().id;
-  if (const auto line = lines_.find(session); line != lines_.end() && --line->second.running == 0)
-    line->second.waiting.empty() ? void(lines_.erase(line))
-                                 : loop_.run_later([this, session] { start_next_of_session(session); });
-  member.done ? member.done(reply, rows) : router_.deliver(member.command.target(), reply);
+// A forwarded request has one receipt, so only its origin can divide it.
+void TransactionCoordinator::on_split(TransactionBatch batch, size_t members_max) {
+  for (PendingTransaction& member : batch.members) member.batch_max = members_max;
+  if (batch.origin && batch.members.size() > 1) return router_.deliver(batch.origin->target, kBatchReturned);
+  if (batch.origin || stopped_) return coordinate_here(std::move(batch));
+  const uint64_t session = batch.first().target().id;
+  std::list<PendingTransaction>& waiting = lines_.at(session).waiting;
+  waiting.insert(CAIRN_PLANTED("split-batch-loses-its-place") ? waiting.end() : waiting.begin(),
+                 std::make_move_iterator(batch.members.begin()), std::make_move_iterator(batch.members.end()));
+  end_batch_of_session(session);
 }
 
 void TransactionCoordinator::tick() {
-  intent_resolver_.resolve_overdue_transactions();
-  std::vector<std::shared_ptr<TransactionAttempt>> attempts;
-  for (auto& [number, group] : groups_) {
-    if (loop_.now() >= group.began + kFollowsFor) start_transactions_queued_behind(group);
-    if (group.attempt) attempts.push_back(group.attempt);
-  }
-  for (const auto& attempt : attempts) attempt->renew_locks_and_check_timeouts();
+  groups_.tick();
+  const Instant now = loop_.now();
+  if (now < keepalive_at_) return;
+  keepalive_at_ = now + kKeepaliveEvery;
+  groups_.for_each_batch([&](const TransactionBatch& batch) {
+    if (batch.origin && now >= batch.began + kKeepaliveEvery) router_.send_queued_keepalive(batch.origin->target);
+  });
 }
 
 void TransactionCoordinator::fail_all_for_shutdown() {
   stopped_ = true;
-  claims_.clear();
-  auto lines = std::exchange(lines_, {});
-  auto groups = std::exchange(groups_, {});
-  for (auto& [number, group] : groups) {
-    if (group.attempt) group.attempt->cancel_for_shutdown();
-  }
-  for (auto& [number, group] : groups) {
-    const bool unknown = group.attempt && group.attempt->wrote();
-    for (Member& member : group.members) reply_and_start_next(member, unknown ? kStopsUndecided : kShuttingDown);
-    for (Member& member : group.followers) reply_and_start_next(member, kShuttingDown);
-  }
-  for (auto& [session, line] : lines) {
-    for (Member& member : line.waiting) reply_and_start_next(member, kShuttingDown);
+  const auto lines = std::exchange(lines_, {});
+  groups_.fail_all_for_shutdown();
+  for (const auto& [session, line] : lines) {
+    for (const PendingTransaction& transaction : line.waiting) deliver(transaction, kShuttingDown);
   }
 }
 

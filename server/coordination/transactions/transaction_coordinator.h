@@ -1,120 +1,87 @@
-// Runs the transactions across ranges whose clients are connected to this node
-// (docs/design/transactions.md). It puts transactions that want the same hot key, or come in one
-// pipeline, into a group that shares one set of locks. It begins attempts of each group until one ends it, and delivers
-// the replies.
+// The entry point for transactions across ranges (docs/design/transactions.md). It queues the transactions of each
+// connection of this node, and runs them in batches: without locks, on the node that leads their ranges, or in the
+// TransactionGroups of this node. It also takes the batches that other nodes have forwarded.
+//
+// Example: a client of node 2 sends MSET a 1 b 2, and node 1 leads the ranges of both keys.
+// 1. Node 2 forwards the batch as request 41 to the range of `a`, like any write.
+// 2. Node 1 locks both keys, evaluates and commits. The receipt of request 41 commits with the write of `a`.
+// 3. Node 1 dies before it answers. Node 2 asks the next leader of that range, which answers from the receipt.
+// Had the question come before step 2, the range would have answered "not applied", and refused the transaction later.
 #pragma once
 
 #include <list>
 #include <map>
-#include <unordered_set>
 
 #include "server/cluster/wire/range_facts.h"
 #include "server/coordination/transactions/lock_free_reader.h"
-#include "server/coordination/transactions/transaction_attempt.h"
+#include "server/coordination/transactions/transaction_groups.h"
 
 namespace cairn::server {
 
-class SessionHub;
-
-// Invariant: the transactions of one connection run in the order in which they came, and each is answered once.
-// Invariant: a group has at most one attempt at a time, and takes no further member once its first attempt has begun.
+// Invariant: a connection has at most one batch running, so its transactions run in the order in which they came.
+// Invariant: each transaction is answered once. A batch is forwarded again, or returned, only if it was not applied.
 // Thread safety: on the range loop.
-class TransactionCoordinator : DataPlanePart {
+class TransactionCoordinator final : DataPlanePart, private TransactionGroups::Owner {
  public:
-  // One transaction: a command, an EXEC or a script. The reply target of its command names the connection.
-  struct Member {
-    OwnedCommand command;
-    // If set, this gets the reply in place of the connection. `rows` tells since when the keys are watched, and is null
-    // if the transaction has not run.
-    std::function<void(std::string_view reply, TransactionReadCache* rows)> done = {};
-    std::function<bool()> is_wanted = {};  // If set, the transaction is given up once this returns false.
-    bool only_reads = false, watches = false;
-    // The transaction must run by itself. It was in a batch of transactions that could not commit together.
-    bool alone = false;
-    Instant began = 0;
-    Instant held_up = kNever;  // Since this time the transaction waits for keys that others hold.
-  };
-
   TransactionCoordinator(const DataPlanePart& part, Ranges& ranges, RangeRouter& router, SessionHub& hub,
                          std::shared_ptr<const SubscriberCounts> audience)
       : DataPlanePart(part), ranges_(ranges), router_(router), hub_(hub), audience_(std::move(audience)) {}
 
   // Runs a command as a transaction. True: the reply was appended. False: it is delivered later.
   bool execute(const CommandCall& call, RespWriter& reply);
-  void enqueue_for_session(Member member);  // The member may be answered inside this call.
-  TransactionStepSender make_step_sender(KeyspaceId keyspace, Consistency level = Consistency::kDefault) const;
+  void enqueue_for_session(PendingTransaction transaction);  // It may be answered inside this call.
+  TransactionStepSender make_step_sender(KeyspaceId keyspace) const;
+
+  // Runs a request that has reached `leader`, and concerns other ranges of this node too.
+  void serve_forwarded(const CommandCall& call, Replica& leader);
+  void withdraw_forwarded(const ClosedClients& clients);
+  void drop_forwarded_of(NodeId peer);
 
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
   LockFreeReader& reader() { return reader_; }
 
-  void end_turn() { intent_resolver_.resolve_early_if_node_unhealthy(); }
+  void end_turn() { groups_.end_turn(); }
   void tick();
   void fail_all_for_shutdown();
 
  private:
-  using End = TransactionAttempt::End;
-  using KeyName = std::pair<KeyspaceId, std::string>;
-  // A batch of transactions that share their locks and commit together. A hot key stays locked for two round trips, so
-  // the transactions that want it meanwhile wait in `followers`, and then run as the next batch.
-  struct Group {
-    uint64_t number = 0;
-    std::vector<Member> members = {}, followers = {};
-    // The keys that this batch of transactions has locked or is about to lock, as entered in claims_.
-    std::vector<KeyName> claimed = {};
-    KeyNames further_keys = {};  // The keys that earlier attempts have found while they evaluated.
-    bool in_order = false, writes = false;
-    uint32_t attempts = 0, collisions = 0;
-    // How many attempts had to start over because a script listed the keys of a range that was not locked as a whole.
-    uint32_t listings = 0;
-    Instant began = 0;
-    std::shared_ptr<TransactionAttempt> attempt = {};
-    std::shared_ptr<bool> killed = {};  // See TransactionAttempt::Plan::killed.
-  };
-
-  // The queue of one connection's transactions. The waiting ones start when none runs, as one batch if they can.
+  // The queue of one connection's transactions.
   struct Line {
-    size_t running = 0;
-    std::list<Member> waiting = {};
+    bool running = false;
+    std::list<PendingTransaction> waiting = {};
   };
 
   void add_load_to_first_key_range(const CommandCall& call);
   void start_next_of_session(uint64_t session);
-  void start_or_join_group(std::vector<Member> members);
-  // Whether the transaction may commit in one batch with transactions of other connections.
-  bool can_batch_across_connections(const Member& member) const;
-  bool is_client_still_waiting(const Member& member) const;
-  Group& add_group(std::vector<Member> members, bool claims);
-  void claim_keys_for_batching(Group& group, const OwnedCommand& command);
-  void start_attempt_later(const Group& group, Duration delay);
-  void start_attempt(uint64_t number);
-  void add_lock_key_per_range(Group& group, KeyspaceId keyspace) const;
-  void remember_script_time_and_listings(const Group& group, TransactionAttempt& attempt);
-  TransactionAttempt::Plan make_attempt_plan(Group& group);
-  TransactionEvaluator::Facts evaluator_settings_for(KeyspaceId keyspace) const;
-  void reply_or_retry_after_attempt(uint64_t number, End outcome);
-  void schedule_retry(Group& group, End outcome);
-  void start_transactions_queued_behind(Group& group);
-  void requeue_to_run_individually(std::vector<Member> members);
-  void reply_and_start_next(Member& member, std::string_view reply, TransactionReadCache* rows = nullptr);
+  void end_batch_of_session(uint64_t session);
+  void coordinate_here(TransactionBatch batch);
+  void forward_or_coordinate(TransactionBatch batch);
+  bool can_forward(const TransactionBatch& batch) const;
+  // Returns a key whose leader should coordinate the batch, or nothing if this node should.
+  std::optional<std::string> choose_key_of_coordinator(const TransactionBatch& batch);
+  // `is_own_key`: the batch names the key by which it was routed.
+  void on_forwarded_reply(TransactionBatch batch, bool is_own_key, std::string_view reply);
+  bool can_still_commit(const BatchOrigin& origin, KeyspaceId keyspace);
+  void deliver(const PendingTransaction& transaction, std::string_view reply, const KeyMoments* moments = nullptr);
+
+  // TransactionGroups::Owner
+  bool is_wanted(const TransactionBatch& batch) override;
+  void on_unwanted(TransactionBatch batch) override;
+  void on_done(TransactionBatch batch, BatchResult result) override;
+  void on_failed(TransactionBatch batch, std::string_view error) override;
+  void on_split(TransactionBatch batch, size_t members_max) override;
 
   Ranges& ranges_;
   RangeRouter& router_;
   SessionHub& hub_;
   const std::shared_ptr<const SubscriberCounts> audience_;
-  IntentResolver intent_resolver_{*this, ranges_, router_};
   LockFreeReader reader_{*this, ranges_, router_, audience_};
+  TransactionGroups groups_{*this, *this, ranges_, router_, hub_, audience_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
-  std::map<uint64_t, Group> groups_;
-  // For each key, the number of the batch of transactions that has locked it or is about to.
-  std::map<KeyName, uint64_t> claims_;
-  uint64_t last_number_ = 0;  // Batches of transactions and their attempts draw their numbers from this counter.
   TransactionTallies tallies_;
-  // The ScriptCall::program_identity_hash() of each script whose last run has listed many ranges. Such a script locks
-  // all ranges from its first attempt on.
-  std::unordered_set<uint64_t> listing_scripts_;
-  uint64_t script_time_us_ = 0;  // The last TIME that a script of this node has seen.
+  Instant keepalive_at_ = 0;
   bool stopped_ = false;
 };
 

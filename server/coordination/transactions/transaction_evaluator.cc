@@ -22,7 +22,6 @@ namespace {
 constexpr size_t kBudgetsOfGroup = 4;
 // A key costs the coordinator about this many times as much work as it costs a leader.
 constexpr size_t kCostOfKeyHere = 4;
-constexpr Duration kScriptTimeHere = 2 * kMillisecond;
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
 
 // Returns the key that a keyspace notification is about.
@@ -52,6 +51,11 @@ bool has_cross_range_rename(const Notices& notices, TransactionReadCache& rows) 
 
 }  // namespace
 
+bool TransactionEvaluator::Facts::needs_old_rows() const {
+  return (audience->events() & kNewKeyEvent) != 0 || !keyspace.feed.empty() ||
+         (indexes && indexes->has_index_with_scope(search::Scope::kGlobal));
+}
+
 TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts)
     : RowView({.level = facts.level,
                .range = &facts_.keyspace,
@@ -66,7 +70,8 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       facts_(std::move(facts)),
       rows_(facts_.keyspace.keyspace_id, facts_.options.origin_rows_max),
       replies_(commands_.size()),
-      refusals_(commands_.size()) {
+      refusals_(commands_.size()),
+      script_calls_(commands_.size()) {
   if (catalog != nullptr && catalog->has_index_with_scope(search::Scope::kGlobal))
     index_updater_.emplace(static_cast<RowView&>(*this));
 }
@@ -106,17 +111,19 @@ WorkBudget TransactionEvaluator::make_work_budget() const {
   return WorkBudget(facts_.options.work_here_max * std::min(commands_.size(), kBudgetsOfGroup));
 }
 
-TransactionEvaluator::Result TransactionEvaluator::start_or_resume_run(Time time, const Loop* loop) {
+TransactionEvaluator::Result TransactionEvaluator::start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch) {
+  fetch_at_once_ = coroutine_ ? FetchAtOnce() : std::move(fetch);
   given_ = time;
   loop_ = loop;
   work = make_work_budget();
-  script_until_ = kNever;
+  script_time_.restart();
   checks_ = 0;
   if (!coroutine_) {
     result_ = run_and_distribute_effects();
   } else if (coroutine_->resume()) {
     coroutine_.reset();
   }
+  fetch_at_once_ = {};
   if (result_ == Result::kTooLong && !is_paused()) fits_loop_ = false;
   return result_;
 }
@@ -139,8 +146,22 @@ void TransactionEvaluator::suspend_coroutine(Result reason) {
 }
 
 bool TransactionEvaluator::await_missing_rows() {
-  if (rows_.misses() == 0 || !guessing_.may_wait() || !suspend_until_rows_fetched()) return false;
+  if (rows_.misses() == 0) return false;
+  if (fetch_at_once_) return fetch_missing_rows_at_once();
+  if (!guessing_.may_wait() || !suspend_until_rows_fetched()) return false;
   ++guessing_.run.waits;
+  return true;
+}
+
+bool TransactionEvaluator::fetch_missing_rows_at_once() {
+  const std::optional<Time> time = outdated_ || work.exceeded() ? std::nullopt : fetch_at_once_();
+  for (Part& part : parts_) part.last_version = std::max(part.last_version, part.version_counter);
+  if (!time) {
+    fetch_at_once_ = {};
+    return false;
+  }
+  outdated_ = time->now_ms > given_.now_ms;
+  given_.script_us = time->script_us;
   return true;
 }
 
@@ -157,6 +178,7 @@ bool TransactionEvaluator::suspend_until_rows_fetched() {
 
 TransactionEvaluator::Result TransactionEvaluator::run_and_distribute_effects() {
   events = audience->events();
+  if (facts_.lacks_old_rows) events &= ~kNewKeyEvent;  // The event may have been switched on since the attempt began.
   if (!range->feed.empty()) events |= event_classes_needed_by_feed(*range);
   Result result = Result::kDone;
   for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
@@ -188,8 +210,9 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     const size_t cost_of_argument = (call.spec->flags & kRunsScripts) != 0 ? 1 : kCostOfKeyHere;
     if (loop_ != nullptr && call.argv.size() * cost_of_argument > facts_.options.arguments_here_max)
       return Result::kTooLong;
-    script_until_ = kNever;
+    script_time_.restart();
     replies_[i].clear();
+    const size_t earlier_notices = notices.size();
     RespWriter reply(replies_[i], call.proto);
     const KeyPlace place{call.place.keyspace, sharding::key_slot(first_key(*call.spec, call.argv))};
     EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
@@ -198,6 +221,10 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->add_terms_to_global_indexes(reply, 0);
     if (index_updater_) index_updater_->forget();
     end_command();
+    script_calls_[i].clear();
+    for (Notice& notice : std::span(notices).subspan(std::min(earlier_notices, notices.size()))) {
+      if (notice.kind == Notice::Kind::kScriptCalls) script_calls_[i].push_back(std::move(notice.data));
+    }
     if (cancelled_) return Result::kTooLong;
     if (must_run_again()) continue;  // Run the later commands anyway, to learn which keys they need.
     if (status == EvalStatus::kNeedsRows || work.exceeded()) return Result::kTooLong;
@@ -227,7 +254,6 @@ void TransactionEvaluator::store_refusal_under_token(size_t command) {
 void TransactionEvaluator::split_effects_by_range() {
   CAIRN_ASSERT_MSG(!must_run_again(), "a run that has guessed would give effects");
   messages_.clear();
-  script_calls_.clear();
   storage::WriteBatch effects;
   own_->drain_into(effects, {});
   storage::BatchReader reader(effects.bytes());
@@ -236,10 +262,7 @@ void TransactionEvaluator::split_effects_by_range() {
   }
   const bool events_together = has_cross_range_rename(notices, rows_);
   for (Notice& notice : notices) {
-    if (notice.kind == Notice::Kind::kScriptCalls) {
-      script_calls_.push_back(std::move(notice.data));
-      continue;
-    }
+    if (notice.kind == Notice::Kind::kScriptCalls) continue;
     // A feed event always goes to the range of its key, even for a RENAME.
     if (notice.kind == Notice::Kind::kFeedEvent) {
       notice.encode(parts_.at(rows_.find_or_add_key(notice.name).share).notices);
@@ -383,12 +406,10 @@ bool TransactionEvaluator::script_may_go_on() {
   if (cancelled_ || outdated_ || guessing_.is_spent(rows_.misses(), rows_.keys().size(), kTransactionKeysMax))
     return false;
   if (loop_ == nullptr) return true;
-  const Instant now = loop_->now();
-  script_until_ = std::min(script_until_, now + kScriptTimeHere);
-  if (!coroutine_ || work.exceeded()) return now < script_until_;
+  const bool has_time_left = script_time_.has_time_left(*loop_);
+  if (!coroutine_ || work.exceeded()) return has_time_left;
   work = make_work_budget();
-  if (now >= script_until_ || ++checks_ * kWorkOfCheck > facts_.options.work_here_max)
-    suspend_coroutine(Result::kTooLong);
+  if (!has_time_left || ++checks_ * kWorkOfCheck > facts_.options.work_here_max) suspend_coroutine(Result::kTooLong);
   return !cancelled_;
 }
 

@@ -9,6 +9,7 @@
 #include "server/call/command_call.h"
 #include "server/call/loop.h"
 #include "server/commands/index/index_updater.h"
+#include "server/commands/scripting/script_time_limit.h"
 #include "server/coordination/transactions/guess_budget.h"
 #include "server/coordination/transactions/transaction_read_cache.h"
 #include "server/replica/evaluation/background_writes.h"
@@ -22,7 +23,7 @@ inline constexpr size_t kTransactionKeysMax = 100'000, kTransactionKeyBytesMax =
 
 // A run that misses a row either guesses or waits. A run that guesses takes a key that is not locked yet for absent,
 // and continues in order to name more of what is missing. A run that waits pauses in a coroutine until the row has
-// come.
+// come. Neither is needed for a row of a range that this node leads, which a run on the event loop fetches at once.
 //
 // Invariant: a run that has guessed gives no effects and no replies, and after its first guess a run waits no more.
 // Thread safety: one thread at a time, but for cancel() and time_passed().
@@ -37,6 +38,11 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
     ReplicaOptions options;
     uint64_t seed = 0;
     std::shared_ptr<const indexing::Catalog> indexes = {};  // The indexes of the keyspace, as this node knows them.
+    // The rows are fetched with RowRequest::overwrites. Requires: !needs_old_rows() when the attempt began.
+    bool lacks_old_rows = false;
+
+    // Whether it matters for events or indexes what a key was before it is overwritten.
+    bool needs_old_rows() const;
   };
   // What the transaction does in one range. The leader has told `version_counter`, and the evaluation sets the rest.
   struct Part {
@@ -44,6 +50,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
     uint64_t last_version = 0;
     storage::WriteBatch effects = {};
     std::string notices = {};
+    std::string receipts = {};
   };
   // kTooLong: the run has exceeded its budget of work, or was cancelled.
   enum class Result : uint8_t { kDone, kNeedsRows, kTooLong };
@@ -52,6 +59,10 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
     uint64_t now_ms = 0;
     uint64_t script_us = 0;  // TIME in a script answers a later time than this.
   };
+
+  // Fetches the missing rows without waiting, and returns the transaction's time afterwards. None: some are still
+  // missing.
+  using FetchAtOnce = std::function<std::optional<Time>()>;
 
   TransactionEvaluator(std::vector<OwnedCommand> commands, Facts facts);
   ~TransactionEvaluator() override { abort_paused_run(); }
@@ -69,8 +80,8 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().
   void create_coroutine_for_next_run(Coroutines& coroutines);
   // Begins a run, or continues with the paused one. With a `loop` the caller is on that loop, and the run returns
-  // kTooLong above its budget. With null the caller is a background thread.
-  Result start_or_resume_run(Time time, const Loop* loop);
+  // kTooLong above its budget. With null the caller is a background thread, and has no `fetch`.
+  Result start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch = {});
   bool is_paused() const { return coroutine_ != nullptr; }
   bool fits_loop() const { return fits_loop_; }  // False: a run has had to begin again in the background.
   void abort_paused_run();                       // Cancels the evaluation, and gives its coroutine back.
@@ -82,7 +93,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   // The encoded messages to subscribers that are tied to no range, such as those of PUBLISH.
   const std::string& messages() const { return messages_; }
   const KeyLookups& lookups() const { return lookups_; }
-  const std::vector<std::string>& script_calls() const { return script_calls_; }
+  std::vector<std::string>& script_calls(size_t command) { return script_calls_[command]; }
   // The last TIME that a script has seen. 0: no script has asked for it.
   uint64_t last_script_time_us() const { return read_time_ ? script_us_ : 0; }
 
@@ -99,6 +110,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   WorkBudget make_work_budget() const;
   void suspend_coroutine(Result reason);
   bool await_missing_rows();  // True: rows were missing, and have come.
+  bool fetch_missing_rows_at_once();
   bool suspend_until_rows_fetched();
   // Calls TransactionReadCache::find_or_add_key_of_row(), and waits for the key if the run may wait.
   TransactionReadCache::Key* find_or_fetch_key_of_row(std::string_view row_key);
@@ -142,7 +154,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::vector<Refusal> refusals_;  // One entry for each command.
   std::string messages_;
   KeyLookups lookups_;
-  std::vector<std::string> script_calls_;
+  std::vector<std::vector<std::string>> script_calls_;  // The statistics of the scripts of each command.
   std::atomic<bool> cancelled_ = false;
   std::atomic<uint64_t> passed_us_ = 0;
   bool fits_loop_ = true;
@@ -152,11 +164,12 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
   Time given_;                     // The time that the last call of start_or_resume_run() was given.
   uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
-  bool outdated_ = false;          // A key that the run has waited for expired after the run had begun.
+  bool outdated_ = false;          // The run has read a key for which its time is too early.
   bool read_time_ = false;
   std::vector<std::string> used_keys_;  // The keys that the next command of a script is about to use.
   const Loop* loop_ = nullptr;
-  Instant script_until_ = kNever;
+  FetchAtOnce fetch_at_once_;  // It is dropped when it fails, because the run then guesses.
+  ScriptTimeLimit script_time_;
   uint64_t script_us_ = 0;
   std::optional<SeededRandom> random_;
   std::optional<BackgroundWrites> own_;  // What the run has written so far.

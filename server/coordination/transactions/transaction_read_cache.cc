@@ -198,11 +198,11 @@ RowState TransactionReadCache::visit_page_or_mark_for_fetch(const storage::RowPa
   return RowState::kFound;
 }
 
-std::vector<Key*> TransactionReadCache::take_keys_to_fetch() {
+std::vector<Key*> TransactionReadCache::take_keys_to_fetch(bool reads_ahead) {
   for (Key* key : missed_) {
     key->listed = false;
     const bool came_back = !key->rows.empty() || !key->pages.empty();
-    if (came_back && key->seen_bytes >= read_ahead_from_ && !needs_only_next_doubled_page(*key))
+    if (reads_ahead && came_back && key->seen_bytes >= read_ahead_from_ && !needs_only_next_doubled_page(*key))
       key->wanted_bytes = key->all_bytes + 2 * std::exchange(key->seen_bytes, 0);
   }
   if (missed_.size() == keys_.size()) {

@@ -82,8 +82,9 @@ class TransactionReadCache {
   RowResult get_or_mark_for_fetch(std::string_view row_key);
   RowState visit_page_or_mark_for_fetch(const storage::RowPage& page, const RowVisit& visit, RowView::PageEnd& end);
   size_t misses() const { return missed_.size() + (listing_.wanted() ? 1 : 0); }
-  std::vector<Key*>
-  take_keys_to_fetch();  // Returns the keys of which something was missed, in the order of their rows.
+  // Returns the keys of which something was missed, in the order of their rows. Reading ahead saves round trips.
+  std::vector<Key*> take_keys_to_fetch(bool reads_ahead = true);
+  void mark_key_for_fetch(Key& key);
   // Asks once for the first rows of each collection that has rows besides its meta row. False: nothing is left to
   // fetch.
   bool mark_first_pages_for_fetch();
@@ -100,7 +101,6 @@ class TransactionReadCache {
 
  private:
   Key* find_key_of_row(std::string_view row_key);
-  void mark_key_for_fetch(Key& key);
   storage::RowPage clamp_page_limits(storage::RowPage page) const;
   bool should_read_ahead(const Key& key) const;
   void mark_page_for_fetch(Key& key, WantedPage page) const;

@@ -14,9 +14,7 @@
 
 namespace cairn::server {
 namespace {
-// Scripts may run on the event loop for the first duration of elapsed time, which is cheap to read, and then for the
-// second duration of CPU time. So a script does not move to the background just because its thread was preempted.
-constexpr Duration kScriptClockTime = 500 * kMicrosecond, kScriptProcessorTime = 1500 * kMicrosecond;
+
 // The rows that a command needs may depend on the time. After this many disk reads its time is frozen, so that each
 // further evaluation makes progress.
 constexpr uint32_t kRoundsInMovingTime = 3;
@@ -41,7 +39,7 @@ WorkBudget work_budget_for_command(const CommandSpec& spec, uint64_t units) {
   random_.reset();
   overdue_.reset();
   used_keys_.clear();
-  scripts_began_.reset();
+  script_time_.restart();
   databases = {};
   notices.clear();
   events = audience->events();
@@ -56,19 +54,7 @@ WorkBudget work_budget_for_command(const CommandSpec& spec, uint64_t units) {
   for (NewOwner& owner : state->owners) owner.used = false;
 }
 
-// Checks the clock, because counting Lua instructions does not bound the time: one of them may read a long string.
-bool Evaluator::script_may_go_on() {
-  const Instant now = loop_.now();
-  if (!scripts_began_) {
-    scripts_began_ = now;
-    scripts_end_.reset();
-  }
-  if (now < *scripts_began_ + kScriptClockTime) return true;
-  if (scripts_end_ && now < *scripts_began_ + kScriptClockTime + kScriptProcessorTime) return true;
-  const Duration used = loop_.processor_time();
-  if (!scripts_end_) scripts_end_ = used + kScriptProcessorTime;
-  return used < *scripts_end_ || work.expect(WorkBudget::kBackground);
-}
+bool Evaluator::script_may_go_on() { return script_time_.has_time_left(loop_) || work.expect(WorkBudget::kBackground); }
 
 Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms,
                                        EvaluationState* state, bool may_write) {

@@ -15,6 +15,7 @@
 #include "server/call/loop.h"
 #include "server/commands/index/index_updater.h"
 #include "server/commands/index/vector_cache.h"
+#include "server/commands/scripting/script_time_limit.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/database_change_tracker.h"
@@ -218,8 +219,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   uint64_t version_counter_ = 0;
   // Records each flush or swap of a database by the number of the evaluation that made it.
   DatabaseChangeTracker epochs_;
-  std::optional<Instant> scripts_began_;  // When the scripts of the current evaluation began.
-  std::optional<Duration> scripts_end_;   // The CPU time of the thread at which they have to leave the loop.
+  ScriptTimeLimit script_time_;  // It covers all scripts of the current evaluation.
 
   // The number of the current evaluation. All members below belong to that evaluation.
   uint64_t& evaluation_ = setting_.evaluation;

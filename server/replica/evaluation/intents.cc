@@ -53,6 +53,7 @@ void Intents::add_transaction_record(std::string_view id, std::string_view row) 
   if (!request || records_.contains(id)) return;
   Record& record = records_[std::string(id)];
   record.decides = request->decides;
+  record.receipts = request->receipts;
   for (Decoder in(request->keys); !in.at_end();) record.keys.emplace_back(in.bytes());
   for (Decoder in(request->others); !in.at_end();) record.others.emplace_back(in.bytes());
   if (record.decides) return;

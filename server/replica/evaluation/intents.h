@@ -20,6 +20,7 @@ class Intents {
     // True: the record is the commit decision of a transaction. False: it is an intent, which holds prepared writes.
     bool decides = false;
     std::vector<std::string> keys, others;  // PrepareRequest::keys and PrepareRequest::others, decoded.
+    std::string receipts;
   };
   using Records = std::map<std::string, Record, std::less<>>;  // The map's key is the id of the transaction.
 

@@ -52,7 +52,7 @@ void LockTable::downgrade_to_key_locks(Holder& holder) {
 
 void LockTable::remove_holder_and_locks(const Holder& holder) {
   CAIRN_ASSERT_MSG(holder.intent_order == 0 || holder.mode == LockMode::kExclusive,
-                   "an intent has only exclusive locks, which no write or cut may break");
+                   "an intent has only exclusive locks, which no write may break");
   for (const std::string& key : holder.keys) {
     const auto found = by_key_.find(key);
     CAIRN_ASSERT(found != by_key_.end());

@@ -28,7 +28,7 @@ namespace cairn::server {
 
 class LockTable {
  public:
-  // One attempt of a transaction, or one cluster-wide snapshot, with the locks that it has in this range.
+  // One attempt of a transaction, with the locks that it has in this range.
   struct Holder {
     // The transaction's coordinator chooses the id. This leader makes the token, which later requests must present.
     std::string id, token;
@@ -39,20 +39,19 @@ class LockTable {
     std::vector<std::string> keys = {};
     uint64_t seen_batch = 0;   // The newest batch whose uncommitted effects the transaction has read.
     bool runs_script = false;  // The coordinator runs a long script.
-    // The holder is a cluster-wide snapshot. It locks the whole range against writes, and lets reads pass.
-    bool of_cut = false;
+    bool was_renewed = false;  // The transaction takes long, so a cluster-wide snapshot leaves it its locks.
     // When the transaction prepared its writes, as a number in this leader's order of arrival. 0: it has not prepared.
     uint64_t intent_order = 0;
     // When this leader stored the prepared writes, or took them over from an earlier leader.
     Instant intent_since = kNever;
-    std::string anchor = {};  // A key of the range that decides whether the transaction commits (the anchor).
+    std::string anchor = {};    // A key of the range that decides whether the transaction commits (the anchor).
+    std::string receipts = {};  // The PrepareRequest::receipts of the intent.
   };
   using Holders = std::map<std::string, Holder, std::less<>>;  // The map's key is Holder::id.
 
   bool empty() const { return holders_.empty(); }
   Holders& holders() { return holders_; }
   Holder* find(std::string_view id);
-  const Holder* of_whole_range() const { return whole_; }  // Null: nobody has locked the whole range.
   bool has_shared() const { return shared_ > 0; }
 
   // Returns a holder other than `asking` whose lock blocks the use of the key, or null. With `reads`, shared locks do

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/call/internal_commands.h"
 #include "server/cluster/wire/frame_codec.h"
 #include "server/cluster/wire/transport.h"
 #include "server/commands/keys.h"
@@ -17,7 +18,8 @@ struct PlacedText {
   std::string_view sha, text;
 };
 
-// Finds the script texts that are worth caching, in a script command or in the commands of an EXEC.
+// Finds the script texts that are worth caching, in a script command or in the commands of an EXEC or of a forwarded
+// batch.
 std::vector<PlacedText> find_cacheable_script_texts(const CommandSpec& spec, Argv argv) {
   std::vector<PlacedText> texts;
   const auto add = [&texts](size_t word, Argv script) {
@@ -25,12 +27,13 @@ std::vector<PlacedText> find_cacheable_script_texts(const CommandSpec& spec, Arg
     if (call && call->program.sha.size() == kShaBytes && call->program.text.size() >= kNamedTextBytesMin)
       texts.emplace_back(word, call->program.sha, call->program.text);
   };
-  if (!is_exec(spec)) {
+  const bool is_batch = &spec == &kCoordinateWritesCommand || &spec == &kCoordinateReadsCommand;
+  if (!is_exec(spec) && !is_batch) {
     if (is_internal_script_command(argv.front())) add(ScriptCall::kTextAt, argv);
     return texts;
   }
   std::vector<std::string_view> words;
-  for (size_t at = 2; at < argv.size(); ++at) {
+  for (size_t at = is_batch ? 3 : 2; at < argv.size(); ++at) {
     if (argv[at].size() >= kNamedTextBytesMin && read_words(argv[at], words) &&
         is_internal_script_command(words.front()))
       add(at, words);

@@ -1,7 +1,7 @@
 // Transactions across ranges in a quiet cluster: the order of a connection, limits, and locks on whole ranges.
 #include <catch2/catch.hpp>
 
-#include "server/coordination/transactions/transaction_step_sender.h"
+#include "server/coordination/transactions/transaction_coordinator.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {
@@ -365,7 +365,7 @@ TEST_CASE_METHOD(SeveralRanges, "cluster.cross_range: parts refuses keys of two 
 
 TEST_CASE_METHOD(SeveralRanges, "a lock on a whole range holds all its keys, until it is released or its lease ends") {
   Session& session = any_client();
-  const TransactionStepSender sender(nodes[0]->node->data_plane().range_router(), {}, AckGate());
+  const TransactionStepSender sender = nodes[0]->node->data_plane().transactions().make_step_sender({});
   const std::string request = RowRequest{LockMode::kWholeRange}.encode();
   std::optional<RowAnswer> locked;
   sender.send(kLockStep, "a", {"\x01whole", {}, request, {}},
@@ -380,7 +380,7 @@ TEST_CASE_METHOD(SeveralRanges, "a lock on a whole range holds all its keys, unt
 }
 
 TEST_CASE_METHOD(SeveralRanges, "a leader goes on serving while a lock on its whole range waits for a key") {
-  const TransactionStepSender sender(nodes[0]->node->data_plane().range_router(), {}, AckGate());
+  const TransactionStepSender sender = nodes[0]->node->data_plane().transactions().make_step_sender({});
   const std::array<std::string_view, 1> keys{"a"};
   sender.send(kLockStep, "a", {"\x01key", {}, RowRequest{LockMode::kExclusive}.encode(), keys});
   bool locked = false;
@@ -428,7 +428,7 @@ TEST_CASE_METHOD(SeveralRanges, "a command of a healthy node waits for no lock o
 }
 
 TEST_CASE_METHOD(SeveralRanges, "a lock step that was sent twice does not wait for its own lock") {
-  const TransactionStepSender sender(nodes[0]->node->data_plane().range_router(), {}, AckGate());
+  const TransactionStepSender sender = nodes[0]->node->data_plane().transactions().make_step_sender({});
   const std::string request = RowRequest{LockMode::kExclusive}.encode();
   const std::array<std::string_view, 1> keys{"a"};
   std::vector<std::string> tokens;

@@ -1,0 +1,406 @@
+#include "server/coordination/transactions/transaction_groups.h"
+
+#include <algorithm>
+#include <ranges>
+
+#include "base/assert.h"
+#include "base/plant.h"
+#include "server/call/outcome.h"
+#include "server/call/trace/trace_recorder.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/blocking/attempt.h"
+#include "server/commands/scripting/script_call.h"
+#include "server/commands/transaction.h"
+#include "server/coordination/shared/leased_import.h"
+#include "server/coordination/transactions/forwarded_batch.h"
+#include "server/ranges/ranges.h"
+#include "server/replica/commit/range_clock.h"
+#include "server/session/hub.h"
+#include "sharding/slot.h"
+
+namespace cairn::server {
+namespace {
+
+constexpr size_t kClaimsMax = 128;  // The most keys that one transaction claims for its group.
+// Followers leave a group that has made no progress for this long. After that, the leaders' lock queues order them.
+constexpr Duration kFollowsFor = 100 * kMillisecond;
+// Later attempts count as no progress, because a group that keeps losing its locks would hold its followers for ever.
+constexpr uint32_t kAttemptsWithProgress = 2;
+constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a group locks whole ranges.
+constexpr Duration kPauseMax = 20 * kMillisecond;
+// One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
+constexpr uint32_t kRangesListedSinglyMax = 2;
+// The node remembers this many scripts that list keys, and then starts over.
+constexpr size_t kListingScriptsMax = 1000;
+
+constexpr std::string_view kNeverLocked =
+    "-CLUSTERDOWN the keys of the transaction could not be locked in time; the command was not applied\r\n";
+constexpr std::string_view kStopsUndecided =
+    "-INDETERMINATE the request may have been applied: the node is shutting down\r\n";
+
+// Whether the command never reads a string's value, so that values need not be fetched.
+bool ignores_string_values(const CommandSpec& spec) {
+  static constexpr std::array<std::string_view, 6> kNames{"DEL", "UNLINK", "EXISTS", "TOUCH", "MSET", "MSETNX"};
+  return &spec == &kWatchCommand || std::ranges::find(kNames, spec.name) != kNames.end();
+}
+
+size_t count_members(const std::vector<TransactionBatch>& batches) {
+  size_t count = 0;
+  for (const TransactionBatch& batch : batches) count += batch.members.size();
+  return count;
+}
+
+// Identifies the script if the batches consist of a single script call.
+std::optional<uint64_t> sole_script_identity(const std::vector<TransactionBatch>& batches) {
+  const OwnedCommand& command = batches.front().first();
+  if (count_members(batches) > 1 || is_exec(*command.spec()) || (command.spec()->flags & kRunsScripts) == 0)
+    return std::nullopt;
+  std::vector<std::string_view> argv;
+  return ScriptCall::parse(command.call(argv).argv).transform(&ScriptCall::program_identity_hash);
+}
+
+BatchResult result_of_batch(const TransactionBatch& batch, std::vector<std::string> replies,
+                            TransactionEvaluator& evaluator) {
+  BatchResult result{.replies = std::move(replies), .script_time_us = evaluator.last_script_time_us()};
+  std::vector<std::string_view> argv;
+  for (size_t i = 0; i < batch.members.size(); ++i) {
+    const OwnedCommand& command = batch.members[i].command;
+    if (!is_attempt(*command.spec()) || result.replies[i].starts_with(verdict_text(Verdict::kReply))) continue;
+    for_each_key(*command.spec(), command.call(argv).argv, [&](std::string_view key) {
+      result.moments.emplace(key, evaluator.rows().find_or_add_key(key).moment);
+    });
+  }
+  return result;
+}
+
+}  // namespace
+
+// ---- forming groups ----
+
+// A tracking client must get its invalidations together with its reply, which needs a commit of its own.
+bool TransactionGroups::can_join_other_connections(const TransactionBatch& batch) const {
+  const PendingTransaction& first = batch.members.front();
+  return !batch.only_reads() && first.batch_max > 1 && first.can_share_commit() &&
+         (batch.origin || !hub_.listeners.tracking.tracks(first.command.target().id));
+}
+
+void TransactionGroups::run(TransactionBatch batch) {
+  const bool joins = can_join_other_connections(batch);
+  Group* ahead = joins ? find_group_with_key_of(batch) : nullptr;
+  if (ahead == nullptr) {
+    Group& group = add_group();
+    if (joins) claim_keys(group, batch);
+    group.batches.push_back(std::move(batch));
+    return start_attempt(group.number);
+  }
+  batch.held_up = loop_.now();
+  hot_keys_.count_conflict(batch, batch.held_up);
+  const bool gathers = ahead->attempts == 0 && ahead->followers.empty() &&
+                       count_members(ahead->batches) + batch.members.size() <= ahead->members_max;
+  // Later commands on the other keys of this batch then join the group too, and do not conflict with it.
+  if (gathers || batch.has_many_keys()) claim_keys(*ahead, batch);
+  (gathers ? ahead->batches : ahead->followers).push_back(std::move(batch));
+}
+
+TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionBatch& batch) {
+  if (claims_.empty()) return nullptr;
+  Group* found = nullptr;
+  batch.for_each_named_key([&](std::string_view key) {
+    const auto claim = found != nullptr ? claims_.end() : claims_.find(hash_of_key(batch.keyspace(), key));
+    if (claim == claims_.end() || groups_.at(claim->second).batches.front().keyspace() != batch.keyspace()) return;
+    found = &groups_.at(claim->second);
+    batch.contested_key = key;
+  });
+  return found;
+}
+
+TransactionGroups::Group& TransactionGroups::add_group() {
+  const uint64_t number = ++last_number_;
+  return groups_[number] = {.number = number, .began = loop_.now()};
+}
+
+void TransactionGroups::claim_keys(Group& group, const TransactionBatch& batch) {
+  size_t left = kClaimsMax * batch.members.size();
+  batch.for_each_named_key([&](std::string_view key) {
+    if (left == 0) return;
+    --left;
+    const auto [claim, fresh] = claims_.try_emplace(hash_of_key(batch.keyspace(), key), group.number);
+    if (fresh) group.claimed.push_back(claim->first);
+  });
+}
+
+void TransactionGroups::start_followers(Group& group) {
+  for (const uint64_t key : std::exchange(group.claimed, {})) claims_.erase(key);
+  if (group.followers.empty()) return;
+  Group& next = add_group();
+  next.members_max = std::min(kGroupMax, group.members_max + group.members_max / 8 + 1);
+  size_t members = 0;
+  for (TransactionBatch& batch : std::exchange(group.followers, {})) {
+    members += batch.members.size();
+    const bool fits = next.batches.empty() || members <= next.members_max;
+    if (fits) claim_keys(next, batch);
+    (fits ? next.batches : next.followers).push_back(std::move(batch));
+  }
+  start_attempt_later(next, 0);
+}
+
+void TransactionGroups::for_each_batch(const std::function<void(TransactionBatch&)>& visit) {
+  for (auto& [number, group] : groups_) {
+    std::ranges::for_each(group.batches, visit);
+    std::ranges::for_each(group.followers, visit);
+  }
+}
+
+// ---- attempts ----
+
+void TransactionGroups::start_attempt_later(const Group& group, Duration delay) {
+  Task task = [this, number = group.number] { start_attempt(number); };
+  delay == 0 ? loop_.run_later(std::move(task)) : void(loop_.run_after(delay, std::move(task)));
+}
+
+void TransactionGroups::start_attempt(uint64_t number) {
+  if (!groups_.contains(number)) return;
+  Group& group = groups_.at(number);
+  CAIRN_ASSERT_MSG(!group.attempt, "a group would have two attempts at once");
+  ++group.attempts;
+  const auto gone =
+      std::ranges::stable_partition(group.batches, [&](const auto& one) { return owner_.is_wanted(one); });
+  Batches unwanted(std::make_move_iterator(gone.begin()), std::make_move_iterator(gone.end()));
+  group.batches.erase(gone.begin(), gone.end());
+  if (group.batches.empty()) {
+    start_followers(group);
+    groups_.erase(number);
+  } else {
+    begin_attempt_of(group);
+  }
+  for (TransactionBatch& batch : unwanted) owner_.on_unwanted(std::move(batch));
+}
+
+// The group may have ended when this returns.
+void TransactionGroups::begin_attempt_of(Group& group) {
+  std::vector<OwnedCommand> commands;
+  for (const TransactionBatch& batch : group.batches) {
+    for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
+    if (batch.origin) group.further_keys.insert(batch.origin->key);
+  }
+  const KeyspaceId keyspace = group.batches.front().keyspace();
+  const auto script = listing_scripts_.empty() ? std::nullopt : sole_script_identity(group.batches);
+  if (script && listing_scripts_.contains(*script))
+    group.listings = std::max(group.listings, kRangesListedSinglyMax + 1);
+  if (group.listings > kRangesListedSinglyMax) {
+    for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace)) {
+      const std::string start = is_ordered(keyspace) ? span.start_key : sharding::slot_bound(keyspace, span.first_slot);
+      group.further_keys.insert(routing_key_for_position(keyspace, start));
+    }
+  }
+  const ReplyTarget& target = commands.front().target();
+  const TransactionStepSender sender =
+      TransactionStepSender(ranges_, router_, keyspace, node_.gate(keyspace), target.consistency)
+          .with_trace_id(target.trace);
+  if (target.trace != 0)
+    loop_.traces().add(target.trace, {}, {.kind = TraceStepKind::kTransactionBegun, .first = group.attempts});
+  const auto before_prepare = [this, number = group.number] {
+    Group& preparing = groups_.at(number);
+    if (!std::ranges::all_of(preparing.batches, [&](const auto& one) { return owner_.is_wanted(one); })) return false;
+    add_receipts_to_attempt(preparing);
+    return true;
+  };
+  TransactionEvaluator::Facts facts = evaluator_settings_for(keyspace);
+  TransactionAttempt::Plan plan = make_attempt_plan(group, facts);
+  facts.lacks_old_rows = plan.overwrites;
+  const auto attempt = group.attempt = std::make_shared<TransactionAttempt>(
+      loop_, intent_resolver_, sender, std::move(plan),
+      std::make_shared<TransactionEvaluator>(std::move(commands), std::move(facts)),
+      TransactionAttempt::Owner{before_prepare,
+                                [this, number = group.number](End how) { finish_or_retry(number, how); }});
+  attempt->start(std::exchange(group.further_keys, {}));
+}
+
+TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, const TransactionEvaluator::Facts& facts) {
+  TransactionAttempt::Plan plan{.id = {}, .without_text = true, .is_group = count_members(group.batches) > 1};
+  for (const uint64_t part :
+       {uint64_t{node_.identity.node.value}, uint64_t{node_.identity.incarnation.value}, ++last_number_})
+    put_varint(plan.id, part);
+  plan.overwrites = !facts.needs_old_rows();
+  bool writes = group.writes;
+  for (const TransactionBatch& batch : group.batches) {
+    for (const PendingTransaction& member : batch.members) {
+      const CommandSpec& spec = *member.command.spec();
+      writes = writes || !member.only_reads;
+      plan.watches = plan.watches || member.watches;
+      plan.without_text = plan.without_text && ignores_string_values(spec);
+      plan.overwrites = plan.overwrites && (spec.name == "MSET" || CAIRN_PLANTED("reader-takes-keys-for-absent"));
+      plan.takes_room = plan.takes_room || (spec.flags & (kDenyOom | kRunsScripts)) == kDenyOom;
+      plan.runs_scripts = plan.runs_scripts || (spec.flags & kRunsScripts) != 0;
+    }
+  }
+  if (plan.runs_scripts && !plan.is_group && !group.killed) group.killed = std::make_shared<bool>(false);
+  plan.killed = group.killed;
+  // A time that is far ahead has come from a wrong clock, and is not passed on.
+  if (script_time_us_ / 1000 <= loop_.wall_ms() + RangeClock::kFarAheadMs) plan.script_time_us = script_time_us_;
+  const bool whole = group.collisions >= kCollisionsMax || group.listings > 0;
+  plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
+  plan.in_order = group.in_order || whole;
+  const TransactionBatch& first = group.batches.front();
+  if (!plan.in_order && !first.has_many_keys()) plan.contested_key = first.contested_key;
+  if (group.batches.size() > 1 || first.origin) return plan;
+  plan.writer = first.first().target().id;
+  plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);
+  std::vector<std::string_view> argv;
+  for (Decoder in(watch_marks_of(first.first(), argv)); !in.at_end();) {
+    const std::string_view key = in.bytes();
+    plan.marks.emplace(key, in.bytes());
+  }
+  return plan;
+}
+
+TransactionEvaluator::Facts TransactionGroups::evaluator_settings_for(KeyspaceId keyspace) const {
+  const KeyspaceRecord& record = node_.directory.keyspace(keyspace);
+  TransactionEvaluator::Facts facts{
+      {},
+      audience_,
+      node_.level(),
+      {record.retention_ms, leased_import(keyspace, hub_), hub_.size_limits->cache_state_of(keyspace)},
+      node_.options.replica,
+      loop_.random() | 1};
+  facts.keyspace.keyspace_id = keyspace;
+  facts.keyspace.number = record.number;
+  facts.keyspace.feed = node_.directory.feed(keyspace);
+  facts.indexes = node_.directory.indexes(keyspace).catalog;
+  // This gives a script a proper error for a key that a prefix rule assigns to another keyspace. The leaders refuse
+  // such a key in any case.
+  for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {
+    if (rule.from == keyspace) facts.keyspace.fenced.push_back(rule.prefix);
+  }
+  return facts;
+}
+
+// The replies of forwarded batches commit with their writes, so that their nodes can learn them if this one dies.
+void TransactionGroups::add_receipts_to_attempt(Group& group) {
+  TransactionEvaluator& evaluator = group.attempt->evaluator();
+  auto replies = evaluator.replies().begin();
+  for (const TransactionBatch& batch : group.batches) {
+    const auto first = std::exchange(replies, replies + std::ssize(batch.members));
+    if (!batch.origin || !batch.origin->target.wants_receipt) continue;
+    const BatchOrigin& origin = *batch.origin;
+    const std::string reply = encode_batch_result(result_of_batch(batch, {first, replies}, evaluator));
+    group.attempt->add_receipt({origin.target.node, origin.target.id, origin.range, origin.term, reply});
+  }
+}
+
+// ---- the end of an attempt ----
+
+void TransactionGroups::finish_or_retry(uint64_t number, End outcome) {
+  Group& running = groups_.at(number);
+  // Repeat a WATCH that has deleted an expired key, or its own deletion would count as a change.
+  if (outcome == End::kDone && running.attempt->wrote() && running.batches.front().first().spec() == &kWatchCommand)
+    outcome = End::kAgain;
+  const bool again =
+      outcome == End::kAgain || outcome == End::kCollision || outcome == End::kLists || outcome == End::kWrites;
+  if (again && loop_.now() < running.began + kAttemptsFor) return schedule_retry(running, outcome);
+  if (outcome == End::kTooLarge && running.batches.size() > 1) return retry_with_first_half(running);
+  Group group = std::move(groups_.extract(number).mapped());
+  start_followers(group);
+  if (outcome == End::kDone) return finish(group);
+  for (TransactionBatch& batch : group.batches) {
+    const size_t members = batch.members.size();
+    if (outcome == End::kApart || outcome == End::kTooLarge) {
+      owner_.on_split(std::move(batch), outcome == End::kApart ? 1 : (members + 1) / 2);
+    } else {
+      counters_.transactions.failed.add_owned(members);
+      owner_.on_failed(std::move(batch), again ? kNeverLocked : group.attempt->error());
+    }
+  }
+}
+
+void TransactionGroups::schedule_retry(Group& group, End outcome) {
+  counters_.transactions.retries.add_owned();
+  group.further_keys = group.attempt->take_further_keys();
+  group.attempt.reset();
+  for (TransactionBatch& batch : group.batches) {
+    if (batch.held_up == kNever) hot_keys_.count_conflict(batch, batch.held_up = loop_.now());
+  }
+  group.writes = group.writes || outcome == End::kWrites;
+  group.collisions += outcome == End::kCollision ? 1 : 0;
+  // An attempt that has locked all ranges can lack one only if the ranges have changed.
+  if (outcome == End::kLists && group.listings++ > kRangesListedSinglyMax) outcome = End::kAgain;
+  // After the first conflict, the group queues for its locks. Further failures come from ranges that are draining or
+  // have just changed, so it backs off.
+  const bool waited = std::exchange(group.in_order, true) && group.attempts > 1 && outcome == End::kAgain;
+  start_attempt_later(group, waited ? std::min(group.attempts * kMillisecond, kPauseMax) : 0);
+}
+
+// If the members of a group that is too large ran one by one, each would hold the hot key for a commit of its own.
+void TransactionGroups::retry_with_first_half(Group& group) {
+  const auto half = group.batches.begin() + std::ssize(group.batches) / 2;
+  group.followers.insert(group.followers.begin(), std::make_move_iterator(half),
+                         std::make_move_iterator(group.batches.end()));
+  group.batches.erase(half, group.batches.end());
+  group.members_max = count_members(group.batches);
+  group.attempt.reset();
+  start_attempt_later(group, 0);
+}
+
+void TransactionGroups::finish(Group& group) {
+  TransactionEvaluator& evaluator = group.attempt->evaluator();
+  const size_t members = count_members(group.batches);
+  CAIRN_ASSERT(evaluator.replies().size() == members);
+  TransactionMetrics& metrics = counters_.transactions;
+  (group.attempt->wrote() ? metrics.committed : metrics.read).add_owned(members);
+  if (group.attempt->wrote()) metrics.groups.add_owned();
+  counters_.replica.lookups.add(evaluator.lookups());
+  note_script_time(evaluator.last_script_time_us());
+  remember_listings(group);
+  auto replies = std::make_move_iterator(evaluator.replies().begin());
+  size_t member = 0;
+  for (TransactionBatch& batch : group.batches) {
+    const auto first = std::exchange(replies, replies + std::ssize(batch.members));
+    BatchResult result = result_of_batch(batch, {first, replies}, evaluator);
+    for (const size_t end = member + batch.members.size(); member < end; ++member)
+      std::ranges::move(evaluator.script_calls(member), std::back_inserter(result.script_calls));
+    if (batch.origin && batch.held_up != kNever) result.meeting_key = hot_keys_.meeting_key(batch, loop_.now());
+    owner_.on_done(std::move(batch), std::move(result));
+  }
+}
+
+void TransactionGroups::note_script_time(uint64_t time_us) {
+  if (time_us == 0) return;
+  const bool far_ahead = script_time_us_ / 1000 > time_us / 1000 + RangeClock::kFarAheadMs;
+  script_time_us_ = far_ahead ? time_us : std::max(script_time_us_, time_us);
+}
+
+void TransactionGroups::remember_listings(const Group& group) {
+  const std::optional<uint64_t> script = group.listings > 0 ? sole_script_identity(group.batches) : std::nullopt;
+  if (!script) return;
+  if (listing_scripts_.size() == kListingScriptsMax) listing_scripts_.clear();
+  listing_scripts_.erase(*script);
+  if (group.attempt->scanned_range_count() > kRangesListedSinglyMax) listing_scripts_.insert(*script);
+}
+
+void TransactionGroups::tick() {
+  intent_resolver_.resolve_overdue_transactions();
+  std::vector<std::shared_ptr<TransactionAttempt>> attempts;
+  for (auto& [number, group] : groups_) {
+    const bool counts = group.attempt && group.attempts <= kAttemptsWithProgress;
+    if (loop_.now() >= (counts ? group.attempt->last_progress() : group.began) + kFollowsFor) start_followers(group);
+    if (group.attempt) attempts.push_back(group.attempt);
+  }
+  for (const auto& attempt : attempts) attempt->renew_locks_and_check_timeouts();
+}
+
+void TransactionGroups::fail_all_for_shutdown() {
+  claims_.clear();
+  auto groups = std::exchange(groups_, {});
+  for (auto& [number, group] : groups) {
+    if (group.attempt) group.attempt->cancel_for_shutdown();
+  }
+  for (auto& [number, group] : groups) {
+    const bool unknown = group.attempt && group.attempt->wrote();
+    for (TransactionBatch& batch : group.batches)
+      owner_.on_failed(std::move(batch), unknown ? kStopsUndecided : kShuttingDown);
+    for (TransactionBatch& batch : group.followers) owner_.on_failed(std::move(batch), kShuttingDown);
+  }
+}
+
+}  // namespace cairn::server
