@@ -132,6 +132,7 @@ cairn_process_test(scan CI 9)
 cairn_process_test(scripts USUAL 3 ONLY scenes functions_last QUICK)
 cairn_process_test(scripts CI 20)
 cairn_process_test(transactions USUAL 10 QUICK)
+cairn_process_test(gathered CI 20)
 
 # connections
 cairn_process_test(bad_input USUAL 2 ONLY oversized protocol_errors arity_and_type)

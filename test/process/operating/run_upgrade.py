@@ -7,6 +7,7 @@ import signal
 import struct
 import threading
 
+from harness.bank import Bank
 from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, http_get, http_request, wait_for
 from harness.history import check_history
 from harness.load import Load
@@ -397,6 +398,27 @@ def values_changed_in_place(workspace):
         values.compare(second, "after a flush and a restart at the new level")
 
 
+def transfers(workspace):
+    """Transactions across ranges continue through the upgrade, and begin to be forwarded when the level rises."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 6, "cluster.rebalancing": "fixed"}, binary=RELEASED).start()
+    if level_of(cluster.nodes[0]) < 27:  # This covers the releases from d58c835 on.
+        return
+    bank = Bank(cluster.ports())
+    for node in cluster.nodes:
+        bank.await_transfers()
+        bank.down.add(node.client)
+        node.terminate()
+        bank.await_transfers()
+        node.binary = BINARY
+        node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"])
+        cluster.wait_ready()
+        bank.down.clear()
+    wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+    wait_for(lambda: any(note["name"] == "leaders_together" for note in get(cluster, "/v1/cluster")["notes"]), "gathered leaders", 40)
+    bank.await_transfers(2000)
+    bank.close()
+
+
 def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
@@ -414,6 +436,7 @@ def main():
     runner.check_with("CAIRND_RELEASED", "upgrade_indexes", lambda workspace, _: indexes(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_index_options", lambda workspace, _: index_options(workspace))
     runner.check_with("CAIRND_RELEASED", "upgrade_values_changed_in_place", lambda workspace, _: values_changed_in_place(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_transfers", lambda workspace, _: transfers(workspace))
     runner.finish()
 
 

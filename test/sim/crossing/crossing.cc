@@ -49,7 +49,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
       choices = planned.choices;
       if (verbose) fmt::print("trial: {}\n", choices.text());
       stage.begin_trial();
-      stage.keep_sole_range();
+      stage.arrange_ranges();
       Trial trial(stage, planned, coverage);
       trial.run(plan.seed % 2 == 1);
       if (trial.had_feed()) ++report.faults["(trials with a feed)"];

@@ -180,7 +180,7 @@ void repeat_and_settle_tokens(Stage& stage) {
 
 void meet_rival_clients(Stage& stage) {
   stage.avoid(nullptr);
-  stage.keep_sole_range();
+  stage.arrange_ranges();
   sort_beside_writers(stage);
   set_time_of_scripts(stage, kRivalScriptTime);
   name_keys_by_the_time(stage);

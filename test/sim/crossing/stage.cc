@@ -35,7 +35,8 @@ Stage::Stage(uint64_t seed, const Choices& life, bool verbose)
                                          : kOwnNumber),
       commands_(random_, setting()),
       subject_(random_.next(), with_packing(seed, subject_options()), {"east", "west", "east", "west"}, verbose),
-      plain_(seed, with_packing(seed, plain_options()), {""}, false) {}
+      plain_(seed, with_packing(seed, plain_options()), {""}, false),
+      gathers_leaders_(any_slots() && seed % 2 == 0) {}
 
 CommandDraw::Setting Stage::setting() const {
   return {fmt::format("{}{}", by_rule() ? kOwnPrefix : "", own_mark()),
@@ -224,10 +225,18 @@ void Stage::keep_index() {
   if (subject_.world().now() < plain_.world().now()) subject_.run_for(plain_.world().now() - subject_.world().now());
 }
 
-void Stage::keep_sole_range() {
+void Stage::arrange_ranges() {
   const auto spans = [&] { return subject_.directory().range_map().spans(keyspace_); };
   while (life_.is(kRanges, "one") && spans().size() > 1)
     subject_.have_granted({.kind = server::Request::Kind::kMerge, .range = spans().front().range});
+  SimMachine* first = gathers_leaders_ ? subject_.leader_of(spans().front().range) : nullptr;
+  for (size_t i = 1; first != nullptr && i < spans().size(); ++i) {
+    const server::Replica* replica = subject_.replica(*first, spans()[i].range);
+    if (replica == nullptr || replica->leads()) continue;
+    server::Request transfer{.kind = server::Request::Kind::kTransfer, .range = replica->range()};
+    transfer.node = first->node()->identity().node;
+    if (subject_.would_grant(transfer)) subject_.have_granted(transfer);
+  }
 }
 
 void Stage::wipe() {

@@ -61,9 +61,11 @@ class Stage {
   Words login() const;  // of the connections of a trial. A restricted user has only the own keys.
   bool indexed() const { return !life_.is(kIndex, "none"); }
   bool indexed_globally() const { return life_.is(kIndex, "global"); }
-  void keep_index();       // makes the life's index in both, if a command has taken it
-  void keep_sole_range();  // In a life with one range, it merges what a trial has split.
-  void wipe();             // deletes all keys of both
+  void keep_index();  // makes the life's index in both, if a command has taken it
+  // In a run with one range, this merges what a trial has split. In half of the runs whose keys span slots, it brings
+  // the leaders together, so that transactions are forwarded.
+  void arrange_ranges();
+  void wipe();  // deletes all keys of both
   KeyspaceId create(server::KeyspaceRecord record);
 
  private:
@@ -81,6 +83,7 @@ class Stage {
   SeededRandom trial_seeds_ = subject_.world().generator("trials");
   KeyspaceId keyspace_;
   const SimMachine* avoided_ = nullptr;
+  const bool gathers_leaders_;
   bool stranger_has_rule_ = false;
   uint64_t tokens_ = 0;
 };

@@ -32,6 +32,26 @@ void Ambush::reshape() {
   });
 }
 
+void Ambush::gather_leaders() {
+  SimMachine* machine = draw_leader();
+  if (machine == nullptr) return;
+  machine->run_on_loop([this, machine] {
+    server::Node& node = *machine->node();
+    std::vector<RangeId> led_elsewhere;
+    for (const auto& [id, replica] : node.replicas()) {
+      if (!stopped_ && !replica->leads() && replica->shape().keyspace == stage_.choice.keyspace.name)
+        led_elsewhere.push_back(id);
+    }
+    for (const RangeId range : led_elsewhere) {
+      server::Request request{.kind = server::Request::Kind::kTransfer, .range = range};
+      request.node = node.identity().node;
+      node.admin().submit_operator_request(request, false, [this](const std::string& reply) {
+        if (reply.starts_with('+')) note("gathering of a leader");
+      });
+    }
+  });
+}
+
 void Ambush::ask_for_change(server::Node& node) {
   using Kind = server::Request::Kind;
   Random& random = stage_.world.faults;

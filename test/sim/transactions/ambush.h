@@ -19,6 +19,8 @@ class Ambush {
   void lay();
   // Asks at once for a split, a merge, a move or a transfer in the keyspace.
   void reshape();
+  // Asks for one node to lead all ranges of which it has a replica, so that other nodes forward their transactions.
+  void gather_leaders();
   void stop() { stopped_ = true; }
   const std::map<std::string, uint64_t>& fired() const { return fired_; }
 

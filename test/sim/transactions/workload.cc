@@ -10,6 +10,7 @@ namespace cairn::sim::transactions {
 namespace {
 constexpr Duration kThinkMean = 100 * kMillisecond;
 constexpr Duration kRestLimit = 3 * kSecond;  // for any request after the healing
+constexpr Duration kGatherEvery = kSecond;
 constexpr Duration kConnectLimit = 60 * kSecond;
 
 class TransactionWorkload final : public ProtocolWorkload {
@@ -28,6 +29,7 @@ class TransactionWorkload final : public ProtocolWorkload {
     // An ordered keyspace begins with one range.
     const bool ordered = stage_.choice.keyspace.sharding == server::Sharding::kRange;
     if (ordered || random.chance(indexes ? 0.6 : 0.3)) keep_reshaping(random.between(100, 600) * kMillisecond);
+    if (stage_.seed % 2 == 0) keep_gathering_leaders();
   }
 
   void drive(SimClient& client) override {
@@ -113,6 +115,13 @@ class TransactionWorkload final : public ProtocolWorkload {
     ambush_.reshape();
     stage_.world.after(draw_exponential(stage_.world.faults, mean_gap), [this, mean_gap] {
       if (!stopped_) keep_reshaping(mean_gap);
+    });
+  }
+
+  void keep_gathering_leaders() {
+    ambush_.gather_leaders();
+    stage_.world.after(kGatherEvery, [this] {
+      if (!stopped_) keep_gathering_leaders();
     });
   }
 

@@ -1,0 +1,219 @@
+// Transactions that run on the node of their leaders: where they run, how they share commits, and that they run once.
+#include <catch2/catch.hpp>
+
+#include "server/call/cut_steps.h"
+#include "server/coordination/cut/cut.h"
+#include "server/coordination/transactions/transaction_coordinator.h"
+#include "test/support/quiet_range.h"
+
+namespace cairn::server {
+namespace {
+
+// The first node leads all four ranges. The keys `a` and `b` lie in different ones.
+struct GatheredLeaders : test::QuietRange {
+  GatheredLeaders()
+      : QuietRange([](size_t /*node*/, NodeOptions& options) {
+          options.balance = false;
+          options.ranges = 4;
+        }) {
+    h.run_for(3 * kSecond);
+    for (const auto& span : coordinator.node->directory().range_map().spans({})) move_leader(span.range, coordinator);
+    REQUIRE(range_of("a") != range_of("b"));
+  }
+  RangeId range_of(const std::string& key) const {
+    return coordinator.node->directory().range_map().find({{}, sharding::key_slot(key)});
+  }
+  static Replica& replica_of(test::HarnessNode& node, RangeId id) { return *node.node->replicas().at(id); }
+  void move_leader(RangeId id, test::HarnessNode& to) {
+    Request request{.kind = Request::Kind::kTransfer, .range = id};
+    request.node = to.node->identity().node;
+    if (!replica_of(to, id).leads()) order(request);
+    REQUIRE(h.run_until([&] { return replica_of(to, id).leads(); }));
+    h.run_for(100 * kMillisecond);
+  }
+  static const TransactionMetrics& metrics(test::HarnessNode& node) {
+    return node.node->data_plane().counters().transactions;
+  }
+  // Another transaction holds the key for as long as its lease lasts, or until release().
+  void lock(const std::string& key) {
+    const std::array<std::string_view, 1> keys{key};
+    sender().send(kLockStep, key, {"\x01other", {}, RowRequest{LockMode::kExclusive}.encode(), keys});
+  }
+  void release(const std::string& key) { sender().send(kAskAnchorStep, key, {"\x01other", {}, {}, {}}); }
+  TransactionStepSender sender() { return coordinator.node->data_plane().transactions().make_step_sender({}); }
+  // Adds 1 to `a` and `b`. The longer value makes the range of `anchor` decide.
+  static Words increment(const std::string& anchor) {
+    return {"EVAL",
+            "redis.call('SET', '{' .. ARGV[1] .. '}pad', string.rep('x', 200)) "
+            "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}",
+            "2",
+            "a",
+            "b",
+            anchor};
+  }
+  static std::string both(int count) {
+    return "*2\r\n:" + std::to_string(count) + "\r\n:" + std::to_string(count) + "\r\n";
+  }
+
+  test::HarnessNode &coordinator = *nodes[0], &origin = *nodes[1], &third = *nodes[2];
+};
+
+TEST_CASE_METHOD(GatheredLeaders, "the node that leads all ranges coordinates, and no other") {
+  Session& session = client(origin);
+  CHECK(last_reply(session, {increment("a")}) == both(1));
+  CHECK(last_reply(session, {{"SUNION", "s", "t", "u"}}) == "*0\r\n");
+  CHECK(metrics(coordinator).committed.get() == 1);
+  CHECK(metrics(coordinator).read.get() == 1);
+  CHECK(metrics(origin).committed.get() + metrics(origin).read.get() == 0);
+
+  move_leader(range_of("b"), third);
+  CHECK(last_reply(session, {increment("a")}) == both(2));
+  CHECK(metrics(origin).committed.get() == 1);
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a forwarded pipeline keeps its order and its errors") {
+  Session& session = client(origin);
+  send(session, {increment("a"), increment("b"), {"RENAME", "missing", "b"}, increment("a"), {"DEL", "a", "b"}});
+  CHECK(replies(session, 5) == Words{both(1), both(2), "-ERR no such key\r\n", both(3), ":2\r\n"});
+  CHECK(metrics(coordinator).groups.get() == 2);
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "the users of a hot key share commits on one node, wherever its ranges are led") {
+  if (GENERATE(false, true)) move_leader(range_of("b"), third);
+  h.frame_delay = kMillisecond;
+  std::vector<Session*> sessions;
+  for (size_t i = 0; i < 12; ++i) sessions.push_back(&client(*nodes.at(i % nodes.size())));
+  const auto run_rounds = [&](int rounds) {
+    for (int round = 0; round < rounds; ++round) {
+      for (Session* session : sessions) send(*session, {increment("a")});
+      for (Session* session : sessions) REQUIRE(replies(*session, 1)[0].starts_with("*2"));
+    }
+  };
+  run_rounds(10);
+  const auto commits = [&] { return metrics(origin).groups.get() + metrics(third).groups.get(); };
+  const uint64_t elsewhere = commits(), groups = metrics(coordinator).groups.get();
+  run_rounds(10);
+  CHECK(commits() == elsewhere);
+  CHECK(metrics(coordinator).groups.get() - groups <= 30);
+  CHECK(last_reply(*sessions[0], {increment("a")}) == both(241));
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction runs once, whenever its coordinator is cut off",
+                 "[intent-drops-receipts]") {
+  const std::string anchor = GENERATE("a", "b");
+  const Duration delay = GENERATE(Catch::Generators::range(0, 8)) * kMillisecond;
+  Session& session = client(origin);
+  REQUIRE(last_reply(session, {increment(anchor)}) == both(1));
+  h.frame_delay = kMillisecond;
+  send(session, {increment(anchor)});
+  h.run_for(delay);
+  cut_off(coordinator);
+  CHECK(replies(session, 1)[0] == both(2));
+  h.cut.clear();
+  h.run_for(3 * kSecond);
+  CHECK(last_reply(session, {increment(anchor)}) == both(3));
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a transaction that was reported as not applied never commits",
+                 "[forwarded-transaction-unfenced]") {
+  Session& session = client(origin);
+  REQUIRE(last_reply(session, {increment("b")}) == both(1));
+  lock("b");
+  send(session, {increment("b")});
+  h.run_for(50 * kMillisecond);
+  // The origin takes the connection for broken, asks for the outcome, and sends the transaction again.
+  origin.node->data_plane().range_router().forwarding().peer_lost(coordinator.node->identity().node);
+  h.run_for(50 * kMillisecond);
+  release("b");
+  CHECK(replies(session, 1)[0] == both(2));
+  CHECK(last_reply(session, {increment("b")}) == both(3));
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction that waits ends with its connection") {
+  Session& session = client(origin);
+  lock("b");
+  send(session, {increment("b")});
+  h.run_for(50 * kMillisecond);
+  origin.node->data_plane().router().remove_session(session.id());
+  h.run_for(50 * kMillisecond);
+  release("b");
+  CHECK(last_reply(client(third), {increment("b")}) == both(1));
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a client whose forwarded attempt found nothing is woken by a push") {
+  Session& session = client(origin);
+  send(session, {{"BRPOP", "a", "b", "0"}});
+  h.run_for(100 * kMillisecond);
+  REQUIRE(metrics(coordinator).read.get() == 1);
+  REQUIRE(metrics(origin).read.get() == 0);
+  REQUIRE(last_reply(client(third), {{"LPUSH", "b", "x"}}) == ":1\r\n");
+  CHECK(replies(session, 1, 100 * kMillisecond)[0] == "*2\r\n$1\r\nb\r\n$1\r\nx\r\n");
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop is halved, and keeps its order",
+                 "[split-batch-loses-its-place]") {
+  constexpr int kScripts = 64;
+  const Words script{"EVAL", "for i = 1, 200 do redis.call('GET', KEYS[2]) end return redis.call('INCR', KEYS[1])", "2",
+                     "a", "b"};
+  Session& session = client(coordinator);
+  Words expected;
+  for (int i = 1; i <= kScripts; ++i) expected.push_back(":" + std::to_string(i) + "\r\n");
+  send(session, Commands(kScripts, script));
+  CHECK(replies(session, kScripts) == expected);
+  CHECK(metrics(coordinator).groups.get() > 2);
+  CHECK(metrics(coordinator).groups.get() <= kScripts / 2);
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "MSET replaces collections without reading strings", "[overwrite-keeps-elements]") {
+  Session& session = client(origin);
+  range = range_of("a");
+  REQUIRE(last_reply(session, {{"MSET", "a", "1", "b", "1"}}) == "+OK\r\n");
+  h.run_for(kSecond);
+  const size_t rows_of_string = rows();
+  REQUIRE(last_reply(session, {{"DEL", "a"}, numbered({"SADD", "a"}, 2000)}) == ":2000\r\n");
+  CHECK(last_reply(session, {{"MSET", "a", "2", "b", "2"}}) == "+OK\r\n");
+  h.run_for(kSecond);
+  CHECK(rows() == rows_of_string);
+  CHECK(last_reply(session, {{"DBSIZE"}}) == ":2\r\n");
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a snapshot takes the locks of a short transaction, but not those of a long one") {
+  const auto renew = [&] {
+    std::string reply;
+    sender().send(kRenewStep, "b", {"\x01other", {}, "script", {}}, [&](std::string_view got) { reply = got; });
+    return reply;
+  };
+  const bool is_long = GENERATE(false, true);
+  lock("b");
+  if (is_long) REQUIRE(renew() == kStepDone);
+  std::optional<Result<Cut>> cut;
+  third.node->data_plane().cuts().take_cluster_snapshot([&](Result<Cut> taken) { cut = std::move(taken); });
+  REQUIRE(h.run_until([&] { return cut && *cut; }, kSecond));
+  CHECK(renew() == (is_long ? kStepDone : kLocksLost));
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a snapshot during which a long transaction commits is not confirmed",
+                 "[prepare-keeps-snapshot-lock]") {
+  Session& session = client(coordinator);
+  h.background_hangs = true;
+  send(session, {{"EVAL", "for i = 1, 4e5 do end return redis.call('INCR', KEYS[1])", "2", "a", "b"}});
+  h.run_for(kSecond);
+  const std::string id = cut_step_id(third.node->identity().node, 7);
+  const auto step = [&](const CommandSpec& spec, const std::string& token) {
+    std::string hold, reply;
+    put_varint(hold, kLockLease);
+    const std::array<std::string_view, 5> argv{spec.name, {}, id, token, hold};
+    third.node->data_plane().range_router().ask({&spec, argv, {}, 2, {}}, range_of("b"),
+                                                [&](std::string_view got) { reply = got; });
+    REQUIRE(h.run_until([&] { return !reply.empty(); }));
+    return reply;
+  };
+  const std::optional<MarkAnswer> marked = MarkAnswer::decode(step(kMarkStep, {}));
+  REQUIRE(marked);
+  h.background_hangs = false;
+  CHECK(replies(session, 1, kSecond)[0] == ":1\r\n");
+  CHECK(step(kUnmarkStep, marked.value_or(MarkAnswer()).token) == kLocksLost);
+}
+
+}  // namespace
+}  // namespace cairn::server
