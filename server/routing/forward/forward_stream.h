@@ -18,7 +18,7 @@ namespace cairn::server {
 
 // The fields that are reset when a ForwardedCommand is reused with its buffers.
 struct ForwardedCommandState {
-  Instant arrived = 0;
+  Instant arrived = 0;  // When the command was added, or later if it had to wait for an earlier one before it was sent.
   Instant deadline = 0;
   uint64_t request = 0;  // The number under which the command was sent to `peer`; 0 while it waits.
   RangeId range;
@@ -62,6 +62,7 @@ struct ForwardStreamState {
   uint8_t credits = 0;         // How often, since the last reply, time in a leader's queue extended the deadline.
   Instant heard = 0;           // When the last reply, or a piece of one, arrived.
   Instant flowed_until = 0;    // Up to this time each reply came within kClosedClientGrace of the one before.
+  Instant unblocked = 0;       // Until this time the unsent commands have waited for earlier commands to finish.
   Instant patient_until = 0;   // No unsent command times out before this time.
 };
 
@@ -80,6 +81,11 @@ struct ForwardStream : ForwardStreamState {
   // Whether the unsent commands wait for other commands, which have their own time limits. A leader may work on one
   // command and refuse the next, so a refusal alone does not show that the stream lacks a leader.
   bool waits_behind_work(Instant now) const;
+  // Call this only for a command that is not in flight. One that a leader has held for long must keep its age, because
+  // its client may have given up and written the key through the next leader.
+  void discount_wait_behind_others(ForwardedCommand& unsent) const {
+    unsent.arrived = std::max(unsent.arrived, unblocked);
+  }
 };
 
 }  // namespace cairn::server

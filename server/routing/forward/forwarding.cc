@@ -185,7 +185,7 @@ void Forwarding::add_unrouted(uint64_t session, const CommandCall& call) {
 
 void Forwarding::script_answered(uint64_t session) {
   for (auto at = streams_.lower_bound({session, RangeId{0}}); at != streams_.end() && at->first.first == session; ++at)
-    at->second.patient_until = loop_.now() + wait_for_leader_;
+    restart_waiting_time(at->second);
   connections_.postpone(session, loop_.now() + wait_for_leader_);
   pump_later(0);
 }
@@ -261,9 +261,9 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
     if (connections_.is_outdated(key)) pump_later(0);
   } else if (stream.sent == 0 && !connections_.follows_script(stream.items.front()->command.target())) {
     if (waits_for_local_command(*stream.items.front())) {
-      stream.patient_until = loop_.now() + wait_for_leader_;  // The earlier commands have their own time limits.
-      return;
+      return restart_waiting_time(stream);
     }
+    stream.discount_wait_behind_others(*stream.items.front());
     if (is_in_grace(stream, *stream.items.front(), key.second)) return;
     stream.lacks_leader = true;
     const ReplyTarget& first = stream.items.front()->command.target();
@@ -325,6 +325,7 @@ bool Forwarding::send_next(Streams::iterator at, Item& item) {
   Stream& stream = at->second;
   if (!CommandWriter::fits(item.command)) return false;
   ++stream.sent;
+  stream.discount_wait_behind_others(item);
   item.request = next_request_++;
   item.sent = loop_.now();
   stream.reads = stream.reads || !(item.is_write() || item.log);
@@ -374,8 +375,15 @@ void Forwarding::on_reply(NodeId from, const ForwardReplyFrame& frame) {
   pump_later(age < kEarly || stream.sent_back ? kEarlyRetry : kRetry);
 }
 
+// The unsent commands have so far waited for earlier commands, which have their own time limits, and not for a leader.
+void Forwarding::restart_waiting_time(Stream& stream) const {
+  stream.unblocked = loop_.now();
+  stream.patient_until = stream.unblocked + wait_for_leader_;
+}
+
 // A leader has answered, so the commands behind that answer have not been without one.
 void Forwarding::note_progress(const Key& key, Stream& stream) {
+  stream.unblocked = stream.heard;
   stream.patient_until = stream.heard + wait_for_leader_;
   stream.credits = 0;
   connections_.postpone(key.first, stream.patient_until);

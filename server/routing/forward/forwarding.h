@@ -135,6 +135,7 @@ class Forwarding {
   void pump(Streams::iterator at, const Item* located = nullptr);  // That item is still in the range of its stream.
   bool is_in_grace(const Stream& stream, const Item& item, RangeId range, bool leader_is_named = false) const;
   void withdraw(const Key& key);
+  void restart_waiting_time(Stream& stream) const;
   Instant answer_due(const Stream& stream, const Item& item) const;
   void expire(const Key& key);
   bool waits_for_local_command(const Item& item) const;

@@ -50,7 +50,8 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
     machine.on_log = [this](std::string_view text) {
       if (text.contains(".sst is missing")) death_ = text;  // the node would write the SSTable again, and hide its loss
       if (text.contains(server::kUndeclaredRead)) death_ = text;
-      if (text.contains("transfer of the lead")) last_transfer_ = world_.now();
+      if (const size_t end = text.find(": leadership transfer to node "); end != std::string_view::npos)
+        last_transfers_[std::string(text.substr(0, end))] = world_.now();
     };
     machine.session_output = [this, &machine](uint64_t session) {
       for (Observer* observer : observers_) observer->output_ready(machine, session);
@@ -91,6 +92,15 @@ void Cluster::start(SimMachine& machine) {
 
 void Cluster::set_wait_for_leader(Duration time) {
   for (const auto& machine : machines_) machine->set_wait_for_leader(time);
+}
+
+bool Cluster::has_transferred_since(Instant since) const {
+  return std::ranges::any_of(last_transfers_, [since](const auto& last) { return last.second >= since; });
+}
+
+bool Cluster::has_transferred_since(Instant since, RangeId range) const {
+  const auto last = last_transfers_.find(fmt::format("range {}", range.value));
+  return last != last_transfers_.end() && last->second >= since;
 }
 
 bool Cluster::has_ended_since(const SimMachine& machine, Instant since) const {

@@ -44,7 +44,8 @@ class Cluster {
   void run_for(Duration time);
   void start(SimMachine& machine);
   // Some leader has begun to hand its range over. That also happens unasked, a while after the range's owner returned.
-  bool has_transferred_since(Instant since) const { return last_transfer_ >= since; }
+  bool has_transferred_since(Instant since) const;
+  bool has_transferred_since(Instant since, RangeId range) const;
   void set_wait_for_leader(Duration time = server::NodeOptions().wait_for_leader);  // on all nodes
   bool has_ended_since(const SimMachine& machine, Instant since) const;             // A process of that machine has.
 
@@ -78,7 +79,7 @@ class Cluster {
   Operator operator_{world_, machines_, nullptr};
   std::vector<Observer*> observers_;
   std::string death_;
-  Instant last_transfer_ = 0;
+  std::map<std::string, Instant> last_transfers_;  // The keys are the names of ranges in the log, such as "range 4".
 };
 
 }  // namespace cairn::sim::crossing

@@ -82,7 +82,14 @@ void Judge::check_allowed(const Commands& unit, const Reply& failure) const {
     return check_allowed(unit,
                          {'-', 0, failure.text.substr(at + kBeforeCause.size()) + "; the command was not applied"});
   const bool down = failure.text.starts_with("CLUSTERDOWN");
-  if (failure.text == server::kClientClosed && (allowance_.withdrawal || saw_transfer())) return;
+  // docs/using/clients.md: a closed client's command that has queued at a leader does not go on to the next one.
+  const auto has_changed_leader = [&](const Command& command) {
+    return std::ranges::any_of(command.keys(), [&](const std::string& key) {
+      return stage_.subject().has_transferred_since(began_, stage_.range_of(key));
+    });
+  };
+  if (failure.text == server::kClientClosed && (allowance_.withdrawal || std::ranges::any_of(unit, has_changed_leader)))
+    return;
   if (allowance_.session_ends && failure.text.contains("has served this session is gone")) return;
   if (failure.not_applied() && !down) throw Violation(fmt::format("{} gets {}", text_of(unit), to_text(failure)));
   // docs/operating/placement.md lets a merge break the flush of a node that has not learned of it in time.

@@ -392,6 +392,8 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"coordinator-dies-after-its-decision", &coordinator_dies_after_its_decision},
     {"split-waits-for-an-intent", &split_waits_for_an_intent},
     {"snapshot-loses-its-first-lock", &snapshot_loses_its_first_lock},
+    {"closed-client-meets-a-transfer-behind-a-slow-command", &closed_client_meets_a_transfer_behind_a_slow_command},
+    {"abandoned-write-ends-with-its-leader", &abandoned_write_ends_with_its_leader},
 });
 
 const DirectedScenario& choose_scenario(uint64_t seed, std::string_view name) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/replica/replica.h"
+#include "server/routing/forward/connection_order.h"
 
 namespace cairn::sim::directed {
 namespace {
@@ -16,6 +17,20 @@ std::pair<SimMachine*, SimMachine*> followers_of_low(SpreadCluster& nodes) {
   }
   require_situation(followers.size() == 2, "the range has two followers");
   return {followers.front(), followers.back()};
+}
+
+// A script on the leader of `nodes.low` keeps its key busy for much longer than a closed client waits for a leader.
+void occupy_low_key(SpreadCluster& nodes, Connection& at_leader) {
+  set_script_time(nodes.cluster, 3 * server::kClosedClientGrace);
+  at_leader.send({long_script("return redis.call('DEL', KEYS[1])", {nodes.low.key})});
+  nodes.cluster.run_for(20 * kMillisecond);
+}
+
+void transfer_low_at_once(SpreadCluster& nodes, SimMachine& target) {
+  SimMachine& leader = *nodes.low.leader;
+  leader.run_on_loop([&leader, range = nodes.low.id, to = target.node()->identity().node] {
+    leader.node()->data_plane().transfer_leadership(*leader.node()->replicas().at(range), to);
+  });
 }
 }  // namespace
 
@@ -48,6 +63,47 @@ void pipeline_waits_through_a_failed_transfer(SpreadCluster& nodes) {
   }
   if (const Reply got = client.require({"GET", shared}); got.text != "later")
     throw Violation("of two pipelined writes, this one remains: " + to_text(got));
+}
+
+// A client closes its sending side behind a pipeline. Its write is sent only when the slow command before it is
+// answered, and then meets a short change of the leader.
+void closed_client_meets_a_transfer_behind_a_slow_command(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  const auto [target, origin] = followers_of_low(nodes);
+  Connection rival(cluster, *nodes.low.leader), client(cluster, *origin);
+  cluster.network().distance = 10 * kMillisecond;
+  occupy_low_key(nodes, rival);
+  client.send({{"GET", nodes.low.key}, {"INCR", nodes.low.key}});
+  client.close_sending_side();
+  (void)client.receive();
+  require_situation(!client.has_reply(), "the write waits for the read");
+  transfer_low_at_once(nodes, *target);
+  const server::Replica& replica = *cluster.replica(*nodes.low.leader, nodes.low.id);
+  require_situation(cluster.run_until([&] { return !replica.leads(); }, cluster.network().distance / 2),
+                    "the transfer begins before the write arrives");
+  if (const Reply got = client.receive(); got.error())
+    throw Violation("behind a slow read, the write of a closed client gets " + to_text(got));
+  cluster.network().distance = 0;
+}
+
+// A write has queued at its leader for long, and its client has closed. The next leader must not get it, because that
+// client may have written a newer value there. The judge of `crossing` allows this only if it has seen the transfer.
+void abandoned_write_ends_with_its_leader(SpreadCluster& nodes) {
+  Cluster& cluster = nodes.cluster;
+  const auto [target, origin] = followers_of_low(nodes);
+  Connection rival(cluster, *nodes.low.leader), client(cluster, *origin);
+  occupy_low_key(nodes, rival);
+  client.send({{"SET", nodes.low.key, "abandoned"}});
+  client.close_sending_side();
+  cluster.run_for(2 * server::kClosedClientGrace);
+  const Instant before = cluster.world().now();
+  transfer_low_at_once(nodes, *target);
+  if (const Reply got = client.receive(); got.text != server::kClientClosed)
+    throw Violation("after a long wait and a transfer, the write of a closed client gets " + to_text(got));
+  if (!cluster.has_transferred_since(before, nodes.low.id))
+    throw Violation("the checkers do not notice a leadership transfer");
+  (void)rival.receive();
+  if (!rival.require({"GET", nodes.low.key}).nil()) throw Violation("a write that was withdrawn is applied");
 }
 
 // A leader that is cut off takes the only job with a pop that never commits. So a second pop finds nothing there, and
