@@ -23,6 +23,7 @@ constexpr Duration kSharedLease = kSecond;
 constexpr Duration kSharedLeaseOver = kSharedLease + kSharedLease / 10;
 constexpr Duration kAppliedLook = kMillisecond;
 constexpr Duration kFillPause = 50 * kMillisecond;
+constexpr Duration kRequestRetryPause = 5 * kMillisecond;
 constexpr int kConflictsMax = 100;
 constexpr std::string_view kSystemUnreachable =
     "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
@@ -194,7 +195,18 @@ void SystemRowStore::submit_to_system_leader(const Request& request, ReplyDone d
       return await_visible_on_all_nodes([done, granted = std::string(reply)](std::string_view) { done(granted); });
     catch_up_with_system_leader([done, granted = std::string(reply)](LogIndex) { done(granted); });
   };
-  range_router_.send_command_to_leader(kRequestCommand, kSystemRange, answered, request.encode());
+  send_request_until_taken(request.encode(), loop_.now() + node_.options.wait_for_leader, answered);
+}
+
+// A leader that hands the system range over rejects the requests in its queue. They have had no effect, so they wait
+// for the next leader like any command.
+void SystemRowStore::send_request_until_taken(const std::string& request, Instant deadline, const ReplyDone& done) {
+  const auto answered = [=, this](std::string_view reply) {
+    if (outcome_of(reply) != Outcome::kNotApplied || reply == kShuttingDown || loop_.now() >= deadline)
+      return done(reply);
+    loop_.run_after(kRequestRetryPause, [=, this] { send_request_until_taken(request, deadline, done); });
+  };
+  range_router_.send_command_to_leader(kRequestCommand, kSystemRange, answered, request);
 }
 
 // After a committed change, calls `done` once no node can still use the old values.

@@ -49,6 +49,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   Instant lease_end() const;
   void renew_lease();
   void change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts);
+  void send_request_until_taken(const std::string& request, Instant deadline, const ReplyDone& done);
   void catch_up_for_waiters();
   void create_keyspace_with_retries(uint32_t number, Instant deadline);
 

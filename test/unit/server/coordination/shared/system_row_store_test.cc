@@ -1,6 +1,8 @@
-// The lease under which a node reads the values of the whole cluster.
+// The lease under which a node reads the values of the whole cluster, and its requests to the system range.
 #include <catch2/catch.hpp>
 
+#include "server/cluster/wire/requests.h"
+#include "server/coordination/shared/system_row_store.h"
 #include "server/session/hub.h"
 #include "test/support/node_cluster.h"
 
@@ -31,6 +33,20 @@ TEST_CASE_METHOD(test::NodeCluster, "an import writes across ranges after it has
   h.run_for(3 * kSecond);
   CHECK_THAT(ask(importer, {"CAIRN.IMPORT", "APPLY", "id", "0", "0", "1", "MSET", "a", "1", "b", "2", "c", "3"}),
              !Catch::StartsWith("-") && !Catch::Contains("TRYAGAIN"));
+}
+
+TEST_CASE_METHOD(test::NodeCluster, "a request that is queued when the system range changes its leader is granted") {
+  const auto leads = [](const test::HarnessNode* n) { return n->node->data_plane().leads_system(); };
+  DataPlane& leader = (*std::ranges::find_if(nodes, leads))->node->data_plane();
+  const NodeId next = (*std::ranges::find_if_not(nodes, leads))->node->identity().node;
+  const KeyspaceRecord record{.strategy = {}, .name = "carts", .ranges = 1};
+  std::string reply;
+  leader.system_rows().submit_to_system_leader({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()},
+                                               [&](std::string_view text) { reply = text; });
+  leader.transfer_leadership(*leader.system_replica(), next);
+  REQUIRE(!leader.leads_system());
+  REQUIRE(h.run_until([&] { return !reply.empty(); }));
+  CHECK_THAT(reply, Catch::StartsWith("+"));
 }
 
 }  // namespace
