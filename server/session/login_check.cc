@@ -103,7 +103,7 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
   if (!users.stored() && is_local && !needs_users && !users.store->has_lease()) return {};
   if (!checked_) {
     const UserStore::Standing standing = users.store->user_table_freshness();
-    postponed = standing == UserStore::Standing::kAsking;
+    postponed = standing == UserStore::Standing::kAsking || standing == UserStore::Standing::kOverdue;
     if (postponed) return {};
     if (standing == UserStore::Standing::kOutdated) {
       return is_member ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"

@@ -105,7 +105,8 @@ UserStore::Standing ClusterUserStore::user_table_freshness() {
   if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (has_lease() && hub_.users.loaded()) return Standing::kCurrent;
   if (!stale_) return Standing::kAsking;
-  return is_user_table_outdated() ? Standing::kOutdated : Standing::kStale;
+  if (!is_user_table_outdated()) return Standing::kStale;
+  return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
 }
 
 // A node that has never had the directory waits as long as a command waits for a leader.
@@ -113,7 +114,7 @@ void ClusterUserStore::renew_lease_or_mark_stale() {
   ticking_ = hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor);
   if (!ticking_) return;
   loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
-  if (try_renew_lease() || stale_) return;
+  if (try_renew_lease() || (stale_ && unanswered_ >= node_.options.wait_for_leader)) return;
   unanswered_ += kLeaseTick;
   stale_ = unanswered_ >= (knows_directory_ ? kStaleAfter : node_.options.wait_for_leader);
   if (stale_) hub_.resume_postponed();

@@ -34,8 +34,10 @@ class UserStore {
     // The node is asking the system range. SessionHub::resume_postponed() is called when that is over.
     kAsking,
     kStale,  // The system range does not answer, and the node continues with its table.
-    // The system range does not answer, and another node has a newer table or acl.max_staleness is over.
-    kOutdated,
+    // The system range does not answer, and the table must not be used: it is not loaded, another node has a newer
+    // one, or acl.max_staleness is over. Commands wait as with kAsking, for up to cluster.wait_for_leader.
+    kOverdue,
+    kOutdated,  // That wait is over too, so commands are refused.
   };
   // An Edit changes the present table, and may be called several times. The message of its error is the client's reply.
   using Edit = std::function<Result<void>(acl::UserTable&)>;
