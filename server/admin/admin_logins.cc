@@ -157,6 +157,11 @@ bool has_peer_reported_users(const NodeAdmin& node) {
   });
 }
 
+// Thread safety: any thread.
+bool are_users_too_old(const AdminSources& sources) {
+  return sources.node->users().exceeds_staleness_limit(RealClock().now());
+}
+
 }  // namespace
 
 struct AdminLogins::Admission {
@@ -194,15 +199,18 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
   const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
   const Table last = user_table();
   // In a cluster without users, only the routes of operators and admins ask whether the first ones have been created.
+  // Those of viewers do so only after acl.max_staleness.
   const bool is_for_viewers = route == nullptr || route->access.least <= Access::kViewer;
   const bool needs_no_check =
-      last != nullptr && (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers));
+      last != nullptr &&
+      (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers && !are_users_too_old(sources_)));
   if (needs_no_check || has_valid_admin_token(*request)) return decide_access(*admission, last, std::nullopt);
   // Diagnostic routes must work while the range loop hangs, so they wait for it only briefly.
   if (route == nullptr || (route->runs_on == RunsOn::kAdminThread && route->method == "GET")) {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
-      decide_access(*admission, user_table(), std::nullopt);
+      decide_access(*admission, user_table(),
+                    are_users_too_old(sources_) ? std::optional(users_outdated_problem()) : std::nullopt);
     });
   }
   sources_.range_executor->post([this, admission] { await_current_user_table(admission); });
@@ -230,7 +238,8 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
         .status = 503,
         .detail = "no leader of the system range answers, so this node cannot tell whether its users are current",
         .hint = "Nothing was changed. Start the nodes that are down, or ask another node."};
-  } else if (users.stored() ? standing != kStale : has_peer_reported_users(*sources_.node)) {
+  } else if (users.stored() ? standing != kStale
+                            : has_peer_reported_users(*sources_.node) || are_users_too_old(sources_)) {
     doubt = users_outdated_problem();
   }
   sources_.admin_executor->post([this, admission, table = users.table(), doubt = std::move(doubt)] {

@@ -438,7 +438,10 @@ class Daemon {
     options.tls_address = config_.client_tls_listen;
     options.requirepass = config_.node.requirepass;
     options.second_password = config_.sessions.second_password;
-    options.prepare_users = [this](Users& users) { records_.prepare(users); };
+    options.prepare_users = [this](Users& users) {
+      records_.prepare(users);
+      users.set_staleness_limit(config_.sessions.users_staleness_max);
+    };
     options.parameters = live_.list();
     options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
     options.new_session_id = [this] { return data_plane_.router().new_session_id(); };

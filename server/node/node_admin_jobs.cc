@@ -121,6 +121,11 @@ Advice NodeAdmin::advice() const {
       facts.nodes.back().stale_users = told != nullptr ? told->users.stale && state_.reaches(id)
                                                        : data_plane_.user_store().version_and_staleness().stale;
     }
+    if (id != identity().node && !state_.reaches(id)) {
+      const NodeFacts* told = health_.last_reported_stats(id);
+      facts.nodes.back().unconfirmed_users =
+          (told != nullptr ? told->users.version : 0) < data_plane_.user_store().version_and_staleness().version;
+    }
     if (state_.reaches(id) && state_.has_room(id, now())) facts.nodes.back().disk = health_.disk_usage_of(id);
     if (id == identity().node) {
       facts.nodes.back().table_indexes = table_index_facts();

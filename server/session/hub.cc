@@ -53,6 +53,7 @@ Result<void> FixedParameters::rewrite() {
 
 void SessionHub::set_settings(const SharedSettings& changed) {
   settings = changed;
+  users.set_staleness_limit(settings.users_staleness_max);
   slow_log.shorten(settings.slowlog_max_len);
 }
 

@@ -93,13 +93,13 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
     client_.login.provisional = false;  // There were no users, so a later first one is no reason to check it again.
     return {};
   }
-  // A node that knows of no users answers what concerns only itself.
+  // A node that knows of no users answers what concerns only itself, unless that knowledge can expire.
   const SessionCommand own = command.spec->session;
   const bool is_member = sink_.hub().keyspaces.known,
              logs_in = own == SessionCommand::kAuth || own == SessionCommand::kHello;
   const bool needs_users = logs_in && (is_member || is_non_default_user_login(command));
-  const bool is_local =
-      concerns_only_this_node(command) && (users.loaded() || is_safe_without_users(command, is_member));
+  const bool trusts_table = users.loaded() && !users.has_staleness_limit();
+  const bool is_local = concerns_only_this_node(command) && (trusts_table || is_safe_without_users(command, is_member));
   if (!users.stored() && is_local && !needs_users && !users.store->has_lease()) return {};
   if (!checked_) {
     const UserStore::Standing standing = users.store->user_table_freshness();

@@ -80,6 +80,7 @@ class Adviser {
     report_zones();
     report_machines();
     report_stale_users();
+    report_unconfirmed_users();
     report_versions();
     for (const AdviceFacts::Keyspace& keyspace : facts_.keyspaces) {
       report_size(keyspace);
@@ -226,6 +227,17 @@ class Adviser {
            fmt::format("node {} gets no answer from the system range, and keeps using its last known users",
                        node.id.value),
            "Restore its link, or a majority of the system range. Until then a change of users does not reach it.");
+    }
+  }
+
+  void report_unconfirmed_users() {
+    for (const AdviceFacts::Node& node : facts_.nodes) {
+      if (!node.unconfirmed_users) continue;
+      warn("users_unconfirmed",
+           fmt::format("node {} has not confirmed the current users and is unreachable. If it is running, it may admit "
+                       "clients by older rules, or without a login if it has missed the first users",
+                       node.id.value),
+           "Restore its link, or stop it. acl.max_staleness limits how long an isolated node keeps its old rules.");
     }
   }
 

@@ -28,6 +28,7 @@ struct AdviceFacts {
     std::optional<DiskFacts> disk = {};  // Unset if the disk usage is unknown, or the disk is full already.
     // Set only if the node's SSTable indexes do not fit into memory.
     std::optional<TableIndexFacts> table_indexes = {};
+    bool unconfirmed_users = false;  // The node is unreachable, and has not reported the current version of the users.
   };
   struct Range {
     RangeId id;

@@ -88,7 +88,7 @@ bool ClusterUserStore::try_renew_lease() {
   if (shared_.check_freshness_and_renew_lease() != ClusterWideValues::Currency::kCurrent) return false;
   if (behind_ || !hub_.users.loaded()) shared_.reload_settings_from_directory();
   if (!hub_.users.loaded()) return false;
-  current_at_ = loop_.now();
+  hub_.users.note_confirmed(loop_.now());
   unanswered_ = 0;
   stale_ = hub_.users.starts = false;
   return true;
@@ -96,12 +96,8 @@ bool ClusterUserStore::try_renew_lease() {
 
 UserStore::Standing ClusterUserStore::user_table_freshness() {
   if (CAIRN_PLANTED("users-without-lease")) return Standing::kCurrent;
-  if (try_renew_lease()) {
-    used_at_ = current_at_;
-  } else {
-    used_at_ = loop_.now();
-  }
-  if (current_at_ == 0) current_at_ = used_at_;
+  try_renew_lease();
+  used_at_ = loop_.now();
   if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (has_lease() && hub_.users.loaded()) return Standing::kCurrent;
   if (!stale_) return Standing::kAsking;
@@ -120,8 +116,8 @@ void ClusterUserStore::renew_lease_or_mark_stale() {
   if (stale_) hub_.resume_postponed();
 }
 
-// A node without users asks for no lease. If it is cut off from the system range's leader, only the reports of its
-// peers can tell it that the first users were created. It would otherwise let everybody in for as long as that lasts.
+// A node without users and without acl.max_staleness asks for no lease. If it is cut off from the system range's
+// leader, only the reports of its peers can tell it that the first users were created.
 void ClusterUserStore::note_version_of_peer(uint64_t version) {
   if (version == 0 || hub_.users.stored() || !hub_.users.loaded()) return;
   hub_.users.mark_first_users_missed();
@@ -135,9 +131,8 @@ bool ClusterUserStore::has_peer_with_newer_users() const {
 }
 
 bool ClusterUserStore::is_user_table_outdated() const {
-  const Duration most = hub_.settings.users_staleness_max;
   return !knows_directory_ || !hub_.users.loaded() || has_peer_with_newer_users() ||
-         (most != 0 && hub_.users.stored() && loop_.now() > current_at_ + most);
+         hub_.users.exceeds_staleness_limit(loop_.now());
 }
 
 UsersFacts ClusterUserStore::version_and_staleness() const {

@@ -42,7 +42,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
   // For how long the system range has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;
-  Instant used_at_ = 0, current_at_ = 0;
+  Instant used_at_ = 0;
 };
 
 }  // namespace cairn::server

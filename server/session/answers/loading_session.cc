@@ -61,7 +61,7 @@ InfoSections LoadingSink::info_sections() const {
 LoadingSession::LoadingSession(uint64_t id, CommandSink& sink, const SessionOptions& options)
     : session_(id, sink, options),
       parser_(non_consuming_limits(options.limits.parser)),
-      has_users_(sink.hub().users.loaded()) {}
+      has_users_(sink.hub().users.loaded() && !sink.hub().users.has_staleness_limit()) {}
 
 void LoadingSession::run_or_hold_client_input(std::string_view bytes) {
   input_ += bytes;

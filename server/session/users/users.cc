@@ -19,4 +19,10 @@ void Users::mark_first_users_missed() {
   if (changed) changed(nullptr);
 }
 
+bool Users::exceeds_staleness_limit(Instant now) const {
+  const Duration limit = staleness_limit_;
+  const Instant confirmed_at = confirmed_at_;
+  return limit != 0 && (confirmed_at == 0 || now > confirmed_at + limit);
+}
+
 }  // namespace cairn::server

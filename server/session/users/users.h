@@ -1,6 +1,7 @@
 // The users as one node knows them, and what it notes of them.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <string>
@@ -64,8 +65,17 @@ class Users {
   // Another node has users, and this one has none. Its table counts as not loaded until the next adopt().
   void mark_first_users_missed();
 
-  // Whether commands must ask the UserStore first. It is false if the cluster is known to have no stored users.
-  bool in_doubt() const { return stored_ || starts || missed_; }
+  // acl.max_staleness also limits the knowledge that there are no users, because the first ones may be created at any
+  // time. The limit 0 means none.
+  void set_staleness_limit(Duration limit) { staleness_limit_ = limit; }
+  bool has_staleness_limit() const { return staleness_limit_.load(std::memory_order_relaxed) != 0; }
+  void note_confirmed(Instant now) { confirmed_at_.store(now, std::memory_order_relaxed); }
+  // A table that was not confirmed since the node started may be of any age. Thread safety: any thread.
+  bool exceeds_staleness_limit(Instant now) const;
+
+  // Whether commands must ask the UserStore first. It is false if the cluster was known to have no stored users, and
+  // that knowledge has no time limit.
+  bool in_doubt() const { return stored_ || starts || missed_ || has_staleness_limit(); }
   bool stored() const { return stored_; }
   // False: the table is only the built-in one, which lets everybody in, and the cluster may have users. A node that
   // starts adopts a table only from its own file, or once the system range has confirmed it.
@@ -84,6 +94,8 @@ class Users {
   Table table_;
   uint64_t generation_ = 1;
   bool stored_ = false, missed_ = false;
+  std::atomic<Duration> staleness_limit_ = 0;
+  std::atomic<Instant> confirmed_at_ = 0;  // When the table was last known to be current. 0: never.
 };
 
 }  // namespace cairn::server

@@ -80,7 +80,7 @@ class Site:
 
     def __init__(self, workspace):
         self.certs, self.path, base = Certs(workspace.path), workspace.path, free_base(4, lab=True)
-        self.spare_port = base + 4003
+        self.spare_port, self.has_missed_the_users = base + 4003, False
         self.ports = {"client.listen": base + 2, "client.cluster_listen": base + 3002, "client.tls_listen": base + 4002,
                       "client.sentinel_listen": base + 3, "client.internal_listen": base + 1003, "client.internal_cluster_listen": base + 2003}
         settings = {**QUIET, "tls.dir": self.certs.dir, "cluster.wait_for_leader": "200ms"}
@@ -121,6 +121,8 @@ class Site:
         self.node.terminate()
         if not with_users:
             os.remove(data_file(self.node, "USERS"))
+        if self.has_missed_the_users:
+            open(data_file(self.node, "NO_USERS"), "w").close()
         yield
         self.node.terminate()
         self.node.start()
@@ -153,6 +155,16 @@ class Site:
             start_listening(self.node)
             wait_loaded(self.node)
             yield
+
+    @contextlib.contextmanager
+    def having_missed_the_users(self, state):
+        """The node has acl.max_staleness, and the data directory says that the cluster has no users."""
+        flags = self.node.flags
+        self.node.flags = [*flags, "--acl.max_staleness=1h"]
+        self.has_missed_the_users = True
+        with state(self, with_users=False):
+            yield
+            self.node.flags, self.has_missed_the_users = flags, False
 
     @contextlib.contextmanager
     def removed(self):
@@ -199,6 +211,8 @@ STATES = [("serving", Site.serving, True, {200}),
           ("loading without USERS", lambda site: site.loading(with_users=False), False, {503}),
           ("started in isolation", Site.started_in_isolation, True, {200, 503}),
           ("started in isolation without USERS", lambda site: site.started_in_isolation(with_users=False), False, {503}),
+          ("loading with an outdated NO_USERS", lambda site: site.having_missed_the_users(Site.loading), False, {503}),
+          ("started in isolation with an outdated NO_USERS", lambda site: site.having_missed_the_users(Site.started_in_isolation), False, {503}),
           ("removed", Site.removed, True, {200, 503}),
           ("empty", Site.empty, False, {503}),
           ("joining", Site.joining, False, {503})]
@@ -238,7 +252,7 @@ def check_commands(site, listener, state, knows_users):
         if may_be_answered(command, state, knows_users):
             continue
         # A loading node holds the commands that make a connection listen, and the session that follows checks them.
-        if state == "loading without USERS" and ("subscribe" in words[0] or words[0] in ("monitor", "sync")):
+        if "loading" in state and not knows_users and ("subscribe" in words[0] or words[0] in ("monitor", "sync")):
             continue
         words += ["1"] * (abs(command[1]) - len(words))
         if words[0] in ("cairn.once", "cairn.trace", "cairn.with"):  # These run another command.
@@ -404,10 +418,41 @@ def first_users_missed(workspace):
                          "node %d to refuse %s" % (node.number, command[0]))
 
 
+def first_users_missed_in_isolation(workspace):
+    """A node that hears from nobody stops serving after acl.max_staleness, and the status of the others names it."""
+    network = Network(workspace.path, 3, {**QUIET, "acl.max_staleness": "2s", "cluster.wait_for_leader": "1s"}).start()
+    first, _, third = network.nodes
+    with third.inside():
+        number = wait_for(lambda: call(third, {}, "GET", "/v1/cluster").json().get("node"), "the status of a cluster without users")
+    cut_off_third(network, network.nodes[:2])
+    with first.inside():
+        wait_for(lambda: call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).status in (201, 401), "the first admin")
+        wait_for(lambda: b"node %d has not confirmed the current users" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
+    with third.inside():
+        wait_for(lambda: call(third, {}, "GET", "/v1/cluster").status == 503, "a refusal of the status")
+        for request in ("GET", "/metrics"), ("PATCH", "/v1/config", {"acl.max_staleness": "0"}), ("POST", "/v1/recovery", {}):
+            expect(call(third, {}, *request).status == 503, "%s %s is not refused" % request[:2])
+    with third.client_connection() as client:
+        for command in ("CONFIG", "SET", "acl.max_staleness", "0"), ("CLIENT", "LIST"), ("CAIRN.WITH", "ONE", "GET", "started"):
+            expect(str(client(*command)).startswith("CLUSTERDOWN this node cannot tell"), "%s is not refused" % command[0])
+    third.kill()
+    third.start(["env", "CAIRN_ADMIN__TOKEN=" + TOKEN])
+    with third.inside():
+        wait_for(lambda: call(third, ROOT_LOGIN, "GET", "/v1/cluster").status == 200, "admin.token on the isolated node")
+        network.heal()
+        wait_for(lambda: call(third, ADMIN, "GET", "/v1/whoami").status == 200, "a login after the partition", 40)
+    with first.inside():
+        # A request is forwarded only to a node that has reported the current users.
+        wait_for(lambda: call(first, ADMIN, "GET", "/v1/whoami?on=%d" % number).status == 200, "a forwarded login")
+        third.kill()
+        wait_for(lambda: call(first, ADMIN, "GET", "/v1/nodes/%d" % number).json().get("state") == "unreachable", "the loss of the node")
+        expect(b"users_unconfirmed" not in call(first, ADMIN, "GET", "/v1/cluster").body, "a warning about a node that has the current users")
+
+
 def main():
     runner = Runner(__doc__)
     for check in (every_listener_and_route, during_joins, forwarded_role_is_a_limit, without_users, revoked_during_a_partition,
-                  first_users_missed):
+                  first_users_missed, first_users_missed_in_isolation):
         runner.check("node_states_" + check.__name__, check)
     runner.check_with("CAIRND_RELEASED", "node_states_beside_an_older_release", beside_an_older_release)
     runner.finish()

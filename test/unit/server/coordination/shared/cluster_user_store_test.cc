@@ -1,0 +1,95 @@
+// What a node does while the system range cannot confirm its users.
+#include <catch2/catch.hpp>
+
+#include "server/cluster/planner/advice.h"
+#include "server/coordination/shared/cluster_user_store.h"
+#include "server/session/hub.h"
+#include "test/support/unwell_nodes.h"
+
+namespace cairn::test {
+namespace {
+
+struct NodesWithoutUsers : UnwellNodes {
+  static constexpr const char* kOutdated = "-CLUSTERDOWN this node cannot tell whether its users are current";
+
+  NodesWithoutUsers() : UnwellNodes(3, 3, [](server::NodeOptions& options) { options.asks_for_users = true; }) {}
+
+  void limit_staleness(Duration limit) {
+    server::SessionHub& hub = third->data_plane().router().hub();
+    server::SharedSettings settings = hub.settings;
+    settings.users_staleness_max = limit;
+    hub.set_settings(settings);
+  }
+  void isolate_third_node() {
+    for (const char* other : {"n1:7379", "n2:7379"}) h.cut.insert({{"n3:7379", other}, {other, "n3:7379"}});
+  }
+  void create_user(const std::string& name) { REQUIRE(ask(first, {"ACL", "SETUSER", name}) == "+OK\r\n"); }
+  std::vector<std::string> unconfirmed_users_warnings() {
+    std::vector<std::string> texts;
+    for (const auto& warning : first->admin().advice().warnings) {
+      if (warning.name == "users_unconfirmed") texts.push_back(warning.text);
+    }
+    return texts;
+  }
+
+  UnwellNode &first = nodes[0], &third = nodes[2];
+};
+
+TEST_CASE_METHOD(NodesWithoutUsers, "a login on a node without loaded users waits for a leader of the system range") {
+  const server::NodeOptions& options = third.running->options;
+  isolate_third_node();
+  h.run_for(2 * kSecond);
+  third->data_plane().user_store().note_version_of_peer(1);
+  REQUIRE(!third->admin().users().loaded());
+  CHECK(ask(third, {"HELLO", "2"}, options.wait_for_leader / 2).empty());
+  std::string reply;
+  const auto is_answered = [&] { return !(reply += third.running->take()).empty(); };
+  SECTION("which answers in time") {
+    h.cut.clear();
+    REQUIRE(h.run_until(is_answered, options.wait_for_leader));
+    CHECK_THAT(reply, Catch::StartsWith("*"));
+  }
+  SECTION("but no longer than other commands do, and only once") {
+    REQUIRE(h.run_until(is_answered, options.wait_for_leader));
+    CHECK_THAT(reply, Catch::StartsWith("-CLUSTERDOWN"));
+    CHECK_THAT(ask(third, {"HELLO", "2"}, kMillisecond), Catch::StartsWith("-CLUSTERDOWN"));
+  }
+}
+
+TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness also limits a node that has missed the first users") {
+  const std::vector<std::string> read{"CAIRN.WITH", "ONE", "GET", "k"}, local{"CLIENT", "LIST"};
+  limit_staleness(10 * kSecond);
+  h.run_for(100 * kSecond);  // An idle node must not count as cut off.
+  REQUIRE(ask(third, read) == "$-1\r\n");
+  isolate_third_node();
+  create_user("ada");
+  CHECK_THAT(ask(third, local), Catch::StartsWith("$"));
+  h.run_for(12 * kSecond);
+  for (const auto& command : {local, read}) CHECK_THAT(ask(third, command), Catch::StartsWith(kOutdated));
+  h.cut.clear();
+  h.run_for(5 * kSecond);
+  CHECK_THAT(ask(third, {"ACL", "USERS"}), Catch::Contains("ada"));
+}
+
+TEST_CASE_METHOD(NodesWithoutUsers, "without acl.max_staleness, an isolated node without users keeps serving") {
+  isolate_third_node();
+  create_user("ada");
+  h.run_for(60 * kSecond);
+  CHECK_THAT(ask(third, {"CLIENT", "LIST"}, kMillisecond), Catch::StartsWith("$"));
+}
+
+TEST_CASE_METHOD(NodesWithoutUsers, "the status names an unreachable node that has not confirmed the current users") {
+  isolate_third_node();
+  h.run_for(5 * kSecond);
+  CHECK(unconfirmed_users_warnings().empty());
+  create_user("bob");
+  const std::vector<std::string> texts = unconfirmed_users_warnings();
+  REQUIRE(texts.size() == 1);
+  CHECK_THAT(texts.front(), Catch::StartsWith("node " + std::to_string(third->identity().node.value) + " "));
+  h.cut.clear();
+  h.run_for(5 * kSecond);
+  CHECK(unconfirmed_users_warnings().empty());
+}
+
+}  // namespace
+}  // namespace cairn::test
