@@ -170,7 +170,8 @@ struct AdminLogins::Admission {
   Access needed = Access::kAdmin;
   Admitted done;  // Null once it has been called. Only the admin thread uses this field and the next.
   TimerId limit = 0;
-  Duration waited = 0;  // Only the range loop uses this field.
+  bool lacks_role = false;  // By the users that the node had when the request arrived.
+  Duration waited = 0;      // Only the range loop uses this field.
 };
 
 void AdminLogins::adopt(Table table) {
@@ -205,6 +206,10 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
       last != nullptr &&
       (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers && !are_users_too_old(sources_)));
   if (needs_no_check || has_valid_admin_token(*request)) return decide_access(*admission, last, std::nullopt);
+  if (last != nullptr && changes_cluster(route) && acl::has_user_with_admin_api_role(*last)) {
+    const Identified caller = authenticate_request(*request, *last, sources_.tls);
+    admission->lacks_role = !caller || caller->role < route->access.least;
+  }
   // Diagnostic routes must work while the range loop hangs, so they wait for it only briefly.
   if (route == nullptr || (route->runs_on == RunsOn::kAdminThread && route->method == "GET")) {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
@@ -224,7 +229,9 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
   // meanwhile.
   const bool lacks_lease = standing != kCurrent && users.loaded() && changes_cluster(admission->route);
   const Duration limit = lacks_lease ? kLeaseAwaited : users.stored() ? kUsersAwaited : kFirstUsersAwaited;
-  if ((standing == kAsking || lacks_lease) && (admission->waited += kUsersLook) < limit) {
+  // Callers without the role must not occupy the connections for that long, and kOutdated comes only after a long wait.
+  const bool awaits_lease = lacks_lease && !admission->lacks_role && standing != kOutdated;
+  if ((standing == kAsking || awaits_lease) && (admission->waited += kUsersLook) < limit) {
     sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }
