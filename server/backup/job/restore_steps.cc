@@ -25,6 +25,7 @@
 #include "server/commands/rows/feed.h"
 #include "server/commands/rows/level_message.h"
 #include "server/commands/scripting/function_libraries.h"
+#include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
@@ -266,6 +267,35 @@ class Restoration {
   }
   bool removes_strays() const { return may_remove_conflicts() && backup_task_.job.must_save_first(); }
 
+  Result<std::vector<NodeId>> reachable_nodes() const {
+    CAIRN_TRY(const auto peers, backup_task_.on_loop<std::vector<PeerView>>(
+                                    [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
+    std::vector<NodeId> nodes;
+    for (const PeerView& peer : peers) {
+      if (peer.reachable) nodes.push_back(peer.record.id);
+    }
+    return nodes;
+  }
+
+  // The safety backup would fail without a replica too, but only after the keyspaces have been read-only for a minute.
+  Result<void> check_replicas_for_safety_backup(const std::set<uint64_t>& databases) const {
+    CAIRN_TRY(const std::vector<NodeId> nodes, reachable_nodes());
+    for (const auto& [id, range] : live_.ranges()) {
+      if (!consensus::is_convergent(range.keyspace_id) || !databases.contains(range.number)) continue;
+      if (const Result<void> all = check_all_replicas_answer(range, nodes); !all)
+        return restore_rejected_error("nothing was replaced, because {}", all.error().message);
+    }
+    return {};
+  }
+
+  // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is. A
+  // replacement must reach every eventually consistent replica. One that missed it would apply later writes to the old
+  // values, and those writes could vanish when it catches up.
+  Consistency consistency_of_writes(KeyspaceId keyspace) const {
+    if (!consensus::is_convergent(keyspace)) return Consistency::kQuorum;
+    return order_.replace ? Consistency::kAll : Consistency::kDefault;
+  }
+
   Result<void> check_grant(const Request& request) const {
     const auto change = backup_task_.on_loop<DirectoryChange>(
         [request](const NodeParts& node, auto done) { done(node.admin.plan_request_without_applying(request)); });
@@ -326,12 +356,7 @@ class Restoration {
     if (backup_task_.job.attempt > BackupJob::kRestoreAttemptsMax)
       return Error{ErrorCode::kUnavailable, backup_task_.job.trouble};
     if (!is_admitted()) CAIRN_TRY_VOID(check_all());
-    CAIRN_TRY(const auto peers, backup_task_.on_loop<std::vector<PeerView>>(
-                                    [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
-    std::vector<NodeId> nodes;
-    for (const PeerView& peer : peers) {
-      if (peer.reachable) nodes.push_back(peer.record.id);
-    }
+    CAIRN_TRY(const std::vector<NodeId> nodes, reachable_nodes());
     std::vector<BackupJob::Part> parts{{kSystemRange, nodes, 0}};  // This part makes every node check its disk space.
     for (const CutPart& part : chosen_parts()) parts.push_back({part.range.id, nodes});
     return CatalogEdit([parts, id = manifest_.id](BackupCatalog& catalog) {
@@ -517,6 +542,7 @@ class Restoration {
     for (const auto& [prefix, id] : missing_rules())
       fenced.insert(live_.keyspace(keyspace_of_prefix(live_, prefix)).number);
     if (backup_task_.level < kFencedRestoresLevel) fenced.clear();
+    if (backup_task_.job.must_save_first()) CAIRN_TRY_VOID(check_replicas_for_safety_backup(fenced));
     CAIRN_TRY(const config::NamedStore first, find_store(backup_task_.settings, ""));
     return CatalogEdit([fenced, has_stand_ins, first = first.name,
                         now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
@@ -536,7 +562,7 @@ class Restoration {
     for (const auto& [saved, name] : names_) {
       CAIRN_TRY(const KeyspaceId live, live_id(saved));
       CAIRN_TRY(const auto databases, databases_of(saved));
-      client_.set_consistency(consensus::is_convergent(live) ? Consistency::kDefault : Consistency::kQuorum);
+      client_.set_consistency(consistency_of_writes(live));
       for (const auto& [from, database] : databases) {
         if (!replaces(live, database)) continue;
         CAIRN_TRY(const std::string reply, client_.send_and_await_reply(database, {"FLUSHDB"}));
@@ -569,8 +595,7 @@ class Restoration {
     CAIRN_TRY(const auto databases, databases_of(part.range.keyspace_id));
     CAIRN_TRY(const std::string run, random_bytes(12));
     const bool convergent = consensus::is_convergent(id);
-    // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is.
-    client_.set_consistency(convergent ? Consistency::kDefault : Consistency::kQuorum);
+    client_.set_consistency(consistency_of_writes(id));
     RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
                      "restore-" + to_hex(run));
     Census census;

@@ -37,13 +37,9 @@ bool is_about_to_be_replaced(const CutPart& part, const Directory& directory) {
   return catalog.job && catalog.job->replacement.paused;
 }
 
-// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site. Before
-// a restore deletes the keys, they must also overlap every majority, and every quorum with stand-ins. The only replica
-// in such a sloppy quorum may be its coordinator.
+// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
 bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory) {
   const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
-  const bool is_replaced = is_about_to_be_replaced(part, directory);
-  if (is_replaced && chosen.sloppy) return part.holders.size() == part.range.members.size() + part.range.joining.size();
   // For each site: the number of replicas, and how many of them have no snapshot.
   std::map<std::string_view, std::pair<size_t, size_t>> sites;
   for (const auto& [node, replica] : part.range.members) {
@@ -56,10 +52,24 @@ bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory
     const auto [members, missing] = site.second;
     const size_t majority = members / 2 + 1;
     const size_t quorum = chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : majority;
-    return missing < (is_replaced ? std::min(quorum, majority) : quorum);
+    return missing < quorum;
   });
 }
 }  // namespace
+
+Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, const std::vector<NodeId>& answering) {
+  for (const auto* members : {&range.members, &range.joining}) {
+    for (const auto& [node, replica] : *members) {
+      if (std::ranges::count(answering, node) != 0) continue;
+      return Error{ErrorCode::kUnavailable,
+                   fmt::format("node {0} does not answer, and its replica of the eventually consistent range {1} may "
+                               "have acknowledged writes that no other replica has. --replace needs all replicas: "
+                               "bring the node back, or give up those writes with `cairnd node decommission {0}`",
+                               node.value, range.id.value)};
+    }
+  }
+  return {};
+}
 
 // One attempt at a consistent snapshot: it drains the transactions of all ranges, writes a marker to their logs, and
 // releases them. Its pending callbacks keep it alive.
@@ -236,7 +246,12 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
 
   void finish() {
     for (const CutPart& part : cut_.parts) {
-      if (part.convergent() && !overlaps_every_write_quorum(part, *directory_))
+      if (!part.convergent()) continue;
+      if (is_about_to_be_replaced(part, *directory_)) {
+        if (const auto all = check_all_replicas_answer(part.range, part.holders); !all)
+          return fail(all.error().message);
+      }
+      if (!overlaps_every_write_quorum(part, *directory_))
         return fail(fmt::format("too few replicas of range {} answer", part.range.id.value));
     }
     cuts_.keep(cut_.id);

@@ -25,6 +25,10 @@ namespace cairn::server {
 
 class RangeRouter;
 
+// Any replica of an eventually consistent range can acknowledge a write alone, as with CAIRN.WITH ONE. So a restore may
+// delete the range's keys only if every replica is in its safety backup. The error names a missing node.
+Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, const std::vector<NodeId>& answering);
+
 // DataPlane::cuts() returns the coordinator of a node. No `done` runs inside the call that it was given to. Thread
 // safety: on the range loop.
 class ConsistentCutCoordinator : DataPlanePart {

@@ -546,34 +546,94 @@ def a_paused_node_loses_no_write(workspace):
     """A node is paused while a restore closes a keyspace and saves it, and then runs the writes that its clients have sent meanwhile."""
     store = HeldStore(workspace, 3, {"cluster.ranges": 1})
     site, paused = store.site, store.site.nodes[2]
-    protocols = ["quorum", "sites", "raft"]
-    for protocol in protocols:
-        site.run("keyspace create %s --consensus %s --ranges 1" % (protocol, protocol))
-        site.send([("SELECT", site.number(protocol)), *strings(20)])
+    site.send(strings(20))
     site.run("backup create")
     with contextlib.ExitStack() as stack:
-        writers = []
-        for protocol, level in [*((protocol, "QUORUM") for protocol in protocols), ("quorum", "ONE")] * 3:
-            client = stack.enter_context(paused.client_connection(60))
-            client("SELECT", site.number(protocol))
-            writers.append((protocol, level, "late:%d" % len(writers), client))
+        writers = [stack.enter_context(paused.client_connection(60)) for _ in range(3)]
         os.kill(paused.pid, signal.SIGSTOP)
         # Until then, news of the restore would wait for the node in its sockets.
         wait_for(lambda: any(node["state"] == "unreachable" for node in site.get("nodes")), "the others miss the node")
         store.hold()
         restore = in_background(site.run, "backup restore --replace --yes", says="is restored")
         store.wait()
-        for _, level, key, client in writers:
-            client.send("CAIRN.WITH", level, "SET", key, 1)
+        for number, client in enumerate(writers):
+            client.send("SET", "late:%d" % number, 1)
         os.kill(paused.pid, signal.SIGCONT)
-        acknowledged = [(protocol, level, key) for protocol, level, key, client in writers if not isinstance(client.read(), Error)]
+        replies = [client.read() for client in writers]
     store.goes_on.set()
     restore.result()
-    expect(not acknowledged, "these writes were acknowledged after the snapshot of the safety backup: %s" % acknowledged)
-    for protocol in protocols:
-        with paused.client_connection(60) as client:
-            client("SELECT", site.number(protocol))
-            wait_for(lambda: client("SET", "afterwards", 1) == b"OK", "writes resume in " + protocol)
+    expect(all(isinstance(reply, Error) for reply in replies), "writes after the snapshot of the safety backup get %s" % replies)
+    with paused.client_connection(60) as client:
+        wait_for(lambda: client("SET", "afterwards", 1) == b"OK", "writes resume")
+
+
+def a_missing_replica_stops_a_replacement(workspace):
+    """Only the missing replica has a write that it has acknowledged at the level ONE."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.ranges": 1})
+    others, lone = site.nodes[:2], site.nodes[2]
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    carts = site.number("carts")
+    expect(site.call("CAIRN.WITH", "ALL", "SET", "cart", "saved", database=carts) == b"OK", "the first write")
+    site.run("backup create")
+    first = site.ids()[0]
+    with lone.client_connection(60) as client:
+        client("SELECT", carts)
+        for node in others:
+            node.kill()
+        expect(client("CAIRN.WITH", "ONE", "SET", "cart", "acknowledged") == b"OK", "the write on the lone replica")
+    lone.kill()
+    for node in others:
+        node.start()
+    for node in others:
+        node.wait_ready()
+    site.run("backup restore --keyspace carts --replace --yes", code=1, says="cairnd node decommission")
+    expect(site.call("SET", "other", 1, database=carts) == b"OK", "a refused restore has left the keyspace closed")
+    lone.start().wait_ready()
+    wait_for(lambda: all(node["state"] != "unreachable" for node in site.get("nodes")), "the return of the node")
+    site.run("backup restore %s --keyspace carts --replace --yes" % first, says="is restored")
+    expect(site.call("CAIRN.WITH", "ALL", "GET", "cart", database=carts) == b"saved", "the restored value")
+    safety = next(backup for backup in site.ids() if backup != first)
+    site.run("backup restore %s --keyspace carts --as before" % safety)
+    expect(site.call("GET", "cart", database=site.number("before")) == b"acknowledged", "the safety backup lacks the write")
+
+
+def a_dying_replica_stops_the_writes_of_a_replacement(workspace):
+    """A replica misses the flush and the restored keys. If the restore ended without it, it would add later increments to the old value."""
+    store = HeldStore(workspace, 3, {"cluster.ranges": 1, "cluster.wait_for_leader": "500ms"})
+    site, victim = store.site, store.site.nodes[2]
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    carts = site.number("carts")
+    site.call("CAIRN.WITH", "ALL", "SET", "count", 10, database=carts)
+    site.run("backup create")
+    site.call("CAIRN.WITH", "ALL", "SET", "count", 500, database=carts)
+    store.hold()
+    restore = in_background(site.run, "backup restore --keyspace carts --replace --yes", says="is restored")
+    store.wait()
+    victim.kill()
+    store.goes_on.set()
+    expect(not concurrent.futures.wait([restore], 20).done, "the restore has ended without a replica")
+    victim.start().wait_ready()
+    restore.result()
+    with victim.client_connection(60) as client:
+        client("SELECT", carts)
+        wait_for(lambda: not isinstance(client("CAIRN.WITH", "ONE", "INCR", "count"), Error), "a write on the replica that was away")
+    expect(site.call("CAIRN.WITH", "ALL", "GET", "count", database=carts) == b"11", "the increment after the restore is lost")
+
+
+def a_removed_replica_stops_no_replacement(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 4, {"cluster.ranges": 1})
+    site.run("keyspace create carts --consensus quorum --ranges 4")
+    carts = site.number("carts")
+    site.send([("SELECT", carts), *strings(20)])
+    site.run("backup create")
+    site.send([("SELECT", carts), ("FLUSHDB",)])
+    number = ask(site.nodes[3].admin, "GET", "/v1/cluster").json()["node"]
+    site.nodes[3].kill()
+    wait_for(lambda: site.get("nodes/%d" % number)["state"] == "unreachable", "the others miss the node")
+    site.run("backup restore --keyspace carts --replace --yes", code=1, says="cairnd node decommission %d" % number)
+    site.run("node decommission %d --yes" % number)
+    site.run("backup restore --keyspace carts --replace --yes", says="is restored")
+    expect(site.call("DBSIZE", database=carts) == 20, "the restored keys")
 
 
 def during_an_upgrade(workspace, released):
@@ -603,7 +663,8 @@ def main():
               replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
               the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills,
-              a_paused_node_loses_no_write]
+              a_paused_node_loses_no_write, a_missing_replica_stops_a_replacement, a_dying_replica_stops_the_writes_of_a_replacement,
+              a_removed_replica_stops_no_replacement]
     for check in checks + [a_flush_without_a_majority, a_full_node_and_a_restore] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)
     RUNNER.check_with("CAIRND_RELEASED", "undo_during_an_upgrade", during_an_upgrade)

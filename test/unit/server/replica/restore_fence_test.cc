@@ -60,12 +60,12 @@ struct ReplacedKeyspace : UnwellNodes {
     wait([&] { return !reply.empty(); }, "the change of the catalog");
     REQUIRE(reply == "+OK\r\n");
   }
-  // Closes the keyspace and takes the snapshot of the safety backup.
-  Result<server::Cut> begin_restore() {
+  // Closes the keyspace and takes a snapshot. Only that of a safety backup needs all replicas.
+  Result<server::Cut> begin_restore(bool is_safety_backup = true) {
     server::BackupCatalog catalog;
     catalog.job = {.serial = 1, .order = {.kind = server::BackupOrder::Kind::kRestore, .replace = true}};
     catalog.job->fence_databases_and_begin_copy({kNumber});
-    catalog.job->pause_restore_for_safety_backup("main", 0);
+    if (is_safety_backup) catalog.job->pause_restore_for_safety_backup("main", 0);
     write_catalog(catalog);
     std::optional<Result<server::Cut>> cut;
     system_leader->data_plane().cuts().take_cluster_snapshot([&](Result<server::Cut> got) { cut = std::move(got); });
@@ -93,7 +93,7 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
           "[fence-only-at-coordinator]") {
   ReplacedKeyspace c({.protocol = GENERATE(Protocol::kQuorum, Protocol::kSites)});
   c.connect(c.stale, c.system_leader, false);
-  REQUIRE(c.begin_restore());
+  REQUIRE(c.begin_restore(false));
   SECTION("a write that reads first is not applied") {
     CHECK_THAT(c.write_unaware({"INCR", "late"}), Catch::StartsWith("-READONLY"));
   }
@@ -115,7 +115,7 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
 TEST_CASE("a write that has waited for its replicas learns of a restore before it is stored") {
   ReplacedKeyspace c({.protocol = Protocol::kQuorum});
   c.isolate_stale_node();
-  REQUIRE(c.begin_restore());
+  REQUIRE(c.begin_restore(false));
   c.stale.running->session->on_input(request({"SET", "late", "1"}));
   c.h.run_for(100 * kMillisecond);
   c.h.cut.clear();
@@ -125,13 +125,28 @@ TEST_CASE("a write that has waited for its replicas learns of a restore before i
   CHECK(c.ask(c.stale, {"CAIRN.WITH", "ALL", "EXISTS", "late"}) == ":0\r\n");
 }
 
-TEST_CASE("a safety backup needs every replica that can acknowledge a write without the others") {
-  ReplacedKeyspace c(GENERATE(server::Replication{.protocol = Protocol::kQuorum, .sloppy = true},
+TEST_CASE("a safety backup needs every replica, because each can acknowledge a write without the others") {
+  ReplacedKeyspace c(GENERATE(server::Replication{.protocol = Protocol::kQuorum},
+                              server::Replication{.protocol = Protocol::kSites},
+                              server::Replication{.protocol = Protocol::kQuorum, .sloppy = true},
                               server::Replication{.protocol = Protocol::kQuorum, .write_quorum = 1}));
   c.isolate_stale_node();
   const Result<server::Cut> cut = c.begin_restore();
   REQUIRE(!cut);
-  CHECK_THAT(cut.error().message, Catch::Contains("too few replicas"));
+  CHECK_THAT(cut.error().message,
+             Catch::Contains("cairnd node decommission " + std::to_string(c.stale->identity().node.value)));
+}
+
+TEST_CASE("a replica that is cut off after the safety backup acknowledges no write at the level ONE") {
+  ReplacedKeyspace c({.protocol = Protocol::kQuorum});
+  REQUIRE(c.begin_restore());
+  c.isolate_stale_node();
+  if (const bool restarts = GENERATE(false, true); restarts) c.restart(c.stale);
+  const std::vector<std::string> write{"CAIRN.WITH", "ONE", "SET", "late", "1"};
+  CHECK_THAT(c.ask(c.stale, write), Catch::StartsWith("-READONLY"));
+  c.end_restore();
+  CHECK_THAT(c.ask(c.stale, write), Catch::StartsWith("-READONLY"));
+  c.check_that_writes_resume();
 }
 
 TEST_CASE("a leader knows the fence of a restore after a restart or a snapshot", "[fence-not-stored]") {
