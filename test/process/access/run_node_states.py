@@ -11,6 +11,7 @@ import shutil
 import socket
 import socketserver
 import threading
+import types
 import urllib.parse
 
 from harness.admin_api import TOKEN, ask
@@ -34,6 +35,11 @@ REFUSALS = ("NOAUTH", "WRONGPASS", "CLUSTERDOWN", "LOADING", "EXECABORT")
 def add_roles(node):
     set_user(node, "ada", {}, role="admin", password=SECRET, rules="~* &* +@all")
     set_user(node, "eve", ADMIN, role="viewer", password=SECRET)
+
+
+def operations_of(node):
+    paths = call(node, {}, "GET", "/v1/openapi.json").json()["paths"]
+    return [(method.upper(), path, operation) for path, methods in paths.items() for method, operation in methods.items()]
 
 
 def data_file(node, name):
@@ -92,8 +98,7 @@ class Site:
         for node in (*self.others, self.node):
             node.start()
         self.wait_healthy({})
-        self.operations = [(method.upper(), path, operation) for path, methods in call(self.first, {}, "GET", "/v1/openapi.json").json()["paths"].items()
-                           for method, operation in methods.items()]
+        self.operations = operations_of(self.first)
         with self.first.client_connection() as client:
             self.commands = [entry for command in client("COMMAND") for entry in command[9] or [command]]
             listeners = {key.decode() for key in client("CONFIG", "GET", "*listen")[::2]}
@@ -157,12 +162,12 @@ class Site:
             yield
 
     @contextlib.contextmanager
-    def having_missed_the_users(self, state):
-        """The node has acl.max_staleness, and the data directory says that the cluster has no users."""
+    def with_staleness_limit(self, state, with_users):
+        """Without the users, the data directory says that the cluster has none."""
         flags = self.node.flags
         self.node.flags = [*flags, "--acl.max_staleness=1h"]
-        self.has_missed_the_users = True
-        with state(self, with_users=False):
+        self.has_missed_the_users = not with_users
+        with state(self, with_users):
             yield
             self.node.flags, self.has_missed_the_users = flags, False
 
@@ -211,8 +216,8 @@ STATES = [("serving", Site.serving, True, {200}),
           ("loading without USERS", lambda site: site.loading(with_users=False), False, {503}),
           ("started in isolation", Site.started_in_isolation, True, {200, 503}),
           ("started in isolation without USERS", lambda site: site.started_in_isolation(with_users=False), False, {503}),
-          ("loading with an outdated NO_USERS", lambda site: site.having_missed_the_users(Site.loading), False, {503}),
-          ("started in isolation with an outdated NO_USERS", lambda site: site.having_missed_the_users(Site.started_in_isolation), False, {503}),
+          ("loading with an outdated NO_USERS", lambda site: site.with_staleness_limit(Site.loading, False), False, {503}),
+          ("started in isolation with a staleness limit", lambda site: site.with_staleness_limit(Site.started_in_isolation, True), True, {503}),
           ("removed", Site.removed, True, {200, 503}),
           ("empty", Site.empty, False, {503}),
           ("joining", Site.joining, False, {503})]
@@ -424,14 +429,14 @@ def first_users_missed_in_isolation(workspace):
     first, _, third = network.nodes
     with third.inside():
         number = wait_for(lambda: call(third, {}, "GET", "/v1/cluster").json().get("node"), "the status of a cluster without users")
+        subject = types.SimpleNamespace(node=third, operations=operations_of(third))
     cut_off_third(network, network.nodes[:2])
     with first.inside():
         wait_for(lambda: call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).status in (201, 401), "the first admin")
         wait_for(lambda: b"node %d has not confirmed the current users" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
     with third.inside():
         wait_for(lambda: call(third, {}, "GET", "/v1/cluster").status == 503, "a refusal of the status")
-        for request in ("GET", "/metrics"), ("PATCH", "/v1/config", {"acl.max_staleness": "0"}), ("POST", "/v1/recovery", {}):
-            expect(call(third, {}, *request).status == 503, "%s %s is not refused" % request[:2])
+        check_routes(subject, "isolated without users", knows_users=False)
     with third.client_connection() as client:
         for command in ("CONFIG", "SET", "acl.max_staleness", "0"), ("CLIENT", "LIST"), ("CAIRN.WITH", "ONE", "GET", "started"):
             expect(str(client(*command)).startswith("CLUSTERDOWN this node cannot tell"), "%s is not refused" % command[0])
