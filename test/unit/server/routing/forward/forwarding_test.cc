@@ -470,8 +470,8 @@ TEST_CASE("a client that has closed its side waits for a short pause of the lead
   CHECK(host.ran == std::vector<std::string>{"a"});
 }
 
-TEST_CASE("the grace of a closed client does not run out behind prompt answers, but behind a standstill") {
-  const bool stands_still = GENERATE(false, true);
+TEST_CASE("the grace of a closed client does not run out before its write is sent, but at a leader that stands still") {
+  const bool is_first_read_slow = GENERATE(false, true), stands_still = GENERATE(false, true);
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -479,9 +479,10 @@ TEST_CASE("the grace of a closed client does not run out behind prompt answers, 
   add_write(forwarding, "a", 3);
   forwarding.client_closed(7);
   for (size_t i = 0; i < 3; ++i) {
-    host.clock += stands_still && i == 0 ? 2 * kClosedClientGrace : kClosedClientGrace / 2;
+    host.clock += is_first_read_slow && i == 0 ? 2 * kClosedClientGrace : kClosedClientGrace / 2;
     answer(forwarding, host.frames.at(i), kOkFrame);
   }
+  if (stands_still) host.clock += kClosedClientGrace;
   answer(forwarding, host.frames.at(3), {0, ForwardReplyFrame::Status::kRefused, {2}, {}});
   forwarding.pump_all();
   CHECK(host.frames.size() == (stands_still ? 4 : 5));
