@@ -88,7 +88,7 @@ bool ClusterUserStore::try_renew_lease() {
   if (shared_.check_freshness_and_renew_lease() != ClusterWideValues::Currency::kCurrent) return false;
   if (behind_ || !hub_.users.loaded()) shared_.reload_settings_from_directory();
   if (!hub_.users.loaded()) return false;
-  current_at_ = loop_.now();
+  hub_.users.note_confirmed(loop_.now());
   unanswered_ = 0;
   stale_ = hub_.users.starts = false;
   return true;
@@ -96,16 +96,13 @@ bool ClusterUserStore::try_renew_lease() {
 
 UserStore::Standing ClusterUserStore::user_table_freshness() {
   if (CAIRN_PLANTED("users-without-lease")) return Standing::kCurrent;
-  if (try_renew_lease()) {
-    used_at_ = current_at_;
-  } else {
-    used_at_ = loop_.now();
-  }
-  if (current_at_ == 0) current_at_ = used_at_;
+  try_renew_lease();
+  used_at_ = loop_.now();
   if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (has_lease() && hub_.users.loaded()) return Standing::kCurrent;
   if (!stale_) return Standing::kAsking;
-  return is_user_table_outdated() ? Standing::kOutdated : Standing::kStale;
+  if (!is_user_table_outdated()) return Standing::kStale;
+  return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
 }
 
 // A node that has never had the directory waits as long as a command waits for a leader.
@@ -113,14 +110,14 @@ void ClusterUserStore::renew_lease_or_mark_stale() {
   ticking_ = hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor);
   if (!ticking_) return;
   loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
-  if (try_renew_lease() || stale_) return;
+  if (try_renew_lease() || (stale_ && unanswered_ >= node_.options.wait_for_leader)) return;
   unanswered_ += kLeaseTick;
   stale_ = unanswered_ >= (knows_directory_ ? kStaleAfter : node_.options.wait_for_leader);
   if (stale_) hub_.resume_postponed();
 }
 
-// A node without users asks for no lease. If it is cut off from the system range's leader, only the reports of its
-// peers can tell it that the first users were created. It would otherwise let everybody in for as long as that lasts.
+// A node without users and without acl.max_staleness asks for no lease. If it is cut off from the system range's
+// leader, only the reports of its peers can tell it that the first users were created.
 void ClusterUserStore::note_version_of_peer(uint64_t version) {
   if (version == 0 || hub_.users.stored() || !hub_.users.loaded()) return;
   hub_.users.mark_first_users_missed();
@@ -134,9 +131,8 @@ bool ClusterUserStore::has_peer_with_newer_users() const {
 }
 
 bool ClusterUserStore::is_user_table_outdated() const {
-  const Duration most = hub_.settings.users_staleness_max;
   return !knows_directory_ || !hub_.users.loaded() || has_peer_with_newer_users() ||
-         (most != 0 && hub_.users.stored() && loop_.now() > current_at_ + most);
+         hub_.users.exceeds_staleness_limit(loop_.now());
 }
 
 UsersFacts ClusterUserStore::version_and_staleness() const {
