@@ -20,8 +20,27 @@ bool is_within_fair_shares(const PlanDraft& draft, uint64_t bytes, uint64_t shar
   return bytes <= shares * (draft.bytes_per_node + draft.options.split_bytes / 2);
 }
 
+// The clients of single ranges do not count here, because the gathering node was chosen for the clients of them all.
+LeaderPlaces places_of_gathered_leaders(PlanDraft& draft, const RangeCondition& range) {
+  LeaderPlaces places;
+  const auto add_nodes_if = [&](auto is_in_zone) {
+    for (const NodeId id : draft.gathering_nodes) {
+      if (!is_in_zone(draft.node(id).is->zone)) continue;
+      const bool is_first = id == draft.gathering_nodes.front();
+      places.push_back({is_first ? LeaderPlace::Kind::kGatheringNode : LeaderPlace::Kind::kNextGatheringNode, id});
+    }
+  };
+  for (const std::string& zone : range.leader_zones) {
+    add_nodes_if([&](const std::string& other) { return other == zone; });
+    places.push_back({.zone = zone});
+  }
+  add_nodes_if([&](const std::string& other) { return std::ranges::count(range.leader_zones, other) == 0; });
+  return places;
+}
+
 // The best place comes first.
 LeaderPlaces preferred_leader_places(PlanDraft& draft, const RangeCondition& range) {
+  if (!draft.gathering_nodes.empty() && !draft.merges_down) return places_of_gathered_leaders(draft, range);
   LeaderPlaces places;
   const bool follows = draft.options.balance && !draft.merges_down;
   const NodeCondition* entry =
@@ -64,13 +83,26 @@ size_t count_replicas_in(PlanDraft& draft, const PlanDraft::Range& range, const 
 
 bool moves_last_replica_from_place(PlanDraft& draft, const PlanDraft::Range& range, const LeaderPlace& place,
                                    const PlanDraft::Node& from, const PlanDraft::Node& to) {
-  return place.has(*from.is) && !place.has(*to.is) && count_replicas_in(draft, range, place) == 1;
+  return place.kind != LeaderPlace::Kind::kNextGatheringNode && place.has(*from.is) && !place.has(*to.is) &&
+         count_replicas_in(draft, range, place) == 1;
+}
+
+// Whether the load justifies moving a replica to a place that the keyspace does not name.
+bool attracts_replica(const PlanDraft& draft, const RangeCondition& range, const LeaderPlace& place) {
+  if (place.kind == LeaderPlace::Kind::kNextGatheringNode) return false;
+  // A transaction counts only for the range of its first key, so a range without load may still take part in many.
+  if (place.kind == LeaderPlace::Kind::kGatheringNode) return draft.traffic && draft.traffic->keeps_crossing;
+  return range.load != 0;
 }
 
 std::string leader_preference_reason(const LeaderPlace& place) {
   switch (place.kind) {
     case LeaderPlace::Kind::kNamedZone: return "its keyspace wants leaders in zone " + std::string(place.zone);
     case LeaderPlace::Kind::kNodeOfClients: return "most of its commands come through " + node_text(place.node);
+    case LeaderPlace::Kind::kGatheringNode:
+      return "many commands of its keyspace span ranges, so " + node_text(place.node) + " leads them together";
+    case LeaderPlace::Kind::kNextGatheringNode:
+      return "many commands of its keyspace span ranges, and the node that leads the others has no replica of it";
     case LeaderPlace::Kind::kZoneOfClients: break;
   }
   return "most of its commands come from zone " + std::string(place.zone);
@@ -118,7 +150,7 @@ bool move_replica_to_place(PlanDraft& draft, PlanDraft::Range& range, std::span<
 
 bool LeaderPlace::has(const NodeCondition& candidate) const {
   if (is_named()) return candidate.zone == zone;
-  return !candidate.loop_is_full && (kind == Kind::kNodeOfClients ? candidate.id == node : candidate.zone == zone);
+  return !candidate.loop_is_full && (kind == Kind::kZoneOfClients ? candidate.zone == zone : candidate.id == node);
 }
 
 LeaderChoice choose_leaders(PlanDraft& draft, const PlanDraft::Range& range) {
@@ -180,7 +212,7 @@ void plan_moves_to_leader_locations(PlanDraft& draft) {
     for (size_t i = 0; i < places.size(); ++i) {
       if (count_replicas_in(draft, range, places[i]) != 0) {
         has_better = true;
-      } else if ((places[i].is_named() || (!has_better && range.is->load != 0)) &&
+      } else if ((places[i].is_named() || (!has_better && attracts_replica(draft, *range.is, places[i]))) &&
                  move_replica_to_place(draft, range, places, i)) {
         break;
       }

@@ -1,5 +1,5 @@
-// Where the leader of a range is wanted: in the zones that its keyspace names, and near its clients
-// (docs/operating/placement.md). Internal to sharding/.
+// Where the leader of a range is wanted: in the zones that its keyspace names, with the other leaders of its keyspace,
+// and near its clients (docs/operating/placement.md). Internal to sharding/.
 #pragma once
 
 #include <string>
@@ -12,7 +12,13 @@ namespace cairn::sharding {
 
 // A node or a zone in which the leader of a range is wanted.
 struct LeaderPlace {
-  enum class Kind : uint8_t { kNamedZone, kNodeOfClients, kZoneOfClients };
+  enum class Kind : uint8_t {
+    kNamedZone,
+    kNodeOfClients,
+    kZoneOfClients,
+    kGatheringNode,      // It should lead all ranges of the keyspace.
+    kNextGatheringNode,  // It leads ranges that have no replica on that node. It neither attracts nor keeps replicas.
+  };
   Kind kind = Kind::kNamedZone;
   NodeId node = {};
   std::string_view zone = {};

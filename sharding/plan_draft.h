@@ -61,6 +61,7 @@ struct PlanDraft {
   std::vector<Order> orders;
   // How often the best target for a replica was already at its limit of concurrent moves.
   size_t busy_destinations = 0;
+  std::vector<NodeId> gathering_nodes = {};  // See choose_gathering_nodes().
 };
 
 // The planning phases, in the order in which they run.

@@ -5,6 +5,7 @@
 #include <set>
 #include <tuple>
 
+#include "sharding/leader_gathering.h"
 #include "sharding/plan_draft.h"
 
 namespace cairn::sharding {
@@ -274,6 +275,7 @@ void plan_spread_over_machines(PlanDraft& draft) {
 
 std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options) {
   PlanDraft draft(facts, options);
+  if (options.balance) draft.gathering_nodes = choose_gathering_nodes(facts);
   plan_repairs(draft);
   if (options.balance) {
     plan_moves_off_full_disks(draft);

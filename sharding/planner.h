@@ -65,6 +65,7 @@ struct Traffic {
   bool mostly_crosses = false;   // Cross-slot commands are so frequent that ranges should merge.
   bool steady_writes = false;    // Writes come all the time, and fewer ranges would put more of them into one entry.
   uint64_t peak_load = 0;        // The most commands in one of the recent seconds.
+  bool keeps_crossing = false;   // Cross-slot commands were frequent in nearly each of the last thirty seconds.
 };
 
 struct ClusterFacts {
@@ -72,6 +73,8 @@ struct ClusterFacts {
   std::vector<RangeCondition> ranges;  // Sorted by slot.
   // If unset, splits and merges depend only on the size and load of each range.
   std::optional<Traffic> traffic = std::nullopt;
+  // The node that should lead all ranges, because many commands span them. 0: leaders spread as usual.
+  NodeId gathering_node = {};
 };
 
 struct PlannerOptions {

@@ -198,9 +198,11 @@ void plan_leaders(PlanDraft& draft) {
     if (!draft.node(best).takes()) continue;
     const uint64_t weight = weight_of(range), had = led[range.preferred.value], has = led[best.value];
     const bool must = !range.on(range.preferred) || !draft.node(range.preferred).stays();
-    // leader_zones overrides an operator's earlier placement, but following the clients does not.
+    // leader_zones overrides an operator's earlier placement, but following the clients does not. Gathered leaders
+    // leave a failed node together, wherever an operator has put them.
+    const bool regathers = !must && !draft.gathering_nodes.empty() && !draft.node(range.preferred).is->may_lead;
     const bool strays = std::ranges::count(choice.nodes, range.preferred) == 0 && range.is->led &&
-                        (!range.is->pinned || has_better_zone_than_leader(draft, range, best));
+                        (!range.is->pinned || regathers || has_better_zone_than_leader(draft, range, best));
     const bool evens = balances && range.free() && had > has + weight && smooth.gains(range, best);
     if (!must && !strays && !evens) continue;
     draft.orders.push_back({.kind = Order::Kind::kLead,

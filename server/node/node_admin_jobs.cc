@@ -7,6 +7,7 @@
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/backups/retention.h"
 #include "server/cluster/planner/advice.h"
+#include "server/cluster/planner/gathered_leaders.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/leader_zones.h"
@@ -151,6 +152,7 @@ Advice NodeAdmin::advice() const {
   facts.wall_ms = wall_ms();
   Advice advice = compute_tuning_advice(facts);
   std::ranges::move(unmet_leader_zone_messages(planned), std::back_inserter(advice.notes));
+  std::ranges::move(gathered_leader_messages(planned), std::back_inserter(advice.notes));
   return advice;
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/plant.h"
 #include "server/cluster/planner/feed_grants.h"
+#include "server/cluster/planner/gathered_leaders.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_change_orders.h"
@@ -149,8 +150,9 @@ std::optional<sharding::Traffic> traffic_pattern_for_planning(const PlannerFacts
   const std::optional<WorkloadHistory::Verdict> verdict = facts.traffic_of(keyspace);
   if (!verdict) return std::nullopt;
   sharding::Traffic traffic = verdict->traffic;
-  if ((traffic.mostly_crosses || traffic.steady_writes) && facts.directory->import_of(keyspace) != 0)
-    traffic.mostly_crosses = traffic.steady_writes = false;
+  if ((traffic.mostly_crosses || traffic.steady_writes || traffic.keeps_crossing) &&
+      facts.directory->import_of(keyspace) != 0)
+    traffic.mostly_crosses = traffic.steady_writes = traffic.keeps_crossing = false;
   return traffic;
 }
 
@@ -349,6 +351,7 @@ DirectoryChange RangeDirector::plan_range_changes(const PlannerFacts& facts) {
   if (edits.change.empty()) propagate_keyspace_rules_to_ranges(directory, edits);
   if (!edits.change.empty()) return std::move(edits.change);
   record_multi_slot_keyspaces(facts, edits.change);
+  forget_gathering_of_deleted_keyspaces(directory, edits.change);
   std::erase_if(merge_pauses_, [&](const auto& pause) { return directory.find_range(pause.first) == nullptr; });
   for (auto& [keyspace, ranges] : group_ranges_for_placement(facts)) {
     for (sharding::RangeCondition& range : ranges) {
@@ -359,6 +362,7 @@ DirectoryChange RangeDirector::plan_range_changes(const PlannerFacts& facts) {
     cluster.traffic = traffic_pattern_for_planning(facts, keyspace);
     const bool sites = consensus::protocol_of(keyspace) == consensus::Protocol::kSites;
     cluster.nodes = sites ? treat_partitioned_sites_as_up(planned_nodes_, facts) : planned_nodes_;
+    plan_leader_gathering(facts, keyspace, cluster, edits.change);
     for (const sharding::Order& order : sharding::plan(cluster, planner_options(facts, keyspace)))
       apply_placement_order(order, facts, edits);
   }

@@ -38,6 +38,10 @@ class WorkloadHistory {
   // that a restart of all nodes does not split a large range.
   Verdict classify_workload(KeyspaceId keyspace, bool known_as_multi_slot, const config::NodeSettings& settings,
                             Instant now) const;
+  // Whether one node should lead all ranges of the keyspace. `are_together` is the cluster's present decision, which
+  // stands until this node has seen enough to revise it.
+  bool wants_leaders_together(KeyspaceId keyspace, bool are_together, const config::NodeSettings& settings,
+                              Instant now) const;
 
  private:
   struct Counts {
@@ -55,8 +59,15 @@ class WorkloadHistory {
     // load of that time.
     std::optional<Instant> split_undone_at = {};
     uint64_t undone_load = 0;  // The most commands in one of the seconds before that merge.
+    // A *burst* is a time in which multi-slot commands are frequent enough to gather the leaders. These are the last
+    // moments of the newest burst, and of the newest one that was followed by calm seconds.
+    std::optional<Instant> burst_at = {}, earlier_burst_at = {};
+    Instant calm_since = 0;     // Since then, multi-slot commands have been too rare to keep the leaders together.
+    uint64_t calm_seconds = 0;  // The seconds since then in which the keyspace was not idle.
   };
   static bool is_mostly_multi_slot(const History& history);
+  static size_t count_seconds_of_frequent_crossing(const History& history, size_t newest_seconds);
+  static void track_bursts(History& history, bool is_crossing_costly, Instant now);
   static void add_sample_to_history(History& history, const Second& second, Instant now);
 
   std::map<KeyspaceId, History> histories_;

@@ -43,6 +43,9 @@ struct ClusterRecord {
   uint32_t ranges_min = 0;             // of the default keyspace at creation; 0: `ranges`
   std::set<KeyspaceId> crossing = {};  // The keyspaces whose commands have crossed slots within the settle time.
   NodeId sentinel_master = {};         // The node that all sentinels name, from kSentinelMasterLevel on. 0: none yet.
+  // The keyspaces whose commands often span slots, each with the node that should lead its ranges. The node is 0 for a
+  // keyspace with a single range. This exists from kNodeTransactionsLevel on.
+  std::map<KeyspaceId, NodeId> gathered = {};
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };

@@ -10,6 +10,12 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kMissedPeriodsMax = 1000;
+constexpr Duration kShortestTrial = 5 * kSecond;  // The leaders need a part of this time to move.
+
+bool do_leaders_gather_on(const Directory& directory, KeyspaceId keyspace, NodeId node) {
+  const auto found = directory.cluster()->gathered.find(keyspace);
+  return found != directory.cluster()->gathered.end() && found->second == node;
+}
 
 bool has_several_zones(const Directory& directory) {
   const auto& nodes = directory.nodes();
@@ -91,15 +97,20 @@ void ClientOriginWatch::update_overload_shedding_state(Instant now) {
   }
   const NodeId self = state_.identity.node;
   bool leads = false;
+  uint64_t load = 0;
   for (const auto& [range, facts] : facts_) {
     const ClientPlace& clients = facts.clients;
     const bool is_near = clients.node == self || (!clients.zone.empty() && clients.zone == state_.options.zone);
-    if (!is_near || state_.directory.find_range(range) == nullptr) continue;
-    round_.load += facts.load;
+    const sharding::RangeDescriptor* row = state_.directory.find_range(range);
+    if (row == nullptr || (!is_near && !do_leaders_gather_on(state_.directory, row->keyspace_id, self))) continue;
+    load += facts.load;
     leads = leads || facts.leader == self;
   }
+  round_.load += load;
   ++round_.samples;
-  if (round_.began != 0 && now < round_.began + state_.options.follow_clients_time) return;
+  const bool ends_early = now >= round_.began + kShortestTrial &&
+                          relief_.has_trial_failed(round_.load / round_.samples) && relief_.has_trial_failed(load);
+  if (round_.began != 0 && now < round_.began + state_.options.follow_clients_time && !ends_early) return;
   const LoadFacts& loop = *own->load;
   if (round_.began != 0 && loop.uptime_ms > round_.uptime_ms) {
     const auto busy_us = static_cast<double>(loop.busy_us - std::min(loop.busy_us, round_.busy_us));
@@ -107,8 +118,8 @@ void ClientOriginWatch::update_overload_shedding_state(Instant now) {
     relief_.update_state_from_load_sample(
         {busy_us / 1000 / static_cast<double>(loop.uptime_ms - round_.uptime_ms), round_.load / round_.samples, leads});
     if (relief_.yields() != yielded && state_.directory.nodes().size() > 1) {
-      loop_.note(LogLevel::kInfo, yielded ? "this node leads the ranges of its clients again"
-                                          : "this node is overloaded, so it hands its clients' ranges to other nodes");
+      loop_.note(LogLevel::kInfo, yielded ? "this node takes back the ranges that it handed over when it was overloaded"
+                                          : "this node is overloaded, so it hands ranges to other nodes");
     }
   }
   round_ = {now, loop.uptime_ms, loop.busy_us};

@@ -109,7 +109,7 @@ void RangeStatsReporter::record_keyspace_traffic_sample(Instant now) {
   sample_at_ = now + kMeasureEvery;
   std::map<KeyspaceId, WorkloadHistory::Second> seconds;
   for (const auto& [id, row] : state_.directory.ranges()) {
-    if (row.whole || consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kRaft) continue;
+    if (row.whole || consensus::is_convergent(row.keyspace_id)) continue;
     WorkloadHistory::Second& second = seconds[row.keyspace_id];
     ++second.ranges;
     const auto known = facts_.find(id);

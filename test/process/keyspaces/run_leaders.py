@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Leaders go to their clients and to the zones that their keyspace names, on real nodes."""
+"""Leaders go to their clients, to each other, and to the zones that their keyspace names, on real nodes."""
+import contextlib
+import itertools
 import json
 
 from harness.cluster import Cluster, expect, wait_for
@@ -42,6 +44,38 @@ def leaders_follow_clients(workspace):
         expect(not errors, "clients got %s" % errors[:3])
         reason = "most of its commands come through node %d" % id_of(node)
         wait_for(lambda: reason in cairnd(node, "range", "decisions"), "the decision that says: " + reason, pause=0.1)
+
+
+def leaders_gather_for_transactions(workspace):
+    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 1})
+    wait_whole(cluster.start())
+    keyspaces = {}
+    for protocol in ("raft", "multipaxos", "zab"):
+        status, created, _ = call(cluster.nodes[0], "POST", "/v1/keyspaces", {"name": protocol, "consensus": protocol, "ranges": 6})
+        expect(status < 300, str(created))
+        keyspaces[protocol] = created["number"]
+    wait_for(lambda: all(len(leaders(cluster, name) - {None}) == 3 for name in keyspaces), "leaders on all nodes")
+
+    def gather(nodes):
+        """Sends MSETs through the nodes until one of them leads each keyspace. Returns the ids of those leaders."""
+        def leaders_if_together():
+            for client, number in itertools.product(clients, keyspaces.values()):
+                client("SELECT", number)
+                client("MSET", "a", 1, "b", 2)
+            found = [leaders(cluster, name) for name in keyspaces]
+            return all(len(ids) == 1 and ids <= alive for ids in found) and [min(ids) for ids in found]
+        alive = {id_of(node) for node in nodes}
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(node.client_connection()) for node in nodes]
+            return wait_for(leaders_if_together, "the leaders of each keyspace on one node", 30)
+
+    chosen = gather(cluster.nodes)
+    expect(len(set(chosen)) == 3, "the keyspaces share nodes: %s" % chosen)
+    notes = [note["text"] for note in get(cluster, "/v1/cluster")["notes"] if note["name"] == "leaders_together"]
+    expect(len(notes) == 3, str(notes))
+    expect("leads them together" in cairnd(cluster.nodes[0], "range", "decisions"), "the decisions give the reason")
+    cluster.nodes[0].kill()
+    expect(len(set(gather(cluster.nodes[1:]))) == 2, "the keyspaces share one of two nodes")
 
 
 def leaders_take_their_zones(workspace):
@@ -98,6 +132,6 @@ def restore_keeps_the_zones(workspace):
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
-    for check in (leaders_follow_clients, leaders_take_their_zones, wrong_zones_are_refused, restore_keeps_the_zones):
+    for check in (leaders_follow_clients, leaders_gather_for_transactions, leaders_take_their_zones, wrong_zones_are_refused, restore_keeps_the_zones):
         runner.check(check.__name__, check)
     runner.finish()
