@@ -100,9 +100,9 @@ Stamp parse_context_stamp(std::string_view digits) {
 // Its even number distinguishes it, because actor ids are odd.
 Stamp counter_pseudo_stamp(const Part& count) { return {count.number, 2 * count.increments}; }
 
-class KeyCommand {
+class ConvergentCommand {
  public:
-  KeyCommand(const CommandSpec& spec, Argv argv, Versioned state, const KeyContext& context, RespWriter& reply)
+  ConvergentCommand(const CommandSpec& spec, Argv argv, Versioned state, const KeyContext& context, RespWriter& reply)
       : spec_(spec),
         argv_(argv),
         state_(std::move(state)),
@@ -405,7 +405,7 @@ static std::string run_command_and_encode_row(const CommandSpec& spec, Argv argv
     next = encode_simple_string_row({clock.next(context.now_ms), context.actor}, argv[2]);
     reply.ok();
   } else if (auto state = decode_row(row)) {
-    KeyCommand command(spec, argv, std::move(*state), context, reply);
+    ConvergentCommand command(spec, argv, std::move(*state), context, reply);
     if (const Versioned* after = command.run()) next = encode_row(*after);
   } else {
     reply.error(kCorruptRow);
