@@ -48,10 +48,10 @@ def loaded(name: str, server: RedisTarget, load: Load, pipeline: int, generator:
     return Side(name, server.pids, run, functools.partial(load.stock.provide, server.port), functools.partial(load.stock.check, server.port))
 
 
-def rest(side: Side) -> None:
+def wait_for_rest(pids: list[int]) -> None:
     """Flushes and compactions must not run in the turn of another side."""
     with contextlib.suppress(Failure):  # A server that never rests is measured as it is.
-        wait_quiet(side.pids, 0.02, 0.15, 5)
+        wait_quiet(pids, 0.02, 0.15, 5)
 
 
 def children_seconds() -> float:
@@ -62,10 +62,10 @@ def children_seconds() -> float:
 def turn(side: Side, requests: int, number: int) -> Figures:
     """Adds microseconds of processor time for a command: of all servers until they rest, of the first, and of the load."""
     side.prepare(requests)
-    rest(side)
+    wait_for_rest(side.pids)
     before, load_before = [cpu_seconds(pid) for pid in side.pids], children_seconds()
     figures = side.run(requests, number)
-    rest(side)
+    wait_for_rest(side.pids)
     spent = [cpu_seconds(pid) - earlier for pid, earlier in zip(side.pids, before)]
     seconds = {"cpu_us": sum(spent), "first_cpu_us": spent[0], "load_us": children_seconds() - load_before}
     side.check()

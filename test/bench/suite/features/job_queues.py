@@ -20,8 +20,9 @@ QUEUES = {"BullMQ": ["node", "bullmq_load.js", "10"], "BullMQ with single adds":
 WARM_SECONDS = 15
 
 
-def start_queue(run: Run, name: str, port: int, seconds: float) -> "subprocess.Popen[str]":
-    environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORT": str(port)}
+def start_queue(run: Run, name: str, port: int, seconds: float, *more_ports: int) -> "subprocess.Popen[str]":
+    """Only BullMQ takes more ports."""
+    environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORT": ",".join(map(str, (port, *more_ports)))}
     queue = run.servers.process([*QUEUES[name], f"q{time.monotonic_ns()}", seconds], cwd=PROGRAMS, env=environment, stdout=subprocess.PIPE,
                                 start_new_session=True)
 
