@@ -196,6 +196,7 @@ std::optional<RangeStatus> RangeStatus::decode(std::string_view bytes) {
 
 const char* call_noun(const CommandSpec& spec) {
   if (&spec == &kReadIndexCommand) return "the request for a read index";
+  if (&spec == &kReadKeysCommand) return "the read of keys without locks";
   if (spec.evaluate == &run_registered_replica_step) return "its copy of the key";
   if (&spec == &indexing::kTermOwnersCommand) return "the lookup of a term in the global index";
   if (&spec == &indexing::kQueryKeysCommand) return "the query on named keys";

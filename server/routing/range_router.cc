@@ -140,7 +140,9 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
     if (is_elected_leader(range)) return refuse_with_leader_hint(target, range, node_.identity.node);
     return refuse_with_leader_hint(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   }
-  if (target.kind == Kind::kStep || call.spec == &kEvictCommand) return deliver(target, kCallbackLost);
+  // No other leader can confirm what this one has read without locks.
+  if (target.kind == Kind::kStep || call.spec == &kEvictCommand || call.spec == &kReadKeysCommand)
+    return deliver(target, kCallbackLost);
   forwarding_.note_leader_search(target);
   if (awaited(target)) forwarding_.add(stream_of(target), range, call, redispatch_by_);
 }

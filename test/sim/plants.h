@@ -96,6 +96,8 @@ inline std::vector<std::string_view> plants() {
           "scan-ignores-intent",
           "abort-without-fence",
           "lock-not-confirmed",
+          "unlocked-read-not-validated",
+          "unlocked-read-ignores-intent",
           "split-with-intent",
           "follower-ignores-intent",
           "decision-dropped-early",
