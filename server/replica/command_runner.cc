@@ -86,6 +86,7 @@ void CommandRunner::send_queue_keepalives() {
 }
 
 void CommandRunner::continue_waiting_work() {
+  participant_.unlocked_reads().wake_unblocked_reads();
   if (has_ready()) run_ready_commands();
   background_.propose_finished_evaluations();
   if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();

@@ -227,6 +227,7 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
   if (BlockedClientQueues& waiters = leadership_.blocking().waiters(); !waiters.empty()) waiters.changed(operations);
   if (background_.validates_any()) background_.note_effects(operations);
   if (!participant_.idle()) participant_.note_effects(call, operations);
+  participant_.unlocked_reads().note_effects(operations);
   batches_.announce(call, operations, std::move(notices));
 }
 

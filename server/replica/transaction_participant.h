@@ -19,6 +19,7 @@
 
 #include "server/replica/commit/reply_delivery.h"
 #include "server/replica/commit/reply_gate.h"
+#include "server/replica/unlocked_reads.h"
 #include "server/replica/waiting/command_queues.h"
 #include "server/replica/waiting/key_change_waiters.h"
 #include "server/replica/waiting/lock_table.h"
@@ -54,6 +55,7 @@ class TransactionParticipant {
   bool has_intents() { return oldest_intent_time(UINT64_MAX) != kNever; }
   // The newest batch whose effects a transaction has read. It may not be committed yet.
   uint64_t shown_batch() const { return shown_batch_; }
+  UnlockedReads& unlocked_reads() { return unlocked_reads_; }
 
   // True: the command has to wait for a transaction. `waiting` is null for a command that has not had to wait yet.
   bool holds_back(const CommandCall& call, const WaitingCommand* waiting) {
@@ -166,6 +168,7 @@ class TransactionParticipant {
   std::map<std::string, Instant, std::less<>> killed_;
   uint64_t write_holder_ = 0;
   uint64_t shown_batch_ = 0;
+  UnlockedReads unlocked_reads_{replica_, runner_, queues_, locks_, shown_batch_};
   uint64_t tokens_ = 0;  // The number of tokens that were given out.
   // The id of the waiting step that wants to lock the whole range, or 0. Later commands wait behind that step.
   uint64_t whole_waiter_ = 0;
