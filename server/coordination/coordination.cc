@@ -24,6 +24,7 @@ Coordination::Coordination(const DataPlanePart& part, DataPlaneHost& host, Range
 void Coordination::tick(Instant now) {
   router_.tick(now);
   transactions_.tick();
+  transactions_.reader().tick();
   index_builds_.poll_unfinished_index_builds();
   system_rows_.import_watch().update_fences_once_caught_up();
   if (!hub_.keyspaces.imports.empty()) {
@@ -40,6 +41,7 @@ void Coordination::tick(Instant now) {
 
 void Coordination::stop_transactions_and_exports() {
   transactions_.fail_all_for_shutdown();
+  transactions_.reader().fail_all_for_shutdown();
   exports_.fail_all_for_shutdown();
 }
 

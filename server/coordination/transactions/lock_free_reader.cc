@@ -1,59 +1,221 @@
 #include "server/coordination/transactions/lock_free_reader.h"
 
-#include <array>
+#include <algorithm>
 
-#include "base/checksum.h"
-#include "server/ranges/ranges.h"
-#include "server/replica/replica.h"
+#include "base/assert.h"
+#include "server/call/internal_commands.h"
+#include "server/call/outcome.h"
+#include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
+#include "server/coordination/transactions/node_read.h"
 #include "sharding/slot.h"
-#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
-constexpr size_t kKeysAtOnceMax = 128;
+constexpr uint32_t kUnlockedAttemptsMax = 3;
+// If a node takes longer to answer, the read takes locks, which know how to wait for a leader and for closed clients.
+constexpr Duration kUnlockedStepTimeout = kSecond;
+
+// Whether the commands ask for their keys in the same way, so that one request can stand for both.
+bool has_same_manner(const OwnedCommand& one, const OwnedCommand& other) {
+  return one.place().database == other.place().database && one.proto() == other.proto() &&
+         one.target().no_touch == other.target().no_touch;
+}
 }  // namespace
 
-// MGET and EXISTS need no locks if this node leads all their ranges, because no other command can run between their
-// reads.
+struct LockFreeReader::Read {
+  std::vector<OwnedCommand> commands;
+  Done done;
+  Instant began = 0, step_began = 0;
+  uint32_t attempts = 0;
+  ReadPlan plan = {};
+  ReadKeysRequest::Step step = {};
+  size_t unanswered = 0;
+  uint64_t time_ms = 0;  // The latest time that a node has reported.
+  bool has_changed = false;
+  uint64_t value_bytes = 0;
+  MemoryReservation memory = {};
+};
+
 bool LockFreeReader::try_read_at_once(const CommandCall& call, RespWriter& reply) {
-  if (audience_->events() != 0 || call.argv.size() > kKeysAtOnceMax) return false;
   const Argv keys = call.argv.subspan(1);
-  std::array<std::pair<Replica*, uint16_t>, kKeysAtOnceMax> places;
-  std::array<uint64_t, kKeysAtOnceMax> hashes{};
-  std::string row_key;
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const KeyPlace place{call.place.keyspace, sharding::key_slot(keys[i])};
-    Replica* replica = is_ordered(place.keyspace) ? ranges_.find_replica_for_key(place, keys[i]) : ranges_.at(place);
-    if (replica == nullptr || !replica->leads()) return false;
-    places.at(i) = {replica, place.slot};
-    row_key.clear();
-    sharding::append_meta_key(row_key, place.keyspace, place.slot, keys[i]);
-    replica->tablet().expect(hashes.at(i) = hash64(row_key), storage::Tablet::Hint::kPlace);
-  }
-  for (size_t i = 0; i < keys.size(); ++i)
-    places.at(i).first->tablet().expect(hashes.at(i), storage::Tablet::Hint::kRow);
-  const size_t start = reply.size();
-  const bool counts = call.spec->name != "MGET";
-  if (!counts) reply.array(keys.size());
+  const std::optional<KeyCommand> command = key_command_of(*call.spec);
+  if (!command || keys.size() > kUnlockedKeysMax || !leads_range_of(call.place.keyspace, keys.front())) return false;
+  const std::optional<ReadKeysAnswer> answer =
+      NodeRead(NodeRead::Host{loop_, ranges_, router_, *node_.memory, counters_.replica}, call,
+               {.keys = {keys.begin(), keys.end()}, .commands = std::vector(keys.size(), *command)})
+          .read_at_once();
+  if (!answer || !reply.has_room(answer->values.size())) return false;
+  if (command == KeyCommand::kMget) reply.array(keys.size());
   int64_t found = 0;
-  for (size_t i = 0; i < keys.size(); ++i) {
-    const std::array argv{call.argv[0], keys[i]};
-    const size_t own = reply.size();
-    const auto [replica, slot] = places.at(i);
-    if (!replica->read_at_once({call.spec, argv, {call.place.keyspace, slot}, call.proto, call.target}, reply) ||
-        reply.buffer()[own] == '-' || !reply.has_room(0)) {
-      reply.rollback(start);
-      return false;
-    }
-    found += reply.buffer()[own + 1] - '0';
-    reply.buffer().erase(own, 4);  // ":1\r\n", or the head of an array of one
+  for (std::string_view values = answer->values; !values.empty();) {
+    const bool is_whole = take_value(*command, values, reply.buffer(), found);
+    CAIRN_ASSERT(is_whole);
   }
-  if (counts) reply.integer(found);
+  if (command != KeyCommand::kMget) reply.integer(found);
+  counters_.replica.lookups.add(answer->lookups);
   return true;
 }
 
-void LockFreeReader::read(std::vector<OwnedCommand> /*commands*/, Done done) { done({}); }
+void LockFreeReader::serve(const CommandCall& call) {
+  std::optional<ReadKeysRequest> request = ReadKeysRequest::decode(call.argv);
+  if (!request) return router_.deliver(call.target, "-ERR the request to read keys is malformed\r\n");
+  std::make_shared<NodeRead>(NodeRead::Host{loop_, ranges_, router_, *node_.memory, counters_.replica}, call,
+                             std::move(*request))
+      ->start([this, target = call.target](const ReadKeysAnswer& answer) { router_.deliver(target, answer.encode()); });
+}
 
-void LockFreeReader::serve(const CommandCall& call) { router_.deliver(call.target, kReshaped); }
+void LockFreeReader::read(std::vector<OwnedCommand> commands, Done done) {
+  const uint64_t number = ++last_number_;
+  reads_.emplace(number, std::make_shared<Read>(std::move(commands), std::move(done), loop_.now()));
+  start_attempt(number);
+}
+
+std::optional<RangeId> LockFreeReader::range_of(KeyspaceId keyspace, std::string_view key) const {
+  return router_.find_range_for_key({keyspace, sharding::key_slot(key)}, is_ordered(keyspace) ? key : "");
+}
+
+bool LockFreeReader::leads_range_of(KeyspaceId keyspace, std::string_view key) const {
+  const std::optional<RangeId> range = range_of(keyspace, key);
+  return range && router_.last_leader(*range) == node_.identity.node;
+}
+
+// False: the commands need locks.
+bool LockFreeReader::make_plan(Read& read) {
+  const KeyspaceId keyspace = read.commands.front().place().keyspace;
+  read.plan = {};
+  leaders_.clear();
+  size_t keys = 0, bytes = 0;
+  for (const OwnedCommand& owned : read.commands) {
+    const std::optional<KeyCommand> command = key_command_of(*owned.spec());
+    const Argv argv = owned.call(argv_).argv;
+    keys += argv.size() - 1;
+    bytes += owned.size();
+    if (!command || keys > kUnlockedKeysMax || bytes > kUnlockedKeyBytesMax ||
+        !has_same_manner(owned, read.commands.front()))
+      return false;
+    read.plan.add_command(*command, argv.size() - 1);
+    for (const std::string_view key : argv.subspan(1)) {
+      const std::optional<RangeId> range = range_of(keyspace, key);
+      if (!range) return false;
+      auto known = std::ranges::find(leaders_, *range, &std::pair<RangeId, NodeId>::first);
+      if (known == leaders_.end()) known = leaders_.emplace(known, *range, router_.expected_leader(*range));
+      const NodeId leader = known->second;
+      if (leader.value == 0 || (leader != node_.identity.node && node_.level() < kNodeTransactionsLevel)) return false;
+      read.plan.add_key(key, *range, leader);
+    }
+  }
+  return read.plan.choose_last_part(node_.identity.node, contested_, loop_.now());
+}
+
+void LockFreeReader::start_attempt(uint64_t number) {
+  Read& read = *reads_.at(number);
+  if (++read.attempts > kUnlockedAttemptsMax || !make_plan(read)) return finish(number, {});
+  read.has_changed = false;
+  read.value_bytes = 0;
+  start_step(number, read.plan.parts().size() == 1 ? Step::kRead : Step::kReadAndMark);
+}
+
+// The last part gets the step kRead. All others get kReadAndMark before it, and kValidate after it.
+void LockFreeReader::start_step(uint64_t number, Step step) {
+  // This node answers inside the call, which may end the read.
+  const std::shared_ptr<Read> read = reads_.at(number);
+  read->step = step;
+  read->step_began = loop_.now();
+  read->unanswered = 1;
+  for (size_t part = 0; part < read->plan.parts().size() && reads_.contains(number); ++part) {
+    if ((part == read->plan.last_part()) != (step == Step::kRead)) continue;
+    ++read->unanswered;
+    send_step(number, *read, part);
+  }
+  if (reads_.contains(number)) count_answer(number, *read);
+}
+
+void LockFreeReader::send_step(uint64_t number, Read& read, size_t index) {
+  ReadPlan::Part& part = read.plan.parts()[index];
+  part.request.step = read.step;
+  part.request.time_ms = read.time_ms;
+  part.request.marks = std::move(part.answer.marks);
+  const OwnedCommand& first = read.commands.front();
+  const KeyPlace place{first.place().keyspace, sharding::key_slot(part.request.keys.front()), first.place().database};
+  CommandCall call{&kReadKeysCommand, {}, place, first.proto(), {}};
+  call.target.no_touch = first.target().no_touch;
+  call.target.trace = first.target().trace;
+  if (part.node == node_.identity.node) {
+    return std::make_shared<NodeRead>(NodeRead::Host{loop_, ranges_, router_, *node_.memory, counters_.replica}, call,
+                                      part.request)
+        ->start([this, number, index](ReadKeysAnswer answer) { take_answer(number, index, std::move(answer)); });
+  }
+  std::string header;
+  const std::vector<std::string_view> argv = part.request.encode(header);
+  call.argv = argv;
+  router_.ask(
+      call, part.first_range,
+      [this, number, index](std::string_view reply) { take_answer(number, index, ReadKeysAnswer::decode(reply)); },
+      read.step_began + kUnlockedStepTimeout);
+}
+
+void LockFreeReader::take_answer(uint64_t number, size_t index, ReadKeysAnswer answer) {
+  const auto found = reads_.find(number);
+  if (found == reads_.end()) return;
+  Read& read = *found->second;
+  ReadPlan::Part& part = read.plan.parts()[index];
+  if (answer.status == ReadKeysAnswer::Status::kChanged && read.step == Step::kValidate &&
+      answer.changed_key < part.request.keys.size()) {
+    contested_.note_conflict(part.request.keys[answer.changed_key], loop_.now());
+    read.has_changed = true;
+  } else if (answer.status != ReadKeysAnswer::Status::kDone) {
+    return finish(number, {});
+  } else if (read.step != Step::kValidate) {
+    read.time_ms = std::max(read.time_ms, answer.time_ms);
+    read.value_bytes += answer.values.size();
+    part.answer = std::move(answer);
+    if (read.value_bytes > NodeRead::kUncountedBytes &&
+        !node_.memory->try_reserve(read.memory, MemoryConsumer::kCommands, read.value_bytes))
+      return finish(number, {});
+  }
+  count_answer(number, read);
+}
+
+void LockFreeReader::count_answer(uint64_t number, Read& read) {
+  if (--read.unanswered > 0) return;
+  if (read.step == Step::kReadAndMark) return start_step(number, Step::kRead);
+  if (read.step == Step::kRead && read.plan.parts().size() > 1) return start_step(number, Step::kValidate);
+  TransactionMetrics& metrics = counters_.transactions;
+  if (read.has_changed) {
+    metrics.retries.add_owned();
+    return start_attempt(number);
+  }
+  const std::vector<std::string> replies = read.plan.make_replies();
+  if (!replies.empty()) {
+    for (const ReadPlan::Part& part : read.plan.parts()) counters_.replica.lookups.add(part.answer.lookups);
+    metrics.read.add_owned(replies.size());
+    const Duration duration = loop_.now() - read.began;
+    for (size_t left = replies.size(); left > 0; --left) metrics.duration.record_owned(duration);
+  }
+  finish(number, replies);
+}
+
+void LockFreeReader::finish(uint64_t number, std::span<const std::string> replies) {
+  const std::shared_ptr<Read> read = std::move(reads_.extract(number).mapped());
+  read->done(replies);
+}
+
+void LockFreeReader::tick() {
+  std::vector<uint64_t> late;
+  for (const auto& [number, read] : reads_) {
+    if (loop_.now() >= read->step_began + kUnlockedStepTimeout) late.push_back(number);
+  }
+  for (const uint64_t number : late) {
+    if (reads_.contains(number)) finish(number, {});
+  }
+}
+
+void LockFreeReader::fail_all_for_shutdown() {
+  while (!reads_.empty()) {
+    const auto& [number, read] = *reads_.begin();
+    finish(number, std::vector(read->commands.size(), std::string(kShuttingDown)));
+  }
+}
 
 }  // namespace cairn::server

@@ -1,18 +1,22 @@
 // Runs MGET and EXISTS across ranges without locks (docs/design/transactions.md).
 #pragma once
 
+#include <map>
+#include <memory>
 #include <span>
 
-#include "server/commands/messages/subscriber_counts.h"
+#include "server/coordination/transactions/read_plan.h"
 #include "server/routing/range_router.h"
 
 namespace cairn::server {
 
-// Whether the command only reads, and answers for each of its keys by itself. That is true of MGET and EXISTS.
+// Whether the command only reads, and answers for each of its keys by itself. That is true of MGET, EXISTS and TOUCH.
 inline bool reads_each_key_alone(const CommandSpec& spec) {
   return spec.place == CommandPlace::kScatter && (spec.flags & kWrite) == 0;
 }
 
+// Each node reads the keys of all ranges that it leads at one moment (NodeRead). If there are several nodes, one of
+// them reads last, and the others then confirm that their keys have not changed. So all values held at the last read.
 // Thread safety: on the range loop.
 class LockFreeReader : DataPlanePart {
  public:
@@ -20,8 +24,8 @@ class LockFreeReader : DataPlanePart {
   using Done = std::function<void(std::span<const std::string> replies)>;
 
   LockFreeReader(const DataPlanePart& part, Ranges& ranges, RangeRouter& router,
-                 std::shared_ptr<const SubscriberCounts> audience)
-      : DataPlanePart(part), ranges_(ranges), router_(router), audience_(std::move(audience)) {}
+                 const std::shared_ptr<const SubscriberCounts>& /*audience*/)
+      : DataPlanePart(part), ranges_(ranges), router_(router) {}
 
   // True: this node leads the ranges of all keys, nothing had to wait, and the reply was appended.
   bool try_read_at_once(const CommandCall& call, RespWriter& reply);
@@ -30,10 +34,31 @@ class LockFreeReader : DataPlanePart {
   void read(std::vector<OwnedCommand> commands, Done done);
   void serve(const CommandCall& call);  // Answers a kReadKeysCommand.
 
+  void tick();
+  void fail_all_for_shutdown();  // Requires: no further read begins.
+
  private:
+  using Step = ReadKeysRequest::Step;
+  struct Read;
+
+  std::optional<RangeId> range_of(KeyspaceId keyspace, std::string_view key) const;
+  bool leads_range_of(KeyspaceId keyspace, std::string_view key) const;
+  bool make_plan(Read& read);
+  void start_attempt(uint64_t number);
+  void start_step(uint64_t number, Step step);
+  void send_step(uint64_t number, Read& read, size_t index);
+  void take_answer(uint64_t number, size_t index, ReadKeysAnswer answer);
+  void count_answer(uint64_t number, Read& read);
+  void finish(uint64_t number, std::span<const std::string> replies);
+
   Ranges& ranges_;
   RangeRouter& router_;
-  const std::shared_ptr<const SubscriberCounts> audience_;
+  ContestedKeys contested_;
+  std::map<uint64_t, std::shared_ptr<Read>> reads_;
+  uint64_t last_number_ = 0;
+  // Only make_plan() uses these two. They are members so that they keep their memory.
+  std::vector<std::string_view> argv_;
+  std::vector<std::pair<RangeId, NodeId>> leaders_;
 };
 
 }  // namespace cairn::server

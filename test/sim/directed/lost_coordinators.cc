@@ -89,8 +89,8 @@ void decision_dies_with_its_leader(SpreadCluster& nodes) {
   cluster.start(*anchor.leader);
 }
 
-// MGET has read its first key, and loses that lock before it reaches its second range. A write of both keys passes in
-// between, so MGET has to begin again.
+// A script has read its first key, and loses that lock before it reaches its second range. A write of both keys passes
+// in between, so the script has to begin again.
 void reader_loses_its_first_lock(SpreadCluster& nodes) {
   Cluster& cluster = nodes.cluster;
   Connection reader(cluster, *nodes.bystander), writer(cluster, *nodes.system_leader);
@@ -99,7 +99,7 @@ void reader_loses_its_first_lock(SpreadCluster& nodes) {
 
   // The step is late, but not so late that the coordinating node would give the attempt up.
   delay_steps(nodes, *nodes.high.leader, 80 * kMillisecond);
-  reader.send({{"MGET", nodes.low.key, nodes.high.key}});
+  reader.send({{"EVAL_RO", "return redis.call('MGET', unpack(KEYS))", "2", nodes.low.key, nodes.high.key}});
   cluster.run_for(10 * kMillisecond);
   delay_steps(nodes, *nodes.high.leader, 0);
   cluster.network().reset(nodes.bystander->address(), nodes.low.leader->address());

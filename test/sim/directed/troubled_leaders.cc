@@ -79,8 +79,8 @@ void pop_times_out_at_a_deposed_leader(SpreadCluster& nodes) {
     throw Violation("a pop whose key has had a job all the time gets " + to_text(got));
 }
 
-// MGET reads a write that cannot commit yet, and lets its other range go. A later write there is acknowledged. A read
-// that comes after all this must not show an older state than MGET has seen, even on a follower.
+// A script reads a write that cannot commit yet, and lets its other range go. A later write there is acknowledged. A
+// read that comes after all this must not show an older state than the script has seen, even on a follower.
 void follower_reads_what_a_transaction_has_seen(SpreadCluster& nodes) {
   Cluster& cluster = nodes.cluster;
   SimMachine& leader = *nodes.low.leader;
@@ -95,14 +95,14 @@ void follower_reads_what_a_transaction_has_seen(SpreadCluster& nodes) {
   cluster.network().slow(leader.address(), distant->address(), 1'000'000 * kSecond, true);
   writer.send({{"SET", nodes.low.key, "new"}});
   cluster.run_for(2 * kMillisecond);
-  snapshot.send({{"MGET", nodes.low.key, nodes.high.key}});
+  snapshot.send({{"EVAL_RO", "return redis.call('MGET', unpack(KEYS))", "2", nodes.low.key, nodes.high.key}});
   cluster.run_for(10 * kMillisecond);
   rival.require({"SET", nodes.high.key, "new"});
   require_situation(!writer.has_reply() && !snapshot.has_reply(), "the first write is not committed");
   cluster.network().heal_all();
   const Reply later = reader.require({"GET", nodes.low.key}), seen = snapshot.receive();
   require_situation(seen.items.size() == 2 && seen.items[0].text == "new" && seen.items[1].text == "old",
-                    "MGET lies between the two writes");
+                    "the script lies between the two writes");
   if (later.text != "new") throw Violation("after both writes a follower answers " + to_text(later));
   (void)writer.receive();
 }
