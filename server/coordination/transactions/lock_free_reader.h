@@ -23,8 +23,7 @@ class LockFreeReader : DataPlanePart {
   // Gets one reply for each command, or none if the commands have to take locks.
   using Done = std::function<void(std::span<const std::string> replies)>;
 
-  LockFreeReader(const DataPlanePart& part, Ranges& ranges, RangeRouter& router,
-                 const std::shared_ptr<const SubscriberCounts>& /*audience*/)
+  LockFreeReader(const DataPlanePart& part, Ranges& ranges, RangeRouter& router)
       : DataPlanePart(part), ranges_(ranges), router_(router) {}
 
   // True: this node leads the ranges of all keys, nothing had to wait, and the reply was appended.

@@ -104,7 +104,7 @@ class TransactionCoordinator : DataPlanePart {
   SessionHub& hub_;
   const std::shared_ptr<const SubscriberCounts> audience_;
   IntentResolver intent_resolver_{*this, ranges_, router_};
-  LockFreeReader reader_{*this, ranges_, router_, audience_};
+  LockFreeReader reader_{*this, ranges_, router_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
   std::map<uint64_t, Group> groups_;
   // For each key, the number of the batch of transactions that has locked it or is about to.
