@@ -286,6 +286,7 @@ void TransactionCoordinator::on_split(TransactionBatch batch, size_t members_max
 }
 
 void TransactionCoordinator::tick() {
+  reader_.tick();
   groups_.tick();
   const Instant now = loop_.now();
   if (now < keepalive_at_) return;
@@ -298,6 +299,7 @@ void TransactionCoordinator::tick() {
 void TransactionCoordinator::fail_all_for_shutdown() {
   stopped_ = true;
   const auto lines = std::exchange(lines_, {});
+  reader_.fail_all_for_shutdown();
   groups_.fail_all_for_shutdown();
   for (const auto& [session, line] : lines) {
     for (const PendingTransaction& transaction : line.waiting) deliver(transaction, kShuttingDown);

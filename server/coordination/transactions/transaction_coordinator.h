@@ -40,8 +40,6 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   // Returns how many transactions have begun in each range since the last call, for the reports to the planner.
   TransactionTallies take_tallies() { return std::exchange(tallies_, {}); }
 
-  LockFreeReader& reader() { return reader_; }
-
   void end_turn() { groups_.end_turn(); }
   void tick();
   void fail_all_for_shutdown();
@@ -77,7 +75,7 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   RangeRouter& router_;
   SessionHub& hub_;
   const std::shared_ptr<const SubscriberCounts> audience_;
-  LockFreeReader reader_{*this, ranges_, router_, audience_};
+  LockFreeReader reader_{*this, ranges_, router_};
   TransactionGroups groups_{*this, *this, ranges_, router_, hub_, audience_};
   std::map<uint64_t, Line> lines_;  // The map's key is the session.
   TransactionTallies tallies_;
