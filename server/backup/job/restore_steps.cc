@@ -281,7 +281,7 @@ class Restoration {
   Result<void> check_replicas_for_safety_backup(const std::set<uint64_t>& databases) const {
     CAIRN_TRY(const std::vector<NodeId> nodes, reachable_nodes());
     for (const auto& [id, range] : live_.ranges()) {
-      if (!consensus::is_convergent(range.keyspace_id) || !databases.contains(range.number)) continue;
+      if (!takes_minority_writes(live_, range.keyspace_id) || !databases.contains(range.number)) continue;
       if (const Result<void> all = check_all_replicas_answer(range, nodes); !all)
         return restore_rejected_error("nothing was replaced, because {}", all.error().message);
     }
@@ -289,11 +289,11 @@ class Restoration {
   }
 
   // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is. A
-  // replacement must reach every eventually consistent replica. One that missed it would apply later writes to the old
-  // values, and those writes could vanish when it catches up.
+  // replacement must reach every replica that may take writes alone. One that missed it would apply later writes to the
+  // old values, and those writes could vanish when it catches up.
   Consistency consistency_of_writes(KeyspaceId keyspace) const {
     if (!consensus::is_convergent(keyspace)) return Consistency::kQuorum;
-    return order_.replace ? Consistency::kAll : Consistency::kDefault;
+    return order_.replace && takes_minority_writes(live_, keyspace) ? Consistency::kAll : Consistency::kDefault;
   }
 
   Result<void> check_grant(const Request& request) const {

@@ -65,6 +65,7 @@ class Grant {
       case Request::Kind::kChangeIndex:
       case Request::Kind::kTellOfIndex: return plan_index_request(request_, *facts_.directory);
       case Request::Kind::kSetFeed: return plan_feed_request(request_, facts_);
+      case Request::Kind::kNoteMinorityWrites: note_minority_writes(); break;
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return operator_request_error("that is no request of an operator");
     }
@@ -72,6 +73,14 @@ class Grant {
   }
 
  private:
+  void note_minority_writes() {
+    ClusterRecord cluster = directory_.cluster().value_or(ClusterRecord());
+    if (!cluster.minority_writes.insert(KeyspaceId{static_cast<uint32_t>(request_.slot)}).second) return;
+    std::erase_if(cluster.minority_writes, [this](KeyspaceId id) { return !directory_.keyspaces().contains(id); });
+    if (directory_.cluster() && directory_.level() >= kNodeTransactionsLevel)
+      edits_.change.cluster = std::move(cluster);
+  }
+
   Result<NodeRecord> member(NodeId id) const {
     const auto found = directory_.nodes().find(id);
     if (found == directory_.nodes().end()) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};

@@ -60,7 +60,9 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
-  const bool has_later_fields = ranges_min != 0 || !crossing.empty() || sentinel_master.value != 0 || !gathered.empty();
+  const bool has_level_29_fields = !gathered.empty() || !minority_writes.empty();
+  const bool has_later_fields =
+      ranges_min != 0 || !crossing.empty() || sentinel_master.value != 0 || has_level_29_fields;
   if (last_keyspace == 0 && given_up.empty() && !cluster_ports && !has_later_fields) return out;
   put_varint(out, last_keyspace);
   put_varint(out, last_number);
@@ -74,12 +76,14 @@ std::string ClusterRecord::encode() const {
   put_varint(out, ranges_min);
   put_varint(out, crossing.size());
   for (const KeyspaceId keyspace : crossing) put_varint(out, keyspace.value);
-  if (sentinel_master.value != 0 || !gathered.empty()) put_varint(out, sentinel_master.value);
-  if (!gathered.empty()) put_varint(out, gathered.size());
+  if (sentinel_master.value != 0 || has_level_29_fields) put_varint(out, sentinel_master.value);
+  if (has_level_29_fields) put_varint(out, gathered.size());
   for (const auto& [keyspace, node] : gathered) {
     put_varint(out, keyspace.value);
     put_varint(out, node.value);
   }
+  if (!minority_writes.empty()) put_varint(out, minority_writes.size());
+  for (const KeyspaceId keyspace : minority_writes) put_varint(out, keyspace.value);
   return out;
 }
 std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
@@ -111,6 +115,8 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
     const KeyspaceId keyspace{static_cast<uint32_t>(in.varint())};
     r.gathered[keyspace] = in.number<NodeIdTag>();
   }
+  for (uint64_t left = in.ok() && !in.at_end() ? in.varint() : 0; left > 0 && in.ok(); --left)
+    r.minority_writes.insert(KeyspaceId{static_cast<uint32_t>(in.varint())});
   if (r.rebalancing > sharding::Rebalancing::kProportional) return std::nullopt;
   if (!in.ok() || r.uuid.size() != 16 || r.ranges == 0 || r.ranges > sharding::kSlots) return std::nullopt;
   return r;

@@ -46,6 +46,9 @@ struct ClusterRecord {
   // The keyspaces whose commands often span slots, each with the node that should lead its ranges. The node is 0 for a
   // keyspace with a single range. This exists from kNodeTransactionsLevel on.
   std::map<KeyspaceId, NodeId> gathered = {};
+  // The eventually consistent keyspaces in which a client has asked for fewer copies of a write than a majority. This
+  // exists from kNodeTransactionsLevel on.
+  std::set<KeyspaceId> minority_writes = {};
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
 };

@@ -42,6 +42,7 @@ struct Request {
     // bytes. The first is in upper case.
     kChangeIndex,
     kSetFeed,  // The keyspace with the id `slot` takes the Feed in `text`. One without a stream ends its feed.
+    kNoteMinorityWrites,  // Adds the keyspace with the id `slot` to ClusterRecord::minority_writes.
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -77,7 +78,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kSetFeed ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kNoteMinorityWrites ? std::optional(r) : std::nullopt;
   }
 };
 

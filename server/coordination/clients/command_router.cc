@@ -10,6 +10,7 @@
 #include "server/coordination/blocking/blocked_across.h"
 #include "server/coordination/blocking/replication_wait.h"
 #include "server/coordination/clients/empty_database.h"
+#include "server/coordination/shared/system_row_store.h"
 #include "server/coordination/transactions/transaction_coordinator.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/commit/ack_gate.h"
@@ -195,7 +196,11 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     return answered(true);
   }
   if (way == Way::kOneRange) return range_router_.route_client_command(call, reply);
-  if (way == Way::kConvergent) return range_router_.route_convergent_command(call, reply);
+  if (way == Way::kConvergent) {
+    if (call.target.consistency != Consistency::kDefault && (spec.flags & kWrite) != 0)
+      system_rows_.note_write_level(call, range_router_.range_at(call).value_or(kAnyRange));
+    return range_router_.route_convergent_command(call, reply);
+  }
   if (!waits) return answered(transactions_.execute(call, reply));
   start_blocking_command(call);
   return false;

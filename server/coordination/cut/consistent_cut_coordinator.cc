@@ -37,7 +37,8 @@ bool is_about_to_be_replaced(const CutPart& part, const Directory& directory) {
   return catalog.job && catalog.job->replacement.paused;
 }
 
-// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
+// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site. Before
+// a restore deletes the keys, they must also overlap every majority.
 bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory) {
   const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
   // For each site: the number of replicas, and how many of them have no snapshot.
@@ -52,10 +53,17 @@ bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory
     const auto [members, missing] = site.second;
     const size_t majority = members / 2 + 1;
     const size_t quorum = chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : majority;
-    return missing < quorum;
+    return missing < (is_about_to_be_replaced(part, directory) ? std::min(quorum, majority) : quorum);
   });
 }
 }  // namespace
+
+bool takes_minority_writes(const Directory& directory, KeyspaceId keyspace) {
+  if (!consensus::is_convergent(keyspace)) return false;
+  const Replication& chosen = directory.keyspace(keyspace).replication;
+  const std::optional<ClusterRecord>& cluster = directory.cluster();
+  return chosen.sloppy || chosen.write_quorum == 1 || (cluster && cluster->minority_writes.contains(keyspace));
+}
 
 Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, const std::vector<NodeId>& answering) {
   for (const auto* members : {&range.members, &range.joining}) {
@@ -63,7 +71,7 @@ Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, c
       if (std::ranges::count(answering, node) != 0) continue;
       return Error{ErrorCode::kUnavailable,
                    fmt::format("node {0} does not answer, and its replica of the eventually consistent range {1} may "
-                               "have acknowledged writes that no other replica has. --replace needs all replicas: "
+                               "have acknowledged writes that no other replica has. --replace needs all replicas here: "
                                "bring the node back, or give up those writes with `cairnd node decommission {0}`",
                                node.value, range.id.value)};
     }
@@ -247,7 +255,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void finish() {
     for (const CutPart& part : cut_.parts) {
       if (!part.convergent()) continue;
-      if (is_about_to_be_replaced(part, *directory_)) {
+      if (is_about_to_be_replaced(part, *directory_) && takes_minority_writes(*directory_, part.range.keyspace_id)) {
         if (const auto all = check_all_replicas_answer(part.range, part.holders); !all)
           return fail(all.error().message);
       }

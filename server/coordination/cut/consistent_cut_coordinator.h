@@ -25,8 +25,10 @@ namespace cairn::server {
 
 class RangeRouter;
 
-// Any replica of an eventually consistent range can acknowledge a write alone, as with CAIRN.WITH ONE. So a restore may
-// delete the range's keys only if every replica is in its safety backup. The error names a missing node.
+// Whether a minority of an eventually consistent keyspace's replicas may have acknowledged writes: by its settings, or
+// because clients use CAIRN.WITH ONE. A restore may then delete its keys only if every replica is in the safety backup.
+bool takes_minority_writes(const Directory& directory, KeyspaceId keyspace);
+// The error names a missing node.
 Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, const std::vector<NodeId>& answering);
 
 // DataPlane::cuts() returns the coordinator of a node. No `done` runs inside the call that it was given to. Thread

@@ -27,6 +27,12 @@ constexpr Duration kRequestRetryPause = 5 * kMillisecond;
 constexpr int kConflictsMax = 100;
 constexpr std::string_view kSystemUnreachable =
     "-CLUSTERDOWN the leader of the system range cannot be asked; the command was not applied\r\n";
+
+bool is_minority(Consistency level, size_t replicas) {
+  if (level == Consistency::kTwo || level == Consistency::kThree)
+    return (level == Consistency::kTwo ? 2U : 3U) <= replicas / 2;
+  return (level == Consistency::kOne || level == Consistency::kSession) && replicas > 1;
+}
 }  // namespace
 
 std::string_view SystemRowStore::value(Name name) const {
@@ -196,6 +202,19 @@ void SystemRowStore::submit_to_system_leader(const Request& request, ReplyDone d
     catch_up_with_system_leader([done, granted = std::string(reply)](LogIndex) { done(granted); });
   };
   send_request_until_taken(request.encode(), loop_.now() + node_.options.wait_for_leader, answered);
+}
+
+void SystemRowStore::note_write_level(const CommandCall& call, RangeId range) {
+  const KeyspaceId keyspace = call.place.keyspace;
+  const std::optional<ClusterRecord>& cluster = node_.directory.cluster();
+  if (node_.level() < kNodeTransactionsLevel || !cluster || cluster->minority_writes.contains(keyspace)) return;
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range);
+  if (row == nullptr || !is_minority(call.target.consistency, row->members.size()) ||
+      !noting_minority_writes_.insert(keyspace).second)
+    return;
+  // The write does not wait, because such levels are meant to work while the system range is unreachable.
+  submit_to_system_leader({.kind = Request::Kind::kNoteMinorityWrites, .slot = keyspace.value},
+                          [this, keyspace](std::string_view /*reply*/) { noting_minority_writes_.erase(keyspace); });
 }
 
 // A leader that hands the system range over rejects the requests in its queue. They have had no effect, so they wait

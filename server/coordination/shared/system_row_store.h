@@ -42,6 +42,8 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void submit_to_system_leader(const Request& request, ReplyDone done);
   // `done` runs when all nodes have what the system range has committed so far, or have been silent for a second.
   void await_visible_on_all_nodes(ReplyDone done);
+  // Records in ClusterRecord::minority_writes if this write to an eventually consistent range asks for few copies.
+  void note_write_level(const CommandCall& call, RangeId range);
 
  private:
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
@@ -68,6 +70,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   bool learning_ = false;
   // The callers of create_keyspace_for_database(), by the database number for which they wait.
   std::map<uint32_t, std::vector<ReplyDone>> fillers_;
+  std::set<KeyspaceId> noting_minority_writes_;  // The keyspaces for which such a request is under way.
 };
 
 }  // namespace cairn::server

@@ -546,25 +546,34 @@ def a_paused_node_loses_no_write(workspace):
     """A node is paused while a restore closes a keyspace and saves it, and then runs the writes that its clients have sent meanwhile."""
     store = HeldStore(workspace, 3, {"cluster.ranges": 1})
     site, paused = store.site, store.site.nodes[2]
-    site.send(strings(20))
+    protocols = ["quorum", "sites", "raft"]
+    for protocol in protocols:
+        site.run("keyspace create %s --consensus %s --ranges 1" % (protocol, protocol))
+        site.send([("SELECT", site.number(protocol)), *strings(20)])
     site.run("backup create")
     with contextlib.ExitStack() as stack:
-        writers = [stack.enter_context(paused.client_connection(60)) for _ in range(3)]
+        writers = []
+        for protocol, level in [*((protocol, "QUORUM") for protocol in protocols), ("quorum", "ONE")] * 3:
+            client = stack.enter_context(paused.client_connection(60))
+            client("SELECT", site.number(protocol))
+            writers.append((protocol, level, "late:%d" % len(writers), client))
         os.kill(paused.pid, signal.SIGSTOP)
         # Until then, news of the restore would wait for the node in its sockets.
         wait_for(lambda: any(node["state"] == "unreachable" for node in site.get("nodes")), "the others miss the node")
         store.hold()
         restore = in_background(site.run, "backup restore --replace --yes", says="is restored")
         store.wait()
-        for number, client in enumerate(writers):
-            client.send("SET", "late:%d" % number, 1)
+        for _, level, key, client in writers:
+            client.send("CAIRN.WITH", level, "SET", key, 1)
         os.kill(paused.pid, signal.SIGCONT)
-        replies = [client.read() for client in writers]
+        acknowledged = [(protocol, level, key) for protocol, level, key, client in writers if not isinstance(client.read(), Error)]
     store.goes_on.set()
     restore.result()
-    expect(all(isinstance(reply, Error) for reply in replies), "writes after the snapshot of the safety backup get %s" % replies)
-    with paused.client_connection(60) as client:
-        wait_for(lambda: client("SET", "afterwards", 1) == b"OK", "writes resume")
+    expect(not acknowledged, "these writes were acknowledged after the snapshot of the safety backup: %s" % acknowledged)
+    for protocol in protocols:
+        with paused.client_connection(60) as client:
+            client("SELECT", site.number(protocol))
+            wait_for(lambda: client("SET", "afterwards", 1) == b"OK", "writes resume in " + protocol)
 
 
 def a_missing_replica_stops_a_replacement(workspace):
@@ -573,6 +582,7 @@ def a_missing_replica_stops_a_replacement(workspace):
     others, lone = site.nodes[:2], site.nodes[2]
     site.run("keyspace create carts --consensus quorum --ranges 1")
     carts = site.number("carts")
+    site.call("CAIRN.WITH", "ONE", "DEL", "cart", database=carts)  # The application uses this level.
     expect(site.call("CAIRN.WITH", "ALL", "SET", "cart", "saved", database=carts) == b"OK", "the first write")
     site.run("backup create")
     first = site.ids()[0]
@@ -603,6 +613,7 @@ def a_dying_replica_stops_the_writes_of_a_replacement(workspace):
     site, victim = store.site, store.site.nodes[2]
     site.run("keyspace create carts --consensus quorum --ranges 1")
     carts = site.number("carts")
+    site.call("CAIRN.WITH", "ONE", "DEL", "count", database=carts)  # The application uses this level.
     site.call("CAIRN.WITH", "ALL", "SET", "count", 10, database=carts)
     site.run("backup create")
     site.call("CAIRN.WITH", "ALL", "SET", "count", 500, database=carts)
@@ -624,7 +635,7 @@ def a_removed_replica_stops_no_replacement(workspace):
     site = Place(workspace, "site", "main=" + workspace.sub("store"), 4, {"cluster.ranges": 1})
     site.run("keyspace create carts --consensus quorum --ranges 4")
     carts = site.number("carts")
-    site.send([("SELECT", carts), *strings(20)])
+    site.send([("SELECT", carts), ("CAIRN.WITH", "ONE", "DEL", "cart"), *strings(20)])
     site.run("backup create")
     site.send([("SELECT", carts), ("FLUSHDB",)])
     number = ask(site.nodes[3].admin, "GET", "/v1/cluster").json()["node"]

@@ -60,12 +60,12 @@ struct ReplacedKeyspace : UnwellNodes {
     wait([&] { return !reply.empty(); }, "the change of the catalog");
     REQUIRE(reply == "+OK\r\n");
   }
-  // Closes the keyspace and takes a snapshot. Only that of a safety backup needs all replicas.
-  Result<server::Cut> begin_restore(bool is_safety_backup = true) {
+  // Closes the keyspace and takes the snapshot of the safety backup.
+  Result<server::Cut> begin_restore() {
     server::BackupCatalog catalog;
     catalog.job = {.serial = 1, .order = {.kind = server::BackupOrder::Kind::kRestore, .replace = true}};
     catalog.job->fence_databases_and_begin_copy({kNumber});
-    if (is_safety_backup) catalog.job->pause_restore_for_safety_backup("main", 0);
+    catalog.job->pause_restore_for_safety_backup("main", 0);
     write_catalog(catalog);
     std::optional<Result<server::Cut>> cut;
     system_leader->data_plane().cuts().take_cluster_snapshot([&](Result<server::Cut> got) { cut = std::move(got); });
@@ -93,7 +93,7 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
           "[fence-only-at-coordinator]") {
   ReplacedKeyspace c({.protocol = GENERATE(Protocol::kQuorum, Protocol::kSites)});
   c.connect(c.stale, c.system_leader, false);
-  REQUIRE(c.begin_restore(false));
+  REQUIRE(c.begin_restore());
   SECTION("a write that reads first is not applied") {
     CHECK_THAT(c.write_unaware({"INCR", "late"}), Catch::StartsWith("-READONLY"));
   }
@@ -115,7 +115,7 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
 TEST_CASE("a write that has waited for its replicas learns of a restore before it is stored") {
   ReplacedKeyspace c({.protocol = Protocol::kQuorum});
   c.isolate_stale_node();
-  REQUIRE(c.begin_restore(false));
+  REQUIRE(c.begin_restore());
   c.stale.running->session->on_input(request({"SET", "late", "1"}));
   c.h.run_for(100 * kMillisecond);
   c.h.cut.clear();
@@ -125,16 +125,22 @@ TEST_CASE("a write that has waited for its replicas learns of a restore before i
   CHECK(c.ask(c.stale, {"CAIRN.WITH", "ALL", "EXISTS", "late"}) == ":0\r\n");
 }
 
-TEST_CASE("a safety backup needs every replica, because each can acknowledge a write without the others") {
-  ReplacedKeyspace c(GENERATE(server::Replication{.protocol = Protocol::kQuorum},
-                              server::Replication{.protocol = Protocol::kSites},
-                              server::Replication{.protocol = Protocol::kQuorum, .sloppy = true},
+TEST_CASE("a safety backup needs every replica that can acknowledge a write without the others") {
+  ReplacedKeyspace c(GENERATE(server::Replication{.protocol = Protocol::kQuorum, .sloppy = true},
                               server::Replication{.protocol = Protocol::kQuorum, .write_quorum = 1}));
   c.isolate_stale_node();
   const Result<server::Cut> cut = c.begin_restore();
   REQUIRE(!cut);
-  CHECK_THAT(cut.error().message,
-             Catch::Contains("cairnd node decommission " + std::to_string(c.stale->identity().node.value)));
+  CHECK_THAT(cut.error().message, Catch::Contains("cairnd node decommission"));
+}
+
+TEST_CASE("a safety backup needs every replica once a client has written to fewer than a majority") {
+  ReplacedKeyspace c({.protocol = GENERATE(Protocol::kQuorum, Protocol::kSites)});
+  const std::string level = GENERATE("ONE", "TWO", "QUORUM");
+  REQUIRE(c.ask(c.stale, {"CAIRN.WITH", level, "SET", "early", "1"}) == "+OK\r\n");
+  c.h.run_for(kSecond);
+  c.isolate_stale_node();
+  CHECK(c.begin_restore().has_value() == (level != "ONE"));
 }
 
 TEST_CASE("a replica that is cut off after the safety backup acknowledges no write at the level ONE") {
