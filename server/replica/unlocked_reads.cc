@@ -16,11 +16,12 @@ uint64_t UnlockedReads::begin() {
 }
 
 bool UnlockedReads::is_blocked(const CommandCall& call) const {
+  // EXISTS waits for all locks and queued commands, or it could see a list that a blocked client is about to empty.
+  if (call.spec != &spec_of(KeyCommand::kMget))
+    return queues_.conflicts(call) || runner_.participant().holds_back(call, nullptr);
   // The effects of a long command are not among the pending writes, so they are visible only once they are applied.
   const auto is_proposed = [](const auto& waiting) { return waiting.second.proposed; };
   if (queues_.conflicts(call) && std::ranges::any_of(queues_.all(), is_proposed)) return true;
-  // EXISTS waits for all locks, or it could see a list whose element a blocked client is about to take.
-  if (call.spec != &spec_of(KeyCommand::kMget)) return runner_.participant().holds_back(call, nullptr);
   // A transaction that has not prepared here cannot have committed anywhere, so MGET simply comes before it.
   const LockTable::Holder* holder = locks_.empty() ? nullptr : locks_.conflicting_holder(call.argv[1], true);
   return holder != nullptr && holder->intent_order != 0 && !CAIRN_PLANTED("unlocked-read-ignores-intent");
