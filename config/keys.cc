@@ -179,7 +179,7 @@ constexpr KeySpec kKeys[] = {
      "keys of several slots in one command; parts: MGET and DEL are not atomic, and other commands get CROSSSLOT",
      CHOICE(sessions.cross_range_parts, parse_parts, cross_range_name), 0, 0, kReload},
     {"cluster.follow_clients", KeyKind::kBool, "true | false",
-     "moves the leader of a range to the node or zone through which most of its commands come",
+     "moves leaders to the node or zone of most clients, and gathers them if many commands span ranges",
      NUMBER(node.follow_clients), 0, 1, kReload},
     {"cluster.follow_clients_time", KeyKind::kDuration, "[4s, 24h]",
      "how long most commands must come through one node or zone before the leader follows",

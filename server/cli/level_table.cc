@@ -154,7 +154,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "a node notices [damage to the last writes](../internals/formats/log.md#sector-stamps) of its log"},
     {kNodeTransactionsLevel,
      "a transaction across ranges [runs on the node of its leaders](../design/transactions.md), and MGET and EXISTS "
-     "read from other nodes without locks"},
+     "read from other nodes without locks; the leaders of a keyspace may gather on one node"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);
