@@ -84,6 +84,8 @@ foreach(mode indexes cuts)
   cairn_seeds(${mode} 2 8 30 DEEP)
 endforeach()
 cairn_lives(resting_2_10 20 DEEP FLAGS --resting --seeds 2..10)
+cairn_lives(gathered_leaders 8 DEEP FLAGS --mode stays --seeds 1..6 --fault crash-loop --only gathers=yes --only idle=no
+  --only protocol=raft --expect leaders-together)
 cairn_lives(stays_resting 6 DEEP FLAGS --mode stays --resting --seeds 67..76)
 cairn_add_test(sizes sim 5 DEEP NEEDS cairn-sim COMMAND $<TARGET_FILE:cairn-sim> --sizes 10,30 --ranges-per-node 2)
 

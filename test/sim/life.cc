@@ -157,6 +157,8 @@ class Life {
       // What only a silent replica has is lost with it.
       if (!choice_->loses_disks) o.replace_after = server::NodeOptions().replace_after;
     }
+    // Transactions gather the leaders on one node. The other lives keep them spread, so that steps cross the network.
+    o.follow_clients = report_.seed % 3 == 0;
     node_options_ = o;
     invariants_ = std::make_unique<Invariants>(world_, machines_);
     network_.on_send = [this](const std::string& from, std::string_view frame) { watch_votes(from, frame); };

@@ -56,9 +56,12 @@ bool has_nemesis(std::string_view mode) {
 std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
   if (has_nemesis(mode)) return dimensions_with_nemesis(mode);
   if (mode == "crossing") return dimensions_of_crossing();
-  if (mode == "stays") return {dimensions::kOddNodes, dimensions::kAnyProtocol, dimensions::kScope, yes_or_no("idle")};
+  if (mode == "stays")
+    return {dimensions::kOddNodes, dimensions::kAnyProtocol, dimensions::kScope, yes_or_no("idle"),
+            yes_or_no("gathers")};
   if (mode == "steady")
-    return {dimensions::kSteadyClients, dimensions::kLeaderProtocol, yes_or_no("splits"), yes_or_no("workers")};
+    return {dimensions::kSteadyClients, dimensions::kLeaderProtocol, yes_or_no("splits"), yes_or_no("workers"),
+            yes_or_no("mostly-crossing")};
   return {};
 }
 

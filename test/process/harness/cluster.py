@@ -216,8 +216,8 @@ def gone(pid):
 # Ranges whose number nobody has named merge when commands cross them, and a test would then silently stop testing
 # transactions. So nodes and demos name it. The setting "cluster.ranges": None gives a cluster the product's default.
 NAMED_RANGES = "--cluster.ranges=16"
-# After 20 s of load through one node, the leaders move to that node. These settings are for a check that needs commands
-# to be forwarded, or every node to lead, under such a load.
+# The leaders move to one node after 20 s of load through that node, or after 3 s of commands that span ranges. These
+# settings are for a check that needs commands to be forwarded, or every node to lead, under such a load.
 FIXED_LEADERS = {"cluster.follow_clients": False}
 
 

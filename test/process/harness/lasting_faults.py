@@ -16,7 +16,7 @@ import threading
 import time
 from typing import Any, Callable, ContextManager, Iterator
 
-from harness.cluster import Node, Skipped, http_get, http_request, wait_for
+from harness.cluster import FIXED_LEADERS, Node, Skipped, http_get, http_request, wait_for
 from harness.network import Namespace, NamespaceNode, Network
 from harness.paced_load import Outcome, PacedLoad
 
@@ -59,7 +59,7 @@ class Ward:
     def __init__(self, directory: str) -> None:
         if not shutil.which("nft"):
             raise Skipped("nftables is not installed")
-        self.network = Network(directory, settings={"peer.secret": SECRET})
+        self.network = Network(directory, settings={"peer.secret": SECRET, **FIXED_LEADERS})
         self.nodes: list[NamespaceNode] = self.network.nodes
         self.healthy, self.ill = self.nodes[:2], self.nodes[2]
         self.loads: list[PacedLoad] = []

@@ -24,9 +24,10 @@ class Outcome:
 class PacedLoad(threading.Thread):
     """Each command takes an idle connection to the node, or a new one. The load ends by itself after `limit` seconds."""
 
-    def __init__(self, node: Node, rate: float, limit: float) -> None:
+    def __init__(self, node: Node, rate: float, limit: float, mset_share: float = 0.2) -> None:
         super().__init__(daemon=True)
         self.node, self.rate, self.end = node, rate, time.monotonic() + limit
+        self.mset_share = mset_share
         self.chance = random.Random(node.number)
         self.selector = selectors.DefaultSelector()
         self.idle: list[socket.socket] = []
@@ -68,7 +69,7 @@ class PacedLoad(threading.Thread):
         draw = self.chance.random()
         if draw < 0.4:
             return encode("GET", key())
-        return encode("SET", *pair()) if draw < 0.8 else encode("MSET", *pair(), *pair(), *pair())
+        return encode("SET", *pair()) if draw < 1 - self.mset_share else encode("MSET", *pair(), *pair(), *pair())
 
     def connect(self) -> socket.socket:
         link = socket.create_connection(("127.0.0.1", self.node.client), PATIENCE_S)

@@ -37,7 +37,7 @@ def unmet(cluster):
 def leaders_follow_clients(workspace):
     cluster = start(workspace, {"cluster.follow_clients_time": "4s"})
     for node in cluster.nodes[1:]:
-        load = PacedLoad(node, 100, 60)
+        load = PacedLoad(node, 100, 60, mset_share=0.02)
         await_leader(cluster, node)
         load.stop()
         errors = [outcome.error for outcome in load.outcomes if outcome.error]

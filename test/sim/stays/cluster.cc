@@ -56,6 +56,8 @@ server::NodeOptions Cluster::draw_options() {
   options.log.first_segment_bytes = 64 << 10;
   options.log.segment_bytes = 256 << 10;
   options.store.memtable_bytes = 1 << 20;
+  // The usual load has enough transactions to gather the leaders, but most lives need a leader on every node.
+  options.follow_clients = shape_.gathers || !shape_.wanted_leaders.empty();
   if (shape_.follows_clients()) options.follow_clients_time = kFollowTime;
   if (shape_.long_probation) options.failures.probation_time = 30 * kSecond;
   if (shape_.resting) options.link.full_rate_peers = static_cast<uint32_t>(world_.setup.below(2));
@@ -90,6 +92,13 @@ bool Cluster::leads_keyspace(const std::vector<size_t>& nodes) {
       led += replica->shape().keyspace == kKeyspaceName && replica->leads() ? 1 : 0;
   }
   return led >= shape_.ranges;
+}
+
+bool Cluster::has_leaders_together() {
+  for (size_t node = 0; node < size(); ++node) {
+    if (leads_keyspace({node})) return true;
+  }
+  return false;
 }
 
 void Cluster::run_for(Duration time) {

@@ -31,6 +31,7 @@ struct Shape {
   std::vector<size_t> wanted_leaders = {};
   bool names_zones = false;
   bool has_feed = false;  // Its stream lies in `default`.
+  bool gathers = false;   // Half of the commands span ranges, so the leaders come together on any one node.
 
   bool has_most_clients(size_t node) const { return follows_clients() && wanted_leaders.front() == node; }
   bool follows_clients() const { return !wanted_leaders.empty() && !names_zones; }
@@ -61,6 +62,7 @@ class Cluster {
 
   void form();  // Starts the nodes, creates the keyspace, and waits until the planner has ended its work.
   bool leads_keyspace(const std::vector<size_t>& nodes);  // Whether each range of the keyspace is led by one of them.
+  bool has_leaders_together();
   void run_for(Duration time);
   bool run_until(const std::function<bool()>& done, Duration limit);  // It asks every 50 ms.
   void every(Duration period, std::function<void()> task);            // The first call comes after one period.

@@ -22,6 +22,7 @@ constexpr Duration kSettling = 10 * kSecond, kSettlingWhileResting = 15 * kSecon
 constexpr Duration kQueuesFill = 5 * kSecond;
 constexpr Duration kJudged = 10 * kSecond;
 constexpr Duration kMeasured = 3 * kSecond;  // The clients run so long to show their usual speed, or in an idle life.
+constexpr Duration kGathers = 8 * kSecond;
 constexpr Duration kFallsIdle = 5 * kSecond;
 constexpr Duration kClientTimeout = 3 * kSecond;
 
@@ -63,6 +64,9 @@ struct Plan {
     shape.long_probation = faults.any(FaultKind::kNeedsBytes);
     idle = aim.choose("idle", random.chance(0.2)) && !faults.any(FaultKind::kNeedsLoad);
     if (!is_convergent(shape.protocol) && random.chance(0.25)) want_leaders(random, idle || random.chance(0.5));
+    const bool is_busy = !idle && distance == 0 && slowness == 1;
+    shape.gathers = aim.choose("gathers", seed % 3 == 0) && is_busy && !is_convergent(shape.protocol) &&
+                    shape.wanted_leaders.empty();
   }
 
   // In half of these lives a fault hits the node on which the leaders are wanted first.
@@ -88,6 +92,7 @@ struct Plan {
     if (!shape.wanted_leaders.empty())
       text += fmt::format(", {} n{}", shape.names_zones ? "leaders in the zone of" : "most clients at",
                           shape.wanted_leaders.front() + 1);
+    if (shape.gathers) text += ", leaders together";
     if (shape.has_feed) text += ", with a feed";
     if (distance != 0) text += ", distance " + seconds_text(distance);
     if (slowness != 1) text += fmt::format(", all {} times slower", slowness);
@@ -173,6 +178,11 @@ class Life {
   }
 
   void await_wanted_leaders() {
+    if (plan_.shape.gathers) {
+      if (!cluster_.run_until([&] { return cluster_.has_leaders_together(); }, kGathers))
+        throw Breakdown("the leaders have not come together before any fault");
+      pass(kSecond);
+    }
     if (plan_.shape.wanted_leaders.empty()) return;
     const auto have_come = [&] { return cluster_.leads_keyspace({plan_.shape.wanted_leaders.front()}); };
     // Far or slow nodes let the clients of the wanted one send too little.
@@ -184,6 +194,8 @@ class Life {
 
   // The leaders are on the first wanted node that no fault touches, or on an earlier one.
   void judge_leaders() {
+    if (plan_.shape.gathers && !cluster_.has_leaders_together())
+      demands_.miss("leaders", "they are no longer together");
     if (!has_wanted_leaders_) return;
     std::vector<size_t> allowed;
     for (const size_t node : plan_.shape.wanted_leaders) {
@@ -259,6 +271,7 @@ class Life {
     for (const Fault& fault : plan_.faults.all()) ++report_.faults[std::string(fault.kind->name)];
     if (plan_.faults.all().empty()) ++report_.faults[std::string(kNoFault)];
     if (plan_.idle) ++report_.faults["(idle)"];
+    if (plan_.shape.gathers) ++report_.faults["(leaders together)"];
     if (has_wanted_leaders_) ++report_.faults[plan_.shape.names_zones ? "(leader zones)" : "(leaders at clients)"];
     for (const Exchange& exchange : load_.exchanges()) {
       ++report_.operations;

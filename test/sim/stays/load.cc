@@ -153,7 +153,8 @@ std::string Load::draw_value() {
 void Load::use_registers(Worker& worker) {
   const uint64_t dice = world_.random.below(100);
   Words keys{draw_key("r", kRegisters)};
-  while (has_log_ && dice >= 85 && keys.size() < 2) {
+  const bool spans = dice >= (cluster_.shape().gathers ? 50 : 85);
+  while (has_log_ && spans && keys.size() < 2) {
     if (std::string key = draw_key("r", kRegisters); key != keys.front()) keys.push_back(std::move(key));
   }
   use_keys(worker, dice < 40 ? OpKind::kRead : OpKind::kWrite, keys);

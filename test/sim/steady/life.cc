@@ -57,6 +57,7 @@ struct SteadyPlan {
     draw_weights(random);
     if (clients == Clients::kClusterClients) return;
     if (random.chance(0.4)) load.crossing = std::array{0.02, 0.1, 0.3}.at(random.below(3));
+    if (aim.choose("mostly-crossing", load.crossing > 0.2)) load.crossing = 0.3;
     if (aim.choose("workers", random.chance(0.25))) load.workers = 10;
   }
 
@@ -218,12 +219,26 @@ class SteadyLife {
       if (cluster_.world().now() > end) throw Violation("the planner does not settle: " + newest_decision().text);
     }
     judge_leaders();
+    judge_gathering();
     report_.operations += clients.finish();
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
       for (const char* words : {"gives", "merge", "moves", "is full", "through node", "from zone"}) {
         if (decision.text.contains(words)) ++report_.faults[fmt::format("(decisions with \"{}\")", words)];
       }
     }
+  }
+
+  // Frequent commands across ranges keep all leaders on one node, and rare ones never decide where they are.
+  void judge_gathering() {
+    const std::map<KeyspaceId, NodeId>& gathered = cluster_.directory().cluster()->gathered;
+    const auto found = gathered.find(keyspace_);
+    if (plan_.load.crossing < 0.05 && plan_.load.workers == 0 && found != gathered.end())
+      throw Violation("the leaders gather, although few commands span ranges");
+    if (plan_.load.crossing < 0.2 || spans().size() == 1 || plan_.clients == Clients::kFullLoop) return;
+    if (found == gathered.end()) throw Violation("the leaders do not gather, although many commands span ranges");
+    const SimMachine* wanted = cluster_.machine_of(found->second);
+    require_leaders([wanted](const SimMachine& leader) { return &leader == wanted; }, "together");
+    ++report_.faults["(leaders together)"];
   }
 
   void judge_leaders() {

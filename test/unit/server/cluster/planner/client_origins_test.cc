@@ -94,6 +94,8 @@ TEST_CASE("a full loop yields, and takes its ranges back if that has harmed them
   CHECK_FALSE(yields_after(relief, 100, 0.85, 1000));
   CHECK_FALSE(yields_after(relief, 2, 1, 1000));
   CHECK(yields_after(relief, 1, 1, 1000));
+  CHECK(relief.has_trial_failed(499));
+  CHECK_FALSE(relief.has_trial_failed(500));
   SECTION("it helps") {
     CHECK(yields_after(relief, 100, 0.2, 1500));
     CHECK(yields_after(relief, 2, 0.1, 700));

@@ -82,7 +82,7 @@ struct CrossingClient : test::NodeCluster {
       : NodeCluster([named](size_t /*node*/, NodeOptions& options) {
           options.ranges = 16;
           options.ranges_named = named;
-          options.follow_clients = true;
+          options.follow_clients = !named;  // A leader that hands over its range loses the counts on their way to it.
         }) {}
 
   const Directory& directory() { return nodes[0]->node->directory(); }
@@ -101,7 +101,155 @@ struct CrossingClient : test::NodeCluster {
   uint64_t sent = 0;
 };
 
+// The decision to gather the leaders of one keyspace, which the planner revises every second.
+struct GatheringDecision {
+  // Returns whether the leaders are together afterwards.
+  bool after(Duration time, uint64_t load, uint64_t crossing) {
+    for (const Instant end = now + time; now < end;) {
+      history.record_traffic_sample({{KeyspaceId{}, {load, {.crossing = crossing}}}}, now += kSecond);
+      const bool wanted = history.wants_leaders_together({}, together, settings, now);
+      changes += std::exchange(together, wanted) != wanted ? 1 : 0;
+    }
+    return together;
+  }
+
+  const config::NodeSettings settings;
+  WorkloadHistory history;
+  Instant now = 0;
+  bool together = false;
+  size_t changes = 0;
+};
+
+// Three nodes with eight ranges that never merge, and a client on each node.
+struct EvenClients : test::NodeCluster {
+  explicit EvenClients(const std::function<void(NodeOptions&)>& change = [](NodeOptions& /*options*/) {})
+      : NodeCluster([&](size_t /*node*/, NodeOptions& options) {
+          options.ranges = 8;
+          options.follow_clients = true;
+          options.follow_clients_time = 4 * kSecond;
+          change(options);
+        }) {
+    for (test::HarnessNode* n : nodes) sessions.push_back(&client(*n));
+  }
+
+  // Sends 24 commands a second, of which every `nth` spans ranges. Returns the nodes that lead ranges afterwards.
+  std::set<NodeId> leaders_after(Duration time, uint64_t nth) {
+    for (const Instant end = h.machine.clock.now() + time; h.machine.clock.now() < end; ++sent) {
+      const Instant next = h.machine.clock.now() + kSecond / 24;
+      const std::string number = std::to_string(sent % 101);
+      std::vector<std::string> command{"MSET", "a" + number, "1"};
+      if (sent % nth == 0) command.insert(command.end(), {"b" + number, "2"});
+      REQUIRE(ask(*sessions[sent % sessions.size()], command) == "+OK\r\n");
+      h.run_for(next - std::min(next, h.machine.clock.now()));
+    }
+    std::set<NodeId> leaders;
+    for (test::HarnessNode* n : nodes) {
+      for (const auto& [range, replica] : n->node->replicas()) {
+        if (range != kSystemRange && replica->leads()) leaders.insert(n->node->identity().node);
+      }
+    }
+    return leaders;
+  }
+  std::string note() {
+    const std::vector<HealthMessage> notes = nodes[2]->node->admin().advice().notes;
+    const auto found =
+        std::ranges::find_if(notes, [](const auto& one) { return one.name == std::string("leaders_together"); });
+    return found != notes.end() ? found->text : "";
+  }
+
+  std::vector<Session*> sessions;
+  uint64_t sent = 0;
+};
+
 }  // namespace
+
+TEST_CASE("leaders gather for frequent crossing commands, and spread when single keys take over", "[gathering]") {
+  GatheringDecision d;
+  CHECK_FALSE(d.after(600 * kSecond, 1000, 99));
+  CHECK_FALSE(d.after(600 * kSecond, 4, 4));
+  CHECK_FALSE(d.after(2 * kSecond, 60, 60));
+  CHECK(d.after(kSecond, 60, 60));
+  CHECK(d.after(3600 * kSecond, 1000, 50));
+  CHECK(d.after(d.settings.settle_time - 10 * kSecond, 0, 0));
+  SECTION("it stays idle") { CHECK_FALSE(d.after(20 * kSecond, 0, 0)); }
+  SECTION("single keys take over") {
+    CHECK(d.after(5 * kSecond, 60, 60));
+    CHECK(d.after(d.settings.follow_clients_time - kSecond, 1000, 10));
+    CHECK_FALSE(d.after(5 * kSecond, 1000, 10));
+  }
+  CHECK(d.changes == 2);
+}
+
+TEST_CASE("short bursts of crossing commands gather the leaders only once", "[gathering]") {
+  GatheringDecision d;
+  for (int burst = 0; burst < 30; ++burst) {
+    (void)d.after(10 * kSecond, 1000, 500);
+    CHECK_FALSE(d.after(50 * kSecond, 1000, 0));
+  }
+  CHECK(d.changes == 2);
+  CHECK(d.after(25 * kSecond, 1000, 500));
+}
+
+TEST_CASE("a restarted node keeps gathered leaders together until it has seen other commands", "[gathering]") {
+  GatheringDecision d;
+  d.now = 3600 * kSecond;
+  d.together = true;
+  CHECK(d.history.wants_leaders_together({}, true, d.settings, d.now));
+  CHECK(d.after(60 * kSecond, 0, 0));
+  CHECK_FALSE(d.after(d.settings.follow_clients_time, 1000, 0));
+
+  ClusterRecord record{.uuid = std::string(16, 'u')};
+  const std::string older = record.encode();
+  record.gathered = {{KeyspaceId{}, NodeId{3}}, {KeyspaceId{7}, NodeId{}}};
+  CHECK(record.encode().starts_with(older));
+  CHECK(ClusterRecord::decode(record.encode()).value().gathered == record.gathered);
+  CHECK_FALSE(ClusterRecord::decode(record.encode().substr(0, record.encode().size() - 1)));
+}
+
+TEST_CASE("whole nodes gather their leaders within seconds, say why, and spread them again", "[gathering]") {
+  EvenClients c;
+  CHECK(c.leaders_after(15 * kSecond, 25).size() == 3);
+  CHECK(c.note().empty());
+  const std::set<NodeId> leaders = c.leaders_after(7 * kSecond, 1);
+  REQUIRE(leaders.size() == 1);
+  CHECK(c.note() == "many commands of keyspace default span ranges, so its leaders gather on node " +
+                        std::to_string(leaders.begin()->value) + ", which leads 8 of 8");
+  CHECK(c.leaders_after(15 * kSecond, 1) == leaders);
+  CHECK(c.leaders_after(15 * kSecond, 1000).size() == 3);
+  CHECK(c.note().empty());
+}
+
+TEST_CASE("leaders do not gather if they may not follow clients or be balanced", "[gathering]") {
+  const auto setting = GENERATE(&config::NodeSettings::follow_clients, &config::NodeSettings::balance);
+  EvenClients c([&](NodeOptions& options) { options.*setting = false; });
+  CHECK(c.leaders_after(8 * kSecond, 1).size() == 3);
+  CHECK(c.note().empty());
+}
+
+TEST_CASE("a saturated node spreads gathered leaders, and takes them back if the load collapses", "[gathering]") {
+  EvenClients c;
+  const std::set<NodeId> leaders = c.leaders_after(7 * kSecond, 1);
+  REQUIRE(leaders.size() == 1);
+  const auto is_leader = [&](const test::HarnessNode* n) { return leaders.contains(n->node->identity().node); };
+  Node& busy = *(*std::ranges::find_if(c.nodes, is_leader))->node;
+  const auto report_saturation = [&] {
+    NodeFacts facts;
+    facts.load = {.uptime_ms = c.h.machine.clock.now() / kMillisecond,
+                  .busy_us = c.h.machine.clock.now() / kMicrosecond};
+    busy.admin().set_reported_node_facts(facts);
+  };
+  for (int seconds = 0; c.leaders_after(kSecond, 1).size() == 1; ++seconds) {
+    REQUIRE(seconds < 30);
+    report_saturation();
+  }
+  CHECK_THAT(c.note(), Catch::Contains("was saturated"));
+  const bool helps = GENERATE(false, true);
+  for (int seconds = 0; seconds < 10; ++seconds) {
+    report_saturation();
+    helps ? void(c.leaders_after(kSecond, 1)) : c.h.run_for(kSecond);
+  }
+  CHECK(c.leaders_after(kSecond, 1).size() == (helps ? 3 : 1));
+}
 
 TEST_CASE("a steady load causes no order in ten minutes once the planner has settled", "[traffic]") {
   // The thresholds are 1,000 writes, 10,000 and 20,000 commands a second, 5 % and 20 % that cross, and 1, 4 and 8 GiB.
