@@ -2,16 +2,11 @@
 // in COMMAND's table.
 #pragma once
 
-#include <cstdint>
-#include <optional>
-#include <string>
 #include <string_view>
 
 #include "base/types.h"
-#include "consensus/replicated_log.h"
 #include "server/call/read_index.h"
 #include "server/commands/command.h"
-#include "storage/tablet/stats.h"
 
 namespace cairn::server {
 
@@ -41,14 +36,6 @@ extern const CommandSpec kCoordinateReadsCommand;
 extern const CommandSpec kReadKeysCommand;
 // Finds a command by name, among those of clients and then among the internal ones.
 const CommandSpec* find_client_or_internal_command(std::string_view name);
-
-struct RangeStatus {
-  consensus::Status consensus;
-  storage::TabletStats tablet;
-  bool leading = false;        // The replica accepts commands.
-  std::string encode() const;  // Encodes only the parts that /v1/ranges shows.
-  static std::optional<RangeStatus> decode(std::string_view bytes);
-};
 
 // Returns how a trace speaks of a call: as "the command" of a client, or as what nodes send to each other for it.
 const char* call_noun(const CommandSpec& spec);

@@ -10,6 +10,7 @@
 #include "server/replica/commit/ack_gate.h"
 #include "server/replica/commit/log_compactor.h"
 #include "server/replica/log_applier.h"
+#include "server/replica/range_status.h"
 #include "server/replica/replica_cache.h"
 #include "storage/tablet/stats.h"
 #include "storage/tablet/write_pacer.h"

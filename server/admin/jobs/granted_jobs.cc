@@ -6,6 +6,7 @@
 #include "server/admin/node_names.h"
 #include "server/call/internal_commands.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server {

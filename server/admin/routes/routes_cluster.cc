@@ -16,6 +16,7 @@
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
 

@@ -12,6 +12,7 @@
 #include "server/cluster/wire/node_links.h"
 #include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "server/resp/messages.h"
 #include "server/runtime/event_loop.h"
 

@@ -10,6 +10,7 @@
 #include "server/call/internal_commands.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

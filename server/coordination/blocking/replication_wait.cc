@@ -4,6 +4,7 @@
 
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
+#include "server/replica/range_status.h"
 
 namespace cairn::server {
 namespace {

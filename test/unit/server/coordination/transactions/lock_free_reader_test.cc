@@ -1,6 +1,7 @@
 // MGET and EXISTS across ranges read one moment without taking locks.
 #include <catch2/catch.hpp>
 
+#include "server/coordination/transactions/transaction_coordinator.h"
 #include "server/coordination/transactions/transaction_step_sender.h"
 #include "test/support/quiet_range.h"
 
@@ -46,7 +47,7 @@ struct LeadersOnAllNodes : test::QuietRange {
     h.machine.loop.post([] {});
   }
   static std::string name(int key) { return "{" + std::to_string(key) + "}key"; }
-  TransactionStepSender sender() const { return {nodes[0]->node->data_plane().range_router(), keyspace, AckGate()}; }
+  TransactionStepSender sender() const { return nodes[0]->node->data_plane().transactions().make_step_sender(keyspace); }
   Replica& replica_of(size_t node, const std::string& key) const {
     return *nodes.at(node)->node->replicas().at(sender().range_of(key).value_or(kAnyRange));
   }
