@@ -21,6 +21,7 @@
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
 #include "server/tls/node_tls.h"

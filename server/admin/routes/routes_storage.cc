@@ -11,6 +11,7 @@
 #include "server/call/internal_commands.h"
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 
 namespace cairn::server {
 namespace {

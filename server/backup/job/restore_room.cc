@@ -5,6 +5,7 @@
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "storage/io/real_file_system.h"
 
 namespace cairn::server::backup {
