@@ -140,7 +140,8 @@ Result<void> OutputJob::write_row(Row row) {
   const bool numbered = row.sequence != kNoSequence;
   const SequenceRange sequences = numbered ? SequenceRange{row.sequence, row.sequence} : plan_.sequences;
   if (deleted_ && sequence_may_go(*deleted_, row.key)) row.sequence = kNoSequence;
-  return writer_->add(row, sequences);
+  const bool may_be_copied = plan_.find_stored_copy && row.value.size() > plan_.writer.block_bytes;
+  return writer_->add(row, sequences, may_be_copied ? plan_.find_stored_copy(row) : std::nullopt);
 }
 
 // The outermost deleted prefix above the key, or the key itself, if it lies behind everything that was written.

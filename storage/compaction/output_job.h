@@ -45,6 +45,8 @@ struct OutputPlan {
   uint64_t now_ms = 0;              // rows that expired up to it become deletions; 0: none do
   // Returns the deleted prefixes, sorted. There may be many, so the job calls it on its own thread.
   std::function<std::vector<PrefixTombstone>()> list_prefixes;
+  // If set, this returns the stored form of a large row of the source. See LargeBlockSource.
+  std::function<std::optional<StoredCopy>(const Row&)> find_stored_copy;
   // All that the tablet has in files; rows lose the sequences that they do not need there. Null: they keep them.
   std::shared_ptr<const Version> version;
   SequenceRange sequences;  // of the files that rows without a sequence come from

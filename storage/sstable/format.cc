@@ -102,11 +102,15 @@ std::string seal_block(std::string_view raw, Compression compression, uint64_t s
   std::string out;
   const Compression kind = pack(compression, raw, out) ? compression : Compression::kNone;
   if (kind == Compression::kNone) out.assign(raw);
-  put_u8(out, static_cast<uint8_t>(kind));
-  out.append(3, '\0');
-  put_u32(out, static_cast<uint32_t>(raw.size()));
-  put_u64(out, hash64(out, block_seed(seed, offset)));
+  append_block_trailer(out, kind, raw.size(), seed, offset);
   return out;
+}
+
+void append_block_trailer(std::string& payload, Compression kind, size_t raw_bytes, uint64_t seed, uint64_t offset) {
+  put_u8(payload, static_cast<uint8_t>(kind));
+  payload.append(3, '\0');
+  put_u32(payload, static_cast<uint32_t>(raw_bytes));
+  put_u64(payload, hash64(payload, block_seed(seed, offset)));
 }
 
 Result<StoredBlock> check_block(std::string_view stored, uint64_t seed, uint64_t offset, const std::string& path) {

@@ -49,6 +49,8 @@ inline uint64_t block_seed(uint64_t seed, uint64_t offset) { return seed * 0x9E3
 // Stored block: payload | compression u8, 0 u8[3], raw length u32, xxh3-64 of all before, seeded by table and
 // offset. `raw` stays as it is where that saves less than an eighth.
 std::string seal_block(std::string_view raw, Compression compression, uint64_t seed, uint64_t offset);
+// Turns a payload that is already compressed into a stored block.
+void append_block_trailer(std::string& payload, Compression kind, size_t raw_bytes, uint64_t seed, uint64_t offset);
 // A stored block whose checksum is right.
 struct StoredBlock {
   Compression compression = Compression::kNone;

@@ -156,6 +156,13 @@ struct SstableWriterOptions {
   RowGroup group = nullptr;
 };
 
+// A block of another table, unpacked and as that table stores it.
+struct StoredCopy {
+  std::shared_ptr<const Block> block;
+  Compression compression = Compression::kNone;
+  std::string payload;
+};
+
 // Writes one file, rows in key order. Thread safety: one thread at a time. After an error the file is
 // worthless.
 class SstableWriter {
@@ -164,7 +171,8 @@ class SstableWriter {
                                                        const SstableWriterOptions& options);
   Result<void> add(const Row& row) { return add(row, {row.sequence, row.sequence}); }
   // `sequences`: what the row counts as in the properties, if its own is not to be kept (kNoSequence).
-  Result<void> add(const Row& row, const SequenceRange& sequences);
+  // `copy`: the block that the row comes from. Its payload is reused if the new block and its codec are the same.
+  Result<void> add(const Row& row, const SequenceRange& sequences, std::optional<StoredCopy> copy = {});
   void add_prefix_tombstone(const PrefixTombstone& tombstone) { prefixes_.push_back(tombstone); }
   uint64_t bytes() const { return offset_ + buffer_.size() + block_.raw_bytes(); }
   uint64_t rows() const { return properties_.info.entries; }
@@ -179,7 +187,8 @@ class SstableWriter {
         options_(options),
         close_at_(options.stored_block_bytes != 0 ? options.stored_block_bytes : options.block_bytes) {}
   Result<BlockHandle> write_block(std::string_view raw, Compression compression);
-  Result<void> close_block();
+  Result<BlockHandle> write_sealed(std::string_view stored);
+  Result<void> close_block(std::optional<StoredCopy> copy = {});
   bool note_group(std::string_view key);  // False: the row has none.
   void follow_compression(uint64_t raw_bytes, uint64_t stored_bytes);
   void add_to_index(std::string_view next_key);

@@ -36,7 +36,7 @@ bool SstableWriter::note_group(std::string_view key) {
   return true;
 }
 
-Result<void> SstableWriter::add(const Row& row, const SequenceRange& sequences) {
+Result<void> SstableWriter::add(const Row& row, const SequenceRange& sequences, std::optional<StoredCopy> copy) {
   const bool is_large = note_group(row.key) && row.value.size() > size_t{2} * options_.block_bytes;
   if (is_large) {
     if (!block_.empty()) CAIRN_TRY_VOID(close_block());
@@ -63,14 +63,17 @@ Result<void> SstableWriter::add(const Row& row, const SequenceRange& sequences) 
   ++block_rows_;
   hashes_.push_back(hash64(row.key));
   block_.add(row, hashes_.back());
-  if (is_large || block_.raw_bytes() >= close_at_) return close_block();
+  if (is_large || block_.raw_bytes() >= close_at_) return close_block(std::move(copy));
   return {};
 }
 
-Result<void> SstableWriter::close_block() {
+Result<void> SstableWriter::close_block(std::optional<StoredCopy> copy) {
   properties_.info.largest = block_.last_key();
   const uint64_t raw_bytes = block_.raw_bytes();
-  CAIRN_TRY(const BlockHandle handle, write_block(block_.finish(), options_.compression));
+  const std::string raw = block_.finish();
+  const bool is_same = copy && copy->compression == options_.compression && copy->block->raw() == raw;
+  if (is_same) append_block_trailer(copy->payload, copy->compression, raw.size(), number_, offset_ + buffer_.size());
+  CAIRN_TRY(const BlockHandle handle, is_same ? write_sealed(copy->payload) : write_block(raw, options_.compression));
   if (options_.stored_block_bytes != 0) follow_compression(raw_bytes, handle.size);
   unindexed_ = handle.size;
   ++properties_.blocks;
@@ -95,8 +98,11 @@ void SstableWriter::add_to_index(std::string_view next_key) {
 }
 
 Result<BlockHandle> SstableWriter::write_block(std::string_view raw, Compression compression) {
+  return write_sealed(seal_block(raw, compression, number_, offset_ + buffer_.size()));
+}
+
+Result<BlockHandle> SstableWriter::write_sealed(std::string_view stored) {
   const uint64_t at = offset_ + buffer_.size();
-  const std::string stored = seal_block(raw, compression, number_, at);
   const auto kind = static_cast<Compression>(stored[stored.size() - kTrailerBytes]);
   if (kind == Compression::kZstd) features_ |= kFeatureZstd;
   buffer_.append(stored);

@@ -11,6 +11,7 @@
 #include "storage/sstable/key_sketch.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
+#include "storage/version/large_block_source.h"
 
 namespace cairn::storage {
 namespace {
@@ -26,7 +27,7 @@ bool contains(const std::vector<uint64_t>& ids, uint64_t id) { return std::range
 class CompactionCursor final : public RowCursor {
  public:
   CompactionCursor(std::shared_ptr<const Version> version, const std::vector<uint64_t>& inputs)
-      : version_(std::move(version)), source_(0) {
+      : version_(std::move(version)) {
     for (const Run& run : version_->runs) {
       Run part;
       for (size_t i = 0; i < run.tables.size(); ++i) {
@@ -51,11 +52,12 @@ class CompactionCursor final : public RowCursor {
   const Row& row() const override { return merge_->row(); }
   const Error& error() const override { return merge_->error(); }
   uint64_t bytes_read() const { return source_.stored_bytes_read(); }
+  std::optional<StoredCopy> find_stored_copy(const Row& row) const { return source_.find_stored_copy(row); }
 
  private:
   std::shared_ptr<const Version> version_;
   std::vector<Run> runs_;
-  DiskSource source_;
+  LargeBlockSource source_;
   std::unique_ptr<MergeCursor> merge_;
 };
 
@@ -212,6 +214,7 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   }
   auto cursor = std::make_unique<CompactionCursor>(version_, plan.inputs);
   const CompactionCursor* const source = cursor.get();  // lives as long as the job
+  output.find_stored_copy = [source](const Row& row) { return source->find_stored_copy(row); };
   auto job = std::make_shared<OutputJob>(std::move(output), std::move(cursor));
   const JobKind kind = bytes_out > kLongCompactionBytes ? JobKind::kLongCompaction : JobKind::kCompaction;
   auto step = [job, source, moved = uint64_t{0}, plan = std::move(plan), loop = store_.env().loop,

@@ -4,6 +4,7 @@
 #include "storage/compaction/output_job.h"
 #include "storage/tablet/table_samples.h"
 #include "storage/tablet/tablet_impl.h"
+#include "storage/version/large_block_source.h"
 #include "storage/version/version.h"
 #include "tablet_fixture.h"
 
@@ -121,6 +122,48 @@ TEST_CASE_METHOD(GroupedTablet, "a deleted prefix stays if the block below it ca
   faulty.set_policy({});
   CHECK(tombstones() == 1);
   CHECK(everything(tablet()).size() == 2);
+}
+
+TEST_CASE_METHOD(GroupedTablet, "a compaction keeps the newest version of each large row, in the codec of its output") {
+  options.compression = GENERATE(Compression::kLz4, Compression::kZstd);
+  options.compaction.stcs = {.min_threshold = 2, .min_run_bytes = 64 << 10};
+  restart();
+  std::vector<std::string> expected(30);
+  for (const int step : {1, 3}) {
+    for (int number = 0; number < 30; number += step) {
+      expected.at(number) = std::to_string(number) + std::string(20'000, static_cast<char>('a' + step));
+      batch.put(group(number) + "row", expected.at(number));
+    }
+    flush();
+  }
+  restart();
+  REQUIRE(tablet()->tables().size() == 1);
+  CHECK(scan_values({.prefix = "1", .start_after = {}}) == expected);
+  const uint64_t id = tablet()->tables().front().id;
+  const auto table = Sstable::open(fs, sstable_path("/data/sst", id), id).value();
+  LargeBlockSource source;
+  const Row row = source.load(*table, 0, BlockUse::kScan).value()->row(0);
+  CHECK(source.find_stored_copy(row).value_or(StoredCopy()).compression == options.compression);
+  CHECK_FALSE(source.find_stored_copy({.key = row.key, .value = expected.front()}));
+}
+
+TEST_CASE_METHOD(GroupedTablet, "a table reuses the stored bytes of a large row only if its block is unchanged") {
+  const std::string value(20'000, 'v');
+  const Row row{.key = "1000/row", .value = value, .sequence = 7};
+  const auto write = [&](uint64_t number, const Row& written, std::optional<StoredCopy> copy) {
+    const std::string path = sstable_path("/data/sst", number);
+    const auto writer = SstableWriter::create(fs, path, number, {.group = &group_of}).value();
+    REQUIRE(writer->add(written, {7, 8}, std::move(copy)));
+    REQUIRE(writer->finish(1, 0));
+    return Sstable::open(fs, path, number).value();
+  };
+  restart();
+  // No compressor would produce this payload, so its size shows whether it was used.
+  const StoredCopy copy{write(901, row, {})->read_block(0).value(), Compression::kLz4, std::string(999, 'x')};
+  CHECK(write(902, row, copy)->stored_bytes(0) == 999 + kTrailerBytes);
+  Row renumbered = row;
+  renumbered.sequence = 8;
+  CHECK(write(903, renumbered, copy)->read_block(0).value()->value(0) == value);
 }
 
 TEST_CASE("the extremes of deleted prefixes are those that a look at each one finds") {
