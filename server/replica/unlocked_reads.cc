@@ -44,8 +44,15 @@ Evaluation UnlockedReads::evaluate(const CommandCall& call, RespWriter& reply, u
   Evaluator& evaluator = runner_.evaluator();
   if (call.target.trace != 0) [[unlikely]]
     evaluator.traced_reads().begin(replica_.traces, replica_.range, call);
-  const Evaluation result = evaluator.evaluate(call, reply, time_ms, fetched, false);
+  const size_t start = reply.size();
+  Evaluation result = evaluator.evaluate(call, reply, time_ms, fetched, false);
   if (result.has_turn) evaluator.memory().turn() = {};
+  // Under the fence of an import, a read answers nil for an expired key without deleting it. The callers have to learn
+  // of the expiry all the same, because they also ask about times in the future.
+  if (result.outcome == Evaluation::Outcome::kReplied && result.wrote) {
+    reply.rollback(start);
+    result.outcome = Evaluation::Outcome::kWouldWrite;
+  }
   return result;
 }
 
