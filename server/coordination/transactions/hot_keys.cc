@@ -34,4 +34,9 @@ std::optional<std::string> HotKeys::meeting_key(const TransactionBatch& batch, I
   return first != nullptr ? std::optional(*first) : std::nullopt;
 }
 
+bool HotKeys::is_hot(KeyspaceId keyspace, std::string_view key, Instant now) const {
+  const auto found = entries_.find(hash_of_key(keyspace, key));
+  return found != entries_.end() && found->second.is_hot(now);
+}
+
 }  // namespace cairn::server

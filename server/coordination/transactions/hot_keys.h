@@ -28,6 +28,7 @@ class HotKeys {
   void count_conflict(const TransactionBatch& batch, Instant now, std::optional<std::string> reported = {});
   // Returns nothing if the batch has no hot key.
   std::optional<std::string> meeting_key(const TransactionBatch& batch, Instant now) const;
+  bool is_hot(KeyspaceId keyspace, std::string_view key, Instant now) const;
 
  private:
   struct Entry {

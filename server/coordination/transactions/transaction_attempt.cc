@@ -323,7 +323,8 @@ void TransactionAttempt::evaluate_commands() {
   if (trouble_) return end_and_notify_owner(*trouble_, std::string(error_));
   if (here == Evaluated::kDone && end_if_over_limits()) return;
   if (here != Evaluated::kTooLong) return on_evaluated(here);
-  if (is_group_of_scripts) return end_and_notify_owner(End::kTooLarge);
+  // Halving would not help a long script, and each half would have to queue for its locks again.
+  if (is_group_of_scripts) return end_and_notify_owner(evaluator().has_long_script() ? End::kApart : End::kTooLarge);
   const TransactionEvaluator::Time time = evaluation_time();
   if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());

@@ -41,7 +41,7 @@ struct BatchOrigin {
   // The request was sent to the leader of this range in this term. That range keeps its receipt.
   RangeId range;
   Term term;
-  std::string key;  // A key of that range, which the transactions lock even if they do not name it.
+  std::string key;  // A key of that range, which one of the transactions names.
   // `closed`: the client has closed its sending side. `gone`: the connection, or the link to its node, has ended.
   bool closed = false, gone = false;
 };

@@ -144,20 +144,27 @@ std::optional<std::string> TransactionCoordinator::choose_key_of_coordinator(con
   };
   const std::optional<std::string> meeting_key =
       batch.only_reads() ? std::nullopt : groups_.hot_keys().meeting_key(batch, loop_.now());
-  std::optional<NodeId> chosen = meeting_key.transform(leader_of);
-  std::optional<std::string> own_key;
-  bool is_spread = false;
-  batch.for_each_named_key([&](std::string_view key) {
-    if (is_spread || chosen == node_.identity.node || (meeting_key && own_key)) return;
-    const NodeId leader = leader_of(key);
-    if (!chosen) chosen = leader;
-    if (leader == chosen && !own_key) own_key = key;
-    is_spread = leader != chosen && !meeting_key;
-  });
-  const NodeId node = chosen.value_or(NodeId());
-  if (is_spread || node.value == 0 || node == node_.identity.node || node_.network.ill_nodes().contains(node))
-    return std::nullopt;
-  return own_key ? own_key : meeting_key;
+  std::optional<std::string_view> chosen;
+  bool stays_here = false;
+  if (meeting_key) {
+    // The batch may go only to the range of one of its own keys, because it locks the range that keeps its receipt.
+    const NodeId meeting_node = leader_of(*meeting_key);
+    batch.for_each_named_key([&](std::string_view key) {
+      if (!chosen && leader_of(key) == meeting_node) chosen = key;
+    });
+    batch.for_each_named_key([&](std::string_view key) {
+      if (!chosen && groups_.hot_keys().is_hot(batch.keyspace(), key, loop_.now())) chosen = key;
+    });
+  } else {
+    NodeId first_leader;
+    batch.for_each_named_key([&](std::string_view key) {
+      if (!chosen) first_leader = leader_of(chosen.emplace(key));
+      stays_here = stays_here || first_leader == node_.identity.node || leader_of(key) != first_leader;
+    });
+  }
+  const NodeId node = chosen && !stays_here ? leader_of(*chosen) : NodeId();
+  if (node.value == 0 || node == node_.identity.node || node_.network.ill_nodes().contains(node)) return std::nullopt;
+  return std::string(*chosen);
 }
 
 void TransactionCoordinator::forward_or_coordinate(TransactionBatch batch) {
@@ -172,20 +179,18 @@ void TransactionCoordinator::forward_or_coordinate(TransactionBatch batch) {
   const std::vector<std::string> arguments = ForwardedBatch::encode(batch, node_.level(), groups_.script_time_us());
   std::vector<std::string_view> argv{spec.name, *key};
   argv.insert(argv.end(), arguments.begin(), arguments.end());
-  bool is_own_key = false;
-  batch.for_each_named_key([&](std::string_view named) { is_own_key = is_own_key || named == *key; });
   CommandCall call{&spec, argv, {batch.keyspace(), sharding::key_slot(*key)}, 2, {}};
   call.target.reply_to(
-      router_.register_reply_callback([this, is_own_key, batch = std::move(batch)](std::string_view reply) mutable {
-        on_forwarded_reply(std::move(batch), is_own_key, reply);
+      router_.register_reply_callback([this, batch = std::move(batch)](std::string_view reply) mutable {
+        on_forwarded_reply(std::move(batch), reply);
       }));
   router_.run_locally_or_forward(session, range, call);
 }
 
-void TransactionCoordinator::on_forwarded_reply(TransactionBatch batch, bool is_own_key, std::string_view reply) {
+void TransactionCoordinator::on_forwarded_reply(TransactionBatch batch, std::string_view reply) {
   const Outcome outcome = outcome_of(reply);
   // A range without a leader must not fail a transaction that does not need it.
-  const bool is_shared_error = outcome == Outcome::kNotApplied && (batch.members.size() > 1 || !is_own_key);
+  const bool is_shared_error = outcome == Outcome::kNotApplied && batch.members.size() > 1;
   if (reply == kBatchReturned || outcome == Outcome::kRangeChanged || is_shared_error)
     return coordinate_here(std::move(batch));
   std::optional<BatchResult> result = decode_batch_result(reply, batch.members.size());
@@ -238,21 +243,24 @@ void TransactionCoordinator::drop_forwarded_of(NodeId peer) {
 
 // ---- the ends of batches ----
 
-bool TransactionCoordinator::is_wanted(const TransactionBatch& batch) {
-  const ReplyTarget& target = batch.first().target();
-  // A client that has closed its sending side may have given up and may write the keys again. So its transaction stops
-  // waiting for a leader or for locks, though it still waits for slow replies.
+// A client that has closed its sending side may have given up and may write the keys again. So its transaction stops
+// waiting for a leader or for locks, though it still waits for slow replies.
+bool TransactionCoordinator::has_outlasted_closed_client(const TransactionBatch& batch) const {
   const Forwarding& forwarding = router_.forwarding();
   const Instant waits_since = forwarding.last_leader_search() >= batch.began ? batch.began : batch.held_up;
-  const bool is_closed = batch.origin ? batch.origin->closed : forwarding.closed(target.id);
-  if (is_closed && waits_since != kNever && loop_.now() > waits_since + kClosedClientGrace) return false;
+  const bool is_closed = batch.origin ? batch.origin->closed : forwarding.closed(batch.first().target().id);
+  return is_closed && waits_since != kNever && loop_.now() > waits_since + kClosedClientGrace;
+}
+
+bool TransactionCoordinator::is_wanted(const TransactionBatch& batch) {
+  if (has_outlasted_closed_client(batch)) return false;
   if (batch.origin) return !batch.origin->gone && can_still_commit(*batch.origin, batch.keyspace());
   const auto is_member_wanted = [](const PendingTransaction& one) { return !one.is_wanted || one.is_wanted(); };
-  return router_.awaited(target) && std::ranges::all_of(batch.members, is_member_wanted);
+  return router_.awaited(batch.first().target()) && std::ranges::all_of(batch.members, is_member_wanted);
 }
 
 void TransactionCoordinator::on_unwanted(TransactionBatch batch) {
-  if (batch.origin && !batch.origin->closed) return router_.deliver(batch.origin->target, kBatchReturned);
+  if (batch.origin && !has_outlasted_closed_client(batch)) return router_.deliver(batch.origin->target, kBatchReturned);
   on_failed(std::move(batch), error_reply(kClientClosed));
 }
 

@@ -84,7 +84,9 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch = {});
   bool is_paused() const { return coroutine_ != nullptr; }
   bool fits_loop() const { return fits_loop_; }  // False: a run has had to begin again in the background.
-  void abort_paused_run();                       // Cancels the evaluation, and gives its coroutine back.
+  // After Result::kTooLong: the last script would be too long for the event loop even without the other commands.
+  bool has_long_script() const { return has_long_script_; }
+  void abort_paused_run();  // Cancels the evaluation, and gives its coroutine back.
   void cancel() { cancelled_ = true; }
   void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
 
@@ -157,13 +159,13 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::vector<std::vector<std::string>> script_calls_;  // The statistics of the scripts of each command.
   std::atomic<bool> cancelled_ = false;
   std::atomic<uint64_t> passed_us_ = 0;
-  bool fits_loop_ = true;
+  bool fits_loop_ = true, has_long_script_ = false;
   GuessBudget guessing_;
   // This member and all below it belong to the current run.
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
   Time given_;                     // The time that the last call of start_or_resume_run() was given.
-  uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
+  uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause or command.
   bool outdated_ = false;          // The run has read a key for which its time is too early.
   bool read_time_ = false;
   std::vector<std::string> used_keys_;  // The keys that the next command of a script is about to use.

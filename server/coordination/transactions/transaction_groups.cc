@@ -31,6 +31,8 @@ constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a gro
 constexpr Duration kPauseMax = 20 * kMillisecond;
 // One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
 constexpr uint32_t kRangesListedSinglyMax = 2;
+// A receipt is logged. If the reads of a forwarded pipeline have longer replies, its own node coordinates it.
+constexpr size_t kReadBytesInReceiptMax = 16U << 10U;
 // The node remembers this many scripts that list keys, and then starts over.
 constexpr size_t kListingScriptsMax = 1000;
 
@@ -182,7 +184,6 @@ void TransactionGroups::begin_attempt_of(Group& group) {
   std::vector<OwnedCommand> commands;
   for (const TransactionBatch& batch : group.batches) {
     for (const PendingTransaction& member : batch.members) commands.push_back(member.command);
-    if (batch.origin) group.further_keys.insert(batch.origin->key);
   }
   const KeyspaceId keyspace = group.batches.front().keyspace();
   const auto script = listing_scripts_.empty() ? std::nullopt : sole_script_identity(group.batches);
@@ -283,6 +284,10 @@ void TransactionGroups::add_receipts_to_attempt(Group& group) {
   for (const TransactionBatch& batch : group.batches) {
     const auto first = std::exchange(replies, replies + std::ssize(batch.members));
     if (!batch.origin || !batch.origin->target.wants_receipt) continue;
+    size_t read_bytes = 0;
+    for (size_t i = 0; i < batch.members.size(); ++i)
+      read_bytes += batch.members[i].only_reads ? first[static_cast<ptrdiff_t>(i)].size() : 0;
+    if (read_bytes > kReadBytesInReceiptMax) return group.attempt->refuse_as_too_large();
     const BatchOrigin& origin = *batch.origin;
     const std::string reply = encode_batch_result(result_of_batch(batch, {first, replies}, evaluator));
     group.attempt->add_receipt({origin.target.node, origin.target.id, origin.range, origin.term, reply});

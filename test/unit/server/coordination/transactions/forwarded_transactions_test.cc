@@ -98,6 +98,42 @@ TEST_CASE_METHOD(GatheredLeaders, "the users of a hot key share commits on one n
   CHECK(last_reply(*sessions[0], {increment("a")}) == both(241));
 }
 
+TEST_CASE_METHOD(GatheredLeaders, "a transaction does not wait for a hot key that it does not use") {
+  move_leader(range_of("b"), third);
+  h.frame_delay = kMillisecond;
+  std::vector<Session*> sessions(12);
+  for (Session*& session : sessions) session = &client(origin);
+  for (Session* session : sessions) send(*session, {increment("a")});
+  for (Session* session : sessions) REQUIRE(replies(*session, 1)[0].starts_with("*2"));
+  std::string other = "c";
+  while (range_of(other) == range_of("a") || range_of(other) == range_of("b")) other += 'c';
+  move_leader(range_of(other), third);
+  lock("a");
+  send(*sessions[0], {{"MSET", "b", "1", other, "1"}});
+  CHECK(replies(*sessions[0], 1, 100 * kMillisecond)[0] == "+OK\r\n");
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "the long replies of a forwarded pipeline's reads are not logged") {
+  Session& session = client(origin);
+  const std::string member(20'000, 'm');
+  REQUIRE(last_reply(session, {{"SADD", "s", member}}) == ":1\r\n");
+  send(session, {increment("a"), increment("a"), {"SUNION", "s", "a-missing-set"}});
+  CHECK(replies(session, 3) == Words{both(1), both(2), "*1\r\n" + test::bulk(member)});
+  CHECK(metrics(coordinator).committed.get() == 1);
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "the transaction of a half-closed client outlives a change of its leader") {
+  Session& session = client(origin);
+  lock("b");
+  send(session, {increment("b")});
+  h.run_for(kMillisecond);
+  session.on_client_end();
+  order({.kind = Request::Kind::kTransfer, .range = range_of("a"), .node = third.node->identity().node});
+  REQUIRE(h.run_until([&] { return replica_of(third, range_of("a")).leads(); }, 100 * kMillisecond));
+  release("b");
+  CHECK(replies(session, 1)[0] == both(1));
+}
+
 TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction runs once, whenever its coordinator is cut off",
                  "[intent-drops-receipts]") {
   const std::string anchor = GENERATE("a", "b");
@@ -162,6 +198,16 @@ TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop i
   CHECK(replies(session, kScripts) == expected);
   CHECK(metrics(coordinator).groups.get() > 2);
   CHECK(metrics(coordinator).groups.get() <= kScripts / 2);
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "the members of a group with a long script queue for their locks only once more") {
+  std::vector<Session*> sessions(8);
+  for (Session*& session : sessions) session = &client(origin);
+  const auto steps = [&] { return coordinator.node->data_plane().counters().replica.evaluations.get(); };
+  const uint64_t before = steps();
+  for (Session* session : sessions) send(*session, {{"EVAL", "for i = 1, 4e5 do end return 1", "2", "a", "b"}});
+  for (Session* session : sessions) CHECK(replies(*session, 1)[0] == ":1\r\n");
+  CHECK(steps() - before <= sessions.size() + 2);
 }
 
 TEST_CASE_METHOD(GatheredLeaders, "MSET replaces collections without reading strings", "[overwrite-keeps-elements]") {

@@ -47,7 +47,9 @@ struct LeadersOnAllNodes : test::QuietRange {
     h.machine.loop.post([] {});
   }
   static std::string name(int key) { return "{" + std::to_string(key) + "}key"; }
-  TransactionStepSender sender() const { return nodes[0]->node->data_plane().transactions().make_step_sender(keyspace); }
+  TransactionStepSender sender() const {
+    return nodes[0]->node->data_plane().transactions().make_step_sender(keyspace);
+  }
   Replica& replica_of(size_t node, const std::string& key) const {
     return *nodes.at(node)->node->replicas().at(sender().range_of(key).value_or(kAnyRange));
   }
