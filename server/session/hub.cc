@@ -54,6 +54,7 @@ Result<void> FixedParameters::rewrite() {
 void SessionHub::set_settings(const SharedSettings& changed) {
   settings = changed;
   users.set_staleness_limit(settings.users_staleness_max);
+  if (users.has_staleness_limit() && users.store != nullptr) users.store->user_table_freshness();  // Begins the lease.
   slow_log.shorten(settings.slowlog_max_len);
 }
 

@@ -234,8 +234,8 @@ class Adviser {
     for (const AdviceFacts::Node& node : facts_.nodes) {
       if (!node.unconfirmed_users) continue;
       warn("users_unconfirmed",
-           fmt::format("node {} has not confirmed the current users and is unreachable. If it is running, it may admit "
-                       "clients by older rules, or without a login if it has missed the first users",
+           fmt::format("node {} is unreachable, and is not known to have the current users. If it is running, it may "
+                       "admit clients by older rules, or without a login if it has missed the first users",
                        node.id.value),
            "Restore its link, or stop it. acl.max_staleness limits how long an isolated node keeps its old rules.");
     }

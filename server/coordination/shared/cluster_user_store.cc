@@ -28,7 +28,7 @@ void ClusterUserStore::reload_users_from_directory() {
     stale_ = false;
     unanswered_ = 0;
     // The node loads its users without waiting for a client, so that it has them if it is cut off later.
-    if (!hub_.users.loaded()) loop_.run_later([this] { user_table_freshness(); });
+    if (!hub_.users.loaded() || hub_.users.has_staleness_limit()) loop_.run_later([this] { user_table_freshness(); });
   }
   // The directory of a node that joins or replays its log may be of a time before the users were created.
   if (!hub_.users.loaded() && !has_lease()) return;
@@ -105,9 +105,11 @@ UserStore::Standing ClusterUserStore::user_table_freshness() {
   return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
 }
 
-// A node that has never had the directory waits as long as a command waits for a leader.
+// A node that has never had the directory waits as long as a command waits for a leader. Under acl.max_staleness even
+// an idle node renews its lease, or the limit would count from its last command.
 void ClusterUserStore::renew_lease_or_mark_stale() {
-  ticking_ = hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor);
+  ticking_ =
+      hub_.users.has_staleness_limit() || (hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor));
   if (!ticking_) return;
   loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (try_renew_lease() || (stale_ && unanswered_ >= node_.options.wait_for_leader)) return;

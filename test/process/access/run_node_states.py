@@ -433,7 +433,7 @@ def first_users_missed_in_isolation(workspace):
     cut_off_third(network, network.nodes[:2])
     with first.inside():
         wait_for(lambda: call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).status in (201, 401), "the first admin")
-        wait_for(lambda: b"node %d has not confirmed the current users" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
+        wait_for(lambda: b"node %d is unreachable, and is not known" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
     with third.inside():
         wait_for(lambda: call(third, {}, "GET", "/v1/cluster").status == 503, "a refusal of the status")
         check_routes(subject, "isolated without users", knows_users=False)

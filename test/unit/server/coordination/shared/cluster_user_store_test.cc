@@ -71,6 +71,14 @@ TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness also limits a node that h
   CHECK_THAT(ask(third, {"ACL", "USERS"}), Catch::Contains("ada"));
 }
 
+TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness counts from the isolation of an idle node") {
+  limit_staleness(30 * kSecond);
+  h.run_for(100 * kSecond);
+  isolate_third_node();
+  h.run_for(10 * kSecond);
+  CHECK_THAT(ask(third, {"CLIENT", "LIST"}), Catch::StartsWith("$"));
+}
+
 TEST_CASE_METHOD(NodesWithoutUsers, "without acl.max_staleness, an isolated node without users keeps serving") {
   isolate_third_node();
   create_user("ada");
