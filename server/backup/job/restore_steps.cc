@@ -281,9 +281,9 @@ class Restoration {
   Result<void> check_replicas_for_safety_backup(const std::set<uint64_t>& databases) const {
     CAIRN_TRY(const std::vector<NodeId> nodes, reachable_nodes());
     for (const auto& [id, range] : live_.ranges()) {
-      if (!takes_minority_writes(live_, range.keyspace_id) || !databases.contains(range.number)) continue;
-      if (const Result<void> all = check_all_replicas_answer(range, nodes); !all)
-        return restore_rejected_error("nothing was replaced, because {}", all.error().message);
+      if (!consensus::is_convergent(range.keyspace_id) || !databases.contains(range.number)) continue;
+      if (const Result<void> enough = check_replicas_for_replacement(range, nodes, live_); !enough)
+        return restore_rejected_error("nothing was replaced, because {}", enough.error().message);
     }
     return {};
   }

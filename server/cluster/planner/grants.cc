@@ -75,6 +75,8 @@ class Grant {
  private:
   void note_minority_writes() {
     ClusterRecord cluster = directory_.cluster().value_or(ClusterRecord());
+    edits_.change.events.push_back(
+        fmt::format("the keyspace with the id {} takes writes of a minority", request_.slot));
     if (!cluster.minority_writes.insert(KeyspaceId{static_cast<uint32_t>(request_.slot)}).second) return;
     std::erase_if(cluster.minority_writes, [this](KeyspaceId id) { return !directory_.keyspaces().contains(id); });
     if (directory_.cluster() && directory_.level() >= kNodeTransactionsLevel)

@@ -150,8 +150,20 @@ class KeyspaceGrant {
     CAIRN_TRY(const KeyspaceId id, existing());
     KeyspaceRecord record = directory_.keyspace(id);
     CAIRN_TRY_VOID(apply_settings(id, record));
+    remember_lower_write_quorum(id, record);
     edits_.change.keyspaces[id] = record;
     return done(fmt::format("keyspace {} is changed", record.name));
+  }
+
+  // The writes that a minority has acknowledged under the old setting may still be on those replicas alone.
+  void remember_lower_write_quorum(KeyspaceId id, const KeyspaceRecord& changed) {
+    const KeyspaceRecord& old = directory_.keyspace(id);
+    ClusterRecord cluster = directory_.cluster().value_or(ClusterRecord());
+    const uint32_t quorum = old.replication.write_quorum;
+    const uint32_t replicas = old.replication_factor != 0 ? old.replication_factor : cluster.replication_factor;
+    if (quorum == changed.replication.write_quorum || quorum == 0 || 2 * quorum > replicas) return;
+    if (directory_.level() >= kNodeTransactionsLevel && cluster.minority_writes.insert(id).second)
+      edits_.change.cluster = std::move(cluster);
   }
 
   Result<DirectoryChange> remove() {

@@ -189,6 +189,8 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     if (at_once && way == Way::kAcrossRanges) range_router_.forwarding().go_on_behind(call.target);
     return at_once;
   };
+  if (way == Way::kConvergent && call.target.consistency != Consistency::kDefault && (spec.flags & kWrite) != 0)
+    system_rows_.note_write_level(call, range_router_.range_at(call).value_or(kAnyRange));
   if (const Admission admission = admit_queue_or_refuse(call, way, reply); admission != Admission::kGoesOn)
     return answered(admission == Admission::kRefused);
   if (is_vacant(place.keyspace)) {
@@ -196,11 +198,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     return answered(true);
   }
   if (way == Way::kOneRange) return range_router_.route_client_command(call, reply);
-  if (way == Way::kConvergent) {
-    if (call.target.consistency != Consistency::kDefault && (spec.flags & kWrite) != 0)
-      system_rows_.note_write_level(call, range_router_.range_at(call).value_or(kAnyRange));
-    return range_router_.route_convergent_command(call, reply);
-  }
+  if (way == Way::kConvergent) return range_router_.route_convergent_command(call, reply);
   if (!waits) return answered(transactions_.execute(call, reply));
   start_blocking_command(call);
   return false;

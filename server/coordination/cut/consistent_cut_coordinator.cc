@@ -37,23 +37,23 @@ bool is_about_to_be_replaced(const CutPart& part, const Directory& directory) {
   return catalog.job && catalog.job->replacement.paused;
 }
 
-// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site. Before
-// a restore deletes the keys, they must also overlap every majority.
-bool overlaps_every_write_quorum(const CutPart& part, const Directory& directory) {
-  const Replication& chosen = directory.keyspace(part.range.keyspace_id).replication;
+// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
+bool overlaps_every_write_quorum(const sharding::RangeDescriptor& range, const std::vector<NodeId>& holders,
+                                 const Directory& directory, bool and_every_majority) {
+  const Replication& chosen = directory.keyspace(range.keyspace_id).replication;
   // For each site: the number of replicas, and how many of them have no snapshot.
   std::map<std::string_view, std::pair<size_t, size_t>> sites;
-  for (const auto& [node, replica] : part.range.members) {
+  for (const auto& [node, replica] : range.members) {
     const bool by_site = chosen.protocol == consensus::Protocol::kSites && directory.nodes().contains(node);
     auto& [members, missing] = sites[by_site ? std::string_view(directory.nodes().at(node).zone) : ""];
     ++members;
-    missing += std::ranges::count(part.holders, node) == 0 ? 1 : 0;
+    missing += std::ranges::count(holders, node) == 0 ? 1 : 0;
   }
   return std::ranges::all_of(sites, [&](const auto& site) {
     const auto [members, missing] = site.second;
     const size_t majority = members / 2 + 1;
     const size_t quorum = chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : majority;
-    return missing < (is_about_to_be_replaced(part, directory) ? std::min(quorum, majority) : quorum);
+    return missing < (and_every_majority ? std::min(quorum, majority) : quorum);
   });
 }
 }  // namespace
@@ -65,14 +65,18 @@ bool takes_minority_writes(const Directory& directory, KeyspaceId keyspace) {
   return chosen.sloppy || chosen.write_quorum == 1 || (cluster && cluster->minority_writes.contains(keyspace));
 }
 
-Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, const std::vector<NodeId>& answering) {
+Result<void> check_replicas_for_replacement(const sharding::RangeDescriptor& range,
+                                            const std::vector<NodeId>& answering, const Directory& directory) {
+  if (!takes_minority_writes(directory, range.keyspace_id) &&
+      overlaps_every_write_quorum(range, answering, directory, true))
+    return {};
   for (const auto* members : {&range.members, &range.joining}) {
     for (const auto& [node, replica] : *members) {
       if (std::ranges::count(answering, node) != 0) continue;
       return Error{ErrorCode::kUnavailable,
                    fmt::format("node {0} does not answer, and its replica of the eventually consistent range {1} may "
-                               "have acknowledged writes that no other replica has. --replace needs all replicas here: "
-                               "bring the node back, or give up those writes with `cairnd node decommission {0}`",
+                               "have acknowledged writes that no other replica has. Bring the node back, or give up "
+                               "those writes with `cairnd node decommission {0}`, which may need a new node first",
                                node.value, range.id.value)};
     }
   }
@@ -255,11 +259,11 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void finish() {
     for (const CutPart& part : cut_.parts) {
       if (!part.convergent()) continue;
-      if (is_about_to_be_replaced(part, *directory_) && takes_minority_writes(*directory_, part.range.keyspace_id)) {
-        if (const auto all = check_all_replicas_answer(part.range, part.holders); !all)
-          return fail(all.error().message);
+      if (is_about_to_be_replaced(part, *directory_)) {
+        if (const auto enough = check_replicas_for_replacement(part.range, part.holders, *directory_); !enough)
+          return fail(enough.error().message);
       }
-      if (!overlaps_every_write_quorum(part, *directory_))
+      if (!overlaps_every_write_quorum(part.range, part.holders, *directory_, false))
         return fail(fmt::format("too few replicas of range {} answer", part.range.id.value));
     }
     cuts_.keep(cut_.id);

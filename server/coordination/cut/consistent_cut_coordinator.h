@@ -28,8 +28,9 @@ class RangeRouter;
 // Whether a minority of an eventually consistent keyspace's replicas may have acknowledged writes: by its settings, or
 // because clients use CAIRN.WITH ONE. A restore may then delete its keys only if every replica is in the safety backup.
 bool takes_minority_writes(const Directory& directory, KeyspaceId keyspace);
-// The error names a missing node.
-Result<void> check_all_replicas_answer(const sharding::RangeDescriptor& range, const std::vector<NodeId>& answering);
+// Checks that these nodes have every acknowledged write of an eventually consistent range. The error names another.
+Result<void> check_replicas_for_replacement(const sharding::RangeDescriptor& range,
+                                            const std::vector<NodeId>& answering, const Directory& directory);
 
 // DataPlane::cuts() returns the coordinator of a node. No `done` runs inside the call that it was given to. Thread
 // safety: on the range loop.

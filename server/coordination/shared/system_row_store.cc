@@ -31,7 +31,7 @@ constexpr std::string_view kSystemUnreachable =
 bool is_minority(Consistency level, size_t replicas) {
   if (level == Consistency::kTwo || level == Consistency::kThree)
     return (level == Consistency::kTwo ? 2U : 3U) <= replicas / 2;
-  return (level == Consistency::kOne || level == Consistency::kSession) && replicas > 1;
+  return level == Consistency::kOne && replicas > 1;
 }
 }  // namespace
 
@@ -205,16 +205,23 @@ void SystemRowStore::submit_to_system_leader(const Request& request, ReplyDone d
 }
 
 void SystemRowStore::note_write_level(const CommandCall& call, RangeId range) {
-  const KeyspaceId keyspace = call.place.keyspace;
-  const std::optional<ClusterRecord>& cluster = node_.directory.cluster();
-  if (node_.level() < kNodeTransactionsLevel || !cluster || cluster->minority_writes.contains(keyspace)) return;
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
-  if (row == nullptr || !is_minority(call.target.consistency, row->members.size()) ||
-      !noting_minority_writes_.insert(keyspace).second)
-    return;
-  // The write does not wait, because such levels are meant to work while the system range is unreachable.
-  submit_to_system_leader({.kind = Request::Kind::kNoteMinorityWrites, .slot = keyspace.value},
-                          [this, keyspace](std::string_view /*reply*/) { noting_minority_writes_.erase(keyspace); });
+  // If the range is not known yet, the write waits for it. It then counts as one to the most replicas.
+  const size_t replicas = row != nullptr ? row->members.size() : SIZE_MAX;
+  if (is_minority(call.target.consistency, replicas) && noted_minority_writes_.insert(call.place.keyspace).second)
+    record_minority_writes(call.place.keyspace);
+}
+
+// The write does not wait for this, because such levels are meant to work while the system range is unreachable. So the
+// node keeps trying, also through an upgrade of the cluster.
+void SystemRowStore::record_minority_writes(KeyspaceId keyspace) {
+  const std::optional<ClusterRecord>& cluster = node_.directory.cluster();
+  if ((cluster && cluster->minority_writes.contains(keyspace)) || range_router_.is_keyspace_deleted(keyspace)) return;
+  const auto check_later = [this, keyspace](std::string_view /*reply*/) {
+    loop_.run_after(kSecond, [this, keyspace] { record_minority_writes(keyspace); });
+  };
+  if (node_.level() < kNodeTransactionsLevel) return check_later({});
+  submit_to_system_leader({.kind = Request::Kind::kNoteMinorityWrites, .slot = keyspace.value}, check_later);
 }
 
 // A leader that hands the system range over rejects the requests in its queue. They have had no effect, so they wait

@@ -46,6 +46,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void note_write_level(const CommandCall& call, RangeId range);
 
  private:
+  void record_minority_writes(KeyspaceId keyspace);
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up_with_system_leader(std::function<void(LogIndex)> done);
   Instant lease_end() const;
@@ -70,7 +71,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   bool learning_ = false;
   // The callers of create_keyspace_for_database(), by the database number for which they wait.
   std::map<uint32_t, std::vector<ReplyDone>> fillers_;
-  std::set<KeyspaceId> noting_minority_writes_;  // The keyspaces for which such a request is under way.
+  std::set<KeyspaceId> noted_minority_writes_;  // The keyspaces for which record_minority_writes() has been called.
 };
 
 }  // namespace cairn::server

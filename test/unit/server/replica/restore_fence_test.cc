@@ -136,11 +136,32 @@ TEST_CASE("a safety backup needs every replica that can acknowledge a write with
 
 TEST_CASE("a safety backup needs every replica once a client has written to fewer than a majority") {
   ReplacedKeyspace c({.protocol = GENERATE(Protocol::kQuorum, Protocol::kSites)});
-  const std::string level = GENERATE("ONE", "TWO", "QUORUM");
+  const std::string level = GENERATE("ONE", "TWO", "QUORUM", "SESSION");
   REQUIRE(c.ask(c.stale, {"CAIRN.WITH", level, "SET", "early", "1"}) == "+OK\r\n");
   c.h.run_for(kSecond);
   c.isolate_stale_node();
   CHECK(c.begin_restore().has_value() == (level != "ONE"));
+}
+
+TEST_CASE("the cluster learns of a minority's write after a long network partition") {
+  ReplacedKeyspace c({.protocol = Protocol::kQuorum});
+  c.isolate_stale_node();
+  REQUIRE(c.ask(c.stale, {"CAIRN.WITH", "ONE", "SET", "early", "1"}) == "+OK\r\n");
+  c.h.run_for(3 * c.stale.running->options.wait_for_leader);
+  c.h.cut.clear();
+  c.h.run_for(10 * kSecond);
+  c.isolate_stale_node();
+  CHECK_FALSE(c.begin_restore());
+}
+
+TEST_CASE("a safety backup still needs every replica after a write quorum of 1 was raised") {
+  ReplacedKeyspace c({.protocol = Protocol::kQuorum, .write_quorum = 1});
+  const server::Directory& directory = c.system_leader->directory();
+  server::KeyspaceRecord record = directory.keyspace(directory.keyspace_named("carts").value());
+  record.replication.write_quorum = 2;
+  c.order({.kind = Request::Kind::kChangeKeyspace, .text = record.encode()});
+  c.isolate_stale_node();
+  CHECK_FALSE(c.begin_restore());
 }
 
 TEST_CASE("a replica that is cut off after the safety backup acknowledges no write at the level ONE") {
