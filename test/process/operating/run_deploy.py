@@ -42,7 +42,7 @@ def unit(workspace):
     text = read("systemd", "cairn.service")
     path = os.path.join(workspace.path, "cairn.service")
     with open(path, "w") as out:
-        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operations.md", "man:systemd(1)"))
+        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operating/installing.md", "man:systemd(1)"))
     verified = run(["systemd-analyze", "verify", "--man=no", "--recursive-errors=no", path])
     noise = [l for l in verified.stderr.splitlines() if "cairn" in l]
     expect(verified.returncode == 0 and not noise, "systemd-analyze verify: %d %s" % (verified.returncode, verified.stderr))
@@ -75,7 +75,7 @@ def instance_unit(workspace):
            "the units differ in %s" % differences)
     expect("data_dir: /var/lib/cairn-instances/INSTANCE\n" in read("systemd", "cairn-instance.yaml"), "an instance may write to its data_dir")
     with open(os.path.join(workspace.path, "cairn@.service"), "w") as out:
-        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operations.md", "man:systemd(1)"))
+        out.write(text.replace("/usr/local/bin/cairnd", BINARY).replace("file:///usr/share/doc/cairn/operating/installing.md", "man:systemd(1)"))
     verified = run(["systemd-analyze", "verify", "--man=no", "--recursive-errors=no", os.path.join(workspace.path, "cairn@1.service")])
     expect(verified.returncode == 0 and "cairn" not in verified.stderr, "systemd-analyze verify: %d %s" % (verified.returncode, verified.stderr))
 

@@ -53,7 +53,7 @@ def contents(package):
         expect(owner == "root/root" and mode[5] != "w" and mode[8] != "w", "owner and mode: %s" % line)
     for name in ("/usr/bin/cairnd", "/usr/sbin/cairn-make-secrets", "/lib/systemd/system/cairn.service", FILE,
                  "/usr/lib/sysusers.d/cairn.conf", "/usr/share/man/man8/cairnd.8.gz", "/usr/share/bash-completion/completions/cairnd",
-                 "/usr/share/zsh/vendor-completions/_cairnd", "/usr/share/doc/cairn/copyright", "/usr/share/doc/cairn/operations.md",
+                 "/usr/share/zsh/vendor-completions/_cairnd", "/usr/share/doc/cairn/copyright", "/usr/share/doc/cairn/README.md",
                  "/usr/share/doc/cairn/operating/installing.md", "/usr/share/cairn/prometheus-alerts.yaml",
                  "/lib/systemd/system/cairn@.service", "/usr/share/cairn/cairn-instance.yaml"):
         expect(name in files, "the package lacks %s" % name)
