@@ -152,6 +152,8 @@ def daily(workspace):
     expect(site.recipe("configuration: Change a running node").count("128.0 MiB (") == 3, "the value on every node")
     site.recipe("troubleshooting: Troubleshooting")
     expect(site.json("node log-level") == {"level": "debug", "returns_to": "info"}, "the log level")
+    expect("COMMANDS/S" in site.recipe("hot-keys: Hot keys", {"redis-cli": lambda: None}), "the load of each range")
+    expect("has the reply for its client" in site.recipe("hot-keys: Slow commands"), "a trace")
     site.recipe("running: Drain a node")
     site.recipe("upgrading: Upgrading", {"apt": lambda: None, "systemctl": lambda: (site.nodes[1].terminate(), site.start(1))})
     for line in ("node show 2", "node profile --seconds 0", "keyspace figures --node 2", "config get", "scrub show", "metrics"):
