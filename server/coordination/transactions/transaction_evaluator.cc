@@ -208,11 +208,11 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     if (refusals_[i] != Refusal::kNone) continue;
     const CommandCall call = commands_[i].call(argv);
     const size_t cost_of_argument = (call.spec->flags & kRunsScripts) != 0 ? 1 : kCostOfKeyHere;
-    if (loop_ != nullptr && call.argv.size() * cost_of_argument > facts_.options.arguments_here_max)
-      return Result::kTooLong;
+    has_long_script_ = call.argv.size() * cost_of_argument > facts_.options.arguments_here_max;
+    if (loop_ != nullptr && has_long_script_) return Result::kTooLong;
     script_time_.restart();
-    if (!coroutine_) checks_ = 0;
-    has_long_script_ = false;
+    // If the first few commands use up the budgets of the whole group, one of them has needed more than its own.
+    has_long_script_ = i < kBudgetsOfGroup;
     replies_[i].clear();
     const size_t earlier_notices = notices.size();
     RespWriter reply(replies_[i], call.proto);
@@ -409,10 +409,10 @@ bool TransactionEvaluator::script_may_go_on() {
     return false;
   if (loop_ == nullptr) return true;
   const bool has_time_left = script_time_.has_time_left(*loop_);
-  has_long_script_ = !has_time_left || ++checks_ * kWorkOfCheck > facts_.options.work_here_max;
+  has_long_script_ = has_long_script_ || !has_time_left;
   if (!coroutine_ || work.exceeded()) return has_time_left;
   work = make_work_budget();
-  if (has_long_script_) suspend_coroutine(Result::kTooLong);
+  if (!has_time_left || ++checks_ * kWorkOfCheck > facts_.options.work_here_max) suspend_coroutine(Result::kTooLong);
   return !cancelled_;
 }
 

@@ -84,7 +84,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch = {});
   bool is_paused() const { return coroutine_ != nullptr; }
   bool fits_loop() const { return fits_loop_; }  // False: a run has had to begin again in the background.
-  // After Result::kTooLong: the last script would be too long for the event loop even without the other commands.
+  // After Result::kTooLong: some script would be too long for the event loop even without the other commands.
   bool has_long_script() const { return has_long_script_; }
   void abort_paused_run();  // Cancels the evaluation, and gives its coroutine back.
   void cancel() { cancelled_ = true; }
@@ -165,7 +165,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::unique_ptr<Coroutine> coroutine_;
   Result result_ = Result::kDone;  // The result of the run, or the reason why it has paused.
   Time given_;                     // The time that the last call of start_or_resume_run() was given.
-  uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause or command.
+  uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
   bool outdated_ = false;          // The run has read a key for which its time is too early.
   bool read_time_ = false;
   std::vector<std::string> used_keys_;  // The keys that the next command of a script is about to use.

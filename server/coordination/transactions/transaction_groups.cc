@@ -28,6 +28,10 @@ constexpr Duration kFollowsFor = 100 * kMillisecond;
 // Later attempts count as no progress, because a group that keeps losing its locks would hold its followers for ever.
 constexpr uint32_t kAttemptsWithProgress = 2;
 constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a group locks whole ranges.
+// While this many groups are running, small MSETs and DELs collect in a mixed group. It starts when another group ends,
+// when it is full, or after kMixedWaitMax. A client that has the node to itself thus never waits.
+constexpr size_t kGroupsBeforeMixing = 4, kMixedMembersMax = 32;
+constexpr Duration kMixedWaitMax = 2 * kMillisecond;
 constexpr Duration kPauseMax = 20 * kMillisecond;
 // One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
 constexpr uint32_t kRangesListedSinglyMax = 2;
@@ -90,6 +94,7 @@ bool TransactionGroups::can_join_other_connections(const TransactionBatch& batch
 void TransactionGroups::run(TransactionBatch batch) {
   const bool joins = can_join_other_connections(batch);
   Group* ahead = joins ? find_group_with_key_of(batch) : nullptr;
+  if (ahead == nullptr && joins && can_join_mixed_group(batch)) return join_mixed_group(std::move(batch));
   if (ahead == nullptr) {
     Group& group = add_group();
     if (joins) claim_keys(group, batch);
@@ -115,6 +120,60 @@ TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionB
     batch.contested_key = key;
   });
   return found;
+}
+
+// Such a command costs little besides its steps, of which a group needs only three in each range. All its ranges must
+// be led here, or the other members would wait with it for a node that has failed.
+bool TransactionGroups::can_join_mixed_group(const TransactionBatch& batch) const {
+  if (groups_.size() < kGroupsBeforeMixing || batch.held_up != kNever || batch.members.size() > 1 ||
+      !ignores_string_values(*batch.first().spec()) || batch.has_many_keys())
+    return false;
+  if (mixed_group_ != 0) {
+    const TransactionBatch& first = groups_.at(mixed_group_).batches.front();
+    if (first.keyspace() != batch.keyspace() || first.first().spec() != batch.first().spec()) return false;
+  }
+  const TransactionStepSender sender(ranges_, router_, batch.keyspace(), node_.gate(batch.keyspace()));
+  const TransactionParticipant* last = nullptr;
+  bool is_local = true, has_several_ranges = false;
+  batch.for_each_named_key([&](std::string_view key) {
+    const TransactionParticipant* leader = is_local ? sender.local_participant(sender.range_of(key)) : nullptr;
+    is_local = leader != nullptr;
+    has_several_ranges = has_several_ranges || (last != nullptr && leader != last);
+    last = leader;
+  });
+  return is_local && has_several_ranges;  // An attempt with a single range would wait for its locks.
+}
+
+void TransactionGroups::join_mixed_group(TransactionBatch batch) {
+  if (mixed_group_ == 0) {
+    Group& fresh = add_group();
+    fresh.is_mixed = true;
+    mixed_group_ = fresh.number;
+    loop_.run_after(kMixedWaitMax, [this, number = fresh.number] {
+      if (mixed_group_ == number) start_mixed_group();
+    });
+  }
+  Group& group = groups_.at(mixed_group_);
+  claim_keys(group, batch);
+  group.batches.push_back(std::move(batch));
+  if (group.batches.size() >= kMixedMembersMax) start_mixed_group();
+}
+
+void TransactionGroups::start_mixed_group() {
+  if (mixed_group_ != 0) start_attempt_later(groups_.at(std::exchange(mixed_group_, 0)), 0);
+}
+
+// After a conflict, the batches of a mixed group run again as if they had just arrived, but no longer mix.
+void TransactionGroups::dissolve(uint64_t number) {
+  counters_.transactions.retries.add_owned();
+  Group group = std::move(groups_.extract(number).mapped());
+  for (const uint64_t key : group.claimed) claims_.erase(key);
+  for (Batches* batches : {&group.batches, &group.followers}) {
+    for (TransactionBatch& batch : *batches) {
+      batch.held_up = std::min(batch.held_up, loop_.now());
+      run(std::move(batch));
+    }
+  }
 }
 
 TransactionGroups::Group& TransactionGroups::add_group() {
@@ -303,6 +362,8 @@ void TransactionGroups::finish_or_retry(uint64_t number, End outcome) {
     outcome = End::kAgain;
   const bool again =
       outcome == End::kAgain || outcome == End::kCollision || outcome == End::kLists || outcome == End::kWrites;
+  start_mixed_group();
+  if (again && running.is_mixed && running.batches.size() > 1) return dissolve(number);
   if (again && loop_.now() < running.began + kAttemptsFor) return schedule_retry(running, outcome);
   if (outcome == End::kTooLarge && running.batches.size() > 1) return retry_with_first_half(running);
   Group group = std::move(groups_.extract(number).mapped());
@@ -396,6 +457,7 @@ void TransactionGroups::tick() {
 
 void TransactionGroups::fail_all_for_shutdown() {
   claims_.clear();
+  mixed_group_ = 0;
   auto groups = std::exchange(groups_, {});
   for (auto& [number, group] : groups) {
     if (group.attempt) group.attempt->cancel_for_shutdown();

@@ -65,6 +65,7 @@ class TransactionGroups : DataPlanePart {
     std::vector<uint64_t> claimed = {};  // Its entries in claims_.
     KeyNames further_keys = {};          // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
+    bool is_mixed = false;  // Its batches need not have a key in common, so none may wait for another one's locks.
     uint32_t attempts = 0, collisions = 0;
     // How many attempts had to start over because a script listed the keys of a range that was not locked as a whole.
     uint32_t listings = 0;
@@ -75,6 +76,10 @@ class TransactionGroups : DataPlanePart {
 
   bool can_join_other_connections(const TransactionBatch& batch) const;
   Group* find_group_with_key_of(TransactionBatch& batch);
+  bool can_join_mixed_group(const TransactionBatch& batch) const;
+  void join_mixed_group(TransactionBatch batch);
+  void start_mixed_group();
+  void dissolve(uint64_t number);
   Group& add_group();
   void claim_keys(Group& group, const TransactionBatch& batch);
   void start_followers(Group& group);
@@ -100,6 +105,7 @@ class TransactionGroups : DataPlanePart {
   // For each hash_of_key(), the number of the group that has locked the key or is about to.
   boost::unordered_flat_map<uint64_t, uint64_t> claims_;
   HotKeys hot_keys_;
+  uint64_t mixed_group_ = 0;  // The number of the mixed group that has not started yet, or 0.
   uint64_t last_number_ = 0;  // Groups and their attempts draw their numbers from this counter.
   // The ScriptCall::program_identity_hash() of each script whose last run has listed many ranges. Such a script locks
   // all ranges from its first attempt on.

@@ -210,6 +210,25 @@ TEST_CASE_METHOD(GatheredLeaders, "the members of a group with a long script que
   CHECK(steps() - before <= sessions.size() + 2);
 }
 
+TEST_CASE_METHOD(GatheredLeaders, "unrelated MSETs share commits on a busy node, but do not wait for each other") {
+  const bool has_locked_key = GENERATE(false, true);
+  std::vector<Session*> sessions(20);
+  for (Session*& session : sessions) session = &client(coordinator);
+  if (has_locked_key) lock("{b}10");
+  h.frame_delay = kMillisecond;
+  for (size_t i = 0; i < sessions.size(); ++i)
+    send(*sessions[i], {{"MSET", "{a}" + std::to_string(i), "1", "{b}" + std::to_string(i), "1"}});
+  for (size_t i = 0; i < sessions.size(); ++i)
+    CHECK(replies(*sessions[i], 1, 50 * kMillisecond)[0] == (has_locked_key && i == 10 ? "" : "+OK\r\n"));
+  if (has_locked_key) {
+    release("{b}10");
+    CHECK(replies(*sessions[10], 1)[0] == "+OK\r\n");
+  } else {
+    CHECK(metrics(coordinator).groups.get() == 5);
+  }
+  CHECK(last_reply(*sessions[0], {{"DBSIZE"}}) == ":40\r\n");
+}
+
 TEST_CASE_METHOD(GatheredLeaders, "MSET replaces collections without reading strings", "[overwrite-keeps-elements]") {
   Session& session = client(origin);
   range = range_of("a");
