@@ -134,8 +134,7 @@ TEST_CASE_METHOD(GatheredLeaders, "the transaction of a half-closed client outli
   CHECK(replies(session, 1)[0] == both(1));
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction runs once, whenever its coordinator is cut off",
-                 "[intent-drops-receipts]") {
+TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction runs once, whenever its coordinator is cut off") {
   const std::string anchor = GENERATE("a", "b");
   const Duration delay = GENERATE(Catch::Generators::range(0, 8)) * kMillisecond;
   Session& session = client(origin);
@@ -150,8 +149,7 @@ TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction runs once, whenever i
   CHECK(last_reply(session, {increment(anchor)}) == both(3));
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "a transaction that was reported as not applied never commits",
-                 "[forwarded-transaction-unfenced]") {
+TEST_CASE_METHOD(GatheredLeaders, "a transaction that was reported as not applied never commits") {
   Session& session = client(origin);
   REQUIRE(last_reply(session, {increment("b")}) == both(1));
   lock("b");
@@ -186,8 +184,7 @@ TEST_CASE_METHOD(GatheredLeaders, "a client whose forwarded attempt found nothin
   CHECK(replies(session, 1, 100 * kMillisecond)[0] == "*2\r\n$1\r\nb\r\n$1\r\nx\r\n");
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop is halved, and keeps its order",
-                 "[split-batch-loses-its-place]") {
+TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop is halved, and keeps its order") {
   constexpr int kScripts = 64;
   const Words script{"EVAL", "for i = 1, 200 do redis.call('GET', KEYS[2]) end return redis.call('INCR', KEYS[1])", "2",
                      "a", "b"};
@@ -207,7 +204,7 @@ TEST_CASE_METHOD(GatheredLeaders, "the members of a group with a long script que
   const uint64_t before = steps();
   for (Session* session : sessions) send(*session, {{"EVAL", "for i = 1, 4e5 do end return 1", "2", "a", "b"}});
   for (Session* session : sessions) CHECK(replies(*session, 1)[0] == ":1\r\n");
-  CHECK(steps() - before <= sessions.size() + 2);
+  CHECK(steps() - before <= 2 * (sessions.size() + 1));  // Each attempt locks two ranges, and one attempt is lost.
 }
 
 TEST_CASE_METHOD(GatheredLeaders, "unrelated MSETs share commits on a busy node, but do not wait for each other") {
