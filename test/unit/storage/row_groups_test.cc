@@ -150,10 +150,10 @@ TEST_CASE_METHOD(GroupedTablet, "a compaction keeps the newest version of each l
 TEST_CASE_METHOD(GroupedTablet, "a table reuses the stored bytes of a large row only if its block is unchanged") {
   const std::string value(20'000, 'v');
   const Row row{.key = "1000/row", .value = value, .sequence = 7};
-  const auto write = [&](uint64_t number, const Row& written, std::optional<StoredCopy> copy) {
+  const auto write = [&](uint64_t number, const Row& written, const std::optional<StoredCopy>& copy) {
     const std::string path = sstable_path("/data/sst", number);
     const auto writer = SstableWriter::create(fs, path, number, {.group = &group_of}).value();
-    REQUIRE(writer->add(written, {7, 8}, std::move(copy)));
+    REQUIRE(writer->add(written, {7, 8}, copy));
     REQUIRE(writer->finish(1, 0));
     return Sstable::open(fs, path, number).value();
   };

@@ -23,7 +23,7 @@ KEYS = 20_000
 CLIENTS_OF_A_NODE = 11
 ONE_WAY_MS = 5
 # The cluster places its leaders as it does by default, but sooner. The warm-up gives it time for that.
-PLACING = {**FOLLOWING, "cluster.follow_clients_time": "4s"}
+PLACING: dict[str, object] = {**FOLLOWING, "cluster.follow_clients_time": "4s"}
 WARM_SECONDS = 12
 
 
@@ -143,8 +143,8 @@ def hot_keys(run: Run) -> None:
     """the throughput on a hot key with a round trip of 10 ms between the nodes, with many ranges vs. one"""
     labs = {}
     for ranges in range_counts(run, 1):
-        settings = [f"--{key}={str(value).lower()}" for key, value in {**PLACING, "cluster.ranges": ranges}.items()]
-        labs[ranges] = lab = Lab(str(run.servers.folder()), *settings)
+        settings = [f"--{key}={str(value).lower()}" for key, value in PLACING.items()]
+        labs[ranges] = lab = Lab(str(run.servers.folder()), *settings, f"--cluster.ranges={ranges}")
         run.servers.ending.callback(lab.stop)
         lab.wait_well()
         lab("delay", ONE_WAY_MS)

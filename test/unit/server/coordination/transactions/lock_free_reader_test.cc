@@ -1,6 +1,8 @@
 // MGET and EXISTS across ranges read one moment without taking locks.
 #include <catch2/catch.hpp>
 
+#include "server/cluster/backups/backup_catalog.h"
+#include "server/coordination/shared/system_row_store.h"
 #include "server/coordination/transactions/transaction_coordinator.h"
 #include "server/coordination/transactions/transaction_step_sender.h"
 #include "test/support/quiet_range.h"
@@ -254,6 +256,25 @@ TEST_CASE_METHOD(LeadersOnAllNodes, "keys with one expiry vanish together from a
     seen.insert(ask(session, on_all_nodes("MGET")));
   }
   CHECK(seen == std::set{thrice("$-1\r\n"), thrice(test::bulk("v"))});
+}
+
+TEST_CASE_METHOD(LeadersOnAllNodes, "MGET shows keys until they expire, also while a restore fences the keyspace") {
+  Session& session = connect(0);
+  const uint64_t due_ms = h.machine.clock.wall_ms() + 5000;
+  for (const std::string& key : key_on)
+    REQUIRE(ask(session, {"SET", key, "v", "PXAT", std::to_string(due_ms)}) == "+OK\r\n");
+  BackupCatalog catalog;
+  catalog.job = {.serial = 1, .order = {.kind = BackupOrder::Kind::kRestore, .replace = true}};
+  catalog.job->fence_databases_and_begin_copy({20});
+  nodes[0]->node->data_plane().system_rows().change(
+      ClusterWideValues::Name::kBackups,
+      [&](std::string_view /*row*/) { return Result<std::string>(catalog.encode()); },
+      [](std::string_view /*reply*/) {});
+  wait((due_ms - 200 - h.machine.clock.wall_ms()) * kMillisecond);
+  REQUIRE_THAT(ask(session, {"SET", key_on[0], "w"}), Catch::StartsWith("-READONLY"));
+  CHECK(ask(session, on_all_nodes("MGET")) == thrice(test::bulk("v")));
+  wait(300 * kMillisecond);
+  CHECK(ask(session, on_all_nodes("MGET")) == thrice("$-1\r\n"));
 }
 
 TEST_CASE_METHOD(LeadersOnAllNodes, "with keyspace notifications, MGET takes locks only to publish a miss") {
