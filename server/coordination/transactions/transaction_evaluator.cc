@@ -19,7 +19,10 @@
 namespace cairn::server {
 namespace {
 
-constexpr size_t kBudgetsOfGroup = 4;
+// A group has the work budgets of up to this many commands. Budgets overestimate the scripts of job queues many times
+// over, so it is usually the CPU time that limits a group of scripts. That is read after every few commands.
+constexpr size_t kBudgetsOfGroup = 64, kCommandsBetweenTimeChecks = 4;
+constexpr Duration kCpuTimeOfGroup = 10 * kMillisecond;
 // A key costs the coordinator about this many times as much work as it costs a leader.
 constexpr size_t kCostOfKeyHere = 4;
 constexpr uint64_t kWorkOfCheck = 16;  // A script does about this many units between two calls of script_may_go_on().
@@ -203,7 +206,14 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   expiry_stops_at_ms = now_ms();
   for (Part& part : parts_) part.last_version = part.version_counter;
   std::vector<std::string_view> argv;
+  std::optional<Duration> cpu_end;
   for (size_t i = 0; i < commands_.size(); ++i) {
+    if (loop_ != nullptr && i > 0 && i % kCommandsBetweenTimeChecks == 0) {
+      const Duration used = loop_->processor_time();
+      cpu_end = cpu_end.value_or(used + kCpuTimeOfGroup);
+      has_long_script_ = false;
+      if (used > *cpu_end) return Result::kTooLong;
+    }
     if (refusals_[i] == Refusal::kByIndex) store_refusal_under_token(i);
     if (refusals_[i] != Refusal::kNone) continue;
     const CommandCall call = commands_[i].call(argv);

@@ -185,9 +185,9 @@ TEST_CASE_METHOD(GatheredLeaders, "a client whose forwarded attempt found nothin
 }
 
 TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop is halved, and keeps its order") {
-  constexpr int kScripts = 64;
-  const Words script{"EVAL", "for i = 1, 200 do redis.call('GET', KEYS[2]) end return redis.call('INCR', KEYS[1])", "2",
-                     "a", "b"};
+  constexpr int kScripts = 128;
+  const Words script{"EVAL", "for i = 1, 1200 do redis.call('GET', KEYS[2]) end return redis.call('INCR', KEYS[1])",
+                     "2", "a", "b"};
   Session& session = client(coordinator);
   Words expected;
   for (int i = 1; i <= kScripts; ++i) expected.push_back(":" + std::to_string(i) + "\r\n");
