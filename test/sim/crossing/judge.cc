@@ -363,8 +363,9 @@ bool Judge::run_atomic(Line& line, const Form& form, const Commands& unit, const
 // The blocked XREADGROUP of a closed client may have created its consumer. If it has, the plain node gets that consumer
 // too, so that any other effect remains a difference.
 void Judge::copy_created_consumer(Connection& plain, const Command& read) {
-  const auto subject = stage_.connect(stage_.number());
   const auto option = std::ranges::find(read.words(), "GROUP");
+  if (read.words().end() - option < 3) return;  // The command is malformed, and creates nothing.
+  const auto subject = stage_.connect(stage_.number());
   const std::string &group = option[1], &name = option[2];
   const auto has_name = [&](const Reply& consumer) { return consumer.items.at(1).text == name; };
   for (const std::string& key : read.keys()) {
