@@ -68,8 +68,13 @@ void TransactionCoordinator::enqueue_for_session(PendingTransaction transaction)
   const uint64_t session = transaction.command.target().id;
   std::vector<std::string_view> argv;
   add_load_to_first_key_range(transaction.command.call(argv));
-  lines_[session].waiting.push_back(std::move(transaction));
-  start_next_of_session(session);
+  const bool runs_scripts = (transaction.command.spec()->flags & kRunsScripts) != 0;
+  auto& line = lines_[session];
+  line.waiting.push_back(std::move(transaction));
+  // The workers of a job queue share a connection. If the first script of their pipeline started at once, it would take
+  // a commit of its own, and all others would wait for that.
+  if (!runs_scripts) return start_next_of_session(session);
+  if (!line.running && line.waiting.size() == 1) loop_.run_later([this, session] { start_next_of_session(session); });
 }
 
 // A transaction counts as one command of the range of its first key.

@@ -119,7 +119,7 @@ TEST_CASE_METHOD(GatheredLeaders, "the long replies of a forwarded pipeline's re
   REQUIRE(last_reply(session, {{"SADD", "s", member}}) == ":1\r\n");
   send(session, {increment("a"), increment("a"), {"SUNION", "s", "a-missing-set"}});
   CHECK(replies(session, 3) == Words{both(1), both(2), "*1\r\n" + test::bulk(member)});
-  CHECK(metrics(coordinator).committed.get() == 1);
+  CHECK(metrics(coordinator).committed.get() == 0);
 }
 
 TEST_CASE_METHOD(GatheredLeaders, "the transaction of a half-closed client outlives a change of its leader") {
@@ -193,7 +193,7 @@ TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop i
   for (int i = 1; i <= kScripts; ++i) expected.push_back(":" + std::to_string(i) + "\r\n");
   send(session, Commands(kScripts, script));
   CHECK(replies(session, kScripts) == expected);
-  CHECK(metrics(coordinator).groups.get() > 2);
+  CHECK(metrics(coordinator).groups.get() >= 2);
   CHECK(metrics(coordinator).groups.get() <= kScripts / 2);
 }
 
