@@ -19,6 +19,7 @@ std::optional<StoredCopy> LargeBlockSource::find_stored_copy(const Row& row) con
     std::shared_ptr<const Block> block = origin.block.lock();
     if (!block || block->value(0).data() != row.value.data()) continue;
     const BlockHandle handle = origin.table->handle(origin.ordinal);
+    if (handle.size > row.value.size()) break;  // The block is not compressed, so reading it again would save nothing.
     std::string bytes = unfilled_string(handle.size);
     const auto file = origin.table->file();
     if (!file || (*file)->read_at(handle.offset, bytes).value_or(0) != handle.size) break;
