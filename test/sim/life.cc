@@ -118,6 +118,7 @@ class Life {
       o.replica.bulk_piece_bytes = r.between(200, 2000);
     }
     if (r.chance(0.4)) o.replica.guessing_runs = 0;           // Scripts across ranges wait from their first miss.
+    if (r.chance(0.5)) o.replica.groups_before_mixing = 0;    // Few clients rarely keep a coordinator busy.
     const bool chunks = aim.choose("chunks", r.chance(0.4));  // nearly every value is a long one
     if (chunks) {
       o.replica.whole_bytes_max = r.between(0, 6);

@@ -19,7 +19,9 @@ struct NodeCluster {
   std::vector<std::pair<HarnessNode*, std::unique_ptr<server::Session>>> clients;
 
   // `change`: of the options of a node, by its number from 0 on.
-  explicit NodeCluster(const std::function<void(size_t, server::NodeOptions&)>& change = nullptr) {
+  explicit NodeCluster(const std::function<void(size_t, server::NodeOptions&)>& change = nullptr,
+                       Duration (*processor_time)() = nullptr) {
+    h.processor_time = processor_time;
     const std::vector<std::string> names{"one", "two", "three"};
     for (size_t i = 0; i < names.size(); ++i) {
       server::NodeOptions options = NodeHarness::options(names[i]);

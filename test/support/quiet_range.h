@@ -30,8 +30,9 @@ struct QuietRange : NodeCluster {
     options.replica.applied_whole_max = 4000;
     options.replica.operations_at_once = 16;
   }
-  explicit QuietRange(const std::function<void(size_t, server::NodeOptions&)>& change = small_limits)
-      : NodeCluster(change), range(nodes[0]->node->directory().range_map().find({{}, 0})) {}
+  explicit QuietRange(const std::function<void(size_t, server::NodeOptions&)>& change = small_limits,
+                      Duration (*processor_time)() = nullptr)
+      : NodeCluster(change, processor_time), range(nodes[0]->node->directory().range_map().find({{}, 0})) {}
 
   static Words numbered(Words words, int count) {
     for (int i = 0; i < count; ++i) words.push_back(std::to_string(i));

@@ -324,7 +324,8 @@ void TransactionAttempt::evaluate_commands() {
   if (here == Evaluated::kDone && end_if_over_limits()) return;
   if (here != Evaluated::kTooLong) return on_evaluated(here);
   // Halving would not help a long script, and each half would have to queue for its locks again.
-  if (is_group_of_scripts) return end_and_notify_owner(evaluator().has_long_script() ? End::kApart : End::kTooLarge);
+  if (is_group_of_scripts)
+    return end_and_notify_owner(evaluator().is_too_long_together() ? End::kTooLarge : End::kApart);
   const TransactionEvaluator::Time time = evaluation_time();
   if (shares_.empty()) return lock_dummy_key();
   script_began_ = std::min(script_began_, loop_.now());

@@ -72,7 +72,6 @@ class TransactionAttempt : public std::enable_shared_from_this<TransactionAttemp
   void cancel_for_shutdown();             // The node stops: cancels the evaluation, and tells the owner nothing more.
 
   void add_receipt(const TransactionReceipt& receipt);
-  void refuse_as_too_large() { trouble_ = End::kTooLarge; }
   Instant last_progress() const { return progress_at_; }  // When the attempt began, or its last round was answered.
 
   // Requires: no background thread is using the evaluator. That holds while Owner::ended runs with kDone. After any

@@ -44,6 +44,7 @@ struct BatchOrigin {
   std::string key;  // A key of that range, which one of the transactions names.
   // `closed`: the client has closed its sending side. `gone`: the connection, or the link to its node, has ended.
   bool closed = false, gone = false;
+  bool must_return = false;  // Its replies are too long for a receipt, so its own node has to coordinate it.
 };
 
 struct TransactionBatch {

@@ -259,7 +259,8 @@ bool TransactionCoordinator::has_outlasted_closed_client(const TransactionBatch&
 
 bool TransactionCoordinator::is_wanted(const TransactionBatch& batch) {
   if (has_outlasted_closed_client(batch)) return false;
-  if (batch.origin) return !batch.origin->gone && can_still_commit(*batch.origin, batch.keyspace());
+  if (batch.origin)
+    return !batch.origin->gone && !batch.origin->must_return && can_still_commit(*batch.origin, batch.keyspace());
   const auto is_member_wanted = [](const PendingTransaction& one) { return !one.is_wanted || one.is_wanted(); };
   return router_.awaited(batch.first().target()) && std::ranges::all_of(batch.members, is_member_wanted);
 }

@@ -59,13 +59,12 @@ class TransactionCoordinator final : DataPlanePart, private TransactionGroups::O
   bool can_forward(const TransactionBatch& batch) const;
   // Returns a key whose leader should coordinate the batch, or nothing if this node should.
   std::optional<std::string> choose_key_of_coordinator(const TransactionBatch& batch);
-  // `is_own_key`: the batch names the key by which it was routed.
   void on_forwarded_reply(TransactionBatch batch, std::string_view reply);
   bool can_still_commit(const BatchOrigin& origin, KeyspaceId keyspace);
+  bool has_outlasted_closed_client(const TransactionBatch& batch) const;
   void deliver(const PendingTransaction& transaction, std::string_view reply, const KeyMoments* moments = nullptr);
 
   // TransactionGroups::Owner
-  bool has_outlasted_closed_client(const TransactionBatch& batch) const;
   bool is_wanted(const TransactionBatch& batch) override;
   void on_unwanted(TransactionBatch batch) override;
   void on_done(TransactionBatch batch, BatchResult result) override;

@@ -19,9 +19,8 @@
 namespace cairn::server {
 namespace {
 
-// A group has the work budgets of up to this many commands. Budgets overestimate the scripts of job queues many times
-// over, so it is usually the CPU time that limits a group of scripts. That is read after every few commands.
-constexpr size_t kBudgetsOfGroup = 64, kCommandsBetweenTimeChecks = 4;
+// Each command of a group has a work budget of its own, as it would have alone. The sum of those would be a poor limit
+// for the group, because a script is charged for its compilation even if it is cached.
 constexpr Duration kCpuTimeOfGroup = 10 * kMillisecond;
 // A key costs the coordinator about this many times as much work as it costs a leader.
 constexpr size_t kCostOfKeyHere = 4;
@@ -110,8 +109,7 @@ void TransactionEvaluator::create_coroutine_for_next_run(Coroutines& coroutines)
 }
 
 WorkBudget TransactionEvaluator::make_work_budget() const {
-  if (loop_ == nullptr) return {};
-  return WorkBudget(facts_.options.work_here_max * std::min(commands_.size(), kBudgetsOfGroup));
+  return loop_ != nullptr ? WorkBudget(facts_.options.work_here_max) : WorkBudget();
 }
 
 TransactionEvaluator::Result TransactionEvaluator::start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch) {
@@ -121,6 +119,8 @@ TransactionEvaluator::Result TransactionEvaluator::start_or_resume_run(Time time
   work = make_work_budget();
   script_time_.restart();
   checks_ = 0;
+  is_too_long_together_ = false;
+  if (loop != nullptr && commands_.size() > 1) cpu_end_ = loop->processor_time() + kCpuTimeOfGroup;
   if (!coroutine_) {
     result_ = run_and_distribute_effects();
   } else if (coroutine_->resume()) {
@@ -206,23 +206,19 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
   expiry_stops_at_ms = now_ms();
   for (Part& part : parts_) part.last_version = part.version_counter;
   std::vector<std::string_view> argv;
-  std::optional<Duration> cpu_end;
   for (size_t i = 0; i < commands_.size(); ++i) {
-    if (loop_ != nullptr && i > 0 && i % kCommandsBetweenTimeChecks == 0) {
-      const Duration used = loop_->processor_time();
-      cpu_end = cpu_end.value_or(used + kCpuTimeOfGroup);
-      has_long_script_ = false;
-      if (used > *cpu_end) return Result::kTooLong;
+    if (loop_ != nullptr && i > 0) {
+      is_too_long_together_ = loop_->processor_time() > cpu_end_;
+      if (is_too_long_together_) return Result::kTooLong;
+      work = make_work_budget();
     }
     if (refusals_[i] == Refusal::kByIndex) store_refusal_under_token(i);
     if (refusals_[i] != Refusal::kNone) continue;
     const CommandCall call = commands_[i].call(argv);
     const size_t cost_of_argument = (call.spec->flags & kRunsScripts) != 0 ? 1 : kCostOfKeyHere;
-    has_long_script_ = call.argv.size() * cost_of_argument > facts_.options.arguments_here_max;
-    if (loop_ != nullptr && has_long_script_) return Result::kTooLong;
+    if (loop_ != nullptr && call.argv.size() * cost_of_argument > facts_.options.arguments_here_max)
+      return Result::kTooLong;
     script_time_.restart();
-    // If the first few commands use up the budgets of the whole group, one of them has needed more than its own.
-    has_long_script_ = i < kBudgetsOfGroup;
     replies_[i].clear();
     const size_t earlier_notices = notices.size();
     RespWriter reply(replies_[i], call.proto);
@@ -419,7 +415,6 @@ bool TransactionEvaluator::script_may_go_on() {
     return false;
   if (loop_ == nullptr) return true;
   const bool has_time_left = script_time_.has_time_left(*loop_);
-  has_long_script_ = has_long_script_ || !has_time_left;
   if (!coroutine_ || work.exceeded()) return has_time_left;
   work = make_work_budget();
   if (!has_time_left || ++checks_ * kWorkOfCheck > facts_.options.work_here_max) suspend_coroutine(Result::kTooLong);

@@ -84,8 +84,8 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Result start_or_resume_run(Time time, const Loop* loop, FetchAtOnce fetch = {});
   bool is_paused() const { return coroutine_ != nullptr; }
   bool fits_loop() const { return fits_loop_; }  // False: a run has had to begin again in the background.
-  // After Result::kTooLong: some script would be too long for the event loop even without the other commands.
-  bool has_long_script() const { return has_long_script_; }
+  // After Result::kTooLong: no command was too long by itself, but together they have used up their CPU time.
+  bool is_too_long_together() const { return is_too_long_together_; }
   void abort_paused_run();  // Cancels the evaluation, and gives its coroutine back.
   void cancel() { cancelled_ = true; }
   void time_passed(Duration since_start) { passed_us_ = since_start / kMicrosecond; }
@@ -159,7 +159,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   std::vector<std::vector<std::string>> script_calls_;  // The statistics of the scripts of each command.
   std::atomic<bool> cancelled_ = false;
   std::atomic<uint64_t> passed_us_ = 0;
-  bool fits_loop_ = true, has_long_script_ = false;
+  bool fits_loop_ = true;
   GuessBudget guessing_;
   // This member and all below it belong to the current run.
   std::unique_ptr<Coroutine> coroutine_;
@@ -168,6 +168,8 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   uint64_t checks_ = 0;            // The calls of script_may_go_on() since the last pause.
   bool outdated_ = false;          // The run has read a key for which its time is too early.
   bool read_time_ = false;
+  Duration cpu_end_ = 0;  // Several commands leave the loop when its thread has used this much CPU time.
+  bool is_too_long_together_ = false;
   std::vector<std::string> used_keys_;  // The keys that the next command of a script is about to use.
   const Loop* loop_ = nullptr;
   FetchAtOnce fetch_at_once_;  // It is dropped when it fails, because the run then guesses.

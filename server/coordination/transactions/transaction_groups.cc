@@ -17,6 +17,7 @@
 #include "server/ranges/ranges.h"
 #include "server/replica/commit/range_clock.h"
 #include "server/session/hub.h"
+#include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {
@@ -28,9 +29,9 @@ constexpr Duration kFollowsFor = 100 * kMillisecond;
 // Later attempts count as no progress, because a group that keeps losing its locks would hold its followers for ever.
 constexpr uint32_t kAttemptsWithProgress = 2;
 constexpr uint32_t kCollisionsMax = 8;  // After this many lock conflicts, a group locks whole ranges.
-// While this many groups are running, small MSETs and DELs collect in a mixed group. It starts when another group ends,
-// when it is full, or after kMixedWaitMax. A client that has the node to itself thus never waits.
-constexpr size_t kGroupsBeforeMixing = 4, kMixedMembersMax = 32;
+// On a busy node, small MSETs and DELs collect in a mixed group. It starts when another group ends, when it is full, or
+// after kMixedWaitMax.
+constexpr size_t kMixedMembersMax = 32;
 constexpr Duration kMixedWaitMax = 2 * kMillisecond;
 constexpr Duration kPauseMax = 20 * kMillisecond;
 // One SCAN needs the range of its cursor, and at times the next one. A script that lists more locks all ranges.
@@ -92,22 +93,28 @@ bool TransactionGroups::can_join_other_connections(const TransactionBatch& batch
 }
 
 void TransactionGroups::run(TransactionBatch batch) {
+  if (const Group* fresh = join_or_add_group(std::move(batch))) start_attempt(fresh->number);
+}
+
+TransactionGroups::Group* TransactionGroups::join_or_add_group(TransactionBatch batch) {
   const bool joins = can_join_other_connections(batch);
   Group* ahead = joins ? find_group_with_key_of(batch) : nullptr;
-  if (ahead == nullptr && joins && can_join_mixed_group(batch)) return join_mixed_group(std::move(batch));
   if (ahead == nullptr) {
+    if (joins && try_to_mix(batch)) return nullptr;
     Group& group = add_group();
     if (joins) claim_keys(group, batch);
     group.batches.push_back(std::move(batch));
-    return start_attempt(group.number);
+    return &group;
   }
   batch.held_up = loop_.now();
   hot_keys_.count_conflict(batch, batch.held_up);
   const bool gathers = ahead->attempts == 0 && ahead->followers.empty() &&
-                       count_members(ahead->batches) + batch.members.size() <= ahead->members_max;
+                       count_members(ahead->batches) + batch.members.size() <= ahead->members_max &&
+                       (!ahead->mixed_on || fits_mixed_group(*ahead, batch));
   // Later commands on the other keys of this batch then join the group too, and do not conflict with it.
-  if (gathers || batch.has_many_keys()) claim_keys(*ahead, batch);
+  if (gathers || (batch.has_many_keys() && !ahead->mixed_on)) claim_keys(*ahead, batch);
   (gathers ? ahead->batches : ahead->followers).push_back(std::move(batch));
+  return nullptr;
 }
 
 TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionBatch& batch) {
@@ -122,41 +129,54 @@ TransactionGroups::Group* TransactionGroups::find_group_with_key_of(TransactionB
   return found;
 }
 
-// Such a command costs little besides its steps, of which a group needs only three in each range. All its ranges must
-// be led here, or the other members would wait with it for a node that has failed.
-bool TransactionGroups::can_join_mixed_group(const TransactionBatch& batch) const {
-  if (groups_.size() < kGroupsBeforeMixing || batch.held_up != kNever || batch.members.size() > 1 ||
-      !ignores_string_values(*batch.first().spec()) || batch.has_many_keys())
-    return false;
-  if (mixed_group_ != 0) {
-    const TransactionBatch& first = groups_.at(mixed_group_).batches.front();
-    if (first.keyspace() != batch.keyspace() || first.first().spec() != batch.first().spec()) return false;
-  }
+// Returns the nodes that have the replicas of the batch's ranges, or nothing if it must not mix with unrelated batches.
+// A small MSET or DEL costs little besides its steps, of which a group needs only three in each range. But the members
+// of a group fail together. So all their ranges must be led here, and must lose their quorums to the same failures.
+std::optional<TransactionGroups::Nodes> TransactionGroups::nodes_for_mixing(const TransactionBatch& batch) const {
+  if (batch.members.size() > 1 || !ignores_string_values(*batch.first().spec()) || batch.has_many_keys())
+    return std::nullopt;
   const TransactionStepSender sender(ranges_, router_, batch.keyspace(), node_.gate(batch.keyspace()));
-  const TransactionParticipant* last = nullptr;
-  bool is_local = true, has_several_ranges = false;
+  const sharding::RangeDescriptor* first = nullptr;
+  bool can_mix = true, has_several_ranges = false;
   batch.for_each_named_key([&](std::string_view key) {
-    const TransactionParticipant* leader = is_local ? sender.local_participant(sender.range_of(key)) : nullptr;
-    is_local = leader != nullptr;
-    has_several_ranges = has_several_ranges || (last != nullptr && leader != last);
-    last = leader;
+    const std::optional<RangeId> range = can_mix ? sender.range_of(key) : std::nullopt;
+    const sharding::RangeDescriptor* row = range ? node_.directory.find_range(*range) : nullptr;
+    if (first == nullptr) first = row;
+    const auto node_of = &sharding::Members::value_type::first;
+    can_mix = row != nullptr && row->joining.empty() && sender.local_participant(range) != nullptr &&
+              std::ranges::equal(row->members, first->members, {}, node_of, node_of);
+    has_several_ranges = has_several_ranges || row != first;
   });
-  return is_local && has_several_ranges;  // An attempt with a single range would wait for its locks.
+  // An attempt with a single range would wait for its locks.
+  return can_mix && has_several_ranges ? std::optional(sharding::nodes_of(first->members)) : std::nullopt;
 }
 
-void TransactionGroups::join_mixed_group(TransactionBatch batch) {
+bool TransactionGroups::fits_mixed_group(const Group& group, const TransactionBatch& batch) const {
+  const TransactionBatch& first = group.batches.front();
+  return first.keyspace() == batch.keyspace() && first.first().spec() == batch.first().spec() &&
+         nodes_for_mixing(batch) == group.mixed_on;
+}
+
+// Moves the batch into the mixed group that has not started yet, if the node is busy and the batch fits.
+bool TransactionGroups::try_to_mix(TransactionBatch& batch) {
+  if (groups_.size() < node_.options.replica.groups_before_mixing || batch.held_up != kNever) return false;
   if (mixed_group_ == 0) {
+    std::optional<Nodes> nodes = nodes_for_mixing(batch);
+    if (!nodes) return false;
     Group& fresh = add_group();
-    fresh.is_mixed = true;
+    fresh.mixed_on = std::move(nodes);
     mixed_group_ = fresh.number;
     loop_.run_after(kMixedWaitMax, [this, number = fresh.number] {
       if (mixed_group_ == number) start_mixed_group();
     });
+  } else if (!fits_mixed_group(groups_.at(mixed_group_), batch)) {
+    return false;
   }
   Group& group = groups_.at(mixed_group_);
   claim_keys(group, batch);
   group.batches.push_back(std::move(batch));
   if (group.batches.size() >= kMixedMembersMax) start_mixed_group();
+  return true;
 }
 
 void TransactionGroups::start_mixed_group() {
@@ -194,6 +214,13 @@ void TransactionGroups::claim_keys(Group& group, const TransactionBatch& batch) 
 void TransactionGroups::start_followers(Group& group) {
   for (const uint64_t key : std::exchange(group.claimed, {})) claims_.erase(key);
   if (group.followers.empty()) return;
+  if (group.mixed_on) {  // Its followers have waited for different keys, so they must not become one group.
+    for (TransactionBatch& batch : std::exchange(group.followers, {})) {
+      batch.held_up = std::min(batch.held_up, loop_.now());
+      if (const Group* fresh = join_or_add_group(std::move(batch))) start_attempt_later(*fresh, 0);
+    }
+    return;
+  }
   Group& next = add_group();
   next.members_max = std::min(kGroupMax, group.members_max + group.members_max / 8 + 1);
   size_t members = 0;
@@ -263,8 +290,7 @@ void TransactionGroups::begin_attempt_of(Group& group) {
   const auto before_prepare = [this, number = group.number] {
     Group& preparing = groups_.at(number);
     if (!std::ranges::all_of(preparing.batches, [&](const auto& one) { return owner_.is_wanted(one); })) return false;
-    add_receipts_to_attempt(preparing);
-    return true;
+    return add_receipts_to_attempt(preparing);
   };
   TransactionEvaluator::Facts facts = evaluator_settings_for(keyspace);
   TransactionAttempt::Plan plan = make_attempt_plan(group, facts);
@@ -303,7 +329,7 @@ TransactionAttempt::Plan TransactionGroups::make_attempt_plan(Group& group, cons
   plan.mode = whole ? LockMode::kWholeRange : writes ? LockMode::kExclusive : LockMode::kShared;
   plan.in_order = group.in_order || whole;
   const TransactionBatch& first = group.batches.front();
-  if (!plan.in_order && !first.has_many_keys()) plan.contested_key = first.contested_key;
+  if (!plan.in_order && !first.has_many_keys() && !group.mixed_on) plan.contested_key = first.contested_key;
   if (group.batches.size() > 1 || first.origin) return plan;
   plan.writer = first.first().target().id;
   plan.awaits_all = hub_.listeners.tracking.tracks(plan.writer);
@@ -337,20 +363,25 @@ TransactionEvaluator::Facts TransactionGroups::evaluator_settings_for(KeyspaceId
 }
 
 // The replies of forwarded batches commit with their writes, so that their nodes can learn them if this one dies.
-void TransactionGroups::add_receipts_to_attempt(Group& group) {
+// False: some batch has to go back to its node, and the others have to run again without it.
+bool TransactionGroups::add_receipts_to_attempt(Group& group) {
+  bool all_fit = true;
   TransactionEvaluator& evaluator = group.attempt->evaluator();
   auto replies = evaluator.replies().begin();
-  for (const TransactionBatch& batch : group.batches) {
+  for (TransactionBatch& batch : group.batches) {
     const auto first = std::exchange(replies, replies + std::ssize(batch.members));
     if (!batch.origin || !batch.origin->target.wants_receipt) continue;
     size_t read_bytes = 0;
     for (size_t i = 0; i < batch.members.size(); ++i)
       read_bytes += batch.members[i].only_reads ? first[static_cast<ptrdiff_t>(i)].size() : 0;
-    if (read_bytes > kReadBytesInReceiptMax) return group.attempt->refuse_as_too_large();
-    const BatchOrigin& origin = *batch.origin;
+    BatchOrigin& origin = *batch.origin;
+    origin.must_return = read_bytes > kReadBytesInReceiptMax;
+    all_fit = all_fit && !origin.must_return;
+    if (!all_fit) continue;
     const std::string reply = encode_batch_result(result_of_batch(batch, {first, replies}, evaluator));
     group.attempt->add_receipt({origin.target.node, origin.target.id, origin.range, origin.term, reply});
   }
+  return all_fit;
 }
 
 // ---- the end of an attempt ----
@@ -363,7 +394,7 @@ void TransactionGroups::finish_or_retry(uint64_t number, End outcome) {
   const bool again =
       outcome == End::kAgain || outcome == End::kCollision || outcome == End::kLists || outcome == End::kWrites;
   start_mixed_group();
-  if (again && running.is_mixed && running.batches.size() > 1) return dissolve(number);
+  if (again && running.mixed_on && running.batches.size() > 1) return dissolve(number);
   if (again && loop_.now() < running.began + kAttemptsFor) return schedule_retry(running, outcome);
   if (outcome == End::kTooLarge && running.batches.size() > 1) return retry_with_first_half(running);
   Group group = std::move(groups_.extract(number).mapped());

@@ -54,6 +54,7 @@ class TransactionGroups : DataPlanePart {
  private:
   using End = TransactionAttempt::End;
   using Batches = std::vector<TransactionBatch>;
+  using Nodes = std::vector<NodeId>;
   // A hot key stays locked for two rounds of replication. The batches that want it meanwhile wait in `followers`, and
   // then form the next group.
   struct Group {
@@ -65,7 +66,9 @@ class TransactionGroups : DataPlanePart {
     std::vector<uint64_t> claimed = {};  // Its entries in claims_.
     KeyNames further_keys = {};          // The keys that earlier attempts have found while they evaluated.
     bool in_order = false, writes = false;
-    bool is_mixed = false;  // Its batches need not have a key in common, so none may wait for another one's locks.
+    // Set in a mixed group, whose batches need not have a key in common. So none may wait for another one's locks, and
+    // all their ranges have replicas on exactly these nodes.
+    std::optional<Nodes> mixed_on = {};
     uint32_t attempts = 0, collisions = 0;
     // How many attempts had to start over because a script listed the keys of a range that was not locked as a whole.
     uint32_t listings = 0;
@@ -76,8 +79,10 @@ class TransactionGroups : DataPlanePart {
 
   bool can_join_other_connections(const TransactionBatch& batch) const;
   Group* find_group_with_key_of(TransactionBatch& batch);
-  bool can_join_mixed_group(const TransactionBatch& batch) const;
-  void join_mixed_group(TransactionBatch batch);
+  Group* join_or_add_group(TransactionBatch batch);  // Returns a new group, which the caller starts, or null.
+  std::optional<Nodes> nodes_for_mixing(const TransactionBatch& batch) const;
+  bool fits_mixed_group(const Group& group, const TransactionBatch& batch) const;
+  bool try_to_mix(TransactionBatch& batch);
   void start_mixed_group();
   void dissolve(uint64_t number);
   Group& add_group();
@@ -88,7 +93,7 @@ class TransactionGroups : DataPlanePart {
   void begin_attempt_of(Group& group);
   TransactionAttempt::Plan make_attempt_plan(Group& group, const TransactionEvaluator::Facts& facts);
   TransactionEvaluator::Facts evaluator_settings_for(KeyspaceId keyspace) const;
-  static void add_receipts_to_attempt(Group& group);
+  static bool add_receipts_to_attempt(Group& group);
   void finish_or_retry(uint64_t number, End outcome);
   void schedule_retry(Group& group, End outcome);
   void retry_with_first_half(Group& group);

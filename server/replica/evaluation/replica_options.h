@@ -32,6 +32,9 @@ struct ReplicaOptions : RowLimits {
   uint32_t origin_rows_max = UINT32_MAX;
   // A script across ranges runs this many times with guesses for missing rows. Its later runs wait for them.
   uint32_t guessing_runs = 3;
+  // While a coordinator runs this many groups of transactions, small MSETs and DELs without a common key share commits.
+  // A client that has the node to itself thus never waits for others.
+  size_t groups_before_mixing = 4;
   // A larger queue of a feed is dropped for a gap if its stream is broken. The backlog at which writes wait for a
   // healthy stream is a small share of this.
   uint64_t feed_queue_bytes_max = 64U << 20U;

@@ -9,15 +9,26 @@
 namespace cairn::server {
 namespace {
 
-// The first node leads all four ranges. The keys `a` and `b` lie in different ones.
+// The coordinator reads the CPU time before each command of a group, so 40 commands use up the group's time.
+Duration steadily_rising_cpu_time() {
+  static Duration used = 0;
+  return used += 250 * kMicrosecond;
+}
+
+// The first node leads all ranges of which it has a replica. The keys `a` and `b` lie in different ones.
 struct GatheredLeaders : test::QuietRange {
-  GatheredLeaders()
-      : QuietRange([](size_t /*node*/, NodeOptions& options) {
-          options.balance = false;
-          options.ranges = 4;
-        }) {
+  explicit GatheredLeaders(uint32_t ranges = 4, uint32_t replicas = 3)
+      : QuietRange(
+            [=](size_t /*node*/, NodeOptions& options) {
+              options.balance = false;
+              options.ranges = ranges;
+              options.replication_factor = replicas;
+            },
+            steadily_rising_cpu_time) {
     h.run_for(3 * kSecond);
-    for (const auto& span : coordinator.node->directory().range_map().spans({})) move_leader(span.range, coordinator);
+    for (const auto& span : coordinator.node->directory().range_map().spans({})) {
+      if (coordinator.node->replicas().contains(span.range)) move_leader(span.range, coordinator);
+    }
     REQUIRE(range_of("a") != range_of("b"));
   }
   RangeId range_of(const std::string& key) const {
@@ -186,8 +197,7 @@ TEST_CASE_METHOD(GatheredLeaders, "a client whose forwarded attempt found nothin
 
 TEST_CASE_METHOD(GatheredLeaders, "a group that is too long for the event loop is halved, and keeps its order") {
   constexpr int kScripts = 128;
-  const Words script{"EVAL", "for i = 1, 1200 do redis.call('GET', KEYS[2]) end return redis.call('INCR', KEYS[1])",
-                     "2", "a", "b"};
+  const Words script{"EVAL", "redis.call('GET', KEYS[2]) return redis.call('INCR', KEYS[1])", "2", "a", "b"};
   Session& session = client(coordinator);
   Words expected;
   for (int i = 1; i <= kScripts; ++i) expected.push_back(":" + std::to_string(i) + "\r\n");
@@ -224,6 +234,74 @@ TEST_CASE_METHOD(GatheredLeaders, "unrelated MSETs share commits on a busy node,
     CHECK(metrics(coordinator).groups.get() == 5);
   }
   CHECK(last_reply(*sessions[0], {{"DBSIZE"}}) == ":40\r\n");
+}
+
+TEST_CASE_METHOD(GatheredLeaders,
+                 "those who wait behind different members of a mixed group do not wait for each other") {
+  std::vector<Session*> sessions(14);
+  for (Session*& session : sessions) session = &client(coordinator);
+  h.frame_delay = kMillisecond;
+  lock("{b}locked");
+  for (size_t i = 0; i < 12; ++i)
+    send(*sessions[i], {{"MSET", "{a}" + std::to_string(i), "1", "{b}" + std::to_string(i), "1"}});
+  // They come either before the mixed group has started, or while it commits.
+  const Duration later = GENERATE(Duration{0}, 2500 * kMicrosecond);
+  if (later != 0) h.run_for(later);
+  send(*sessions[12], {{"EVAL", "return redis.call('INCR', KEYS[2])", "2", "{a}10", "{b}locked"}});
+  send(*sessions[13], {{"EVAL", "return redis.call('INCR', KEYS[2])", "2", "{a}11", "{b}free"}});
+  CHECK(replies(*sessions[13], 1, 50 * kMillisecond)[0] == ":1\r\n");
+  release("{b}locked");
+  CHECK(replies(*sessions[12], 1)[0] == ":1\r\n");
+}
+
+TEST_CASE("MSETs share no commit with those whose ranges may lose their quorum separately") {
+  GatheredLeaders c(6, 2);
+  // Returns a hash tag in each range that the coordinator shares with that node.
+  const auto tags_with = [&](test::HarnessNode& other) {
+    std::map<RangeId, std::string> by_range;
+    for (int i = 0; i < 100; ++i) {
+      const std::string tag = "{" + std::to_string(i) + "}";
+      if (c.coordinator.node->replicas().contains(c.range_of(tag)) && other.node->replicas().contains(c.range_of(tag)))
+        by_range[c.range_of(tag)] = tag;
+    }
+    REQUIRE(by_range.size() >= 2);
+    return std::pair(by_range.begin()->second, by_range.rbegin()->second);
+  };
+  const auto healthy = tags_with(c.origin), doomed = tags_with(c.third);
+  c.h.frame_delay = kMillisecond;
+  c.cut_off(c.third);
+  std::vector<Session*> sessions(20);
+  for (size_t i = 0; i < sessions.size(); ++i) {
+    const auto& [first, second] = i % 2 == 0 ? healthy : doomed;
+    sessions[i] = &c.client(c.coordinator);
+    c.send(*sessions[i], {{"MSET", first + std::to_string(i), "1", second + std::to_string(i), "1"}});
+  }
+  for (size_t i = 0; i < sessions.size(); i += 2) CHECK(c.replies(*sessions[i], 1, 50 * kMillisecond)[0] == "+OK\r\n");
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "one pipeline's long read does not halve the group of a hot key") {
+  REQUIRE(last_reply(client(origin), {{"SADD", "s", std::string(20'000, 'm')}}) == ":1\r\n");
+  std::vector<Session*> sessions(16);
+  for (Session*& session : sessions) session = &client(origin);
+  h.frame_delay = kMillisecond;
+  for (Session* session : sessions) {
+    send(*session, {increment("a")});
+    if (session == sessions[1]) send(*session, {{"SUNION", "s", "a-missing-set"}});
+  }
+  for (Session* session : sessions) CHECK(replies(*session, 1)[0].starts_with("*2"));
+  CHECK(metrics(coordinator).groups.get() <= 2);
+}
+
+TEST_CASE_METHOD(GatheredLeaders, "a member of a group has no larger work budget than it would have alone") {
+  Session& session = client(coordinator);
+  REQUIRE(last_reply(session, {numbered({"SADD", "a"}, 20'000), {"SADD", "b", "1"}}) == ":1\r\n");
+  Commands pipeline(30, {"MSET", "{a}x", "1", "{b}x", "1"});
+  pipeline.push_back({"SUNIONSTORE", "{b}all", "a", "b"});
+  h.background_hangs = true;
+  send(session, pipeline);
+  CHECK(replies(session, pipeline.size(), 200 * kMillisecond).back().empty());
+  h.background_hangs = false;
+  REQUIRE(h.run_until([&] { return last_reply(client(third), {{"SCARD", "{b}all"}}) == ":20000\r\n"; }));
 }
 
 TEST_CASE_METHOD(GatheredLeaders, "MSET replaces collections without reading strings", "[overwrite-keeps-elements]") {
