@@ -300,7 +300,8 @@ Result<NodeConfig> load(const LoadRequest& request) {
     return invalid(request.file, nothing ? "the file sets no key; `data_dir` is required" : "`data_dir` is required");
   }
   namespace fs = std::filesystem;
-  const fs::path base = request.file.empty() ? fs::current_path() : fs::absolute(request.file).parent_path();
+  std::error_code removed;  // A command that only asks a node also works in a directory that no longer exists.
+  const fs::path base = request.file.empty() ? fs::current_path(removed) : fs::absolute(request.file).parent_path();
   const auto absolute = [&](std::string& path) {
     if (!path.empty() && fs::path(path).is_relative()) path = (base / path).lexically_normal().string();
   };

@@ -4,6 +4,8 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <array>
+#include <ranges>
 
 #include "base/edit_distance.h"
 
@@ -19,6 +21,41 @@ std::string nearest_word(std::string_view word, const std::vector<std::string>& 
   });
 }
 
+// Each line has words that mean the same to people who come from other programs.
+constexpr auto kSynonyms = std::to_array<std::string_view>({
+    "delete decommission revoke remove rm del drop destroy forget",
+    "list ls",
+    "show status get describe info inspect",
+    "create add new make",
+    "set change update edit alter modify",
+    "cancel abort stop kill",
+    "resume undrain uncordon",
+    "drain cordon",
+    "--replication-factor --replicas --copies --rf",
+    "--ranges --shards --partitions",
+    "--consensus --protocol",
+    "--max-bytes --maxmemory --size",
+    "--eviction --maxmemory-policy --policy",
+    "--yes --force",
+    "--address --addr --host --url --server --endpoint",
+});
+
+// Returns the name that the user may have meant: a synonym, or one that differs by a typo. Empty: none is close, and
+// a guess could lead to a command with the opposite effect.
+std::string intended_word(std::string_view word, const std::vector<std::string>& names) {
+  for (const std::string_view line : kSynonyms) {
+    std::vector<std::string_view> synonyms;
+    for (const auto one : std::views::split(line, ' ')) synonyms.emplace_back(one);
+    const auto known = std::ranges::find_first_of(synonyms, names);
+    if (known != synonyms.end() && std::ranges::count(synonyms, word) != 0) return std::string(*known);
+  }
+  const std::string nearest = nearest_word(word, names);
+  const size_t letters = word.size() - std::min(word.size(), word.find_first_not_of('-'));
+  const size_t typos_max = letters < 8 ? 1 : 2;
+  const bool is_abbreviation = letters > 2 && nearest.starts_with(word);
+  return is_abbreviation || edit_distance(word.substr(0, kLettersCompared), nearest) <= typos_max ? nearest : "";
+}
+
 std::string command_with_program_name(std::string_view command) {
   return command.empty() ? "cairnd" : fmt::format("cairnd {}", command);
 }
@@ -26,13 +63,15 @@ std::string command_with_program_name(std::string_view command) {
 Error unknown_cli_command_error(const CliTable& table, std::string_view group, const std::string& word) {
   std::vector<std::string> names;
   for (const CliCommand* command : direct_subcommands_of(table, group)) names.emplace_back(last_word(command->name));
-  std::string nearest = fmt::format("{} {}", command_with_program_name(group), nearest_word(word, names));
+  const std::string program = command_with_program_name(group);
+  std::string nearest = intended_word(word, names);
+  if (!nearest.empty()) nearest = fmt::format("{} {}", program, nearest);
   const auto is_word = [&](const CliCommand& command) { return last_word(command.name) == word; };
-  if (std::ranges::count_if(table, is_word) == 1)
+  if ((group.empty() || nearest.empty()) && std::ranges::count_if(table, is_word) == 1)
     nearest = command_with_program_name(std::ranges::find_if(table, is_word)->name);
   return {ErrorCode::kInvalidArgument,
-          fmt::format("there is no command `{} {}`; the nearest one is `{}`. `{} --help` lists them",
-                      command_with_program_name(group), word, nearest, command_with_program_name(group))};
+          fmt::format("there is no command `{} {}`{}. `{} --help` lists them", program, word,
+                      nearest.empty() ? "" : fmt::format("; the nearest one is `{}`", nearest), program)};
 }
 
 const CliArgument* option_named(const CliCommand& command, std::string_view name) {
@@ -54,7 +93,8 @@ Error unknown_cli_option_error(const CliTable& table, const CliCommand& command,
         return {ErrorCode::kInvalidArgument, text + fmt::format("`{}` has it", command_with_program_name(other->name))};
     }
   }
-  return {ErrorCode::kInvalidArgument, text + "the nearest one is " + nearest};
+  return {ErrorCode::kInvalidArgument,
+          text + (nearest.empty() ? "--help lists its options" : "the nearest one is " + nearest)};
 }
 
 // From `at` on, the words are the arguments of `command`.
@@ -84,7 +124,7 @@ Result<CommandWords> classify_arguments(const CliTable& table, const CliCommand&
     const std::string nearest = nearest_word(name, names);
     const bool of_key = static_cast<size_t>(std::ranges::find(names, nearest) - names.begin()) >= options;
     if (!command.takes_settings || !(of_key || name.contains('.')))
-      return unknown_cli_option_error(table, command, name, nearest);
+      return unknown_cli_option_error(table, command, name, intended_word(name, names));
     sorted.settings.emplace_back(name.substr(2), name != word    ? word.substr(name.size() + 1)
                                                  : next_is_value ? words[++at]
                                                                  : "");

@@ -9,6 +9,7 @@
 #include "server/cli/command_words.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"
+#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {
@@ -18,8 +19,17 @@ int print_command_line_error(std::string_view why) {
   return kExitConfiguration;
 }
 
+// Returns the unit in which the command reads a length of time, as a name for number_in_unit_of(). Empty: the argument
+// is no such number.
+std::string_view time_unit_of(const CliArgument& argument) {
+  if (argument.value == "SECONDS") return "seconds";
+  return argument.value == "MS" || argument.value == "S" || argument.name.ends_with("-ms") ? "_ms" : "";
+}
+
 void register_cli11_argument(CLI::App& app, const CliCommand& command, const CliArgument& argument) {
-  const std::string name(argument.name), help(argument.help);
+  const std::string name(argument.name);
+  const std::string help =
+      fmt::format("{}{}", argument.help, time_unit_of(argument).empty() ? "" : "; takes units, as in 90s or 5m");
   CLI::Option* option = argument.value.empty() ? app.add_flag(name, help) : app.add_option(name, help);
   option->required(argument.required);
   if (!argument.value.empty()) option->type_name(std::string(argument.value));
@@ -29,6 +39,18 @@ void register_cli11_argument(CLI::App& app, const CliCommand& command, const Cli
   if (argument.many && (alone || !is_option(argument))) option->expected(1, -1)->allow_extra_args();
   if (!argument.choices.empty())
     option->check(CLI::IsMember(std::vector<std::string>(argument.choices.begin(), argument.choices.end())));
+}
+
+// Replaces a length of time such as 90s or 5m by the plain number that the command reads.
+Result<void> convert_time_with_unit(const CliArgument& argument, std::string& text) {
+  const std::string_view unit = time_unit_of(argument);
+  if (unit.empty() || text.empty() || std::isalpha(static_cast<unsigned char>(text.back())) == 0) return {};
+  if (text == "default" && argument.value.ends_with("|default")) return {};
+  const Result<uint64_t> number = number_in_unit_of(unit, text);
+  if (!number)
+    return Error{ErrorCode::kInvalidArgument, fmt::format("{} '{}' {}", argument.name, text, number.error().message)};
+  text = argument.value == "S" ? fmt::format("{}", static_cast<double>(*number) / 1000) : std::to_string(*number);
+  return {};
 }
 
 using CommandApps = std::vector<std::pair<const CliCommand*, const CLI::App*>>;
@@ -68,7 +90,12 @@ int run_command_line(const CliTable& table, const std::vector<std::string>& word
     const CLI::Option* option = app->get_option(std::string(argument.name));
     if (option->count() == 0) continue;
     if (!argument.value.empty()) {
-      input.given.emplace(argument.name, option->results());
+      std::vector<std::string> values = option->results();
+      if (const Result<void> converted =
+              values.empty() ? Result<void>() : convert_time_with_unit(argument, values.back());
+          !converted)
+        return print_command_line_error(converted.error().message);
+      input.given.emplace(argument.name, std::move(values));
     } else if (bool set = false; !CLI::detail::lexical_cast(option->results().back(), set)) {
       return print_command_line_error(fmt::format("{} takes no value but true or false", argument.name));
     } else if (set) {

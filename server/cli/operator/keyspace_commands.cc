@@ -1,8 +1,10 @@
 // cairnd keyspace ...
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <ranges>
+#include <set>
 
 #include "base/text.h"
 #include "server/cli/operator/operator_call.h"
@@ -124,7 +126,23 @@ std::string feeds_view(const json& keyspaces) {
   return lines;
 }
 
-std::string keyspaces_view(const json& keyspaces) {
+// Until a keyspace chooses its durability, the API calls it `always`. The manual and --durability call that `quorum`.
+json with_manual_names(json keyspace) {
+  if (keyspace.value("durability", "") == "always") keyspace["durability"] = "quorum";
+  return keyspace;
+}
+
+std::string write_blocks_view(const json& keyspaces) {
+  std::set<std::string> lines;
+  for (const json& keyspace : keyspaces) {
+    if (const json block = keyspace.value("writes_blocked", json()); !block.is_null())
+      lines.insert(terminal_text(value_cell(block.at("text")) + ". " + value_cell(block.at("remedy"))) + "\n");
+  }
+  return fmt::format("{}", fmt::join(lines, ""));
+}
+
+std::string keyspaces_view(json keyspaces) {
+  std::ranges::transform(keyspaces, keyspaces.begin(), with_manual_names);
   return table_view({{"KEYSPACE", "/name"},
                      {"NUMBER", "/number"},
                      {"CONSENSUS", "/consensus"},
@@ -139,7 +157,7 @@ std::string keyspaces_view(const json& keyspaces) {
                      {"LIMIT", "", size_limit_cell},
                      {"LEADERS", "/leader_zones"},
                      {"PREFIXES", "/prefixes"}})(keyspaces) +
-         feeds_view(keyspaces);
+         feeds_view(keyspaces) + write_blocks_view(keyspaces);
 }
 
 Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std::string& method,
@@ -278,39 +296,42 @@ void add_keyspace_commands(CliTable& table) {
     if (std::ranges::count(set.arguments, option.argument.name, &CliArgument::name) == 0)
       set.fixed.push_back(option.argument.name);
   }
-  table.insert(
-      table.end(),
-      {{.name = "keyspace", .summary = "inspect keyspaces, and create, change and delete them"},
-       operator_command("keyspace list", "list the keyspaces and their settings", {},
-                        [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
-       operator_command("keyspace show", "show the details of one keyspace", {name},
-                        [](const OperatorCall& call) { return call.list(keyspace_api_path(call), fields_view); }),
-       operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
-       set,
-       operator_command("keyspace delete", "delete a keyspace with all its keys", {name, kDryRunOption, kYesOption},
-                        delete_a_keyspace),
-       operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
-                        {name,
-                         {"--start", "KEY", "the lowest one"},
-                         {"--end", "KEY", "only those below it"},
-                         {"--limit", "N", "maximum number to show (100)"},
-                         {"--reverse", "", "the highest one first"},
-                         {"--values", "", "with the values of strings"}},
-                        list_ordered_keys),
-       operator_command("keyspace series", "list time series by their labels",
-                        {name,
-                         {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
-                         {"--limit", "N", "maximum number to show (100)"}},
-                        list_time_series),
-       operator_command("keyspace samples", "summarize one time series in a few lines",
-                        {name,
-                         {"series", "KEY", "of the series", true},
-                         {"--from", "N", "the earliest time, in ms since 1970"},
-                         {"--to", "N", "the latest time"},
-                         {"--lines", "N", "maximum number to show (20)"}},
-                        show_time_series_summary),
-       operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
-                        list_keyspace_statistics)});
+  table.insert(table.end(),
+               {{.name = "keyspace", .summary = "inspect keyspaces, and create, change and delete them"},
+                operator_command("keyspace list", "list the keyspaces and their settings", {},
+                                 [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
+                operator_command("keyspace show", "show the details of one keyspace", {name},
+                                 [](const OperatorCall& call) {
+                                   return call.list(keyspace_api_path(call), [](const json& one) {
+                                     return fields_view(with_manual_names(one));
+                                   });
+                                 }),
+                operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
+                set,
+                operator_command("keyspace delete", "delete a keyspace with all its keys",
+                                 {name, kDryRunOption, kYesOption}, delete_a_keyspace),
+                operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",
+                                 {name,
+                                  {"--start", "KEY", "the lowest one"},
+                                  {"--end", "KEY", "only those below it"},
+                                  {"--limit", "N", "maximum number to show (100)"},
+                                  {"--reverse", "", "the highest one first"},
+                                  {"--values", "", "with the values of strings"}},
+                                 list_ordered_keys),
+                operator_command("keyspace series", "list time series by their labels",
+                                 {name,
+                                  {"filter", "FILTER", "as for TS.QUERYINDEX, in one word", true},
+                                  {"--limit", "N", "maximum number to show (100)"}},
+                                 list_time_series),
+                operator_command("keyspace samples", "summarize one time series in a few lines",
+                                 {name,
+                                  {"series", "KEY", "of the series", true},
+                                  {"--from", "N", "the earliest time, in ms since 1970"},
+                                  {"--to", "N", "the latest time"},
+                                  {"--lines", "N", "maximum number to show (20)"}},
+                                 show_time_series_summary),
+                operator_command("keyspace figures", "show what a node has done for each keyspace", {kNodesOption},
+                                 list_keyspace_statistics)});
 }
 
 }  // namespace cairn::server
