@@ -175,7 +175,8 @@ int run_start(const CliInput& input) {
     std::fprintf(stderr, "cairnd: %s\n", config.error().message.c_str());
     return kExitConfiguration;
   }
-  return run_daemon(*config, loaded_from, flags);
+  // An exception in a running node is a bug. It must end the process where it is thrown, and leave a core dump.
+  return [&]() noexcept { return run_daemon(*config, loaded_from, flags); }();
 }
 
 int run_version(const CliInput& input) {
@@ -298,6 +299,14 @@ CliTable all_commands() {
   return table;
 }
 
-int run_cli(int argc, char** argv) { return run_command_line(all_commands(), {argv + std::min(argc, 1), argv + argc}); }
+// Libraries throw if, for example, the working directory has been removed or the output cannot be written.
+int run_cli(int argc, char** argv) {
+  try {
+    return run_command_line(all_commands(), {argv + std::min(argc, 1), argv + argc});
+  } catch (const std::exception& failure) {
+    std::fprintf(stderr, "cairnd: %s\n", terminal_text(failure.what()).c_str());
+    return kExitRunTime;
+  }
+}
 
 }  // namespace cairn::server

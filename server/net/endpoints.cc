@@ -31,6 +31,10 @@ std::optional<HostPort> split(const std::string& address) {
 
 Result<void> listening_result(const std::string& address, const ErrorCodeT& error) {
   if (!error) return {};
+  // The address may still come, as from DHCP or a VPN. So this is no error of the configuration, after which a service
+  // manager would leave the node down.
+  if (error == boost::system::errc::address_not_available)
+    return Error{ErrorCode::kUnavailable, "listening on " + address + ": this machine does not have that address yet"};
   const bool in_use = error == asio::error::address_in_use;
   return Error{in_use ? ErrorCode::kInUse : ErrorCode::kInvalidArgument,
                "listening on " + address + ": " + error.message()};
@@ -125,7 +129,7 @@ Result<Endpoints> resolve(asio::io_context& context, const std::string& address)
   ErrorCodeT error;
   tcp::resolver resolver(context);
   const auto found = resolver.resolve(parts->host, parts->port, error);
-  if (error || found.empty()) return Error{ErrorCode::kInvalidArgument, address + ": " + error.message()};
+  if (error || found.empty()) return Error{ErrorCode::kUnavailable, address + ": " + error.message()};
   Endpoints endpoints;
   for (const auto& entry : found) {
     if (endpoints.size() < kAddressesOfNameMax && std::ranges::count(endpoints, entry.endpoint()) == 0)

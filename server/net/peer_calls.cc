@@ -26,6 +26,7 @@ struct PeerTransport::Call {
   NodeId member;                               // The node that must answer. Set only by call_admin().
   Instant answer_by = 0;                       // The deadline of an admin call.
   bool in_doubt = false;                       // An admin request was sent and has no answer yet, so it may have run.
+  bool awaits_greeting = false;                // The connection is open, and the other side has sent nothing yet.
   void finish(Result<std::string> result) {
     if (!result && in_doubt) result = Error{ErrorCode::kOutcomeUnknown, result.error().message};
     deadline.cancel();
@@ -35,7 +36,13 @@ struct PeerTransport::Call {
   static void limit(const std::shared_ptr<Call>& call, Duration time) {
     call->deadline.expires_after(std::chrono::nanoseconds(time));
     call->deadline.async_wait([call](const ErrorCodeT& error) {
-      if (!error) call->finish(Error{ErrorCode::kUnavailable, "no answer in time"});
+      if (error) return;
+      // A peer port speaks first, while client and admin ports wait for a request.
+      const char* doubt = call->awaits_greeting
+                              ? ", although it accepts connections. Is it a client or admin port? Nodes "
+                                "must be named by their peer port (peer.listen, 7379 by default)"
+                              : "";
+      call->finish(Error{ErrorCode::kUnavailable, call->address + ": no answer in time" + doubt});
     });
   }
   bool failed(const ErrorCodeT& error) {
@@ -111,7 +118,9 @@ void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
 void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT& connected) {
   if (call->failed(connected)) return;
   call->buffer.assign(kNonceBytes, '\0');
+  call->awaits_greeting = call->socket.tls() == nullptr;
   asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
+    call->awaits_greeting = false;
     if (call->failed(error)) return;
     const bool is_plain = call->socket.tls() == nullptr;
     // The peer sends its second nonce only after it has accepted the certificate of this side.
