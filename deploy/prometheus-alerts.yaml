@@ -64,6 +64,13 @@ groups:
         annotations:
           summary: "A keyspace is at its size limit, and refuses writes with OOM"
           action: "`cairnd status` names it. Delete keys, raise its limit, or let it evict."
+      - alert: CairnWritesBlocked
+        expr: max by (job, name) (cairn_status_messages{name=~"import_blocks_writes|restore_blocks_writes|prefix_rule_pending|clients_paused"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients cannot write, and the status says {{ $labels.name }}"
+          action: "`cairnd status` names the keyspaces or nodes, and the command that ends it."
       - alert: CairnFeedLags
         expr: max by (job) (cairn_status_messages{name="feed_lags"}) > 0
         for: 15s

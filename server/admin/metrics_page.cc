@@ -15,6 +15,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
+#include "server/cluster/planner/write_blocks.h"
 #include "server/commands/rows/feed.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
@@ -95,13 +96,21 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
   std::map<std::string, bool> present;
   for (const char* name :
        {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "node_restarts", "commands_fail",
-        "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low", "feed_lags", "feed_gap"})
+        "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low", "feed_lags", "feed_gap",
+        "import_blocks_writes", "restore_blocks_writes", "prefix_rule_pending", "clients_paused", "flushes_lag"})
     present[name] = false;
   for (const HealthMessage& message : node.health().messages) present[message.name] = true;
   for (const HealthMessage& message : node.advice().warnings) present[message.name] = true;
   for (const auto& [name, is_present] : present) {
     page.gauge("cairn_status_messages", "1 while the status of the cluster has a message of this name.",
                is_present ? 1 : 0, label("name", name));
+  }
+  const std::vector<WriteBlock> blocks = node.write_blocks();
+  for (const auto& [id, record] : node.directory().keyspaces()) {
+    if (id == kCursorKeyspace) continue;
+    page.gauge("cairn_keyspace_writes_blocked", "1 while the keyspace refuses some or all writes.",
+               write_block_of(blocks, id) != nullptr ? 1 : 0,
+               label("keyspace", is_default(id) ? "default" : record.name));
   }
 }
 

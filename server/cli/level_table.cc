@@ -155,6 +155,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kNodeTransactionsLevel,
      "a transaction across ranges [runs on the node of its leaders](../design/transactions.md), and MGET and EXISTS "
      "read from other nodes without locks; the leaders of a keyspace may gather on one node"},
+    {kReplacedNodesLevel,
+     "[removing an unreachable node](../operating/running.md#remove-a-node) does not wait for its return, and its "
+     "replacement can take its [name](../operating/running.md#node-names)"},
     {kRedisVersionLevel, "the cluster can behave as Redis 7.4"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));

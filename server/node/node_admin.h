@@ -35,9 +35,11 @@ class TimeSeriesCommandRunner;
 class QuorumLossRecovery;
 class Users;
 struct Advice;
+struct BusyKeys;
 struct DirectoryChange;
 struct HealthSummary;
 struct KeyspaceChoices;
+struct PlannerFacts;
 struct RangeFacts;
 struct RangeReport;
 struct ReplicaReport;
@@ -47,6 +49,7 @@ struct Request;
 struct DataPlaneFacts;
 struct SnapshotTransfer;
 struct TabletFacts;
+struct WriteBlock;
 
 // A member of the cluster, as this node sees it.
 struct PeerView {
@@ -108,6 +111,7 @@ class NodeAdmin : NodePart {
   std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
   JobHistory& job_history() { return job_history_; }
   Advice advice() const;
+  std::vector<WriteBlock> write_blocks() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
   // The keyspace to which the prefix rules give the key, for a client that has selected `selected`.
@@ -140,8 +144,9 @@ class NodeAdmin : NodePart {
   void track_open_intent_ages();
 
   // ---- requests ----
-  void set_reported_node_facts(NodeFacts facts);  // The health reports carry these facts to the other nodes.
-  void set_reported_tls_facts(TlsFacts facts);    // The health reports carry these TLS facts to the other nodes.
+  void find_busy_keys(std::function<void(BusyKeys)> done);  // See Peers::find_busy_keys().
+  void set_reported_node_facts(NodeFacts facts);            // The health reports carry these facts to the other nodes.
+  void set_reported_tls_facts(TlsFacts facts);  // The health reports carry these TLS facts to the other nodes.
   // The status of a range as its leader confirms it; none: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
   // Writes one row outside the users' keys into every range. `done` gets "", or the first error.
@@ -180,6 +185,8 @@ class NodeAdmin : NodePart {
   bool cancel_scrub();                                   // false: none is in progress
 
  private:
+  std::vector<Job> jobs(const PlannerFacts& facts) const;
+
   const Node& node_;
   NodeHealthMonitor& health_;
   const RangeStatsReporter& reports_;

@@ -11,6 +11,7 @@
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/leader_zones.h"
+#include "server/cluster/planner/write_blocks.h"
 #include "server/coordination/cache/size_limits.h"
 #include "server/node/node.h"
 #include "server/node/node_admin.h"
@@ -76,18 +77,23 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
 
 }  // namespace
 
-std::vector<Job> NodeAdmin::jobs() const {
-  std::vector<Job> all = cluster_jobs(planner_.build_planner_input(), recovery_.is_recovery_pending());
+std::vector<Job> NodeAdmin::jobs() const { return jobs(planner_.build_planner_input()); }
+
+std::vector<Job> NodeAdmin::jobs(const PlannerFacts& facts) const {
+  std::vector<Job> all = cluster_jobs(facts, recovery_.is_recovery_pending());
   for (const SnapshotTransfer& transfer : snapshot_transfers()) all.push_back(job_of_snapshot(transfer));
   const BackupCatalog backups = BackupCatalog::of(directory());
   if (const std::optional<BackupJob>& job = backups.job) {
     const auto [moved, bytes] = job->moved_and_total_bytes();
+    const std::vector<std::string> reasons = job->blocking_reasons();
     all.push_back({.id = job->id(),
                    .kind = Job::Kind::kBackup,
+                   .state = reasons.empty() ? Job::State::kRunning : Job::State::kBlocked,
                    .text = job->description(),
                    .serial = job->serial,
                    .done = moved,
-                   .total = bytes});
+                   .total = bytes,
+                   .blocked_by = reasons});
   }
   if (backups.queued) {
     all.push_back({.id = fmt::format("backup-{}", backups.last_serial + 1),
@@ -107,6 +113,15 @@ void NodeAdmin::cancel_job(const Job& job, bool dry_run, std::function<void(std:
   const Result<Request> asked = cancellation_request_for(job);
   if (!asked) return done(plan_result_to_resp_reply(asked.error()));
   submit_operator_request(*asked, dry_run, std::move(done));
+}
+
+std::vector<WriteBlock> NodeAdmin::write_blocks() const {
+  const SizeLimits& limits = data_plane_.size_limits();
+  std::vector<FullKeyspace> full;
+  for (const auto& [id, record] : directory().keyspaces()) {
+    if (limits.cache_state_of(id).full) full.push_back({id, limits.size_of(id).value_or(0)});
+  }
+  return find_write_blocks(directory(), health(), full);
 }
 
 Advice NodeAdmin::advice() const {
@@ -143,19 +158,16 @@ Advice NodeAdmin::advice() const {
     }
   }
   const PlannerFacts planned = planner_.build_planner_input();
-  facts.jobs = cluster_jobs(planned, recovery_.is_recovery_pending());
+  facts.jobs = jobs(planned);
   collect_keyspace_advice_inputs(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_peer_address_problems(facts);
-  const SizeLimits& limits = data_plane_.size_limits();
-  for (const auto& [id, record] : directory().keyspaces()) {
-    if (!limits.cache_state_of(id).full) continue;
-    facts.full_keyspaces.push_back({is_default(id) ? "default" : record.name, limits.size_of(id).value_or(0),
-                                    record.limit.max_bytes, record.limit.policy != EvictionPolicy::kNoEviction});
-  }
   facts.backups = BackupCatalog::of(directory());
   facts.wall_ms = wall_ms();
   Advice advice = compute_tuning_advice(facts);
+  for (WriteBlock& block : write_blocks()) {
+    if (block.reason != WriteBlock::Reason::kRanges) advice.warnings.push_back(std::move(block.message));
+  }
   std::ranges::move(unmet_leader_zone_messages(planned), std::back_inserter(advice.notes));
   std::ranges::move(gathered_leader_messages(planned), std::back_inserter(advice.notes));
   return advice;

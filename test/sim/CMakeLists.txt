@@ -120,6 +120,9 @@ foreach(protocol raft sites)
   cairn_lives(flapping_node_${protocol} 4 DEEP FLAGS --mode stays --seeds 1..3 --fault flapping --only idle=no
     --only protocol=${protocol} --expect own-status-under-flapping)
 endforeach()
+foreach(refusal abandoned-import stalled-restore paused-clients full-keyspace lost-majority all-disks-full)
+  cairn_lives(${refusal} 3 DEEP FLAGS --mode stays --seeds 1..4 --fault ${refusal} --expect "(lasting refusals)")
+endforeach()
 cairn_lives(stalled_compactions 4 DEEP FLAGS --mode stays --seeds 1..2 --fault stalled-compactions
   --expect own-status-under-stalled-compactions)
 

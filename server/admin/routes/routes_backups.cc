@@ -45,6 +45,7 @@ json backup_job_json(uint64_t serial, const BackupOrder& order, std::string_view
           {"backup", order.backup},
           {"state", state},
           {"text", text},
+          {"blocked_by", json::array()},
           {"at_ms", at_ms},
           {"progress", {{"done", progress.first}, {"total", progress.second}, {"unit", "bytes"}}}};
 }
@@ -57,10 +58,12 @@ json backup_jobs_json(const BackupCatalog& catalog) {
     list.push_back(backup_job_json(catalog.last_serial + 1, {.store = queued->store}, "queued", text, {}, 0));
   }
   if (const auto& job = catalog.job) {
-    const std::string text =
-        job->description() + (job->trouble.empty() ? "" : "; it continues after this: " + job->trouble);
+    const std::vector<std::string> reasons = job->blocking_reasons();
+    const std::string& trouble = reasons.empty() ? job->trouble : reasons.front();
+    const std::string text = job->description() + (trouble.empty() ? "" : "; it continues after this: " + trouble);
     list.push_back(
         backup_job_json(job->serial, job->ordered(), "running", text, job->moved_and_total_bytes(), job->began_ms));
+    list.back()["blocked_by"] = reasons;
   }
   for (const BackupCatalog::Ended& one : std::views::reverse(catalog.ended))
     list.push_back(backup_job_json(one.serial, one.order, one.good ? "done" : "failed", one.text,

@@ -70,10 +70,6 @@ json messages_of(const NodeAdmin& node, const Advice& advice, const std::string&
   if (!not_ready.empty()) {
     list.push_back(message("not_ready", false, not_ready, "This resolves automatically once enough nodes are up."));
   }
-  if (!node.has_memory()) {
-    list.push_back(message("flushes_lag", false, "writes wait for memtables to be flushed",
-                           "The disk is slower than the writes; this ends when the write load drops."));
-  }
   return list;
 }
 

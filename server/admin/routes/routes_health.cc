@@ -9,6 +9,7 @@
 #include "server/admin/catch_up_check.h"
 #include "server/admin/loop_watchdog.h"
 #include "server/call/internal_commands.h"
+#include "server/cluster/planner/write_blocks.h"
 #include "server/cluster/wire/node_links.h"
 #include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
@@ -123,12 +124,26 @@ Handler readiness_handler(const AdminSources& s) {
   };
 }
 
-void probe(const AdminSources& s, const AdminDone& done) {
+// The probe writes outside the users' keys, so it passes through states that refuse or hold the writes of clients.
+std::optional<Problem> problem_if_clients_cannot_write(const NodeAdmin& node) {
+  const auto problem = [](const HealthMessage& message) {
+    return Problem{.status = 503, .detail = message.text, .hint = message.hint};
+  };
+  for (const WriteBlock& block : node.write_blocks()) {
+    if (block.reason != WriteBlock::Reason::kRanges) return problem(block.message);
+  }
+  const std::vector<HealthMessage>& messages = node.health().messages;
+  const auto paused = std::ranges::find(messages, "clients_paused", &HealthMessage::name);
+  return paused != messages.end() ? std::optional(problem(*paused)) : std::nullopt;
+}
+
+void probe(const AdminSources& s, bool only_ranges, const AdminDone& done) {
   std::string why;
   if (!s.node->cluster_ready(&why)) return done(Problem{.status = 503, .detail = why}.reply());
-  s.node->probe([done](const std::string& error) {
-    if (error.empty()) return done(json_reply({{"ok", true}}));
-    done(Problem{.status = 503, .detail = std::string(first_line_of(error))}.reply());
+  s.node->probe([&s, only_ranges, done](const std::string& error) {
+    if (!error.empty()) return done(Problem{.status = 503, .detail = std::string(first_line_of(error))}.reply());
+    const std::optional<Problem> blocked = only_ranges ? std::nullopt : problem_if_clients_cannot_write(*s.node);
+    done(blocked ? blocked->reply() : json_reply({{"ok", true}}));
   });
 }
 
@@ -185,11 +200,15 @@ void add_health_routes(RouteTable& table, const AdminSources& s) {
                    .summary = "Writes one row outside the users' keys into every range, through this node",
                    .access = Access::kOperator,
                    .runs_on = RunsOn::kRangeLoop,
-                   .parameters = {},
+                   .parameters = {probe_option("only_ranges",
+                                               "without a value, or true: succeeds even if an import, a restore, a "
+                                               "size limit or a pause keeps clients from writing")},
                    .body = {},
                    .answers = {{200, kJson, "Done", "Every range acknowledged the write"},
-                               {503, kProblemJson, "Problem", "A range did not"}},
-                   .run = [&s](const CallPointer&, const AdminDone& done) { probe(s, done); }});
+                               {503, kProblemJson, "Problem", "A range did not, or clients cannot write"}},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     probe(s, has_probe_option(*call, "only_ranges"), done);
+                   }});
   table.push_back({.method = "GET",
                    .path = "/v1/version",
                    .id = "getVersion",

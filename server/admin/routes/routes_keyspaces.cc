@@ -15,6 +15,7 @@
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/planner/write_blocks.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/wire/requests.h"
@@ -33,7 +34,13 @@ using nlohmann::json;
 // leader of the system range makes the complete search.
 constexpr Duration kFirstSearchMax = 3 * kSecond;
 
-json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json feed = nullptr) {
+json write_block_json(const WriteBlock* block) {
+  if (block == nullptr) return nullptr;
+  return {{"reason", to_string(block->reason)}, {"text", block->message.text}, {"remedy", block->message.hint}};
+}
+
+json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json feed = nullptr,
+                         const WriteBlock* block = nullptr) {
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
   json active = json::array(), pending = json::array();
   for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
@@ -67,6 +74,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
           {"eviction", to_string(facts.chosen.limit.policy)},
           {"used_bytes", facts.used_bytes ? json(*facts.used_bytes) : json(nullptr)},
           {"feed", std::move(feed)},
+          {"writes_blocked", write_block_json(block)},
           {"compaction", std::move(compaction)},
           {"compression",
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
@@ -75,8 +83,10 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
 AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsigned status = 200) {
   if (name == "system") return json_reply(keyspace_facts_json(name, node.system_keyspace()));
   const auto id = node.directory().keyspace_named(name);
-  return id ? json_reply(keyspace_facts_json(name, node.keyspace(*id), feed_json(node, *id)), status)
-            : no_keyspace("name").reply();
+  if (!id) return no_keyspace("name").reply();
+  const std::vector<WriteBlock> blocks = node.write_blocks();
+  return json_reply(keyspace_facts_json(name, node.keyspace(*id), feed_json(node, *id), write_block_of(blocks, *id)),
+                    status);
 }
 
 AdminReply conflict_reply(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
@@ -469,10 +479,11 @@ json keyspaces_json(const NodeAdmin& node) {
   std::vector<KeyspaceId> ids;
   for (const auto& [id, record] : node.directory().keyspaces()) ids.push_back(id);
   std::ranges::sort(ids, {}, [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); });
+  const std::vector<WriteBlock> blocks = node.write_blocks();
   json list = json::array();
   for (const KeyspaceId id : ids)
     list.push_back(keyspace_facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name,
-                                       node.keyspace(id), feed_json(node, id)));
+                                       node.keyspace(id), feed_json(node, id), write_block_of(blocks, id)));
   return list;
 }
 

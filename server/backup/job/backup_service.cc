@@ -251,17 +251,23 @@ void BackupService::advance_local_task() {
     outcome_ = nullptr;
     advance_local_task();
   } else if (outcome_) {
-    commit_edit_if_step_pending(backup_task.job, backup_task.share, outcome_,
+    const auto end_step = [share = backup_task.share, outcome = outcome_](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->record_wait(share, {});
+      outcome(catalog);
+    };
+    commit_edit_if_step_pending(backup_task.job, backup_task.share, end_step,
                                 [this] { backup_task_->called_off = true; });
   } else if (!backup_task.called_off && now >= told_at_ + kTellEvery) {
     told_at_ = now;
-    commit_edit_if_step_pending(
-        backup_task.job, backup_task.share,
-        [share = backup_task.share, moved = backup_task.moved.load(), bytes = backup_task.bytes.load(),
-         news = backup_task.news.make_catalog_edit()](BackupCatalog& catalog) {
-          news(catalog);
-          if (catalog.job) catalog.job->record_progress(share, moved, bytes);
-        });
+    commit_edit_if_step_pending(backup_task.job, backup_task.share,
+                                [share = backup_task.share, moved = backup_task.moved.load(),
+                                 bytes = backup_task.bytes.load(), news = backup_task.news.make_catalog_edit(),
+                                 reason = backup_task.news.stall_reason()](BackupCatalog& catalog) {
+                                  news(catalog);
+                                  if (!catalog.job) return;
+                                  catalog.job->record_progress(share, moved, bytes);
+                                  catalog.job->record_wait(share, reason);
+                                });
   }
 }
 

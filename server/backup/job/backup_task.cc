@@ -9,17 +9,21 @@ void RestoreProgress::add_range(RangeId range, Census census) {
   ranges_[range] = std::move(census);
 }
 
-void RestoreProgress::set_stall_reason(std::string trouble) {
+void RestoreProgress::set_stall_reason(std::string reason) {
   const std::scoped_lock lock(mutex_);
-  trouble_ = std::move(trouble);
+  stall_reason_ = std::move(reason);
+}
+
+std::string RestoreProgress::stall_reason() const {
+  const std::scoped_lock lock(mutex_);
+  return stall_reason_;
 }
 
 CatalogEdit RestoreProgress::make_catalog_edit() const {
   const std::scoped_lock lock(mutex_);
-  return [ranges = ranges_, trouble = trouble_](BackupCatalog& catalog) {
+  return [ranges = ranges_](BackupCatalog& catalog) {
     if (!catalog.job) return;
     for (const auto& [range, census] : ranges) catalog.job->record_restored_range(range, census);
-    if (trouble) catalog.job->trouble = *trouble;
   };
 }
 

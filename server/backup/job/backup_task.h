@@ -43,14 +43,15 @@ using CatalogEdit = std::function<void(BackupCatalog&)>;
 class RestoreProgress {
  public:
   void add_range(RangeId range, Census census);
-  // Says what holds the restore up. An empty text means that the trouble is over.
-  void set_stall_reason(std::string trouble);
+  // Says what holds the job up, for its `blocked_by`. An empty text means that the wait is over.
+  void set_stall_reason(std::string reason);
+  std::string stall_reason() const;
   CatalogEdit make_catalog_edit() const;  // Returns an edit that may safely be applied more than once.
 
  private:
   mutable std::mutex mutex_;
   std::map<RangeId, Census> ranges_;
-  std::optional<std::string> trouble_;  // Has no value as long as there has never been any trouble.
+  std::string stall_reason_;
 };
 
 // The error for a store that had backups of this cluster, and whose directory or bucket is empty now.

@@ -3,12 +3,14 @@
 #include "server/client/resp_connection.h"
 #include "server/commands/import.h"
 #include "server/coordination/clients/local_session.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server::backup {
 namespace {
 constexpr size_t kOwnBatchBytes = size_t{512} << 10;
 // One try counts at most this long towards the timeout, in case this node was paused.
 constexpr Duration kTryCounted = 10 * kSecond;
+constexpr Duration kRetriesShownAfter = 2 * kSecond;  // An election causes shorter waits, which block nothing.
 constexpr uint64_t kFirstRepeatPauseMs = 5, kRepeatPauseMsMax = 200;
 }  // namespace
 
@@ -82,6 +84,9 @@ Result<void> RestoreClient::await_batch_with_retries() {
       }
     }
     if (waited > patience_) return transfer::flatten_reply(trouble).error();
+    const bool is_stalled = !again.requests.empty() && waited >= kRetriesShownAfter;
+    backup_task_.news.set_stall_reason(is_stalled ? "its writes are refused: " + std::string(first_line_of(trouble))
+                                                  : "");
     CAIRN_TRY_VOID(
         sleep_unless_cancelled(again.requests.empty() ? 0 : pause_ms, [this] { return backup_task_.go_on(); }));
     waited += std::min(backup_task_.node.clock.now() - began, kTryCounted);

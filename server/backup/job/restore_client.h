@@ -29,7 +29,7 @@ class RestoreClient final : public transfer::Target {
   void start_executing_batch(Batch batch);
   Result<void> await_batch_with_retries();
 
-  const BackupTask& backup_task_;
+  BackupTask& backup_task_;
   const Duration patience_;
   // A copy of the job for callbacks on the loop, which may outlive the BackupTask.
   const std::shared_ptr<const BackupJob> job_;

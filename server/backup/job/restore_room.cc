@@ -35,7 +35,10 @@ Result<void> check_free_space_for_restore(BackupTask& backup_task, const Restore
   const uint64_t needed = space_needed.row_bytes + space_needed.download_bytes;
   for (uint64_t looks = 1;; ++looks) {
     CAIRN_TRY(const uint64_t room, free_bytes_for_restore(backup_task, space_needed));
-    if (needed <= room) return {};
+    if (needed <= room) {
+      backup_task.news.set_stall_reason({});
+      return {};
+    }
     const std::string shortage = fmt::format("not enough free space: it needs {} bytes, and has {}", needed, room);
     if (!backup_task.job.restored.admitted) {
       return Error{ErrorCode::kNoSpace, shortage +
@@ -43,6 +46,7 @@ Result<void> check_free_space_for_restore(BackupTask& backup_task, const Restore
                                             "majority, you may stop it until the restore has ended"};
     }
     if (looks == kLooksMax) return Error{ErrorCode::kUnavailable, shortage};
+    backup_task.news.set_stall_reason("it waits for its disk: " + shortage);
     CAIRN_TRY_VOID(sleep_unless_cancelled(kLookMs, [&] { return backup_task.go_on(); }));
   }
 }

@@ -22,7 +22,8 @@ auto outlast_outage(BackupTask& backup_task, const Ask& ask) -> decltype(ask()) 
     if (answer || !backup_task.job.restored.admitted || !may_pass(answer.error().code)) return answer;
     if (backup_task.node.clock.now() >= deadline)
       return Error{ErrorCode::kIoError, "the store was away for an hour: " + answer.error().message};
-    backup_task.news.set_stall_reason("it waits for the store: " + answer.error().message);
+    backup_task.news.set_stall_reason("it waits for the store " + backup_task.job.order.store + ": " +
+                                      answer.error().message);
     CAIRN_TRY_VOID(sleep_unless_cancelled(kPauseMs, [&] { return backup_task.go_on(); }));
   }
 }

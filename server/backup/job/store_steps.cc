@@ -36,8 +36,10 @@ CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, u
 }
 
 Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
+  backup_task.news.set_stall_reason(backup_task.job.trouble);  // What has ended the last attempt may hold up this one.
   Result<Cut> cut = backup_task.on_loop<Cut>(
       [](const NodeParts& node, auto done) { node.cuts.take_cluster_snapshot(std::move(done)); });
+  backup_task.news.set_stall_reason({});
   if (!cut) {
     return CatalogEdit([why = cut.error().message](BackupCatalog& catalog) {
       if (catalog.job) catalog.job->start_next_attempt(why);
@@ -177,24 +179,27 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
   const std::string verdict = census.unreadable == 0
                                   ? "is complete"
                                   : fmt::format("lacks {}. It has all other keys", census.describe_unreadable_keys());
-  const std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
-                                       manifest.total_bytes(), backup_task.job.moved_and_total_bytes().first,
-                                       !gone                ? "; but old ones were not cleared: " + gone.error().message
-                                       : gone->deleted != 0 ? fmt::format("; {} older ones are deleted", gone->deleted)
-                                                            : "");
+  std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
+                                 manifest.total_bytes(), backup_task.job.moved_and_total_bytes().first,
+                                 !gone                ? "; but old ones were not cleared: " + gone.error().message
+                                 : gone->deleted != 0 ? fmt::format("; {} older ones are deleted", gone->deleted)
+                                                      : "");
+  if (const std::string absent = manifest.cut.describe_absent_replicas(); !absent.empty()) text += "; " + absent;
   // A restore may replace keys that cannot be read: nobody could get their values anyway.
   const bool is_good = census.unreadable == 0 || backup_task.job.replacement.paused;
   const CatalogEdit end =
       end_of_job(backup_task, is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text});
   const bool is_skipped = is_skipped_by_latest(manifest.notes, census.total_keys());
   const uint64_t counted_ms = manifest.notes.skipped_census || is_skipped ? 0 : manifest.cut.wall_ms;
-  const auto note_upkeep = [end, name = store.name(), counted_ms,
-                            cleared = gone.value_or(Cleared{1, false})](BackupCatalog& catalog) {
-    BackupCatalog::Store& known = catalog.stores[name];
-    if (counted_ms != 0) known.counted_ms = counted_ms;
-    known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
-    end(catalog);
-  };
+  const auto note_upkeep =
+      [end, name = store.name(), counted_ms, cleared = gone.value_or(Cleared{1, false}),
+       absent = manifest.cut.describe_absent_replicas(backup_task.job.restored.fenced)](BackupCatalog& catalog) {
+        if (catalog.job && catalog.job->replacement.paused) catalog.job->replacement.absent = absent;
+        BackupCatalog::Store& known = catalog.stores[name];
+        if (counted_ms != 0) known.counted_ms = counted_ms;
+        known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
+        end(catalog);
+      };
   return edit_recording_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
 }
 

@@ -37,7 +37,7 @@ JsonView backups_view() {
                      {"KEYS", "/keys"},
                      {"RANGES", "/ranges"},
                      {"KEYSPACES", "/keyspaces"},
-                     {"NOT OF ONE MOMENT", "/convergent"},
+                     {"EVENTUALLY CONSISTENT", "/convergent"},
                      {"KEPT", "", retention_hold_cell},
                      {"DAMAGE", "/damage"}},
                     "no backups");
@@ -197,6 +197,29 @@ std::string describe_keyspaces_restore_removes(const json& restored, const json&
   return text;
 }
 
+// Warns if a replica of an eventually consistent keyspace in `replaced` is unreachable. Only that replica may know of
+// writes at a level such as ONE, so the cluster cannot tell whether the safety backup will have them all.
+Result<std::string> describe_unreachable_replicas(const OperatorCall& call, const json& replaced, const json& present) {
+  std::vector<std::string> keyspaces;
+  for (const json& keyspace : present) {
+    const bool is_convergent = keyspace.at("consensus") == "quorum" || keyspace.at("consensus") == "sites";
+    if (is_convergent && std::ranges::count(replaced, keyspace.at("name")) != 0)
+      keyspaces.push_back(keyspace.at("name"));
+  }
+  if (keyspaces.empty()) return std::string();
+  CAIRN_TRY(const json nodes, call.client.get("/v1/nodes"));
+  std::vector<uint64_t> silent;
+  for (const json& node : nodes) {
+    if (node.at("state") != "reachable" && node.at("ranges_held") != 0) silent.push_back(node.at("id"));
+  }
+  if (silent.empty()) return std::string();
+  return fmt::format(
+      ". Node {} does not answer. If it has accepted writes to {} alone, as with CAIRN.WITH ONE, they are not backed "
+      "up, "
+      "and the restored values overwrite them",
+      fmt::join(silent, ", "), fmt::join(keyspaces, ", "));
+}
+
 // Names all that a restore with --replace is going to replace. `backup_description` describes the backup.
 Result<std::string> describe_what_restore_replaces(const OperatorCall& call, const json& backup,
                                                    const std::string& backup_description) {
@@ -207,10 +230,11 @@ Result<std::string> describe_what_restore_replaces(const OperatorCall& call, con
       fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, backup_description);
   if (!input.has("--keyspace")) text += ". So are notify-keyspace-events and the function libraries that it has";
   if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
-  if (input.has("--as")) return text;
   CAIRN_TRY(const json present, call.client.get("/v1/keyspaces"));
-  return text +
-         describe_keyspaces_restore_removes(input.has("--keyspace") ? json::array({names}) : saved, saved, present);
+  const json replaced = input.has("--keyspace") ? json::array({names}) : saved;
+  if (!input.has("--as")) text += describe_keyspaces_restore_removes(replaced, saved, present);
+  CAIRN_TRY(const std::string unreachable, describe_unreachable_replicas(call, replaced, present));
+  return text + unreachable;
 }
 
 Result<void> run_backup_restore(const OperatorCall& call) {

@@ -32,11 +32,14 @@ Result<void> call_api_and_print_answer(const OperatorCall& call, const std::stri
 }  // namespace
 
 void add_api_commands(CliTable& table) {
-  table.push_back(operator_command("probe", "write one row into every range, separate from the users' keys",
-                                   {kNodesOption}, [](const OperatorCall& call) {
-                                     return call.ask_nodes("POST", "/v1/probe",
-                                                           [](const json&) { return "every range took a write\n"; });
-                                   }));
+  table.push_back(operator_command(
+      "probe", "write one row into every range, separate from the users' keys",
+      {{"--only-ranges", "", "succeed even if an import, a restore, a size limit or a pause blocks writes"},
+       kNodesOption},
+      [](const OperatorCall& call) {
+        return call.ask_nodes("POST", call.with_query("/v1/probe", {"--only-ranges"}),
+                              [](const json&) { return "every range took a write\n"; });
+      }));
   table.push_back(operator_command("metrics", "print the metrics of a node", {}, [](const OperatorCall& call) {
     return call_api_and_print_answer(call, "GET", "/metrics");
   }));

@@ -73,6 +73,8 @@ void fields(Io& io, BackupCatalog& b) {
   for (auto& [name, store] : b.stores) io.added_later(store.schedule.before_flush, store.counted_ms, store.unswept);
   if (b.job)
     io.added_later(b.job->order.replace, b.job->order.skips_census, b.job->order.before, b.job->replacement, b.queued);
+  if (b.job) io.added_later(b.job->replacement.absent, b.job->waits_for);
+  for (size_t i = 0; b.job && i < b.job->shares.size(); ++i) io.added_later(b.job->shares[i].waits_for);
 }
 
 bool BackupSchedule::should_retain_backup(uint64_t newer_ones, uint64_t age_ms) const {
@@ -117,6 +119,7 @@ void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint6
   if (replacement.paused && outcome) return job->resume_restore_after_backup();
   if (replacement.paused) text = "nothing was replaced, because the backup of the present keys has failed: " + text;
   if (!replacement.saved_as.empty()) text += fmt::format(". Backup {} has what was there before", replacement.saved_as);
+  if (!replacement.absent.empty()) text += ", but " + replacement.absent;
   ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->moved_and_total_bytes().first});
   forget_old_jobs(*this, now_ms);
   job.reset();

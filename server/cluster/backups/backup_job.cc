@@ -40,6 +40,16 @@ std::pair<uint64_t, uint64_t> BackupJob::moved_and_total_bytes() const {
   return sum;
 }
 
+std::vector<std::string> BackupJob::blocking_reasons() const {
+  std::vector<std::string> reasons;
+  if (!is_shared() && !waits_for.empty()) reasons.push_back(waits_for);
+  for (const Share& share : shares) {
+    if (is_shared() && !share.ranges.empty() && !share.waits_for.empty())
+      reasons.push_back(fmt::format("on node {}, {}", share.node.value, share.waits_for));
+  }
+  return reasons;
+}
+
 RestoreFence BackupJob::restore_write_fence() const {
   return {fmt::format("{}{}@{}", kRestoreIdPrefix, serial, restored.epoch), restored.fenced};
 }
@@ -109,6 +119,10 @@ void BackupJob::start_next_attempt(std::string why) {
 void BackupJob::record_progress(size_t share, uint64_t moved_bytes, uint64_t total_bytes) {
   (is_shared() ? shares.at(share).moved : moved) = moved_bytes;
   (is_shared() ? shares.at(share).bytes : bytes) = total_bytes;
+}
+
+void BackupJob::record_wait(size_t share, std::string reason) {
+  (is_shared() ? shares.at(share).waits_for : waits_for) = std::move(reason);
 }
 
 void BackupJob::mark_node_share_done(size_t share, uint64_t moved_bytes, uint64_t total_bytes) {

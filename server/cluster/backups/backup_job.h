@@ -68,6 +68,7 @@ struct BackupJob {
     std::vector<RangeId> ranges = {};  // Empty: the node was dropped, and its ranges have gone to others.
     bool done = false;                 // The node has finished the present stage.
     uint64_t bytes = 0, moved = 0;
+    std::string waits_for = {};  // Why the node's worker cannot continue, in its own words. Empty: it can.
   };
   // What a restore keeps from one attempt to the next.
   struct Restored {
@@ -85,6 +86,7 @@ struct BackupJob {
     std::optional<BackupOrder> paused = {};  // The order of the restore, while `order` is that of the backup.
     uint64_t earlier_attempts = 0;           // The number of attempts before the safety backup began.
     std::string saved_as = {};               // The id of the backup, once it is complete.
+    std::string absent = {};                 // Cut::describe_absent_replicas() of the replaced keyspaces.
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 
@@ -100,6 +102,7 @@ struct BackupJob {
   std::string trouble = {};       // The reason why a node last failed to copy its ranges.
   Restored restored = {};
   Replacement replacement = {};
+  std::string waits_for = {};  // As Share::waits_for, in a stage that the leader does alone.
 
   std::string id() const { return "backup-" + std::to_string(serial); }
   const BackupOrder& ordered() const { return replacement.paused ? *replacement.paused : order; }
@@ -107,6 +110,7 @@ struct BackupJob {
   bool is_shared() const { return stage == Stage::kMeasure || stage == Stage::kCopy; }
   // Returns the bytes that are moved so far, and the total.
   std::pair<uint64_t, uint64_t> moved_and_total_bytes() const;
+  std::vector<std::string> blocking_reasons() const;  // What its workers have said that they wait for.
   bool can_be_cancelled() const { return stage != Stage::kFinish || order.kind == BackupOrder::Kind::kRestore; }
   // Returns the databases that only this restore may write to. There may be none.
   RestoreFence restore_write_fence() const;
@@ -124,6 +128,7 @@ struct BackupJob {
   void start_measuring_parts(uint64_t of_cut, std::vector<Part> all);
   // Records the progress of one node's part of the job, or of the leader in a stage that it does alone.
   void record_progress(size_t share, uint64_t moved_bytes, uint64_t total_bytes);
+  void record_wait(size_t share, std::string reason);  // An empty reason says that the wait is over.
   void mark_node_share_done(size_t share, uint64_t moved_bytes, uint64_t total_bytes);
   void start_next_attempt(std::string why);
   // Takes the node out of this attempt, and gives the ranges that it has not copied to others. If too few nodes are

@@ -86,7 +86,6 @@ class Adviser {
       report_size(keyspace);
       report_load(keyspace);
     }
-    for (const AdviceFacts::FullKeyspace& keyspace : facts_.full_keyspaces) report_full(keyspace);
     for (const AdviceFacts::Node& node : facts_.nodes) report_room(node);
     for (const AdviceFacts::Node& node : facts_.nodes) report_table_indexes(node);
     report_backups();
@@ -307,16 +306,6 @@ class Adviser {
                        "ranges merge.",
                        keyspace.name));
     }
-  }
-
-  void report_full(const AdviceFacts::FullKeyspace& keyspace) {
-    warn("keyspace_full",
-         fmt::format("keyspace {} is full, and refuses writes with OOM: it has {}, its limit is {}, and {}",
-                     keyspace.name, mebibytes_text(keyspace.used_bytes), mebibytes_text(keyspace.max_bytes),
-                     keyspace.evicts ? "no key is left that its policy may evict" : "it evicts nothing"),
-         fmt::format("Delete keys, or raise the limit with `cairnd keyspace set {} --max-bytes`. If it is a cache, "
-                     "choose a policy that evicts any key, such as `--eviction allkeys-lru`.",
-                     keyspace.name));
   }
 
   void report_room(const AdviceFacts::Node& node) {

@@ -1,6 +1,6 @@
 // Produces the warnings and notes of the cluster status that do not concern replica health, each with a next step for
 // the operator. They cover blocked jobs, an unfinished recovery, failure domains, mixed versions, unreachable
-// addresses, costly splits, filling disks, full keyspaces and failed backups. It does no I/O.
+// addresses, costly splits, filling disks and failed backups. It does no I/O.
 #pragma once
 
 #include <map>
@@ -43,12 +43,6 @@ struct AdviceFacts {
     // The commands per second of the busiest range that has long been overloaded and could be split, or 0.
     uint64_t hot_load = 0;
   };
-  // A keyspace that is above its size limit, and has no key that its policy may evict.
-  struct FullKeyspace {
-    std::string name;
-    uint64_t used_bytes = 0, max_bytes = 0;
-    bool evicts = false;  // Its policy evicts keys, but only those with an expiry.
-  };
   std::vector<Node> nodes;
   std::vector<Range> ranges;  // The ranges that need a majority, including the system range.
   std::vector<Job> jobs;
@@ -63,7 +57,6 @@ struct AdviceFacts {
   std::set<NodeId> rejecting_peers;  // The silent peers at whose addresses a process refuses the handshake.
   std::vector<Keyspace> keyspaces;
   uint64_t split_bytes = 0;
-  std::vector<FullKeyspace> full_keyspaces;
   BackupCatalog backups;
   uint64_t wall_ms = 0;
 };

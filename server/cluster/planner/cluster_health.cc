@@ -68,6 +68,12 @@ class Summary {
     report_clocks();
     report_feeds();
     out_.notes = node_probation_messages(view_);
+    if (is_small_by_choice_ && view_.nodes.size() > 1) {
+      out_.notes.push_back({"copies_missing", false,
+                            fmt::format("with {} nodes, ranges have fewer replicas than the default of {}",
+                                        view_.nodes.size(), view_.copies),
+                            "Add a node. Until then, the loss of one node stops these ranges."});
+    }
     return std::move(out_);
   }
 
@@ -174,6 +180,17 @@ class Summary {
     });
   }
 
+  // Returns the configured number of replicas, even if the cluster has too few nodes for them. The exception is a
+  // cluster that has never been larger, and either has one node or has kept the default factor: it is small by choice.
+  size_t wanted_copies(const HealthView::Range& range) {
+    const size_t configured = range.copies != 0 ? range.copies : view_.copies, nodes = view_.nodes.size();
+    if (configured <= nodes) return configured;
+    if (range.id.value == 0) return nodes;  // The system range has no factor of its own.
+    const bool is_by_choice = !view_.has_lost_nodes && (nodes == 1 || range.has_default_copies);
+    (is_by_choice ? is_small_by_choice_ : lacks_nodes_) = true;
+    return is_by_choice ? nodes : configured;
+  }
+
   void judge(const HealthView::Range& range, const Claim& claim) {
     std::vector<Copy> copies;
     if (claim.group != nullptr) {
@@ -191,7 +208,7 @@ class Summary {
       if (const ViewedNode* node = find(copy.node); node != nullptr && is_halted(range.id, *node)) ++halted_[copy.node];
     }
     Needed needed = quorum_sizes_of(range.replication, copies.size());
-    const size_t wanted = std::min<size_t>(range.copies != 0 ? range.copies : view_.copies, view_.nodes.size());
+    const size_t wanted = wanted_copies(range);
     if (whole.size() < std::max(copies.size(), wanted)) {
       ++out_.short_of_copies;
       out_.led_short_of_copies += claim.leader != nullptr && claim.leader->id == view_.self ? 1 : 0;
@@ -205,10 +222,12 @@ class Summary {
       needed = quorum_sizes_of(range.replication, heard);
     if (heard < needed.to_answer || !is_led(range, claim)) {
       ++out_.leaderless;
+      out_.without_writes.push_back(range.id);
       lacks_quorum_ = lacks_quorum_ || needed.to_elect == 0;
       system_leaderless_ = system_leaderless_ || range.id.value == 0;
     } else if (whole.size() + weak < needed.to_write) {
       ++out_.refusing;
+      out_.without_writes.push_back(range.id);
     } else {
       count_critical_nodes(whole, std::max(needed.to_write, needed.to_elect));
     }
@@ -385,8 +404,10 @@ class Summary {
       add_health_message(
           "copies_missing",
           fmt::format("{} fewer replicas than the {} configured", of_ranges(never_made_), most_wanted_),
-          "Until they are created, the loss of one node can stop these ranges, and the loss of its disk can lose "
-          "their data.");
+          lacks_nodes_
+              ? "Add nodes, or choose fewer replicas with `cairnd keyspace set NAME --replication-factor N`."
+              : "Until they are created, the loss of one node can stop these ranges, and the loss of its disk can lose "
+                "their data.");
     }
   }
 
@@ -514,6 +535,8 @@ class Summary {
   size_t never_made_ = 0;      // ranges with fewer replicas than wanted
   size_t stranded_ = 0;        // The number of ranges with too few reachable replicas for a membership change.
   bool system_leaderless_ = false;
+  // Some replication factor exceeds the number of nodes, either in a cluster that is small by choice or in another.
+  bool is_small_by_choice_ = false, lacks_nodes_ = false;
   // Some range that counts as leaderless is eventually consistent, and really lacks a quorum.
   bool lacks_quorum_ = false;
   std::map<NodeId, size_t> halted_;  // the number of halted replicas on each node that has any

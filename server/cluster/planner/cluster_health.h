@@ -50,6 +50,7 @@ struct HealthView {
     NodeId hint;          // Without a local replica: the node that led the range when it was last asked. 0: not known.
     uint32_t copies = 0;  // The replication factor of the range's keyspace. 0: that of HealthView::copies.
     Replication replication = {};
+    bool has_default_copies = false;  // Nobody has chosen the replication factor.
   };
   Instant now = 0;
   NodeId self;
@@ -58,7 +59,8 @@ struct HealthView {
   std::vector<Node> nodes;
   std::vector<Range> ranges;  // The ranges are sorted by id.
   std::map<NetworkDiagnosis::Link, Ailment> ill_links = {};
-  bool briefed = true;  // See NetworkDiagnosis::briefed().
+  bool has_lost_nodes = false;  // The cluster once had a node that it no longer has.
+  bool briefed = true;          // See NetworkDiagnosis::briefed().
 
   const Node* find_node(NodeId id) const;  // Null: the node is no member.
   // These name nodes in messages.
@@ -81,6 +83,7 @@ struct HealthSummary {
   size_t short_of_copies = 0;             // Ranges of which a replica is lost or was never made.
   size_t led_short_of_copies = 0;         // The ranges in `short_of_copies` that this node leads.
   size_t at_risk = 0;                     // Ranges that take writes, but may stop if one more node is lost.
+  std::vector<RangeId> without_writes;    // The ranges in `leaderless` and `refusing`.
   std::map<NodeId, size_t> decisive;      // For each node, the number of ranges in `at_risk` that depend on it.
   std::vector<HealthMessage> messages;    // The errors come first.
   std::vector<HealthMessage> notes;       // These do not count for the status.

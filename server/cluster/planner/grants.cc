@@ -266,9 +266,12 @@ class Grant {
     return {};
   }
 
-  void become(NodeRecord node, Membership membership, std::string event) {
+  void become(NodeRecord node, Membership membership, std::string event, bool is_written_off = false) {
     edits_.change.events.push_back(std::move(event));
-    if (std::exchange(node.membership, membership) != membership) edits_.change.nodes.push_back(std::move(node));
+    if (node.membership == membership && node.is_written_off == is_written_off) return;
+    node.membership = membership;
+    node.is_written_off = is_written_off;
+    edits_.change.nodes.push_back(std::move(node));
   }
 
   Result<void> drain() {
@@ -301,6 +304,7 @@ class Grant {
   Result<void> decommission() {
     CAIRN_TRY(NodeRecord node, member(request_.node));
     size_t staying = 0, held = 0;
+    bool has_convergent_replica = false;
     uint64_t bytes = 0;
     std::set<std::string> zones, machines;
     size_t machines_left = 0;  // A node without a machine name counts as a separate machine.
@@ -329,6 +333,7 @@ class Grant {
       }
       if (!holds) continue;
       ++held;
+      has_convergent_replica = has_convergent_replica || consensus::is_convergent(row.keyspace_id);
       if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
       if (node.leaves()) continue;
       if (!has_reachable_quorums(row, facts_)) {
@@ -352,9 +357,15 @@ class Grant {
     }
     if (staying == 0) return operator_request_error("node {} is the last one", node.id.value);
     node.leaves_with = held;
+    const bool writes_off = has_convergent_replica && !facts_.reaches(node.id) && !facts_.node(node.id).heard &&
+                            directory_.level() >= kReplacedNodesLevel;
     become(node, std::max(node.membership, Membership::kLeaving),
-           fmt::format("node {} hands over {} replicas with {} bytes, and then leaves the cluster permanently",
-                       node.id.value, held, bytes));
+           fmt::format("node {} hands over {} replicas with {} bytes, and then leaves the cluster permanently{}",
+                       node.id.value, held, bytes,
+                       writes_off ? ". It does not answer, so writes to eventually consistent keyspaces that no other "
+                                    "node has are lost"
+                                  : ""),
+           writes_off);
     return {};
   }
 
@@ -388,6 +399,12 @@ std::vector<std::string> decommission_blocking_reasons(NodeId node, const Planne
       found.push_back(fmt::format("most replicas of range {} do not answer", id.value));
       continue;
     }
+    if (facts.directory->with_orders().contains(id)) {
+      if (std::vector<std::string> of_move = range_change_blocking_reasons(row, facts); !of_move.empty()) {
+        if (std::ranges::count(found, of_move.front()) == 0) found.push_back(std::move(of_move.front()));
+        continue;
+      }
+    }
     std::string reasons;
     bool placed = row.members.size() > facts.directory->replication_factor(row.keyspace_id);
     for (const auto& [other, record] : facts.directory->nodes()) {
@@ -399,6 +416,15 @@ std::vector<std::string> decommission_blocking_reasons(NodeId node, const Planne
     if (!placed)
       found.push_back(fmt::format("range {} has nowhere to go: {}", id.value,
                                   reasons.empty() ? "all nodes have a replica" : reasons));
+  }
+  return found;
+}
+
+std::vector<std::string> ranges_without_quorum(KeyspaceId keyspace, const PlannerFacts& facts) {
+  std::vector<std::string> found;
+  for (const auto& span : facts.directory->range_map().spans(keyspace)) {
+    if (found.size() < kHindrancesMax && !has_reachable_quorums(*facts.directory->find_range(span.range), facts))
+      found.push_back(fmt::format("most replicas of range {} do not answer", span.range.value));
   }
   return found;
 }
@@ -415,6 +441,16 @@ std::vector<std::string> range_change_blocking_reasons(const sharding::RangeDesc
     } else if (!facts.node(member.first).has_room) {
       found.push_back(fmt::format("the disk of node {} is full", member.first.value));
     }
+  }
+  for (const auto& [node, replica] : row.order.members) {
+    const auto wait = facts.node(node).waits.find(row.id);
+    if (wait == facts.node(node).waits.end()) continue;
+    found.push_back(
+        fmt::format("node {0} waits for node {1}, which does not answer and may have writes of range {2} that no other "
+                    "replica has. "
+                    "Start that node, or give up those writes with `cairnd node decommission {1}`",
+                    node.value, wait->second.value, row.id.value));
+    break;
   }
   return found;
 }

@@ -27,6 +27,7 @@ std::string plan_result_to_resp_reply(const Result<DirectoryChange>& granted);
 // The reasons, as sentences, why a leaving node cannot give its replicas away just now.
 std::vector<std::string> decommission_blocking_reasons(NodeId node, const PlannerFacts& facts);
 // The reasons, as sentences, why the planned move, split or merge of a range cannot be carried out just now.
+std::vector<std::string> ranges_without_quorum(KeyspaceId keyspace, const PlannerFacts& facts);
 std::vector<std::string> range_change_blocking_reasons(const sharding::RangeDescriptor& row, const PlannerFacts& facts);
 
 }  // namespace cairn::server

@@ -141,8 +141,10 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool is_recovering) {
   }
   for (const auto& [keyspace, known] : directory.all_indexes()) {
     for (const IndexRecord::Index& index : known.record.indexes) {
-      if (index.percent < IndexRecord::kBuilt || !index.failure.empty())
-        jobs.push_back(describe_index_build_job(keyspace, index, directory));
+      if (index.percent >= IndexRecord::kBuilt && index.failure.empty()) continue;
+      Job job = describe_index_build_job(keyspace, index, directory);
+      if (job.blocked_by.empty()) job.blocked_by = ranges_without_quorum(keyspace, facts);
+      jobs.push_back(with_blocked_state(std::move(job)));
     }
   }
   return jobs;

@@ -217,6 +217,16 @@ std::vector<HealthMessage> command_failure_and_stall_messages(const HealthView& 
          "The other messages say why. `cairnd range list` shows how far its replicas lag. If that node's INFO counts "
          "long_scripts, one of them may hold the writes, and SCRIPT KILL ends it."});
   }
+  if (const auto nodes = nodes_with_outcome_flag(view, &Outcomes::clients_paused); !nodes.empty()) {
+    messages.push_back({"clients_paused", false,
+                        fmt::format("CLIENT PAUSE holds the writes of the clients of {}", view.describe_nodes(nodes)),
+                        "It ends after its timeout. CLIENT UNPAUSE on that node ends it now."});
+  }
+  if (const auto nodes = nodes_with_outcome_flag(view, &Outcomes::flushes_lag); !nodes.empty()) {
+    messages.push_back({"flushes_lag", false,
+                        fmt::format("writes wait for memtables to be flushed on {}", view.describe_nodes(nodes)),
+                        "The disk is slower than the writes; this ends when the write load drops."});
+  }
   return messages;
 }
 

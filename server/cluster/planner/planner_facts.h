@@ -32,6 +32,8 @@ struct PlannedNode {
   uint64_t room_bytes = UINT64_MAX, disk_bytes = 0;  // See sharding::NodeCondition.
   bool has_slow_disk = false;
   bool loop_is_full = false;  // The node's event loop is saturated, and it wants fewer leaderships. See LoopRelief.
+  // For each range whose new replica on this node cannot get the data: the unreachable node for which it waits.
+  std::map<RangeId, NodeId> waits = {};
 
   // Whether the node has reported its zone and machine, and its record has them.
   bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }

@@ -153,7 +153,8 @@ std::string NodeRecord::encode() const {
   put_bytes(out, zone);
   put_varint(out, leaves_with);
   // Later levels have added these fields. The empty ones at the end are left out, as older builds do.
-  std::vector<std::string_view> added{cluster_address, addresses.tls, machine, name, internal.client, internal.cluster};
+  std::vector<std::string_view> added{
+      cluster_address, addresses.tls, machine, name, internal.client, internal.cluster, is_written_off ? "1" : ""};
   while (!added.empty() && added.back().empty()) added.pop_back();
   for (const std::string_view field : added) put_bytes(out, field);
   return out;
@@ -178,6 +179,7 @@ std::optional<NodeRecord> NodeRecord::decode(std::string_view bytes) {
   if (in.ok() && !in.at_end()) r.name = in.bytes();
   if (in.ok() && !in.at_end()) r.internal.client = in.bytes();
   if (in.ok() && !in.at_end()) r.internal.cluster = in.bytes();
+  if (in.ok() && !in.at_end()) r.is_written_off = !in.bytes().empty();
   if (!in.ok() || r.id.value == 0 || r.membership > Membership::kGone) return std::nullopt;
   return r;
 }
@@ -393,7 +395,9 @@ const NodeRecord* Directory::node_by_uuid(std::string_view uuid) const {
 std::string Directory::granted_name(NodeId node, const std::string& wanted) const {
   const std::string with_number = numbered_name(wanted, node);
   const auto own = nodes_.find(node);
-  if (own != nodes_.end() && (own->second.name == wanted || own->second.name == with_number)) return own->second.name;
+  if (own != nodes_.end() &&
+      (own->second.name == wanted || (own->second.name == with_number && level() < kReplacedNodesLevel)))
+    return own->second.name;
   const auto has_it = [&](const auto& member) {
     return member.second.name == wanted && member.second.membership != Membership::kLost;
   };

@@ -73,6 +73,9 @@ struct NodeRecord {
   std::string machine = {};          // It is recorded from kMachinesLevel on. Empty: the node names none.
   std::string name = {};             // It is recorded from kNodeNamesLevel on. Empty: the node has reported none.
   InternalAddresses internal = {};   // They are recorded from kNodeNamesLevel on.
+  // The node was unreachable when the operator decommissioned it, so nothing waits for writes that only it has. It is
+  // recorded from kReplacedNodesLevel on.
+  bool is_written_off = false;
   // Where a plain client of that kind reaches the node. Empty, here and below: the node has no port for it.
   const std::string& client_address(ListenerKind kind) const;
   // The slot map and MOVED name this one to a connection of that kind.
@@ -150,8 +153,8 @@ class Directory {
   uint64_t import_of(KeyspaceId keyspace) const;      // as in RowView
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // The name that is recorded for a node that asks for `wanted`. If another member has that name, it is
-  // numbered_name(). The node then keeps its number even when the name becomes free, because a command that is repeated
-  // after the removal of one node must not hit another.
+  // numbered_name(). Below kReplacedNodesLevel the node then keeps that name. From that level on, it keeps it by asking
+  // for it.
   std::string granted_name(NodeId node, const std::string& wanted) const;
   // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;

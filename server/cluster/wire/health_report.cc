@@ -11,8 +11,8 @@ namespace {
 constexpr uint64_t kRangesMax = 1u << 17;  // The limit of range ids in one report.
 constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
-// Marks the list of feeds. NodeFacts, which may come at the same position, never begin with this byte.
-constexpr char kFeedsFollow = '\xff';
+// These mark the lists of feeds and of waits. NodeFacts, which may come at the same position, begin with neither.
+constexpr char kFeedsFollow = '\xff', kWaitsFollow = '\xfe';
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
 
@@ -209,6 +209,11 @@ std::string HealthReport::encode() const {
     for (const bool flag : {feed.lags, feed.has_dropped}) put_u8(out, flag ? 1 : 0);
     put_bytes(out, feed.trouble);
   }
+  if (!waits.empty()) put_varint(out += kWaitsFollow, waits.size());
+  for (const Wait& wait : waits) {
+    put_varint(out, wait.range.value);
+    put_varint(out, wait.source.value);
+  }
   if (facts) encode_node_statistics(out, *facts, tls.client_certificate_expired);
   return out;
 }
@@ -245,13 +250,17 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
     part.state = decode_replica_state(in);
     part.ranges = decode_range_id_runs(in, left);
   }
-  if (in.ok() && !in.at_end() && frame[frame.size() - in.remaining()] == kFeedsFollow) {
+  const auto length_of_list = [&](char mark) -> uint64_t {
+    if (!in.ok() || in.at_end() || frame[frame.size() - in.remaining()] != mark) return 0;
     (void)in.u8();
-    for (uint64_t n = decode_bounded_count(in); n > 0 && in.ok(); --n) {
-      report.feeds.push_back(
-          {std::string(in.bytes()), in.varint(), in.varint(), in.u8() != 0, in.u8() != 0, std::string(in.bytes())});
-    }
+    return decode_bounded_count(in);
+  };
+  for (uint64_t n = length_of_list(kFeedsFollow); n > 0 && in.ok(); --n) {
+    report.feeds.push_back(
+        {std::string(in.bytes()), in.varint(), in.varint(), in.u8() != 0, in.u8() != 0, std::string(in.bytes())});
   }
+  for (uint64_t n = length_of_list(kWaitsFollow); n > 0 && in.ok(); --n)
+    report.waits.push_back({in.number<RangeIdTag>(), in.number<NodeIdTag>()});
   if (in.ok() && !in.at_end()) report.facts = decode_node_statistics(in);
   if (in.ok() && !in.at_end()) report.tls.client_certificate_expired = in.u8() == 1;
   if (!in.ok()) return std::nullopt;

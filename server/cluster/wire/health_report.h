@@ -66,6 +66,11 @@ struct HealthReport {
     void join(std::vector<Feed>& all) const;  // Adds these figures to those of the keyspace in `all`.
     friend bool operator==(const Feed&, const Feed&) = default;
   };
+  struct Wait {  // A new replica of the sender cannot get the range's data, because `source` is unreachable.
+    RangeId range;
+    NodeId source;
+    friend bool operator==(const Wait&, const Wait&) = default;
+  };
 
   bool has_room = true;
   bool log_full = false;  // The sender's disk is full, so it takes only entries that no majority can commit without it.
@@ -78,6 +83,7 @@ struct HealthReport {
   std::vector<UnhealthyReplicas> unhealthy;
   std::vector<Feed> feeds = {};    // The change feeds that lag or have an error. Always empty below kFeedsLevel.
   std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
+  std::vector<Wait> waits = {};    // Always empty below kReplacedNodesLevel.
 
   // Requires: all lists of ranges are ascending.
   std::string encode() const;  // FrameKind::kHealth

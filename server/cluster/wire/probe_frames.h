@@ -15,8 +15,10 @@ namespace cairn::server {
 
 // The symptoms of failure that a node observes in its own work, whatever their cause.
 struct Outcomes {
-  bool commands_fail = false;  // Commands of the node's clients have failed lately, through no fault of theirs.
-  bool commits_stall = false;  // A range that the node leads has entries that it does not get committed.
+  bool commands_fail = false;   // Commands of the node's clients have failed lately, through no fault of theirs.
+  bool commits_stall = false;   // A range that the node leads has entries that it does not get committed.
+  bool clients_paused = false;  // CLIENT PAUSE holds the writes of the node's clients.
+  bool flushes_lag = false;     // Writes keep waiting until the node has flushed memtables.
   friend bool operator==(const Outcomes&, const Outcomes&) = default;
 };
 

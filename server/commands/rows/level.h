@@ -95,6 +95,7 @@ inline constexpr uint32_t kReplyOutcomesLevel = 27;
 inline constexpr uint32_t kStoredFencesLevel = 28;
 inline constexpr uint32_t kSectorStampsLevel = 28;
 inline constexpr uint32_t kNodeTransactionsLevel = 29;
+inline constexpr uint32_t kReplacedNodesLevel = 30;
 inline constexpr uint32_t kRedisVersionLevel = 30;
 
 inline constexpr uint32_t kBuildLevel = 30;  // This build knows all levels up to this one.

@@ -1,10 +1,34 @@
 #include "server/coordination/cut/cut.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
 #include "base/codec.h"
 
 namespace cairn::server {
 namespace {
 constexpr uint8_t kCutFormat = 1;
+}
+
+// The snapshot overlaps every write quorum that the cluster knows of. But a client of an isolated node can ask for a
+// single replica, and no other node can learn of that write.
+std::string Cut::describe_absent_replicas(const std::vector<uint64_t>& databases) const {
+  std::set<uint64_t> nodes;
+  std::set<std::string_view> keyspaces;
+  for (const CutPart& part : parts) {
+    if (!part.convergent() || (!databases.empty() && std::ranges::count(databases, part.range.number) == 0)) continue;
+    for (const auto& [node, replica] : part.range.members) {
+      if (std::ranges::count(part.holders, node) != 0) continue;
+      nodes.insert(node.value);
+      keyspaces.insert(part.range.keyspace);
+    }
+  }
+  if (nodes.empty()) return {};
+  return fmt::format("node {} did not answer, so writes to {} that no other replica has are not included",
+                     fmt::join(nodes, ", "), fmt::join(keyspaces, ", "));
 }
 
 std::string Cut::encode() const {

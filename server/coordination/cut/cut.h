@@ -28,6 +28,10 @@ struct Cut {
   uint64_t wall_ms = 0;        // Keys that have expired by this time are not part of the snapshot.
   std::vector<CutPart> parts;  // The system range comes first. The ranges of each keyspace follow in their order.
 
+  // Says which replicas of eventually consistent ranges the snapshot lacks, or returns an empty string. If `databases`
+  // is not empty, only their ranges count.
+  std::string describe_absent_replicas(const std::vector<uint64_t>& databases = {}) const;
+
   std::string encode() const;
   static std::optional<Cut> decode(std::string_view bytes);
 };

@@ -153,7 +153,11 @@ void NodeHealthMonitor::record_replica_health(const Replica& replica, Instant no
           .join(survey_->feeds);
     }
   }
-  if (replica.convergent()) return survey_->led[data_plane_.convergent().replica_health(range)].push_back(range);
+  if (replica.convergent()) {
+    const NodeId source = data_plane_.convergent().awaited_unreachable_source(range);
+    if (source.value != 0 && state_.level() >= kReplacedNodesLevel) survey_->waits.push_back({range, source});
+    return survey_->led[data_plane_.convergent().replica_health(range)].push_back(range);
+  }
   const consensus::Status status = core.status();
   std::vector<HealthReport::Copy> copies;
   for (const consensus::Member& voter : status.configuration.voters) {
@@ -210,6 +214,7 @@ void NodeHealthMonitor::finish_survey_and_broadcast(Instant now) {
   for (const auto& [id, lag] : survey_->lags) report.lags.push_back(lag);
   for (auto& [state, ranges] : survey_->unhealthy) report.unhealthy.push_back({state, std::move(ranges)});
   report.feeds = std::move(survey_->feeds);
+  report.waits = std::move(survey_->waits);
   marks_ = std::move(survey_->marks);
   pauses_ = std::move(survey_->pauses);
   survey_.reset();
@@ -324,6 +329,12 @@ const NodeHealthMonitor::Peer* NodeHealthMonitor::peer_with_valid_report(NodeId 
   return loop_.now() <= std::max(peer.reported_at, peer.unchanged_at) + kReportGood ? &peer : nullptr;
 }
 
+std::span<const HealthReport::Wait> NodeHealthMonitor::waits_of(NodeId node) const {
+  if (node == state_.identity.node) return own_.waits;
+  const Peer* peer = peer_with_valid_report(node);
+  return peer != nullptr ? peer->report.waits : std::span<const HealthReport::Wait>();
+}
+
 const NodeFacts* NodeHealthMonitor::last_reported_stats(NodeId node) const {
   const auto found = peers_.find(node);
   return found != peers_.end() && found->second.report.facts ? &*found->second.report.facts : nullptr;
@@ -431,6 +442,7 @@ HealthView NodeHealthMonitor::build_health_view() const {
     view.ill_links = state_.network.faulty_links_to_report(view.now);
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
+  view.has_lost_nodes = directory.all_nodes().size() > directory.nodes().size();
   for (const auto& [id, record] : directory.nodes()) {
     HealthView::Node& node = view.nodes.emplace_back();
     node.id = id;
@@ -479,6 +491,8 @@ HealthView NodeHealthMonitor::build_health_view() const {
     HealthView::Range& range = add(id);
     range.copies = directory.replication_factor(descriptor.keyspace_id);
     range.replication = directory.keyspace(descriptor.keyspace_id).replication;
+    range.has_default_copies = directory.keyspace(descriptor.keyspace_id).replication_factor == 0 &&
+                               range.copies == ClusterRecord().replication_factor;
     if (!range.members.empty()) continue;
     for (const auto& [node, replica] : descriptor.members) range.members.push_back(node);
     const NodeId hint = data_plane_.range_router().last_leader(id);

@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -45,6 +46,8 @@ class NodeHealthMonitor : NodePart {
   const HealthSummary& summary() const;
   // How far the clock of another node is ahead of the one here, in ms; nullopt: it has not said so lately.
   std::optional<int64_t> clock_offset_ms(NodeId node) const;
+  // The node's new replicas that wait for an unreachable node, according to its last valid report.
+  std::span<const HealthReport::Wait> waits_of(NodeId node) const;
   // Returns a peer's last reported figures, however old, or null.
   const NodeFacts* last_reported_stats(NodeId node) const;
   // Unlike last_reported_stats(), this also works for the local node.
@@ -88,6 +91,7 @@ class NodeHealthMonitor : NodePart {
     std::map<NodeId, HealthReport::Lag> lags;
     std::map<CopyState, std::vector<RangeId>> unhealthy;
     std::vector<HealthReport::Feed> feeds;
+    std::vector<HealthReport::Wait> waits;
     Marks marks;
     Pauses pauses;
   };

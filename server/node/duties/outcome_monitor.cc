@@ -5,11 +5,13 @@
 #include "server/node/data_plane/data_plane.h"
 #include "server/replica/replica.h"
 #include "server/replica/transaction_participant.h"
+#include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
 namespace {
 constexpr Duration kOutcomeLookEvery = 250 * kMillisecond;
 constexpr Duration kCommitsStallAfter = 3 * kSecond;
+constexpr Duration kFlushesLagAfter = kSecond;
 }  // namespace
 
 void OutcomeMonitor::tick(Instant now) {
@@ -19,7 +21,11 @@ void OutcomeMonitor::tick(Instant now) {
   // time.
   const uint64_t failed = failed_command_count();
   if (std::exchange(failed_, failed) < failed) failing_until_ = now + state_.options.wait_for_leader + kSecond;
-  state_.outcomes = {.commands_fail = now < failing_until_, .commits_stall = detect_stalled_commits(now)};
+  if (had_memory_at_ == 0 || data_plane_.store().has_memory()) had_memory_at_ = now;
+  state_.outcomes = {.commands_fail = now < failing_until_,
+                     .commits_stall = detect_stalled_commits(now),
+                     .clients_paused = data_plane_.router().hub().paused(),
+                     .flushes_lag = now >= had_memory_at_ + kFlushesLagAfter};
 }
 
 uint64_t OutcomeMonitor::failed_command_count() const { return data_plane_.router().hub().failures.get(); }

@@ -162,6 +162,7 @@ PlannerFacts PlannerDriver::build_planner_input() const {
       node.room_bytes = std::min(disk->room_bytes, disk->scale_bytes) / percent * percent;
       node.disk_bytes = disk->scale_bytes;
     }
+    for (const auto& [range, source] : health_.waits_of(id)) node.waits[range] = source;
     node.on_probation = state_.on_probation(id);
     node.has_slow_disk = state_.slow_disks.contains(id);
     node.heard = state_.hears(id) || heard_by_peers.contains(id);

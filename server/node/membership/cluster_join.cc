@@ -22,6 +22,7 @@ constexpr Duration kRecordLevelPause = 10 * kSecond;
 // How long the status names a joining node's unreachable address. The node retries more often than this.
 constexpr Duration kUnansweredTold = 3 * kSecond;
 constexpr size_t kUnansweredMax = 8;
+constexpr Duration kNameTakenWithin = 30 * kSecond;  // A restarted node needs some time to learn that a name is free.
 
 std::string encode_join_refusal(std::string cluster, std::string why) {
   JoinReplyFrame reply;
@@ -31,7 +32,7 @@ std::string encode_join_refusal(std::string cluster, std::string why) {
 }
 
 // Returns the node's record, updated with the announced fields that the cluster's format level can store. The node gets
-// the name that it asks for, unless it already has that name with its number appended.
+// the name that it asks for, unless it has to keep that name with its number appended.
 NodeRecord node_record_after_join(const JoinFrame& frame, const Directory& directory) {
   const NodeRecord* known = directory.node_by_uuid(frame.uuid);
   NodeRecord record =
@@ -40,7 +41,8 @@ NodeRecord node_record_after_join(const JoinFrame& frame, const Directory& direc
   if (directory.level() < kTlsPortsLevel) record.addresses.tls.clear();
   if (frame.cluster_address) record.cluster_address = *frame.cluster_address;
   if (directory.level() >= kNodeNamesLevel && !frame.name.empty()) {
-    if (record.name != numbered_name(frame.name, record.id)) record.name = frame.name;
+    const bool is_numbered = record.name == numbered_name(frame.name, record.id);
+    record.name = is_numbered ? directory.granted_name(record.id, frame.name) : frame.name;
     record.internal = frame.internal;
   }
   return record;
@@ -92,7 +94,12 @@ void ClusterJoin::ask(size_t attempt) {
 
 void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   const auto again = [&](std::string_view why) {
-    if (attempt % 20 == 0) loop_.note(LogLevel::kInfo, fmt::format("joining: {}; trying again", why));
+    // Each address of --join may fail in its own way, and some failures take seconds.
+    Instant& log_at = log_join_failure_at_[attempt % state_.options.join.size()];
+    if (loop_.now() >= log_at) {
+      log_at = loop_.now() + kSecond;
+      loop_.note(LogLevel::kInfo, fmt::format("joining: {}; trying again", why));
+    }
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
@@ -149,6 +156,7 @@ void ClusterJoin::warn_of_wrong_address(const Error& answer) {
 Result<void> ClusterJoin::start_as_member(Arrival arrival) {
   CAIRN_ASSERT_MSG(!taking_part_, "a process begins to take part once");
   taking_part_ = true;
+  if (arrival == Arrival::kRestart) takes_name_until_ = loop_.now() + kNameTakenWithin;
   const std::string& address = state_.options.addresses.peer;
   if (std::exchange(state_.identity.address, address) != address || state_.first_life) {
     // A restarted node has only a new address to record, and a full disk must not stop it for that. If the old address
@@ -238,6 +246,21 @@ bool ClusterJoin::should_announce_name() const {
   return state_.level() >= kNodeNamesLevel && !state_.options.name.empty();
 }
 
+// A node whose name was taken has its number appended. It drops that number only if it restarts after the node with
+// that name has left. If it did so at once, a repeated `cairnd node decommission NAME` would hit the replacement.
+std::string ClusterJoin::name_to_announce() const {
+  const Directory& directory = state_.directory;
+  const std::string &name = state_.options.name, numbered = numbered_name(name, state_.identity.node);
+  if (state_.level() < kReplacedNodesLevel) return name;
+  const auto self = directory.nodes().find(state_.identity.node);
+  if (self == directory.nodes().end()) return {};  // The node does not know its present name, so it changes nothing.
+  if (self->second.name != numbered) return name;
+  const auto has_left_it = [&](const auto& node) {
+    return node.second.membership == Membership::kGone && node.second.name == name;
+  };
+  return loop_.now() < takes_name_until_ && std::ranges::any_of(directory.all_nodes(), has_left_it) ? name : numbered;
+}
+
 // After a restart with new addresses, the node announces them to one member after another until its record is updated.
 // It also does so while it does not know its record, since its peers may be unable to reach it.
 void ClusterJoin::announce_addresses() {
@@ -245,7 +268,7 @@ void ClusterJoin::announce_addresses() {
   const bool known = self != state_.directory.nodes().end();
   const auto is_right = [&](const NodeRecord& own) {
     const bool has_name =
-        !should_announce_name() || (own.name == state_.directory.granted_name(own.id, state_.options.name) &&
+        !should_announce_name() || (own.name == state_.directory.granted_name(own.id, name_to_announce()) &&
                                     own.internal == state_.options.internal);
     return has_name && own.addresses == own_addresses() &&
            (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
@@ -263,7 +286,7 @@ void ClusterJoin::announce_addresses() {
   frame.addresses = own_addresses();
   frame.cluster_address = state_.cluster_address;
   if (should_announce_name()) {
-    frame.name = state_.options.name;
+    frame.name = name_to_announce();
     frame.internal = state_.options.internal;
   }
   if (frame.cluster_address || !frame.addresses.tls.empty() || !frame.name.empty()) frame.level = kBuildLevel;

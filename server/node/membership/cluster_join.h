@@ -75,6 +75,7 @@ class ClusterJoin : NodePart {
   Result<void> start_as_member(Arrival arrival);
   NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
   bool should_announce_name() const;    // Whether the present cluster level can record its name and internal addresses.
+  std::string name_to_announce() const;
   void announce_addresses();
   bool leads_or_reaches_all_members() const;
   void add_update_or_replace_member(NodeRecord record, Transport::CallDone done);
@@ -141,6 +142,8 @@ class ClusterJoin : NodePart {
   bool names_level_ = false, names_cluster_port_ = false;
   bool names_tls_port_ = true;  // A request to join includes the TLS port, until an older build has rejected that.
   bool sends_name_ = true;      // The same for the name and the internal addresses.
+  std::map<size_t, Instant> log_join_failure_at_;  // For each address of --join, when it may be logged again.
+  Instant takes_name_until_ = 0;                   // See name_to_announce().
   Instant record_level_at_ = 0;
   bool taking_part_ = false;
   bool copy_settled_ = false;

@@ -25,6 +25,24 @@ bool AntiEntropy::has_synced_for_epoch(RangeId range, uint64_t epoch) const {
   return known != known_.end() && known->second.copied_epoch == epoch;
 }
 
+bool AntiEntropy::is_filling(const ConvergentRange& range, const Known& known) const {
+  const bool copies =
+      ReplicaSet::has(range.replicas.next, exchange_.own_node_id()) && known.copied_epoch != known.epoch;
+  return copies || !range.copy->filled();
+}
+
+NodeId AntiEntropy::awaited_unreachable_source(const ConvergentRange& range) const {
+  const auto known = known_.find(range.id);
+  if (known == known_.end() || !range.copy || !is_filling(range, known->second)) return {};
+  NodeId awaited;
+  for (const NodeId node : range.replicas.present) {
+    if (node == exchange_.own_node_id() || known->second.fetched.contains(node)) continue;
+    if (exchange_.can_reach(node)) return {};  // The replica still has other work.
+    if (!ranges_.is_considered_lost(range, node)) awaited = node;
+  }
+  return has_synced_from_enough_peers(range, known->second) ? NodeId{} : awaited;
+}
+
 bool AntiEntropy::is_peer_in_initial_sync(RangeId range, NodeId peer) const {
   const auto known = known_.find(range);
   if (known == known_.end()) return false;
@@ -67,9 +85,7 @@ void AntiEntropy::start_due_comparison(ConvergentRange& range) {
     known.since = loop_.now();
     for (auto& [node, peer] : known.peers) peer.next_at = 0;
   }
-  const bool copies =
-      ReplicaSet::has(range.replicas.next, exchange_.own_node_id()) && known.copied_epoch != known.epoch;
-  const bool fills = copies || !range.copy->filled();
+  const bool fills = is_filling(range, known);
   if (fills && has_synced_from_enough_peers(range, known)) return finish_initial_sync(range, known);
   // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };

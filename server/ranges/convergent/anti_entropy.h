@@ -33,6 +33,8 @@ class AntiEntropy : DataPlanePart {
 
   // Whether the local replica has copied the rows of the range's former replicas, for the membership change `epoch`.
   bool has_synced_for_epoch(RangeId range, uint64_t epoch) const;
+  // An unreachable node whose rows the local replica still needs to end a move or its initial sync, or 0.
+  NodeId awaited_unreachable_source(const ConvergentRange& range) const;
   // Whether the peer's replica was still incomplete (new or corrupt) at the last comparison.
   bool is_peer_in_initial_sync(RangeId range, NodeId peer) const;
   // Whether the comparisons with the peer's replica have succeeded without a break for at least `time`.
@@ -81,6 +83,7 @@ class AntiEntropy : DataPlanePart {
 
   void start_due_comparison(ConvergentRange& range);
   void compare_with_peer(ConvergentRange& range, NodeId node, bool thorough);
+  bool is_filling(const ConvergentRange& range, const Known& known) const;
   bool has_synced_from_enough_peers(const ConvergentRange& range, const Known& known) const;
   void finish_initial_sync(ConvergentRange& range, Known& known);
 

@@ -19,6 +19,8 @@ using consensus::ReplicaSet;
 
 constexpr Duration kHintHolds = kSecond;
 constexpr Duration kSiteHolds = 60 * kSecond;
+// Even a node that the operator has written off gets this long to answer, in case its link is only being set up.
+constexpr Duration kWrittenOffAfter = 5 * kSecond;
 
 uint64_t membership_epoch_of(const sharding::RangeDescriptor& range) {
   return 2 * range.serial + (range.order.kind == sharding::RangeOrder::Kind::kMove ? 0 : 1);
@@ -203,6 +205,7 @@ bool ConvergentRangeTable::is_considered_lost(const ConvergentRange& range, Node
   if (record->second.membership >= Membership::kLost || node_.given_up(node)) return true;
   const auto silent = silent_since_.find(node);
   if (!range.allows_minority_writes() || silent == silent_since_.end()) return false;
+  if (record->second.is_written_off && loop_.now() >= silent->second + kWrittenOffAfter) return true;
   const auto speaks_for_it = [&](const auto& other) {
     return exchange_.can_reach(other.first) && is_same_site(other.first, node);
   };

@@ -278,6 +278,11 @@ bool ConvergentRanges::has_copied_data_for_move(const sharding::RangeDescriptor&
   return can_coordinate(row.id) && parts_->anti_entropy.has_synced_for_epoch(row.id, 2 * row.serial);
 }
 
+NodeId ConvergentRanges::awaited_unreachable_source(RangeId id) {
+  const ConvergentRange* range = parts_->ranges.find_and_refresh(id);
+  return range != nullptr ? parts_->anti_entropy.awaited_unreachable_source(*range) : NodeId{};
+}
+
 std::vector<HealthReport::Copy> ConvergentRanges::replica_health(RangeId id) {
   std::vector<HealthReport::Copy> copies;
   const ConvergentRange* range = parts_->ranges.find_and_refresh(id);

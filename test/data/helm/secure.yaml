@@ -461,7 +461,7 @@ spec:
             - -ec
             - |
               set -- --address cairn.db.svc.cluster.local:8379 --token-file /run/cairn/auth/token --cacert /run/cairn/tls/ca.crt
-              until cairnd probe "$@"; do sleep 1; done
+              until cairnd probe --only-ranges "$@"; do sleep 1; done
               cairnd acl import /run/cairn/users/users.acl "$@"
               cairnd backup schedule --every 6h --keep-last 4 --keep-for 30d "$@"
           resources:

@@ -607,6 +607,22 @@ def a_missing_replica_stops_a_replacement(workspace):
     expect(site.call("GET", "cart", database=site.number("before")) == b"acknowledged", "the safety backup lacks the write")
 
 
+def an_absent_replica_is_named(workspace):
+    """Nobody can know whether the absent replica has taken a write alone, so the question and the result name it."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.ranges": 1})
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    site.call("SET", "cart", "saved", database=site.number("carts"))
+    expect("did not answer" not in site.run("backup create"), "a backup of all replicas has a reservation")
+    first, number = site.ids()[0], ask(site.nodes[2].admin, "GET", "/v1/cluster").json()["node"]
+    site.nodes[2].kill()
+    wait_for(lambda: site.get("nodes/%d" % number)["state"] == "unreachable", "the others miss the node")
+    absent = "node %d did not answer, so writes to carts that no other replica has are not included" % number
+    site.run("backup create", says=absent)
+    site.run("backup restore %s --keyspace carts --replace" % first, code=2, says="Node %d does not answer" % number)
+    site.run("backup restore %s --keyspace carts --replace --yes" % first, says="has what was there before, but " + absent)
+    expect("answer" not in site.run("backup restore %s --keyspace default --replace --yes" % first), "a Raft keyspace has a reservation")
+
+
 def a_dying_replica_stops_the_writes_of_a_replacement(workspace):
     """A replica misses the flush and the restored keys. If the restore ended without it, it would add later increments to the old value."""
     store = HeldStore(workspace, 3, {"cluster.ranges": 1, "cluster.wait_for_leader": "500ms"})
@@ -674,7 +690,8 @@ def main():
               replaced_keys_count_as_room, a_backup_does_without_a_full_node,
               a_damaged_backup_replaces_nothing, choices_stay, a_failed_restore_keeps_its_backup, a_deleted_backup_ends_its_restore,
               the_page_on_repairing_is_right, a_schedule_keeps_the_last_good_backup, many_backups_cost_no_more, flushes_under_load_and_kills,
-              a_paused_node_loses_no_write, a_missing_replica_stops_a_replacement, a_dying_replica_stops_the_writes_of_a_replacement,
+              a_paused_node_loses_no_write, an_absent_replica_is_named,
+              a_missing_replica_stops_a_replacement, a_dying_replica_stops_the_writes_of_a_replacement,
               a_removed_replica_stops_no_replacement]
     for check in checks + [a_flush_without_a_majority, a_full_node_and_a_restore] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)

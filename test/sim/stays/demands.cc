@@ -15,6 +15,8 @@ struct SpeedLimit {
 };
 constexpr SpeedLimit kSpeedLimits[] = {{50, 2, 2 * kMillisecond}, {95, 3, 10 * kMillisecond}};
 constexpr size_t kLogLinesMax = 10;
+// Refusals belong together if no more than kRefusalGapMax lies between them.
+constexpr Duration kCauseNamedAfter = 5 * kSecond, kRefusalGapMax = kSecond;
 
 Duration percentile(const std::vector<Duration>& sorted, size_t percent) {
   return sorted[sorted.size() * percent / 100];
@@ -134,6 +136,44 @@ void Demands::true_status(Window window) {
                                       cluster_.machine(*fault.other_end).address()))
       continue;
     for (const size_t observer : healthy_nodes()) names(fault, observer, window);
+  }
+}
+
+std::vector<Window> Demands::times_of_refusals(size_t node) const {
+  std::vector<Window> times;
+  for (const Exchange& exchange : load_.exchanges()) {
+    if (exchange.node != node || !counts_as_failure(exchange)) continue;
+    if (times.empty() || exchange.sent > times.back().to + kRefusalGapMax) times.push_back({exchange.sent, 0});
+    times.back().to = std::max(times.back().to, exchange.ended);
+  }
+  return times;
+}
+
+// `commands_fail` only repeats what the clients know already, so it does not count.
+bool Demands::names_causes_of_refusals() {
+  const auto is_cause = [](const server::HealthMessage& message) { return message.name != "commands_fail"; };
+  bool has_lasted = false;
+  for (size_t node = 0; node < cluster_.size(); ++node) {
+    for (const Window refused : times_of_refusals(node)) {
+      for (const Sample* sample : samples_in({refused.from + kCauseNamedAfter, refused.to})) {
+        has_lasted = true;
+        // A node that keeps restarting or stalling is judged by `names`, because it looks healthy at times.
+        const bool must_know = sample->node == node || faults_.is_healthy(sample->node);
+        if (!must_know || std::ranges::any_of(sample->status, is_cause)) continue;
+        if (!faults_.is_healthy(node) && faults_.any(FaultKind::kRestarts)) continue;
+        miss("no cause", fmt::format("{} says {}, while the clients of {} are refused from {} to {}", where(*sample),
+                                     sample->status_text(), cluster_.name_of(node), seconds_text(refused.from),
+                                     seconds_text(refused.to)));
+      }
+    }
+  }
+  return has_lasted;
+}
+
+void Demands::says(std::string_view message_name, Window window) {
+  for (const Sample* sample : samples_in(window)) {
+    if (std::ranges::count(sample->status, message_name, &server::HealthMessage::name) == 0)
+      miss("not named", fmt::format("{} says {}, and not {}", where(*sample), sample->status_text(), message_name));
   }
 }
 

@@ -29,6 +29,9 @@ class Demands {
   void always_ok(Window window);
   void blames_nobody(Window window);
   void true_status(Window window);
+  // Whoever has been refused or held for five seconds finds a cause in the status. Returns whether anybody was.
+  bool names_causes_of_refusals();
+  void says(std::string_view message_name, Window window);
   void true_readiness(Window window);
   void rest(Window window);
   void logs_keep_their_length(Window window);
@@ -46,6 +49,7 @@ class Demands {
   bool counts_as_failure(const Exchange& exchange) const;
   std::vector<Duration> latencies(size_t node, Window window) const;
 
+  std::vector<Window> times_of_refusals(size_t node) const;
   void not_ok_beside_failures(Window window);
   void names(const Fault& fault, size_t observer, Window window);
   void blames_no_healthy_node(const Sample& sample);

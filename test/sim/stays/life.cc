@@ -9,6 +9,7 @@
 #include "test/sim/modes.h"
 #include "test/sim/stays/conditions.h"
 #include "test/sim/stays/demands.h"
+#include "test/sim/stays/refusals.h"
 
 namespace cairn::sim::stays {
 namespace {
@@ -31,6 +32,7 @@ struct Plan {
   Shape shape;
   Faults faults;
   const SharedCondition* condition = nullptr;  // With it, there are no faults.
+  const LastingRefusal* refusal = nullptr;     // With it, there are no faults either.
   bool idle = false;
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
@@ -44,6 +46,14 @@ struct Plan {
     shape.protocol = kProtocols[aim.choose(dimensions::kAnyProtocol, random.below(std::size(kProtocols)))];
     shape.resting = options.resting;
     shape.has_feed = seed % 4 == 0 && !is_convergent(shape.protocol);
+    refusal = find_lasting_refusal(options.fault);
+    if (options.fault.empty() && seed % 11 == 7)
+      refusal = &all_lasting_refusals()[random.below(all_lasting_refusals().size())];
+    if (refusal != nullptr) {
+      if (refusal->needs_leader && is_convergent(shape.protocol)) shape.protocol = Protocol::kRaft;
+      shape.has_feed = false;
+      return;
+    }
     condition = find_shared_condition(options.fault);
     if (options.fault.empty() && seed % 11 == 0)
       condition = &all_shared_conditions()[random.below(all_shared_conditions().size())];
@@ -88,6 +98,7 @@ struct Plan {
   std::string text() const {
     std::string text = fmt::format("{}; {} nodes, {}", faults.text(), shape.nodes, to_string(shape.protocol));
     if (condition != nullptr) text += fmt::format(", {}", condition->name);
+    if (refusal != nullptr) text += fmt::format(", {}", refusal->name);
     if (idle) text += ", idle";
     if (!shape.wanted_leaders.empty())
       text += fmt::format(", {} n{}", shape.names_zones ? "leaders in the zone of" : "most clients at",
@@ -113,6 +124,7 @@ class Life {
     } catch (const Breakdown& breakdown) {
       demands_.miss("safety", breakdown.what());
     }
+    if (demands_.names_causes_of_refusals()) ++report_.faults["(lasting refusals)"];
     check_safety();
     write_report();
     return std::move(report_);
@@ -139,6 +151,7 @@ class Life {
     demands_.always_ok(before);
     began_ = world_.now();
     if (plan_.condition != nullptr) return endure(*plan_.condition);
+    if (plan_.refusal != nullptr) return endure(*plan_.refusal);
     plan_.faults.begin(cluster_);
     pass(plan_.shape.resting ? kSettlingWhileResting : kSettling);
     if (plan_.faults.any(FaultKind::kNeedsBytes)) pass(kQueuesFill);
@@ -165,6 +178,13 @@ class Life {
     demands_.true_readiness(judged);
     demands_.rest(judged);
     if (!condition.bulk_load) demands_.no_errors(judged);
+  }
+
+  void endure(const LastingRefusal& refusal) {
+    refusal.begin(cluster_);
+    pass(kSettling);
+    ++report_.faults[std::string(refusal.name)];
+    demands_.says(refusal.message, pass(kMeasured));
   }
 
   // An aimed test names these counters with --expect, so that it cannot pass without having reached its situation.
@@ -303,7 +323,8 @@ bool is_fault_name(std::string_view name) {
   };
   const size_t comma = name.find(',');
   if (comma == std::string_view::npos)
-    return name == kNoFault || is_kind(name) || find_shared_condition(name) != nullptr;
+    return name == kNoFault || is_kind(name) || find_shared_condition(name) != nullptr ||
+           find_lasting_refusal(name) != nullptr;
   return is_kind(name.substr(0, comma)) && is_kind(name.substr(comma + 1));
 }
 
@@ -311,6 +332,7 @@ std::string fault_names() {
   std::string names(kNoFault);
   for (const FaultKind& kind : all_fault_kinds()) names += fmt::format("\n{}", kind.name);
   for (const SharedCondition& condition : all_shared_conditions()) names += fmt::format("\n{}", condition.name);
+  for (const LastingRefusal& refusal : all_lasting_refusals()) names += fmt::format("\n{}", refusal.name);
   return names;
 }
 

@@ -35,7 +35,7 @@ spec:
             - |
               set -- --address {{ $host }}:8379 --token-file /run/cairn/auth/token
               {{- if .Values.tls.enabled }} --cacert /run/cairn/tls/ca.crt{{ end }}
-              until cairnd probe "$@"; do sleep 1; done
+              until cairnd probe --only-ranges "$@"; do sleep 1; done
               {{- if .Values.users.secretName }}
               cairnd acl import /run/cairn/users/users.acl "$@"
               {{- end }}

@@ -130,6 +130,28 @@ TEST_CASE("ranges with one copy are short of copies, however many nodes there ar
   CHECK(find(summary, "next_failure")->text == "if node 1 (n1:6379) fails too, 7 ranges take no writes");
 }
 
+TEST_CASE("replicas are judged by the configured factor, unless the cluster is small by choice") {
+  const auto judge = [](uint64_t nodes, uint32_t chosen_copies, bool has_lost_nodes) -> std::string {
+    ReportedCluster c(nodes);
+    c.view.has_lost_nodes = has_lost_nodes;
+    for (HealthView::Range& range : c.view.ranges) {
+      range.copies = chosen_copies;
+      range.has_default_copies = chosen_copies == 0;
+    }
+    const HealthSummary summary = c.look();
+    CHECK(summary.short_of_copies == (find(summary, "copies_missing") ? 6 : 0));
+    return find(summary, "copies_missing") ? "warning" : summary.notes.empty() ? "ok" : "note";
+  };
+  CHECK(judge(1, 0, false) == "ok");
+  CHECK(judge(1, 3, false) == "ok");
+  CHECK(judge(1, 0, true) == "warning");
+  CHECK(judge(1, 1, true) == "ok");
+  CHECK(judge(2, 0, false) == "note");
+  CHECK(judge(2, 3, false) == "warning");
+  CHECK(judge(3, 5, false) == "warning");
+  CHECK(judge(3, 0, true) == "ok");
+}
+
 TEST_CASE("a node that is down has a name, and the next failure costs writes") {
   ReportedCluster c;
   c.lose(2, 500 * kMillisecond);
