@@ -37,6 +37,7 @@ using KeyCounts = std::map<uint64_t, KeyCount>;  // The key is the number that S
 struct PeerAnswers {
   std::vector<std::string> texts;  // They are in the order of the nodes.
   size_t missing = 0;              // This many nodes have not answered in time.
+  std::vector<NodeId> nodes = {};  // The sender of each of the texts.
 };
 
 // Thread safety: on the range loop.

@@ -618,6 +618,13 @@ class Daemon {
   Result<void> admit(const config::NodeConfig& next, const ConfigValues& requested) {
     const Users& users = data_plane_.router().hub().users;
     const acl::NodeLocks locks = locks_of(next);
+    // The sender was admitted by users that may be outdated, so it must not extend the time for which they are used.
+    const Duration limit = config_.sessions.users_staleness_max, wanted = next.sessions.users_staleness_max;
+    if (!requested.empty() && limit != 0 && (wanted == 0 || wanted > limit) && !users.store->has_lease()) {
+      return Error{ErrorCode::kUnavailable,
+                   "`acl.max_staleness` cannot be raised while the system range does not confirm this node's users. "
+                   "Change it in the file, and send SIGHUP"};
+    }
     CAIRN_TRY(
         const std::vector<std::string> remarks,
         acl::check_access_change({*users.table(), users.locks}, {*users.table(), locks}, intent_of(next, requested)));

@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "server/admin/data_routes.h"
+#include "server/call/outcome.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/commands/acl/acl_file.h"
 #include "server/commands/acl/secrets.h"
@@ -78,6 +79,7 @@ void commit_user_edit_and_reply(const AdminSources& s, const CallPointer& call, 
   }
   const auto answer = [&s, call, done, change, outcome](std::string_view reply) {
     if (!*outcome) return done(user_edit_error_reply(outcome->error()));
+    if (is_indeterminate(outcome_of(reply))) audit(s, call->request, "users", change + " (unconfirmed)");
     if (reply.starts_with('-')) {
       return done(
           Problem{.status = reply.starts_with("-ERR ") ? 409U : 503U, .detail = std::string(first_line_of(reply))}

@@ -68,6 +68,11 @@ bool has_user_with_admin_api_role(const UserTable& users) {
   return std::ranges::any_of(users.users(), [](const auto& entry) { return entry.second->role != Role::kNone; });
 }
 
+bool begins_to_require_login(const AccessSettings& before, const AccessSettings& after) {
+  return (clients_need_no_login(before) && !clients_need_no_login(after)) ||
+         (admin_api_needs_no_login(before) && !admin_api_needs_no_login(after));
+}
+
 std::vector<IdleSetting> idle_settings(const AccessSettings& access) {
   std::vector<IdleSetting> all;
   const auto add = [&](std::string_view key, bool is_idle, std::string_view why) {

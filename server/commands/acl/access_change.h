@@ -50,6 +50,8 @@ struct IdleSetting {
 
 bool lets_anybody_in(const UserTable& users, bool node_has_password);  // Whether the client ports need no login.
 bool has_user_with_admin_api_role(const UserTable& users);
+// Whether the client ports or the admin API need a login after the change, and needed none before it.
+bool begins_to_require_login(const AccessSettings& before, const AccessSettings& after);
 std::vector<IdleSetting> idle_settings(const AccessSettings& access);
 
 // An error says why the change is refused: it lets people in without a login and does not say so in `intent`, leaves no

@@ -192,13 +192,12 @@ void ClusterPubSub::await_peer_acks(Task done) {
                                [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
 }
 
-void ClusterPubSub::await_applied_on_peers(LogIndex index, Duration limit, Task done) {
+void ClusterPubSub::await_applied_on_peers(LogIndex index, Duration limit, std::function<void(PeerAnswers)> done) {
   std::set<NodeId> nodes;
   for (const auto& [id, record] : node_.directory.nodes()) {
     if (id != self()) nodes.insert(id);
   }
-  send_request_and_await_peers(std::move(nodes), {.sender = index.value}, limit,
-                               [done = std::move(done)](const PeerAnswers& /*answers*/) mutable { done(); });
+  send_request_and_await_peers(std::move(nodes), {.sender = index.value}, limit, std::move(done));
 }
 
 void ClusterPubSub::ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) {
@@ -248,7 +247,10 @@ void ClusterPubSub::record_peer_answer_or_timeout(uint64_t number, NodeId by, st
   if (by.value != 0 && !found->second.missing.empty()) return;
   Confirmation ended = std::move(confirmations_.extract(found).mapped());
   PeerAnswers answers{{}, ended.missing.size()};
-  for (auto& [node, text] : ended.answers) answers.texts.push_back(std::move(text));
+  for (auto& [node, text] : ended.answers) {
+    answers.texts.push_back(std::move(text));
+    answers.nodes.push_back(node);
+  }
   ended.done(std::move(answers));
 }
 

@@ -43,8 +43,9 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void kill_scripts_on_all_ranges(ReplyDone done) override;
 
   const std::shared_ptr<SubscriberCounts>& shared_audience() const { return audience_; }
-  // `done` runs when every member has applied the system range up to `index`, or after `limit`.
-  void await_applied_on_peers(LogIndex index, Duration limit, Task done);
+  // `done` runs when every member has applied the system range up to `index`, or after `limit`. It gets those that
+  // have.
+  void await_applied_on_peers(LogIndex index, Duration limit, std::function<void(PeerAnswers)> done);
 
   // Sends the published messages and key changes of a range that is led here to the clients that listen for them.
   // `client_node` is where the command came from, or 0 for this node. It calls no replica.

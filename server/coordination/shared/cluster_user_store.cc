@@ -1,5 +1,8 @@
 #include "server/coordination/shared/cluster_user_store.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
 #include "base/plant.h"
@@ -13,6 +16,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kLeaseTick = 100 * kMillisecond;
 constexpr Duration kStaleAfter = kSecond;
+constexpr Duration kLoginConfirmedWithin = 2 * kSecond;
 constexpr Duration kLeaseKeptFor = 60 * kSecond;  // The lease is renewed for this long after the last command.
 }  // namespace
 
@@ -62,7 +66,8 @@ void ClusterUserStore::revoke_deleted_database_rules() {
 void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
   if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users", kUsersLevel)));
-  const auto change = [this, edit = std::move(edit), intent](std::string_view present) -> Result<std::string> {
+  const auto closes = std::make_shared<bool>(false);
+  const auto change = [this, edit = std::move(edit), intent, closes](std::string_view present) -> Result<std::string> {
     const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
     acl::UserTable table = before;
     table.next_version();
@@ -73,6 +78,7 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
     const acl::NodeLocks& locks = hub_.users.locks;
     if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
       return Error{judged.error().code, "ERR " + judged.error().message};
+    *closes = *closes || acl::begins_to_require_login({before, locks}, {table, locks});
     std::string next = table.encode();
     if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {
       return Error{ErrorCode::kInvalidArgument, "ERR all users together may have " +
@@ -81,7 +87,30 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
     }
     return next == unchanged ? std::string(present) : std::move(next);
   };
-  shared_.change(ClusterWideValues::Name::kUsers, change, std::move(done));
+  shared_.change(ClusterWideValues::Name::kUsers, change,
+                 [this, closes, done = std::move(done)](std::string_view reply) {
+                   if (!*closes || reply.starts_with('-')) return done(reply);
+                   reply_when_all_nodes_require_login({node_.identity.node}, loop_.now() + kLoginConfirmedWithin, done);
+                 });
+}
+
+// An isolated node keeps serving by the rules that it knows, and cannot learn that the cluster now requires a login. So
+// OK would promise a protection that does not exist. The change stays, because it protects the other nodes.
+void ClusterUserStore::reply_when_all_nodes_require_login(std::set<NodeId> confirmed, Instant deadline,
+                                                          ReplyDone done) {
+  shared_.collect_confirmations([=, this](const std::vector<NodeId>& nodes) mutable {
+    confirmed.insert(nodes.begin(), nodes.end());
+    std::vector<uint64_t> open;
+    for (const auto& [id, record] : node_.directory.nodes()) {
+      if (!confirmed.contains(id) && record.membership != Membership::kLost) open.push_back(id.value);
+    }
+    if (open.empty()) return done("+OK\r\n");
+    if (loop_.now() < deadline) return reply_when_all_nodes_require_login(confirmed, deadline, done);
+    done(error_reply(fmt::format(
+        "INDETERMINATE the change is stored, and the cluster now requires a login, but node {} has not confirmed it. "
+        "If such a node is running, it still admits everybody: restore its link, or stop it",
+        fmt::join(open, ", "))));
+  });
 }
 
 bool ClusterUserStore::try_renew_lease() {

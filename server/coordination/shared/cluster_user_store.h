@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "server/cluster/wire/node_facts.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -28,6 +29,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
  private:
   void reload_users_from_directory();
   void revoke_deleted_database_rules();
+  void reply_when_all_nodes_require_login(std::set<NodeId> confirmed, Instant deadline, ReplyDone done);
   bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
                            // current.
   void renew_lease_or_mark_stale();

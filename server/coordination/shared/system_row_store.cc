@@ -237,10 +237,14 @@ void SystemRowStore::send_request_until_taken(const std::string& request, Instan
 
 // After a committed change, calls `done` once no node can still use the old values.
 void SystemRowStore::await_visible_on_all_nodes(ReplyDone done) {
+  collect_confirmations([done = std::move(done)](const std::vector<NodeId>& /*confirmed*/) { done("+OK\r\n"); });
+}
+
+void SystemRowStore::collect_confirmations(std::function<void(std::vector<NodeId>)> done) {
   catch_up_with_system_leader([this, done = std::move(done)](LogIndex index) {
-    auto answer = [done] { done("+OK\r\n"); };
-    if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, answer));
-    pub_sub_.await_applied_on_peers(index, kSharedLeaseOver, answer);
+    if (index.value == 0) return void(loop_.run_after(kSharedLeaseOver, [done] { done({}); }));
+    pub_sub_.await_applied_on_peers(index, kSharedLeaseOver,
+                                    [done](PeerAnswers answers) { done(std::move(answers.nodes)); });
   });
 }
 

@@ -42,6 +42,8 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void submit_to_system_leader(const Request& request, ReplyDone done);
   // `done` runs when all nodes have what the system range has committed so far, or have been silent for a second.
   void await_visible_on_all_nodes(ReplyDone done);
+  // Waits in the same way. `done` gets the other members that have confirmed that they have it all.
+  void collect_confirmations(std::function<void(std::vector<NodeId>)> done);
   // Records in ClusterRecord::minority_writes if this write to an eventually consistent range asks for few copies.
   void note_write_level(const CommandCall& call, RangeId range);
 

@@ -5,6 +5,7 @@ so new ones join by themselves. CAIRND_RELEASED may name an older cairnd.
 """
 import concurrent.futures
 import contextlib
+import itertools
 import os
 import select
 import shutil
@@ -432,7 +433,7 @@ def first_users_missed_in_isolation(workspace):
         subject = types.SimpleNamespace(node=third, operations=operations_of(third))
     cut_off_third(network, network.nodes[:2])
     with first.inside():
-        wait_for(lambda: call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).status in (201, 401), "the first admin")
+        wait_for(lambda: b"node %d has not confirmed" % number in call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).body, "the first admin")
         wait_for(lambda: b"node %d is unreachable, and is not known" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
     with third.inside():
         wait_for(lambda: call(third, {}, "GET", "/v1/cluster").status == 503, "a refusal of the status")
@@ -454,10 +455,23 @@ def first_users_missed_in_isolation(workspace):
         expect(b"users_unconfirmed" not in call(first, ADMIN, "GET", "/v1/cluster").body, "a warning about a node that has the current users")
 
 
+def limit_lifted_in_isolation(workspace):
+    """Whoever an isolated node admits must not extend the time for which it does so."""
+    network = Network(workspace.path, 3, {**QUIET, "acl.max_staleness": "1h"}).start()
+    third = network.nodes[2]
+    with third.client_connection() as client:
+        wait_for(lambda: client("CONFIG", "SET", "acl.max_staleness", "2h") == b"OK", "a longer limit on a healthy node")
+        cut_off_third(network, network.nodes[:2])
+        hours = itertools.count(3)
+        wait_for(lambda: "cannot be raised" in str(client("CONFIG", "SET", "acl.max_staleness", "%dh" % next(hours))), "a refusal", pause=0.1)
+        expect("cannot be raised" in str(client("CONFIG", "SET", "acl.max_staleness", "0")), "the limit was removed")
+        expect(client("CONFIG", "SET", "acl.max_staleness", "1h") == b"OK", "a shorter limit is refused")
+
+
 def main():
     runner = Runner(__doc__)
     for check in (every_listener_and_route, during_joins, forwarded_role_is_a_limit, without_users, revoked_during_a_partition,
-                  first_users_missed, first_users_missed_in_isolation):
+                  first_users_missed, first_users_missed_in_isolation, limit_lifted_in_isolation):
         runner.check("node_states_" + check.__name__, check)
     runner.check_with("CAIRND_RELEASED", "node_states_beside_an_older_release", beside_an_older_release)
     runner.finish()

@@ -86,6 +86,25 @@ TEST_CASE_METHOD(NodesWithoutUsers, "without acl.max_staleness, an isolated node
   CHECK_THAT(ask(third, {"CLIENT", "LIST"}, kMillisecond), Catch::StartsWith("$"));
 }
 
+TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster means that no node is open any more") {
+  const std::vector<std::string> close{"ACL", "SETUSER", "default", "resetpass", ">secret"};
+  SECTION("with all nodes") {
+    CHECK(ask(first, close) == "+OK\r\n");
+    isolate_third_node();
+    CHECK_FALSE(server::acl::lets_anybody_in(*third->admin().users().table(), false));
+  }
+  SECTION("with an isolated node, also if it has the users from before") {
+    if (GENERATE(false, true)) create_user("ada");
+    isolate_third_node();
+    h.run_for(5 * kSecond);
+    CHECK_THAT(ask(first, close),
+               Catch::StartsWith("-INDETERMINATE the change is stored") &&
+                   Catch::Contains("node " + std::to_string(third->identity().node.value) + " has not"));
+    CHECK_FALSE(server::acl::lets_anybody_in(*nodes[1]->admin().users().table(), false));
+    create_user("bob");  // Later changes do not wait for that node.
+  }
+}
+
 TEST_CASE_METHOD(NodesWithoutUsers, "the status names an unreachable node that has not confirmed the current users") {
   isolate_third_node();
   h.run_for(5 * kSecond);
