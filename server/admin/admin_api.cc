@@ -95,6 +95,7 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_node_routes(table, sources_);
   add_live_routes(table, sources_);
   add_transaction_routes(table, sources_);
+  add_hot_key_routes(table, sources_);
   add_index_routes(table, sources_);
   add_user_routes(table, sources_);
   sessions_.add_routes(table);

@@ -119,6 +119,7 @@ void add_scrub_routes(RouteTable& table, const AdminSources& sources);
 void add_node_routes(RouteTable& table, const AdminSources& sources);
 void add_live_routes(RouteTable& table, const AdminSources& sources);
 void add_transaction_routes(RouteTable& table, const AdminSources& sources);
+void add_hot_key_routes(RouteTable& table, const AdminSources& sources);
 void add_index_routes(RouteTable& table, const AdminSources& sources);
 void add_user_routes(RouteTable& table, const AdminSources& sources);
 void add_console_routes(RouteTable& table);

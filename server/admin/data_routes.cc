@@ -77,6 +77,12 @@ bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {
          });
 }
 
+bool may_read_key(const AdminSources& sources, const RouteCall& call, uint32_t database, std::string_view key) {
+  if (problem_if_token_required(sources, call)) return false;
+  const acl::User* user = acl_user_of(sources, call.request.caller);
+  return user == nullptr || acl::may_read_key(user->selectors, database, key);
+}
+
 Problem series_error_to_problem(const Error& error) {
   if (error.code == ErrorCode::kNotFound) return no_keyspace("name");
   if (error.code == ErrorCode::kUnsupported) return {.status = 409, .detail = error.message};

@@ -9,6 +9,7 @@
 
 #include "base/executor.h"
 #include "base/result.h"
+#include "server/call/busy_keys.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/size_limit.h"
@@ -66,6 +67,8 @@ class Peers {
   virtual void count_keys(std::function<void(KeyCounts)> done) = 0;
   // Counts keys as count_keys() does, but asks only the replicas of this node.
   virtual KeyCounts count_keys_here() const = 0;
+  // `done` gets the busiest keys of all nodes' clients, after a second at most, and perhaps in this call.
+  virtual void find_busy_keys(std::function<void(BusyKeys)> done) = 0;
   // Gives a pub/sub message a sender id and a sequence number, by which receivers detect duplicates.
   virtual void assign_sender_and_sequence(Notice& message, uint64_t session) = 0;
   // Ends the long scripts of all ranges. `done` gets their number, or an error.

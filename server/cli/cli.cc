@@ -272,6 +272,7 @@ CliTable all_commands() {
   add_keyspace_commands(table);
   add_job_commands(table);
   add_transaction_commands(table);
+  add_hot_keys_command(table);
   add_trace_command(table);
   add_storage_commands(table);
   add_config_commands(table);

@@ -157,6 +157,10 @@ std::optional<TableIndexFacts> NodeAdmin::table_index_facts() const {
   return TableIndexFacts{store.all_index_bytes, store.least_index_bytes, state_.options.store.index_bytes_max};
 }
 
+void NodeAdmin::find_busy_keys(std::function<void(BusyKeys)> done) {
+  data_plane_.router().hub().peers->find_busy_keys(std::move(done));
+}
+
 void NodeAdmin::set_reported_node_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
 void NodeAdmin::set_reported_tls_facts(TlsFacts facts) { health_.set_and_broadcast_tls_status(facts); }
 

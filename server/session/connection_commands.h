@@ -66,6 +66,7 @@ std::span<const ConnectionCommand> script_command_handlers();        // script_c
 std::span<const ConnectionCommand> acl_command_handlers();           // user_commands.cc
 
 // The table of node_answers() uses these functions, each from a file answers/*_reply.cc.
+void answer_hot_keys(const ConnectionCall& call);
 void answer_import(const ConnectionCall& call);
 void answer_latency(const ConnectionCall& call);
 void answer_lolwut(const ConnectionCall& call);

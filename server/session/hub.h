@@ -26,6 +26,7 @@
 #include "server/session/parts/command_stats.h"
 #include "server/session/parts/cross_slot_scripts.h"
 #include "server/session/parts/input_buffer.h"
+#include "server/session/parts/key_sample.h"
 #include "server/session/parts/latency.h"
 #include "server/session/parts/script_cache.h"
 #include "server/session/parts/slow_log.h"
@@ -84,6 +85,7 @@ class SessionHub {
   SharedSettings settings;
   SlowLog slow_log;
   LatencyMonitor latency;
+  KeySample key_sample;
   ClientLimitMetrics limits;
   InputMemory input_memory;
   ClusterClientDetector cluster_clients;

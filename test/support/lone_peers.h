@@ -27,6 +27,7 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
   }
   void count_keys(std::function<void(server::KeyCounts)> done) override { done({}); }
   server::KeyCounts count_keys_here() const override { return {}; }
+  void find_busy_keys(std::function<void(server::BusyKeys)> done) override { done({}); }
   void assign_sender_and_sequence(server::Notice&, uint64_t) override {}
   void kill_scripts_on_all_ranges(server::ReplyDone done) override { done(":0\r\n"); }
 

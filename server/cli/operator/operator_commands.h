@@ -11,6 +11,7 @@ void add_keyspace_commands(CliTable& table);
 void add_job_commands(CliTable& table);
 void add_storage_commands(CliTable& table);
 void add_transaction_commands(CliTable& table);
+void add_hot_keys_command(CliTable& table);
 void add_trace_command(CliTable& table);
 void add_user_commands(CliTable& table);  // user, token and acl
 void add_recover_command(CliTable& table);

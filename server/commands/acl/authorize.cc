@@ -171,6 +171,11 @@ std::string sort_option_denied_error(std::string_view option) {
 }
 }  // namespace
 
+bool may_read_key(Selectors selectors, uint32_t database, std::string_view key) {
+  return std::ranges::any_of(
+      selectors, [&](const Selector& one) { return one.allows_database(database) && one.allows_key(key, kReads); });
+}
+
 std::string_view search_index_name_argument(std::string_view command, Argv argv) {
   const size_t at = command == "FT.ALIASADD" || command == "FT.ALIASUPDATE" || command == "FT.CURSOR" ? 2 : 1;
   return at < argv.size() ? argv[at] : std::string_view();

@@ -55,6 +55,9 @@ class AccessContext {
 std::optional<Denial> find_command_acl_denial(Selectors selectors, const Invocation& command,
                                               const AccessContext& context);
 
+// Whether a user may read the key with some command, and so may be shown its name.
+bool may_read_key(Selectors selectors, uint32_t database, std::string_view key);
+
 // Returns the name or alias of the index that an FT command works on. `command` is the name in its CommandSpec.
 std::string_view search_index_name_argument(std::string_view command, Argv argv);
 // Returns what an FT command answers if there is no such index.

@@ -10,7 +10,7 @@ namespace {
 
 // The commands that find_refusal() knows are not repeated here.
 constexpr std::string_view kForeignNames =
-    // Redis 8.8 and Valkey 9.1
+    // Redis 8.8 and Valkey 9.1. HOTKEYS stays, because stored rules may name any subcommand of it.
     "@array arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext "
     "arop arring arscan arseek arset client|capa client|import-source cluster|cancelslotmigrations cluster|flushslot "
     "cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|slot-stats cluster|syncslots commandlog "

@@ -29,6 +29,8 @@ constexpr std::string_view kNoFailover =
 constexpr std::string_view kNoSentinelState =
     "ERR Cairn's nodes do not vote or run scripts as sentinels do; `cairnd status` and /readyz tell their health";
 
+constexpr std::string_view kAlwaysSampling =
+    "ERR Cairn samples keys all the time, so HOTKEYS GET needs no other subcommand; it covers the last 10 seconds";
 constexpr std::string_view kNoDictionaries = "ERR Cairn does not support suggestions, synonyms and spelling";
 constexpr std::string_view kOwnFilters =
     "ERR Cairn's Bloom filters have other bits than those of RedisBloom; DUMP and RESTORE copy one between Cairn "
@@ -64,6 +66,9 @@ constexpr UnsupportedCommand kRefusals[] = {
     {"FT.SUGLEN", "", kNoDictionaries},
     {"FT.SYNDUMP", "", kNoDictionaries},
     {"FT.SYNUPDATE", "", kNoDictionaries},
+    {"HOTKEYS", "RESET", kAlwaysSampling},
+    {"HOTKEYS", "START", kAlwaysSampling},
+    {"HOTKEYS", "STOP", kAlwaysSampling},
     {"MEMORY", "MALLOC-STATS", "ERR Cairn has no report of its allocator; INFO memory has the allocator's numbers"},
     {"MEMORY", "PURGE", "ERR a node gives memory back by itself after 10 s without use; INFO memory shows it"},
     {"MIGRATE", "", "ERR Cairn connects to no other server; use DUMP here, RESTORE there, and then DEL"},

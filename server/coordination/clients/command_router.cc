@@ -178,6 +178,8 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   CommandCall call{&spec,          argv, place, static_cast<uint8_t>(proto), target_of(where), &hub_.long_command,
                    where.served_at};
   counters_.commands.add_owned();
+  if (hub_.key_sample.count()) [[unlikely]]
+    hub_.key_sample.record(spec, argv, place, loop_.now());
   const bool waits = (spec.flags & kBlocking) != 0 && parse_blocking_wait(spec, argv);
   const Way way = place.slot == kAcrossRanges                ? Way::kAcrossRanges
                   : consensus::is_convergent(place.keyspace) ? Way::kConvergent

@@ -155,9 +155,8 @@ void ClusterPubSub::dispatch_peer_notice(NodeId from, Notice notice) {
     case Notice::Kind::kAskListeners: return send_subscriptions(from);
     case Notice::Kind::kConfirm:
       if (notice.slot != Notice::kNoSlot)
-        return queue_notice(from, {.kind = Notice::Kind::kConfirmed,
-                                   .data = answer_key_count_or_client_query(notice),
-                                   .number = notice.number});
+        return queue_notice(
+            from, {.kind = Notice::Kind::kConfirmed, .data = answer_question(notice), .number = notice.number});
       return system_rows_.await_system_index_applied(
           LogIndex{notice.sender}, [this, from, number = notice.number](bool applied) {
             if (applied) queue_notice(from, {.kind = Notice::Kind::kConfirmed, .number = number});
@@ -218,10 +217,33 @@ KeyCounts ClusterPubSub::count_keys_here() const {
   return key_counter_.sum_node_reports(std::array{key_counter_.encode_local_counts()});
 }
 
-std::string ClusterPubSub::answer_key_count_or_client_query(const Notice& request) {
+void ClusterPubSub::find_busy_keys(std::function<void(BusyKeys)> done) {
+  auto merge = [this, done = std::move(done)](PeerAnswers answers) {
+    answers.nodes.push_back(self());
+    answers.texts.push_back(hub_.key_sample.report(loop_.now()));
+    BusyKeys busy = KeySample::merge_reports(answers.texts);
+    const Directory& directory = node_.directory;
+    for (const auto& [id, record] : directory.nodes()) {
+      const auto place = static_cast<size_t>(std::ranges::find(answers.nodes, id) - answers.nodes.begin());
+      const bool has_answered = place < answers.texts.size() && !answers.texts[place].empty();
+      if (!has_answered && record.membership != Membership::kLost) busy.missing.push_back(id);
+    }
+    std::erase_if(busy.keys, [&](const BusyKeys::Key& key) { return !directory.keyspaces().contains(key.keyspace); });
+    for (BusyKeys::Key& key : busy.keys) {
+      const uint32_t number = directory.keyspace(key.keyspace).number;
+      if (!is_default(key.keyspace)) key.database = number != 0 ? number : UINT32_MAX;
+    }
+    done(std::move(busy));
+  };
+  send_request_and_await_peers(reachable_peers(), {.slot = std::to_underlying(Question::kKeySample)}, kSecond,
+                               std::move(merge));
+}
+
+std::string ClusterPubSub::answer_question(const Notice& request) {
   switch (static_cast<Question>(request.slot)) {
     case Question::kKeyCounts: return key_counter_.encode_local_counts();
     case Question::kClients: return answer_for_peer(hub_, request.data, loop_.now());
+    case Question::kKeySample: return hub_.key_sample.report(loop_.now());
     default: return {};
   }
 }

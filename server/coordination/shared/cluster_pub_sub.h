@@ -39,6 +39,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void ask_about_clients(std::string words, Duration limit, std::function<void(PeerAnswers)> done) override;
   void count_keys(std::function<void(KeyCounts)> done) override;
   KeyCounts count_keys_here() const override;
+  void find_busy_keys(std::function<void(BusyKeys)> done) override;
   void assign_sender_and_sequence(Notice& message, uint64_t session) override;
   void kill_scripts_on_all_ranges(ReplyDone done) override;
 
@@ -78,7 +79,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   };
   // What a request for confirmation (Notice kConfirm) asks a peer in addition. The value travels in the field `slot`.
   // Older builds confirm without an answer.
-  enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kNone = Notice::kNoSlot };
+  enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kKeySample = 2, kNone = Notice::kNoSlot };
   using Answered = std::move_only_function<void(PeerAnswers)>;
   struct Confirmation {
     std::set<NodeId> missing;
@@ -100,7 +101,7 @@ class ClusterPubSub final : DataPlanePart, public Peers {
   void record_peer_subscriber_count(NodeId from, const Notice& notice);
   std::set<NodeId> reachable_peers() const;
   void send_request_and_await_peers(std::set<NodeId> nodes, Notice request, Duration limit, Answered done);
-  std::string answer_key_count_or_client_query(const Notice& request);
+  std::string answer_question(const Notice& request);
   // `by` is 0 if the time is over.
   void record_peer_answer_or_timeout(uint64_t number, NodeId by, std::string answer = {});
 

@@ -107,6 +107,7 @@ constexpr ConnectionCommand kNodeAnswers[] = {
     {"BGSAVE", save},
     {"CAIRN.IMPORT", answer_import},
     {"COMMAND", [](const ConnectionCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
+    {"HOTKEYS", answer_hot_keys},
     {"INFO", info},
     {"LASTSAVE", last_save},
     {"LATENCY", answer_latency},

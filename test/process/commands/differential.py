@@ -415,6 +415,7 @@ NOT_IN_REDIS |= {b"json." + name for name in b"arrappend arrindex arrinsert arrl
                  b"numincrby nummultby numpowby objkeys objlen resp set strappend strlen toggle type".split()}
 NOT_IN_REDIS |= set(b"bf.add bf.card bf.exists bf.info bf.insert bf.madd bf.mexists bf.reserve".split())
 NOT_IN_REDIS |= set(b"ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.cursor".split())
+NOT_IN_REDIS |= {b"hotkeys"}  # Cairn has the form of Valkey.
 NOT_IN_REDIS |= {b"sentinel"}  # Redis has it only when it runs as a sentinel.
 # These take options of later versions too.
 LATER_OPTIONS = set(b"geosearch geosearchstore hscan set xadd xreadgroup xtrim zinter zinterstore zrank zrevrank zscan zunion zunionstore".split())
