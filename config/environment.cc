@@ -96,6 +96,26 @@ Result<void> set_key_checking_quotes(NodeConfig& config, std::string_view key, c
   return set_key(config, key, value, where);
 }
 
+// systemd and `docker run --env-file` keep a comment that follows a value, and Compose keeps one that follows a tab.
+// Docker and Compose also keep a carriage return that does not come before a line feed. The other kinds of settings
+// reject such a value when they parse it. The message must not show the value, which may be a secret.
+void report_env_file_leftovers(NodeConfig& config, const KeySpec& key, std::string_view value,
+                               const std::string& name) {
+  if (key.kind != KeyKind::kSecret && key.kind != KeyKind::kText) return;
+  const std::string where = "environment " + name;
+  const std::string otherwise = key.kind == KeyKind::kSecret
+                                    ? "If that is intended, name a file with the secret in " + name + "_FILE"
+                                    : "If that is intended, set it in the configuration file";
+  if (value.contains('\r')) {
+    doubt(config, invalid(where, "the value contains a carriage return; save the env file with LF line endings"));
+  } else if (value.contains(" #") || value.contains("\t#")) {
+    doubt(config, invalid(where,
+                          "the value includes what looks like a comment ('#' after a space or tab); move the "
+                          "comment to a line of its own. " +
+                              otherwise));
+  }
+}
+
 }  // namespace
 
 Result<void> read_environment(NodeConfig& config, const Settings& variables) {
@@ -112,6 +132,7 @@ Result<void> read_environment(NodeConfig& config, const Settings& variables) {
     const Variable& variable = found->second;
     const std::string other = std::exchange(taken[variable.key], name);
     if (!other.empty()) doubt(config, invalid(where, "is set together with " + other + "; take one of them away"));
+    if (!variable.file) report_env_file_leftovers(config, *variable.key, value, name);
     CAIRN_TRY_VOID(
         (variable.file ? set_secret_from_file : set_key_checking_quotes)(config, variable.key->name, value, where));
   }

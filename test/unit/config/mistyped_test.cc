@@ -163,6 +163,23 @@ TEST_CASE("a secret's file may have a byte order mark, and must say something") 
         "environment CAIRN_REQUIREPASS_FILE: is set together with CAIRN_REQUIREPASS; take one of them away");
 }
 
+TEST_CASE("a comment or a carriage return from an env file does not silently become part of a value") {
+  const auto refusal = [](const std::string& name, const std::string& value) {
+    return refusal_of("data_dir: d\n", {{name, value}});
+  };
+  for (const std::string name : {"CAIRN_REQUIREPASS", "CAIRN_PEER__SECRET", "CAIRN_LOG__FILE"}) {
+    const std::string where = "environment " + name + ": the value ";
+    for (const char* value : {"hush # for the shop", "hush\t#shop"}) {
+      CHECK(refusal(name, value).starts_with(where + "includes what looks like a comment"));
+      CHECK(!refusal(name, value).contains("hush"));
+    }
+    for (const char* value : {"hush\r", "hush\rCAIRN_TLS=on"})
+      CHECK(refusal(name, value) == where + "contains a carriage return; save the env file with LF line endings");
+  }
+  CHECK(loaded("data_dir: d\n", {{"CAIRN_REQUIREPASS", "#hush#1 2"}})->node.requirepass == "#hush#1 2");
+  CHECK(loaded("data_dir: d\nrequirepass: 'hush #1'\n")->node.requirepass == "hush #1");
+}
+
 TEST_CASE("a misspelt variable is refused, and those of others are left alone") {
   const auto meant = [](const std::string& name) {
     const std::string text = refusal_of("data_dir: d\n", {{name, "1"}});
