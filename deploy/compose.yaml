@@ -4,7 +4,8 @@
 #   docker compose exec node1 cairnd status
 #   docker compose --profile example up -d        adds an application that keeps writing while you stop nodes
 #   docker compose --profile monitoring up -d     adds Prometheus on port 9090 and Grafana on port 3000
-#   echo CAIRN_TLS=on >>cairn.env && docker compose up -d     turns TLS on (docs/operating/tls.md)
+#   docker compose run --rm secrets && docker compose up -d --wait
+#                                                 checks your settings in cairn.env, and applies them only if they are valid
 # `docker compose down` and `up` keep the data; `down --volumes` removes it, and the backups too.
 name: cairn
 
@@ -45,6 +46,7 @@ x-node: &node
     retries: 3
 
 services:
+  # Generates the secrets and the nodes' configuration, and checks cairn.env. No node starts if that fails.
   secrets:
     <<: *cairn
     # Built once: builds of several services under one tag disturb each other.

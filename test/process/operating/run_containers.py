@@ -4,7 +4,7 @@
 It needs root, and the variable COMPOSE names the program docker-compose. No image comes from a registry: the base is a bare
 Debian, and the image of Prometheus holds Debian's. The image of Cairn takes its cairnd from the package PACKAGE, or else from
 CAIRND; without both `scripts/package quick` makes a package. CAIRND_RELEASED names a build of the commit RELEASED, from whose
-compose file one check upgrades.
+compose file one check upgrades. All checks use a checkout with core.autocrlf=true.
 """
 import contextlib
 import json
@@ -17,11 +17,12 @@ import subprocess
 import threading
 import time
 import urllib.parse
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import yaml
 
+from checkout import clone_with_autocrlf, git
 from harness.admin_api import ask
 from harness.browser import Browser
 from harness.cluster import ROOT, Skipped, Workspace, expect, expect_in_time, wait_for
@@ -36,8 +37,9 @@ KEYS = 500
 RELEASED = "4442ccb8"
 MANUAL = "docs/operating/docker.md"
 PAUSE_MAX_S = 3
-# The manual's commands say `docker`.
+# The manual's commands say `docker`. Every image is built from the package, because compiling would need the network.
 DOCKER = '''#!/bin/sh
+[ "$1" != build ] || { shift; exec podman build --format docker --build-arg "PACKAGE=$PACKAGE" "$@"; }
 [ "$1" = compose ] || exec podman "$@"
 shift
 exec "$COMPOSE" "$@"
@@ -57,6 +59,10 @@ lock_type = "file"
 tmp_dir = "{folder}/tmp"
 """
 STORAGE = '[storage]\ndriver = "overlay"\ngraphroot = "{folder}/graph"\nrunroot = "{folder}/run"\n'
+# The manual's own application is the example, with other keys.
+APPLICATION = """FROM cairn-example
+CMD ["--prefix", "app:", "--every", "0.05", "172.30.68.11:6379", "172.30.68.12:6379", "172.30.68.13:6379"]
+"""
 PROMETHEUS = """FROM debian:12-slim
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends prometheus && install -d -o nobody /prometheus
 USER nobody
@@ -82,14 +88,16 @@ def package_of(binary: str, folder: str) -> str:
 
 
 class Engine:
-    """Podman with its images, and a copy of deploy/ as the project."""
+    """Podman with its images, and the folder deploy/ of a checkout as the project."""
 
     def __init__(self, workspace: Workspace):
         self.folder, self.context = workspace.sub("engine"), workspace.sub("context")
+        self.origin = workspace.sub("origin")
+        clone_with_autocrlf(self.origin, self.context)
         self.socket = os.path.join(self.folder, "socket")
         self.project = pathlib.Path(self.context, "deploy")
         self.environment = {"PATH": workspace.sub("bin") + ":" + os.environ["PATH"], "HOME": self.folder, "DOCKER_HOST": "unix://" + self.socket,
-                            "COMPOSE": os.environ["COMPOSE"]}
+                            "COMPOSE": os.environ["COMPOSE"], "DOCKER_BUILDKIT": "0"}  # Podman has no BuildKit.
         docker = pathlib.Path(workspace.sub("bin"), "docker")
         docker.write_text(DOCKER)
         docker.chmod(0o755)
@@ -107,6 +115,10 @@ class Engine:
 
     def inspect(self, service: str, field: str) -> str:
         return self.must("podman", "inspect", "--format", "{{.%s}}" % field, "cairn-%s-1" % service).strip()
+
+    def starts(self) -> list[str]:
+        """When each node's container has started."""
+        return [self.inspect(node, "State.StartedAt") for node in NODES]
 
     def shell(self, script: str) -> str:
         """Runs commands of the manual in deploy/. Without systemd Podman runs no health checks, so a thread does that for `up --wait`."""
@@ -128,11 +140,8 @@ class Engine:
         """Gives the project the files of a commit, or else those of the working tree."""
         if commit:
             must(["sh", "-ec", 'git -C "$1" archive "$2" deploy scripts .dockerignore | tar -x -C "$3"', "sh", ROOT, commit, self.context])
-            return
-        for folder in ("deploy", "scripts"):
-            shutil.copytree(os.path.join(ROOT, folder), os.path.join(self.context, folder), dirs_exist_ok=True,
-                            ignore=shutil.ignore_patterns("cairn.env", "compose.override.yaml"))
-        shutil.copy(os.path.join(ROOT, ".dockerignore"), self.context)
+        else:
+            git(self.context, "reset", "--hard")
 
     def image_of(self, service: str) -> str:
         return str(yaml.safe_load((self.project / "compose.yaml").read_text())["services"][service]["image"])
@@ -144,6 +153,7 @@ class Engine:
         os.makedirs(os.path.join(self.context, "build", "package"), exist_ok=True)
         inside = os.path.relpath(shutil.copy(package, os.path.join(self.context, "build", "package")), self.context)
         self.build(self.image_of("node1"), str(self.project / "Dockerfile"), self.context, "--build-arg", "PACKAGE=" + inside)
+        self.environment["PACKAGE"] = inside
 
     def make_base(self) -> None:
         base = System(os.path.join(self.folder, "base")).root
@@ -160,8 +170,9 @@ class Engine:
         self.build_cairn(package)
         print("  the image from the package: %.0f s" % (time.monotonic() - began), flush=True)
         self.build("cairn-example", str(self.project / "example/Dockerfile"), str(self.project / "example"))
-        pathlib.Path(self.folder, "Dockerfile").write_text(PROMETHEUS)
-        self.build(self.image_of("prometheus"), os.path.join(self.folder, "Dockerfile"), self.context)
+        for tag, text in ((self.image_of("prometheus"), PROMETHEUS), ("my-application", APPLICATION)):
+            pathlib.Path(self.folder, "Dockerfile").write_text(text)
+            self.build(tag, os.path.join(self.folder, "Dockerfile"), self.context)
 
     @contextlib.contextmanager
     def serving(self) -> Iterator[None]:
@@ -248,7 +259,7 @@ class Writer:
         expect(self.process.poll() is None, "%s has ended: %s" % (self.name, self.log.read_text()[-600:]))
         return [(key, float(seconds)) for key, seconds in re.findall(r"^stored (\S+) in (\S+) s$", self.log.read_text(), re.M)]
 
-    def end(self) -> None:
+    def close(self) -> None:
         self.process.terminate()
         self.process.wait(30)
 
@@ -262,7 +273,9 @@ def readme(deployment: Deployment) -> None:
     try:
         browser.open(address)
         browser.submit("#token", token)
-        shows_nodes = "document.querySelector('#gate').hidden && %s.every((name) => document.body.innerText.includes(name))" % json.dumps(NODES)
+        # The console shows the name node2 as "node 2" if that is the node's number, and otherwise beside the number.
+        shows_nodes = ("document.querySelector('#gate').hidden && %s.every((name) => "
+                       "document.querySelector('#glance-nodes').innerText.replaceAll('node ', 'node').includes(name))" % json.dumps(NODES))
         browser.until(shows_nodes, "the console shows the nodes")
         browser.value("window.isOld = true")
         browser.call("Page.reload")
@@ -318,7 +331,7 @@ def failover(deployment: Deployment, label: str = "plain") -> None:
     with contextlib.ExitStack() as stack:
         writers = [Writer(deployment.engine, kind, place, folder) for kind in ("cluster", "sentinel") for place in ("container", "host")]
         for writer in writers:
-            stack.callback(writer.end)
+            stack.callback(writer.close)
 
         def go_on(writes: int) -> None:
             goals = [len(writer.stored()) + writes for writer in writers]
@@ -355,6 +368,11 @@ def failover_with_tls(deployment: Deployment) -> None:
     deployment.up()
 
 
+def from_own_volume(from_nothing: str, move: str) -> str:
+    """The manual's restore, changed as it says for backups that are still in their volume."""
+    return "".join(move if " tar " in line else line.replace(" --volumes", "") for line in from_nothing.splitlines(keepends=True))
+
+
 def restore(deployment: Deployment) -> None:
     engine = deployment.engine
     back_up, from_nothing, move = documented(MANUAL, "Back up and restore")
@@ -367,15 +385,14 @@ def restore(deployment: Deployment) -> None:
     engine.shell(back_up)
     engine.compose("down")
     engine.must("podman", "volume", "rm", *("cairn_" + node for node in NODES))
-    _, up, _, restore_latest = from_nothing.splitlines(keepends=True)
-    engine.shell(up + move + restore_latest + back_up)
+    engine.shell(from_own_volume(from_nothing, move) + back_up)
     deployment.log_in()
     deployment.check()
 
 
 def decommission(deployment: Deployment) -> None:
     engine = deployment.engine
-    service, commands = documented(MANUAL, "Add and remove a node")
+    service, commands, removal = documented(MANUAL, "Add and remove a node")
     (engine.project / "compose.override.yaml").write_text(service)
     engine.shell(commands)
     for when in ("after its decommission", "after another start"):
@@ -383,7 +400,7 @@ def decommission(deployment: Deployment) -> None:
         ended = [engine.inspect("node4", field) for field in ("State.ExitCode", "RestartCount")]
         expect(ended == ["0", "0"], "exit code and restarts of node4 %s: %s" % (when, ended))
         engine.compose("start", "node4")
-    engine.compose("rm", "--stop", "--force", "node4")
+    engine.shell(removal)
     (engine.project / "compose.override.yaml").unlink()
     deployment.wait_names()
     deployment.check()
@@ -413,6 +430,29 @@ def own_password(deployment: Deployment) -> None:
     (deployment.engine.project / "cairn.env").write_text("CAIRN_REQUIREPASS=a-password-of-my-own\n")
     deployment.up()
     expect(deployment.password == "a-password-of-my-own", "the password of cairn.env")
+    deployment.check()
+
+
+def invalid_setting(deployment: Deployment) -> None:
+    """The manual's commands leave the running nodes alone. A plain `up` starts none, and keeps the reason in a log."""
+    engine = deployment.engine
+    settings = engine.project / "cairn.env"
+    valid, running = settings.read_text(), engine.starts()
+    for line, says in (("CAIRN_MEMORY__BUDGET=lots", "CAIRN_MEMORY__BUDGET"), ("CAIRN_REQUIREPASS=hush\t# mine", "looks like a comment"),
+                       ("CAIRN_REQUIREPASS=hush\rCAIRN_TLS=off", "carriage return")):
+        for commands in documented(MANUAL, "Change settings"):
+            settings.write_text(line + "\n")
+            printed = engine.shell("(%s) 2>&1 || echo refused" % commands)
+            expect(says in printed and printed.endswith("refused\n") and engine.starts() == running, "with %r: %s" % (line, printed))
+    deployment.log_in()
+    deployment.check()
+    printed = engine.shell("docker compose up -d --wait 2>&1 || docker compose logs secrets")
+    expect("carriage return" in printed and all(engine.inspect(node, "RestartCount") == "0" for node in NODES), "a plain up: " + printed)
+    print("  after a plain up, the nodes are %s" % ", ".join(engine.inspect(node, "State.Status") for node in NODES), flush=True)
+    settings.write_text(valid.rstrip() + " # Compose drops this comment\r\n")
+    password = deployment.password
+    deployment.up()
+    expect(deployment.password == password, "the password with a comment and CRLF is %r" % deployment.password)
     deployment.check()
 
 
@@ -463,21 +503,125 @@ def upgrade(deployment: Deployment) -> None:
     deployment.check()
 
 
-def docker_run(deployment: Deployment) -> None:
-    engine = deployment.engine
-    remove_all(engine)
-    engine.must("podman", "tag", engine.image_of("node1"), "cairn")
-    printed = engine.shell("cd ..\n" + documented(MANUAL, "One node with docker run")[1])
-    url = re.findall(r"^Clients: +(\S+)", printed, re.M)[0]
-    expect(engine.must("redis-cli", "-c", "-u", url, "set", "hello", "world") == "OK\n", "a write to " + url)
+class Reader:
+    """Follows the manual. It runs each block of commands as it stands, and adds each block of YAML to compose.override.yaml.
+
+    Each method below `follow` takes the blocks of one section. It also does what the text between them says, and checks the result.
+    """
+
+    def __init__(self, deployment: Deployment):
+        self.deployment, self.engine = deployment, deployment.engine
+        self.directory = self.engine.context
+        self.override: dict[str, dict[str, str]] = {"services": {}, "volumes": {}}  # The text of each entry, by its name.
+
+    def type(self, commands: str) -> str:
+        *printed, self.directory = self.engine.shell("cd %s\n%s[ $? = 0 ]\npwd" % (self.directory, commands)).splitlines()
+        return "\n".join(printed)
+
+    def edit_override(self, block: str = "", without: str = "") -> None:
+        for section, body in re.findall(r"^(\w+):\n((?: .*\n)+)", block, re.M):
+            self.override[section][body.split(":")[0].strip()] = body
+        for entries in self.override.values():
+            entries.pop(without, None)
+        text = "".join("%s:\n%s" % (section, "".join(entries.values())) for section, entries in self.override.items() if entries)
+        (self.engine.project / "compose.override.yaml").write_text(text)
+
+    def setting(self, key: str) -> list[Any]:
+        return [self.deployment.get("/v1/config/" + key, 8379 + node)["value"] for node in range(3)]
+
+    def replaces_nodes(self, commands: str) -> str:
+        before = self.engine.starts()
+        printed = self.type(commands)
+        expect(all(old != new for old, new in zip(before, self.engine.starts())), "a node still runs after: " + commands)
+        self.deployment.log_in()
+        self.deployment.check()
+        return printed
+
+    def follow(self) -> None:
+        steps: dict[str, Callable[..., None]] = {
+            "Docker and Compose": self.start, "Change settings": self.change_settings, "An application in a container": self.add_application,
+            "Back up and restore": self.restore, "Add and remove a node": self.add_and_remove_node, "Upgrade": self.upgrade,
+            "The image": self.build_from_package, "One node with docker run": self.run_one_node}
+        for heading in re.findall(r"^#+ (.*)", pathlib.Path(ROOT, MANUAL).read_text(), re.M):
+            if blocks := documented(MANUAL, heading):
+                print("  " + heading, flush=True)
+                steps.pop(heading)(*blocks)
+        expect(not steps, "the manual has no commands in %s" % list(steps))
+
+    def start(self, commands: str) -> None:
+        expect("3 of 3" in self.type(commands), "cairnd status")
+        self.deployment.log_in()
+        self.deployment.write(0)
+
+    def change_settings(self, at_once: str, rolling: str) -> None:
+        self.replaces_nodes(at_once)
+        expect(self.setting("slowlog.slower_than") == ["5ms"] * 3, "the setting after the restart")
+        with contextlib.closing(Writer(self.engine, "cluster", "container", self.engine.folder)) as writer:
+            wait_for(writer.stored, "a client writes", 60, 0.2)
+            self.replaces_nodes(rolling)
+            written = len(writer.stored())
+            wait_for(lambda: len(writer.stored()) > written, "the client still writes", 60, 0.2)
+            longest = max(seconds for _, seconds in writer.stored())
+        print("    the longest write during the rolling restart: %.2f s" % longest, flush=True)
+        expect(self.setting("client.max") == [5000] * 3, "the setting after the rolling restart")
+        expect_in_time(longest, PAUSE_MAX_S, "writes have gone on")
+
+    def add_application(self, service: str, commands: str) -> None:
+        self.edit_override(service)
+        self.type(commands)
+        for name in ("app", "example"):
+            wait_for(lambda: "stored %s:3 " % name in self.engine.compose("logs", name), name + " writes", 60, 1)
+        self.deployment.wait_whole()
+
+    def restore(self, back_up: str, from_nothing: str, move: str) -> None:
+        self.type(back_up)
+        self.replaces_nodes(from_nothing)
+        wait_for(lambda: "stored app:3 " in self.engine.compose("logs", "app"), "the application writes again", 60, 1)
+        self.deployment.write(1)
+        self.type(back_up)
+        self.engine.compose("down")
+        self.engine.must("podman", "volume", "rm", *("cairn_" + node for node in NODES))
+        self.type(from_own_volume(from_nothing, move))
+        self.deployment.log_in()
+        self.deployment.check()
+
+    def add_and_remove_node(self, service: str, commands: str, removal: str) -> None:
+        self.edit_override(service)
+        self.type(commands)
+        self.type(removal)
+        self.edit_override(without="node4")
+        self.deployment.wait_names()
+
+    def upgrade(self, commands: str) -> None:
+        """The new version has another tag, so its image has to be built."""
+        file, tag = pathlib.Path(self.engine.origin, "deploy/compose.yaml"), self.engine.image_of("node1")
+        file.write_text(file.read_text().replace(tag, tag + "-next"))
+        git(self.engine.origin, "commit", "-am", "Release the next version")
+        self.replaces_nodes(commands)
+        expect(self.engine.inspect("node1", "ImageName").endswith(tag + "-next"), "the image after the upgrade")
+
+    def build_from_package(self, commands: str) -> None:
+        self.type(commands.replace("build/package/cairn_VERSION_amd64.deb", self.engine.environment["PACKAGE"]))
+        self.deployment.log_in()
+        self.deployment.check()
+
+    def run_one_node(self, build: str, commands: str) -> None:
+        self.type(build)
+        url = re.findall(r"^Clients: +(\S+)", self.type(commands), re.M)[0]
+        expect(self.engine.must("redis-cli", "-c", "-u", url, "set", "hello", "world") == "OK\n", "a write to " + url)
 
 
-CHECKS = (readme, one_command, kill, example, failover, failover_with_tls, restore, decommission, down_and_up, lost_volume, own_password, monitoring,
-          upgrade, docker_run)
+def whole_page(deployment: Deployment) -> None:
+    remove_all(deployment.engine)
+    Reader(deployment).follow()
+
+
+CHECKS = (readme, one_command, kill, example, failover, failover_with_tls, restore, decommission, down_and_up, lost_volume, own_password, invalid_setting,
+          monitoring, upgrade, whole_page)
 
 
 def main() -> None:
-    runner = Runner(__doc__)
+    runner = Runner(__doc__, time_limit_s=900)
     workspace = Workspace("containers")
     engine = Engine(workspace)
     package = os.environ.get("PACKAGE")

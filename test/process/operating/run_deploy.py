@@ -14,6 +14,7 @@ import time
 
 import yaml
 
+from checkout import clone_with_autocrlf, git
 from harness.admin_api import ask
 from harness.cluster import BINARY, ROOT, Failure, expect, expect_in_time, free_base, need_root, wait_for
 from harness.resp import Client
@@ -358,13 +359,56 @@ class Service:
         expect(code == 143, "%s ends with %d on SIGTERM" % (self.name, code))
 
 
-def make_config(workspace, variables):
-    """What the service `secrets` writes, by the name of the file."""
-    folder = os.path.join(workspace.path, "secrets")
-    os.makedirs(folder, exist_ok=True)
-    done = run([os.path.join(DEPLOY, "compose", "make-config"), os.path.join(DEPLOY, "container.yaml"), folder], env=variables)
+def run_make_config(workspace, variables, deploy=DEPLOY):
+    return run([os.path.join(deploy, "compose", "make-config"), os.path.join(deploy, "container.yaml"), workspace.sub("secrets"), workspace.sub("authority")],
+               env={**variables, "PATH": os.path.dirname(BINARY) + ":" + os.defpath})
+
+
+def written_config(workspace):
+    """What the service `secrets` has written, by the name of the file."""
+    return {name: read(workspace.sub("secrets"), name).rstrip("\n") for name in ("cairn.yaml", "password", "token")}
+
+
+def make_config(workspace, variables, deploy=DEPLOY):
+    done = run_make_config(workspace, variables, deploy)
     expect(done.returncode == 0, "make-config: %s" % done.stderr)
-    return {name: read(folder, name).rstrip("\n") for name in ("cairn.yaml", "password", "token")}
+    return written_config(workspace)
+
+
+def invalid_settings(workspace):
+    """The service `secrets` names a wrong variable, and leaves the files of the running nodes alone."""
+    before = make_config(workspace, {})
+    for name, value, says in (("CAIRN_MEMORY__BUDGET", "lots", "memory.budget"), ("CAIRN_CLIENT__MAXX", "5", "CAIRN_CLIENT__MAX"),
+                              ("CAIRN_REQUIREPASS", "hush\t# mine", "looks like a comment"), ("CAIRN_REQUIREPASS", "hush\rA=1", "carriage return"),
+                              ("CAIRN_TLS", "yes", "allowed: on, off")):
+        for tls in ("off", "on"):
+            done = run_make_config(workspace, {"CAIRN_ADMIN__TOKEN": "a-token-that-is-new", "CAIRN_TLS": tls, name: value})
+            expect(done.returncode == 2 and all(part in done.stderr for part in (name, says, "Correct cairn.env")), "%s=%r: %s" % (name, value, done))
+            expect("hush" not in done.stdout + done.stderr and written_config(workspace) == before, "%s=%r has had an effect" % (name, value))
+    done = run_make_config(workspace, {"CAIRN_REQUIREPASS_FILE": os.path.join(workspace.path, "only-in-the-nodes"), "CAIRN_LOG__FILE": "/data/log"})
+    expect(done.returncode == 0 and "CAIRN_REQUIREPASS_FILE is not checked" in done.stdout, "files of the nodes: %s" % done)
+
+
+def edited_secrets(workspace):
+    """Prometheus gets the token that systemd gives to the node, however an editor has saved the file."""
+    settings, token = (pathlib.Path(workspace.path, name) for name in ("cairn.env", "cairn-token"))
+    for text in ("A=1\r\nCAIRN_ADMIN__TOKEN=a#b\r\n", "A=1\rCAIRN_ADMIN__TOKEN=a#b\rB=2\r", 'CAIRN_ADMIN__TOKEN="a#b" \n', "CAIRN_ADMIN__TOKEN='a#b'"):
+        settings.write_bytes(text.encode())
+        done = run([os.path.join(DEPLOY, "make-secrets"), str(settings)])
+        expect(done.returncode == 0 and token.read_bytes() == b"a#b\n", "%r: %s" % (text, done))
+        token.unlink()
+    settings.write_text("CAIRN_ADMIN__TOKEN=hush # mine\n")
+    done = run([os.path.join(DEPLOY, "make-secrets"), str(settings)])
+    expect(done.returncode == 2 and "followed by a comment" in done.stderr and not token.exists(), "a comment: %s" % done)
+
+
+def autocrlf(workspace):
+    """A checkout with core.autocrlf=true has LF line endings, so its scripts run."""
+    checkout = workspace.sub("checkout")
+    clone_with_autocrlf(workspace.sub("origin"), checkout)
+    converted = [line.split()[-1] for line in git(checkout, "ls-files", "--eol").splitlines() if "w/crlf" in line]
+    expect(not converted, "files with CRLF: %s" % converted[:5])
+    expect("listen: 0.0.0.0:16379" in make_config(workspace, {}, os.path.join(checkout, "deploy"))["cairn.yaml"], "the nodes' client port")
 
 
 def compose_with_tls(workspace):
@@ -497,7 +541,8 @@ def compose(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls, moved_backups):
+    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls, moved_backups,
+                  invalid_settings, edited_secrets, autocrlf):
         runner.check("deploy_" + check.__name__, check)
     runner.finish()
 
