@@ -210,17 +210,52 @@ def counts_and_groups(workspace):
     expect(counted("default")[0] == 31 and counted("sorted", separator=":") == (31, {b"bank:": 31}, 0), "hidden keys are counted")
 
 
+def deletes_and_expires(workspace):
+    browser = KeyBrowser(workspace)
+
+    def changed(what, key, **body):
+        answer = browser.ask(what, key=quote(key), **body)
+        expect(answer.status == 200, "%s of %.20r with %s: %s" % (what, key, body, answer.body))
+        check_against(browser.document, browser.document["paths"]["/v1/keys/" + what]["post"], answer, what)
+        return answer.json()["changed"]
+
+    for name, choices in (("default", None), ("loose", {"consensus": "quorum", "ranges": 1})):
+        number = browser.keyspace(name, **choices) if choices else 0
+        browser.write(number, [("SET", key, "v") for key in ODD_KEYS[1:]])
+        with browser.node.client_connection() as client:
+            client("SELECT", number)
+            for key in ODD_KEYS[1:]:
+                expect(changed("expire", key, keyspace=name, ttl_ms="10m") and 500 < client("TTL", key) <= 600, "the expiry of %.20r" % key)
+                expect(changed("expire", key, keyspace=name, ttl_ms=None) and client("TTL", key) == -1, "no expiry of %.20r" % key)
+                expect(changed("delete", key, keyspace=name) and client("EXISTS", key) == 0, "the deletion of %.20r" % key)
+            expect(not changed("delete", b"none", keyspace=name) and not changed("expire", b"none", keyspace=name, ttl_ms=5), "a missing key")
+    browser.keyspace("ruled", prefixes=["log:"], ranges=1)
+    browser.write(0, [("SET", key, "v") for key in ("log:1", "bank:1", "shop:1")])
+    for body, field in (({"ttl_ms": 0}, "ttl_ms"), ({"ttl_ms": -1}, "ttl_ms"), ({"ttl_ms": 2**62}, "ttl_ms"), ({}, "ttl_ms"),
+                        ({"key": "%", "ttl_ms": 1}, "key")):
+        answer = browser.ask("expire", **{"key": "bank:1", **body})
+        expect((answer.status, answer.json().get("field")) == (400, field), "%s: %s" % (body, answer.body))
+    browser.login = basic("ada")
+    for role, rules, key in (("operator", "~* +@all", "bank:1"), ("admin", "~shop:* %R~bank:* +@all", "bank:1"), ("admin", "~* +@read", "bank:1"),
+                             ("admin", "db=0 ~* +@all", "log:1")):
+        set_user(browser.node, "ada", role=role, password=SECRET, rules=rules)
+        statuses = [browser.ask(what, key=key, **body).status for what, body in (("delete", {}), ("expire", {"ttl_ms": 1}), ("expire", {"ttl_ms": None}))]
+        expect(statuses == [403] * 3, "%s with %s gets %s" % (role, rules, statuses))
+    set_user(browser.node, "ada", rules="~* +@all")
+    expect(all(changed("delete", key) for key in (b"log:1", b"bank:1", b"shop:1")), "a refused request has deleted a key")
+
+
 def needs_a_token_beside_a_password(workspace):
     node = single(workspace, {"requirepass": "the-password"})
-    for what in ("list", "count", "value"):
-        body = json.dumps({"keyspace": "default", **({"key": "a"} if what == "value" else {})})
+    for what in ("list", "count", "value", "delete"):
+        body = json.dumps({"keyspace": "default", **({"key": "a"} if what in ("value", "delete") else {})})
         wait_for(lambda: ask(node.admin, "POST", "/v1/keys/" + what, body, {"Content-Type": "application/json"}).status == 403, "the refusal", 5)
 
 
 def main():
     runner = Runner(__doc__)
     for check in (lists_every_key_once, pages_every_type, bounds_huge_elements, shows_documents_and_filters, follows_the_rules,
-                  counts_and_groups, needs_a_token_beside_a_password):
+                  counts_and_groups, deletes_and_expires, needs_a_token_beside_a_password):
         runner.check("key_browser_" + check.__name__, check)
     runner.finish()
 

@@ -33,7 +33,7 @@ struct KeyDescription {
   std::optional<uint64_t> length;  // The bytes of a string, or the elements of any other value.
 };
 
-// Serves one request that reads keys. Its commands run with all rights, so the caller must judge each of them by the
+// Serves one request of the key browser. Its commands run with all rights, so the caller must judge each of them by the
 // rules of the request's user first: with is_allowed_by_acl() to leave something out, or with
 // check_acl_or_reply_forbidden() to refuse the request.
 //

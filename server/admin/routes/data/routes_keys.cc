@@ -5,6 +5,7 @@
 
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
+#include "server/admin/routes/data/key_changes.h"
 #include "server/admin/routes/data/key_reader.h"
 #include "server/commands/generic/ordered_page.h"
 #include "server/node/node_admin.h"
@@ -141,6 +142,7 @@ void add_key_routes(RouteTable& table, const AdminSources& sources) {
   table.push_back(key_browser_route(
       "/v1/keys/value", "readValue", "One page of the value of a key, of any type", "ValueRequest", "ValuePage",
       [&sources](const CallPointer& call, const AdminDone& done) { answer_value_page(sources, call, done); }));
+  add_key_change_routes(table, sources);
 }
 
 }  // namespace cairn::server
