@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+#include "base/version.h"
 #include "server/cli/lab/bench/bench_arguments.h"
 #include "server/cli/lab/bench/bench_facts.h"
 #include "server/cli/lab/bench/bench_report.h"
@@ -126,12 +127,16 @@ TEST_CASE("the options of a benchmark are checked", "[bench]") {
 TEST_CASE("a report has the tables of the parts that ran", "[bench]") {
   BenchPlan plan = parse_protocol_bench_plan(bench_input("--only", "kills")).value();
   plan.delay_ms = 50;
-  const BenchReport report = protocols_report(plan, {.cores = 2, .in_memory = true},
+  const BenchReport report = protocols_report(plan, {.cpu = "Z80", .cores = 2, .in_memory = true}, "2027-01-31",
                                               {{"zab", {{"lost", 3}}}, {"sites", {{"first_write_ms", 1.234567}}}});
   CHECK_THAT(report.text, Catch::Contains("50 ms apart") && Catch::Contains("files in memory. 3 kills.") &&
                               Catch::Contains("A node is killed") && !Catch::Contains("cut off"));
   CHECK(nlohmann::json::parse(report.json).at("protocols").dump() ==
         R"([{"lost":3,"name":"zab"},{"first_write_ms":1.2346,"name":"sites"}])");
+  const nlohmann::json run = nlohmann::json::parse(report.json);
+  CHECK(run.at("version") == kVersion);
+  CHECK(run.at("date") == "2027-01-31");
+  CHECK(run.at("machine") == "2 cores of Z80");
 }
 
 }  // namespace cairn::server

@@ -1,5 +1,6 @@
 #include "server/cli/lab/bench/bench_commands.h"
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <linux/magic.h>
 #include <sched.h>
@@ -9,10 +10,12 @@
 #include <csignal>
 #include <cstdio>
 #include <cstring>
+#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "base/text.h"
 #include "server/cli/lab/bench/bench_arguments.h"
 #include "server/cli/lab/bench/bench_report.h"
 #include "server/cli/lab/bench/fault_bench.h"
@@ -63,13 +66,26 @@ int print_and_save_bench_report(const CliInput& input, const BenchReport& report
   return saved && printed && std::fflush(stdout) == 0 ? kExitClean : kExitRunTime;
 }
 
-BenchMachine detect_cores_and_tmpfs() {
+std::string read_cpu_model() {
+  std::ifstream cpuinfo("/proc/cpuinfo");
+  for (std::string line; std::getline(cpuinfo, line);) {
+    if (line.starts_with("model name"))
+      return terminal_text(trimmed(std::string_view(line).substr(line.find(':') + 1)));
+  }
+  return {};
+}
+
+std::string today_in_utc() { return fmt::format("{:%F}", fmt::gmtime(std::time(nullptr))); }
+
+BenchMachine describe_bench_machine() {
   cpu_set_t cores{};
   ::sched_getaffinity(0, sizeof cores, &cores);
   std::error_code ignored;
   struct statfs files {};
   ::statfs(std::filesystem::temp_directory_path(ignored).c_str(), &files);
-  return {.cores = static_cast<unsigned>(CPU_COUNT(&cores)), .in_memory = files.f_type == TMPFS_MAGIC};
+  return {.cpu = read_cpu_model(),
+          .cores = static_cast<unsigned>(CPU_COUNT(&cores)),
+          .in_memory = files.f_type == TMPFS_MAGIC};
 }
 
 // A closed terminal or pipe must not leave the directory of a cluster behind. The rig takes SIGINT and SIGTERM.
@@ -94,7 +110,7 @@ Result<BenchReport> bench_protocols(const CliInput& input) {
     const Result<void> measured = parts.at(plan.parts[i])(plan, scores);
     if (!measured) return with_context(measured.error(), plan.parts[i]);
   }
-  return protocols_report(plan, detect_cores_and_tmpfs(), scores);
+  return protocols_report(plan, describe_bench_machine(), today_in_utc(), scores);
 }
 
 Result<BenchReport> bench_compaction(const CliInput& input) {

@@ -7,6 +7,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "base/version.h"
 #include "server/cli/lab/rules/figure_table.h"
 #include "server/cli/parts/terminal_text.h"
 
@@ -21,10 +22,13 @@ struct BenchSection {
 
 std::vector<BenchSection> protocol_report_table_layouts() {
   const FigureColumn name{"name", "keyspace"};
-  return {{"Without faults. Messages, round trips and syncs are those of all nodes, per SET.",
+  return {{"Without faults. Lowest and highest are the ratios to Raft in single rounds. Messages, round trips and "
+           "syncs are those of all nodes, per SET.",
            {name,
             {"sets_per_s", "SET/s"},
             {"to_raft", "to Raft", 2},
+            {"to_raft_lowest", "lowest", 2},
+            {"to_raft_highest", "highest", 2},
             {"p50_ms", "p50 ms", 2},
             {"p99_ms", "p99 ms", 2},
             {"messages", "messages", 2},
@@ -69,16 +73,18 @@ nlohmann::json rounded_figure(const nlohmann::json& value) {
   return rounded == std::floor(rounded) ? nlohmann::json(std::llround(rounded)) : nlohmann::json(rounded);
 }
 
-BenchReport build_text_and_json_report(const std::string& setting, std::string_view member, nlohmann::json rows,
-                                       const std::vector<BenchSection>& sections) {
+// `run` holds the members that describe the whole run. Each row of the JSON has a line of its own.
+BenchReport build_text_and_json_report(std::string heading, const nlohmann::json& run, std::string_view member,
+                                       nlohmann::json rows, const std::vector<BenchSection>& sections) {
   std::vector<std::string> lines;
   for (nlohmann::json& row : rows) {
     for (nlohmann::json& value : row) value = rounded_figure(value);
     lines.push_back(row.dump());
   }
-  BenchReport report{.text = setting + "\n",
-                     .json = fmt::format("{{\"setting\": {}, \"{}\": [\n{}\n]}}\n", nlohmann::json(setting).dump(),
-                                         member, fmt::join(lines, ",\n"))};
+  std::string members;
+  for (const auto& [name, value] : run.items()) members += fmt::format("\"{}\": {}, ", name, value.dump());
+  BenchReport report{.text = std::move(heading) + "\n",
+                     .json = fmt::format("{{{}\"{}\": [\n{}\n]}}\n", members, member, fmt::join(lines, ",\n"))};
   for (const BenchSection& section : sections) {
     const std::string table = render_markdown_figure_table(rows, section.columns);
     if (!table.empty()) report.text += fmt::format("\n{}\n\n{}", section.heading, table);
@@ -88,7 +94,8 @@ BenchReport build_text_and_json_report(const std::string& setting, std::string_v
 
 }  // namespace
 
-BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine, const BenchScores& scores) {
+BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine, const std::string& date,
+                             const BenchScores& scores) {
   nlohmann::json rows = nlohmann::json::array();
   for (const BenchKeyspace& keyspace : plan.keyspaces) {
     const auto found = scores.find(keyspace.name);
@@ -97,13 +104,17 @@ BenchReport protocols_report(const BenchPlan& plan, const BenchMachine& machine,
     row["name"] = keyspace.name;
     rows.push_back(std::move(row));
   }
-  return build_text_and_json_report(describe_benchmark_setup(plan, machine), "protocols", std::move(rows),
-                                    protocol_report_table_layouts());
+  const std::string setting = describe_benchmark_setup(plan, machine);
+  const std::string hardware = count_text(machine.cores, "core") + (machine.cpu.empty() ? "" : " of " + machine.cpu);
+  return build_text_and_json_report(
+      fmt::format("Cairn {} on {}, {}.\n{}", kVersion, hardware, date, setting),
+      {{"version", kVersion}, {"date", date}, {"machine", hardware}, {"setting", setting}}, "protocols",
+      std::move(rows), protocol_report_table_layouts());
 }
 
 BenchReport compaction_report(const std::string& setting, const nlohmann::json& rows) {
   return build_text_and_json_report(
-      setting, "compaction", rows,
+      setting, {{"version", kVersion}, {"setting", setting}}, "compaction", rows,
       {{"Bytes written per byte of the clients, runs that a read searches, and bytes kept per live byte.",
         {{"workload", "load"},
          {"name", "strategy"},

@@ -17,10 +17,19 @@ std::vector<BenchKeyspace> shuffle_keyspaces_for_round(std::vector<BenchKeyspace
   return keyspaces;
 }
 
-double median_ratio(const std::vector<double>& own, const std::vector<double>& baseline) {
+std::vector<double> ratios_by_round(const std::vector<double>& own, const std::vector<double>& baseline) {
   std::vector<double> ratios(own.size());
   std::ranges::transform(own, baseline, ratios.begin(), std::divides());
-  return quantile_of(std::move(ratios), 0.5);
+  return ratios;
+}
+
+// The ratio is the quotient of the two median rates, so a reader can check it against the table. The lowest and the
+// highest ratio of a single round show how much of it may be noise.
+void compare_rate_with_raft(const std::vector<double>& rates, const std::vector<double>& raft, KeyspaceScores& scores) {
+  const auto [lowest, highest] = std::ranges::minmax(ratios_by_round(rates, raft));
+  scores["to_raft"] = quantile_of(rates, 0.5) / quantile_of(raft, 0.5);
+  scores["to_raft_lowest"] = lowest;
+  scores["to_raft_highest"] = highest;
 }
 
 Result<SetFigures> measure_peak_throughput(BenchCluster& cluster, std::string_view keyspace, Duration time,
@@ -83,8 +92,7 @@ Result<void> measure_speed(const BenchPlan& plan, BenchScores& scores) {
     for (const double errors : fields.at("errors")) {
       if (errors > 0) own["errors"] += errors;
     }
-    if (baseline != rounds.end())
-      own["to_raft"] = median_ratio(fields.at("sets_per_s"), baseline->second["sets_per_s"]);
+    if (baseline != rounds.end()) compare_rate_with_raft(fields.at("sets_per_s"), baseline->second["sets_per_s"], own);
   }
   return {};
 }
@@ -105,7 +113,8 @@ Result<void> measure_noisy_neighbour_impact(const BenchPlan& plan, BenchScores& 
     }
   }
   for (const BenchKeyspace& keyspace : plan.keyspaces)
-    scores[keyspace.name]["raft_p99_beside"] = median_ratio(p99s[keyspace.name], p99s[kBenchBaseline.name]);
+    scores[keyspace.name]["raft_p99_beside"] =
+        quantile_of(ratios_by_round(p99s[keyspace.name], p99s[kBenchBaseline.name]), 0.5);
   return {};
 }
 
