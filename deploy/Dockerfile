@@ -9,7 +9,7 @@ WORKDIR /src
 COPY scripts/lib.sh scripts/build_progress.sh scripts/
 RUN [ -n "$PACKAGE" ] || bash -c 'source scripts/lib.sh && install_packages "${BUILD_PACKAGES[@]}"'
 ARG TUNED=
-# .dockerignore leaves the documents out. After a change to the source, ccache has the units that it does not touch.
+# After a change to the source or to the manual, which cairnd embeds, ccache has the units that it does not touch.
 COPY . .
 RUN --mount=type=cache,target=/root/.cache/ccache set -e; mkdir -p /out/share/doc/cairn; \
     if [ -n "$PACKAGE" ]; then \

@@ -26,7 +26,9 @@ if(NOT CAIRN_FUZZ)
 
   file(GLOB embedded RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS admin/schemas/*.json admin/console/*.* cli/lab/page/*.*)
   file(GLOB pages RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS cli/pages/*.*)
-  list(APPEND embedded ${pages})
+  file(GLOB_RECURSE manual RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/docs/*.md
+    ${CMAKE_SOURCE_DIR}/docs/*.svg)
+  list(APPEND embedded ${pages} ${manual})
   set(embedded_files ${embedded})
   list(JOIN embedded "," embedded)
   add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/embedded.cc

@@ -5,9 +5,9 @@ import { sentence } from "./text.js";
 
 let asked = 0; // only the newest question counts
 
-function openAsker(name, choices) {
+function openAsker(name, choices, button = "Confirm") {
   ++asked;
-  $("asker-yes").hidden = false;
+  Object.assign($("asker-yes"), { hidden: false, textContent: button });
   $("asker-name").textContent = name;
   $("asker-choices").replaceChildren(...choices);
   $("asker-yes").disabled = true;
@@ -61,25 +61,19 @@ function propose(name, path, choices = {}) {
 }
 
 // `actions`: [word, path, choices, role]. The dialog calls the object `fullName`.
-export function buttons(what, actions, fullName = what) {
-  return holding(
-    "div",
-    "acts",
-    ...actions.map(([word, path, choices, needs]) =>
-      action(word, `${word} ${what}`, () => propose(`${word} ${fullName}`, path, choices), needs),
-    ),
+export const actionButtons = (what, actions, fullName = what) =>
+  actions.map(([word, path, choices, needs]) =>
+    action(word, `${word} ${what}`, () => propose(`${word} ${fullName}`, path, choices), needs),
   );
-}
+export const buttons = (what, actions, fullName) => holding("div", "acts", ...actionButtons(what, actions, fullName));
 
-// With `word`, the operator has to type that first.
-export function confirmFirst(name, text, act, word = "") {
-  const typed = make("input");
-  typed.addEventListener("input", () => {
-    $("asker-yes").disabled = typed.value !== word;
-  });
-  openAsker(name, word ? [holding("label", "", "Type ", make("code", "", word), " to continue ", typed)] : []);
+// Shows `controls` and `text`, and runs `act` when the user confirms. After a failure the user can try again.
+export function askFor({ title, controls, text, button, act, isReady = () => true }) {
+  openAsker(title, controls, button);
   tell(text);
-  $("asker-yes").disabled = word !== "";
+  const enableIfReady = () => ($("asker-yes").disabled = !isReady());
+  enableIfReady();
+  for (const control of controls) control.addEventListener("input", enableIfReady);
   $("asker-form").onsubmit = async (event) => {
     event.preventDefault();
     if ($("asker-yes").disabled) return;
@@ -90,9 +84,18 @@ export function confirmFirst(name, text, act, word = "") {
       state.stale = true;
       if (turn === asked) $("asker").close();
     } catch (error) {
-      if (turn === asked) tell(explained(error), true);
+      if (turn !== asked) return;
+      tell(explained(error), true);
+      enableIfReady();
     }
   };
+}
+
+// With `word`, the operator has to type that first.
+export function confirmFirst(title, text, act, word = "") {
+  const typed = make("input"),
+    controls = word ? [holding("label", "", "Type ", make("code", "", word), " to continue ", typed)] : [];
+  askFor({ title, controls, text, act, isReady: () => typed.value === word });
 }
 
 export function explain(name, text) {

@@ -34,7 +34,7 @@ function backupRow(backup) {
       action("Delete…", "Delete " + id, () => order("DELETE", "/" + id, {}, `Delete backup ${id} permanently?`), "admin"),
     ],
     whyKept = backup.before ? "Before " + backup.before : "For a restore",
-    names = backup.keyspaces.map((name) => name + (backup.convergent.includes(name) ? " (not of one moment)" : ""));
+    names = backup.keyspaces.map((name) => name + (backup.convergent.includes(name) ? " (not a point-in-time snapshot)" : ""));
   return holding(
     "tr",
     "",
@@ -49,11 +49,11 @@ function backupRow(backup) {
 }
 
 function scheduleText(store) {
-  const kept = [store.keep_last && "the last " + store.keep_last, store.keep_for && "those of " + store.keep_for].filter(Boolean);
+  const kept = [store.keep_last && "the last " + store.keep_last, store.keep_for && "those younger than " + store.keep_for].filter(Boolean);
   return (
     (store.overdue ? "The last good backup is too old. " : "") +
-    (store.every ? `Every ${store.every}, next at ${moment(store.next_ms)}.` : "Only on request.") +
-    ` It keeps ${kept.join(" and ") || "all"}.` +
+    (store.every ? `Every ${store.every}, next at ${moment(store.next_ms)}.` : "No schedule: backups run only on request.") +
+    ` The store keeps ${kept.join(" and ") || "all backups"}.` +
     (store.before_flush ? " Flushes wait for a backup." : "")
   );
 }
@@ -104,7 +104,7 @@ $("restore-form").addEventListener("submit", (event) => {
   event.preventDefault();
   const { backup } = $("restore-form").dataset,
     chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
-    shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the present ones too.",
+    shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the current ones too.",
     keepsStrays = chosen.as || chosen.keyspace === "default",
     strays = keepsStrays ? "" : " A deleted keyspace displaces keys with its prefixes, and a keyspace such as db2 with its number.",
     names = chosen.as || chosen.keyspace || "all keyspaces of the backup",

@@ -48,6 +48,12 @@ export const typedOf = (encoded) =>
     .map((part, i) => (i % 2 ? part : part.replaceAll("\\", "\\\\")))
     .join("");
 
+// Compares two percent-encoded keys by their bytes, which is the order of an ordered keyspace.
+export function compareBytes(a, b) {
+  const [first, second] = [latin1(a), latin1(b)];
+  return first < second ? -1 : Number(first > second);
+}
+
 export const byteCount = (encoded) => latin1(encoded).length;
 
 export function hexDump(encoded, offset) {

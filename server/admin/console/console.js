@@ -1,15 +1,18 @@
 // The clockwork of the console: which view shows, and how often each part asks the node. No part waits for another,
 // so that an outage, in which ranges answer slowly, shows at once.
 import { access, ask, askJson, explained, reason, Unauthorized, watched } from "/console/api.js";
+import { showApiReference } from "/console/api_reference.js";
 import { backupsFailed, showBackups } from "/console/backups.js";
 import { callsFailed, showCalls } from "/console/calls.js";
 import { showCommands } from "/console/commands.js";
+import { configurationFailed, showConfiguration } from "/console/configuration.js";
 import { aimAtView, showGone, showHealth, showMixing } from "/console/health.js";
 import { clusterCharts, nodeCharts } from "/console/history.js";
+import { hotKeysFailed, showHotKeys } from "/console/hot_keys.js";
 import { indexesFailed, showIndexes } from "/console/indexes.js";
 import { showDecisions, showJobs } from "/console/jobs.js";
 import { showKeys } from "/console/keys.js";
-import { showKeyspaceFigures, showKeyspaces } from "/console/keyspaces.js";
+import { showKeyCounts, showKeyspaceFigures, showKeyspaces } from "/console/keyspaces.js";
 import { showNodes } from "/console/nodes.js";
 import { showBackupsAtAGlance, showGlance, showNodesAtAGlance } from "/console/overview.js";
 import { $, showConnection, state } from "/console/page.js";
@@ -27,7 +30,14 @@ import { showUsers, usersFailed } from "/console/users.js";
 
 const LOOK_MS = 100; // for what is due
 // These views belong to the page of another name. Any other view is a page by itself.
-const PAGE_OF = { range: "ranges", ring: "ranges", transactions: "ranges", indexes: "keys", series: "keys" };
+const PAGE_OF = {
+  range: "ranges",
+  ring: "ranges",
+  transactions: "ranges",
+  "hot-keys": "keys",
+  indexes: "keys",
+  series: "keys",
+};
 const view = { name: "", range: null, drawn: null, locked: false, outage: false, moving: false };
 
 // Nothing of the last login stays for the next one.
@@ -106,6 +116,7 @@ function askRanges() {
   view.moving = false;
   return loadRanges(view.outage, () => {
     showNodes(state.nodes, leaderships());
+    showKeyspaces(state.keyspaces);
     showMaps();
     showRanges();
   });
@@ -152,7 +163,7 @@ const tasks = [
   { views: ["nodes"], run: showResources, failed: resourcesFailed },
   { views: ["nodes"], run: showSlow, failed: tell("n-slow") },
   {
-    views: ["nodes", "ranges"],
+    views: ["nodes", "ranges", "keyspaces"],
     run: askRanges,
     period: () => (view.moving ? 1000 : 4000) + state.rangeCount,
     failed: tell("n-ranges"),
@@ -162,13 +173,17 @@ const tasks = [
   { views: ["ring"], run: showRing, failed: tell("n-ring") },
   { views: ["transactions"], run: showTransactions, failed: transactionsFailed },
   { views: ["keyspaces"], run: showKeyspaceFigures },
+  { views: ["keyspaces"], run: showKeyCounts, period: () => 10000 },
   { views: ["keys"], run: showKeys },
+  { views: ["hot-keys"], run: showHotKeys, failed: hotKeysFailed },
   { views: ["indexes"], run: showIndexes, failed: indexesFailed },
   { views: ["series"], run: offerSeries },
   { views: ["jobs"], run: showBackups, failed: backupsFailed },
   { views: ["jobs"], run: showDecisions, failed: tell("n-decisions") },
   { views: ["commands"], run: showCalls, failed: callsFailed },
   { views: ["users"], run: showUsers, failed: usersFailed },
+  { views: ["configuration"], run: showConfiguration, period: () => 5000, failed: configurationFailed },
+  { views: ["api"], run: showApiReference, failed: tell("n-operations") },
 ].map((task) => ({ period: () => 2000, ...task, ended: 0, failures: 0, running: false, due: true }));
 
 async function runTask(task) {
@@ -233,7 +248,7 @@ $("log-out").addEventListener("click", () => {
   logOut();
 });
 // A page that is opened by a link carries no token, so this one asks and shows the answer.
-for (const link of document.querySelectorAll("footer nav a:not(#to-protocols)")) {
+for (const link of document.querySelectorAll("a[data-raw]")) {
   link.addEventListener("click", async (event) => {
     if (!access.token) return;
     event.preventDefault();

@@ -2,10 +2,12 @@
 import { access, explained, isMixed, isSilence } from "./api.js";
 import { consoleUrl } from "./addresses.js";
 import { consoleLink } from "./nodes.js";
-import { $, holding, linkTo, make, nodeLabel, nodeName, state } from "./page.js";
+import { $, holding, informativeName, linkTo, make, nodeLabel, nodeName, state, withCode } from "./page.js";
 import { count, sentence, timeOfDay } from "./text.js";
 
 const lastVerdict = { node: 0, at: 0 };
+const troubleshootingLink = linkTo("/manual#operating/troubleshooting:status-messages", "Troubleshooting");
+troubleshootingLink.target = "_blank";
 
 // Nothing where the keyspaces differ.
 function replicasText({ keyspaces, nodes }) {
@@ -13,13 +15,9 @@ function replicasText({ keyspaces, nodes }) {
   return counts.size === 1 ? `, ${count([...counts][0], "replica", "replicas")} of each key` : "";
 }
 
-// What stands between backticks is a command.
-const hintLine = (hint) =>
-  holding("span", "", ...hint.split("`").map((part, i) => (i % 2 ? make("code", "", part) : part)));
-
 // The text of a message has only the numbers of the nodes that it blames.
 function blamedText({ nodes, node_names: names = [] }) {
-  const named = names.flatMap((name, i) => (name ? [`node ${nodes[i]} is ${name}`] : []));
+  const named = names.flatMap((name, i) => (informativeName(nodes[i], name) ? [`node ${nodes[i]} is ${name}`] : []));
   return named.length > 0 ? ` ${sentence(named.join(", "))}.` : "";
 }
 
@@ -47,10 +45,11 @@ export function showHealth(cluster) {
   $("verdict-more").textContent =
     `${nodes.reachable} of ${count(nodes.total, "node")} reachable, ` +
     `${count(copies.ranges, "range")}${replicasText(cluster)}. ${spare}`;
+  if (cluster.status !== "ok") $("verdict-more").append(" ", troubleshootingLink);
   $("messages").replaceChildren(
     ...[...cluster.messages, ...cluster.notes].map((m) => {
       const item = make("li", m.severity);
-      item.append(make("b", "", sentence(m.text)), hintLine(m.hint + blamedText(m)));
+      item.append(make("b", "", sentence(m.text)), withCode(m.hint + blamedText(m)));
       return item;
     }),
   );

@@ -32,7 +32,7 @@ const latency = (id, title) => ({
   of: (figures) => figures[id + "_us"]?.p99 ?? null,
   lower: (figures) => figures[id + "_us"]?.p50 ?? null,
   detail: (figures) =>
-    figures[id + "_us"] ? "half within " + TIME.label(figures[id + "_us"].p50) : "none in these seconds",
+    figures[id + "_us"] ? "median " + TIME.label(figures[id + "_us"].p50) : "none in this interval",
 });
 const COMMANDS = {
   id: "commands",
@@ -43,7 +43,7 @@ const COMMANDS = {
 };
 const BUSY = {
   id: "busy",
-  title: "Range loop",
+  title: "Event loop",
   hint: "busy",
   unit: SHARE,
   of: (figures) => 100 * figures.busy_share,
@@ -135,7 +135,7 @@ class Charts {
           timeOfDay(point.at_ms) +
           (point.missing.length ? ", without " + nodesText(point.missing).toLowerCase() : "")
         : latest === null
-          ? "the first figures come in a few seconds"
+          ? "waiting for the first samples"
           : this.young || "";
     if (this.byNode) $("nodes-legend").replaceChildren(...nodes.map((node) => holding("li", "", nodeName(node))));
     for (const { kind, values, svg } of this.tiles) {

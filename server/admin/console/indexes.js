@@ -4,7 +4,7 @@ import { $, fillTable, holding, make } from "./page.js";
 import { count, plain, sentence, textOf } from "./text.js";
 
 const SCOPES = { local: "local", global: "global", async: "global, async" };
-const WAYS = { "all ranges": "It has asked all ranges", term: "It has asked the range of a term", keys: "It has asked for its keys" };
+const WAYS = { "all ranges": "The query read all ranges", term: "The query read the range of one term", keys: "The query read only the keys that it names" };
 let known = [];
 
 // As one word of a command line, whatever it holds.

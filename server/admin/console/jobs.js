@@ -27,7 +27,7 @@ function jobLine(job) {
 }
 
 export function showJobs(jobs) {
-  $("n-jobs").textContent = jobs.length ? count(jobs.length, "job") : "nothing";
+  $("n-jobs").textContent = jobs.length ? count(jobs.length, "job") : "none";
   $("jobs").replaceChildren(...jobs.map(jobLine));
 }
 

@@ -1,9 +1,9 @@
 // The list of the key browser. Its address is #keys/KEYSPACE/PREFIX/KEY, with each part percent-encoded.
 // A PREFIX with a star is a pattern. A star that was typed as \x2a stays encoded, and stands for itself.
 import { askJson, explained } from "./api.js";
-import { bytesElement, encodedOf, encodeTyped, typedOf } from "./bytes.js";
+import { bytesElement, compareBytes, encodedOf, encodeTyped, typedOf } from "./bytes.js";
 import { countKeys, forgetCount } from "./key_counts.js";
-import { $, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
+import { $, fillTable, holding, linkTo, make, markSorting, offerKeyspaces, sortOnClick, state } from "./page.js";
 import { age, count, sizeText } from "./text.js";
 import { closeValue, openValue } from "./value.js";
 
@@ -20,10 +20,15 @@ const list = {
   turn: 0,
   stops: false,
   left: false,
+  rows: [], // The keys of the page that shows.
+  sort: ["key", 1],
 };
 
 const listAddress = (keyspace = list.keyspace, prefix = list.prefix) =>
   `#keys/${encodeURIComponent(keyspace)}/${prefix}`;
+
+// The address that opens a key, which is percent-encoded, beside the list of the keys that begin with it.
+export const keyAddress = (keyspace, key) => `${listAddress(keyspace, literal(key))}/${key}`;
 
 const ENCODED_STAR = /%2a/gi;
 const literal = (prefix) => prefix.replaceAll("*", "%2A");
@@ -35,16 +40,20 @@ const wantedKeys = () => ({
   ...($("keys-type").value ? { type: $("keys-type").value } : {}),
 });
 
+// The start of a key's name, for a row of a table. `found` has the member `key` or `key_escaped`.
+export const keyLabel = (found) =>
+  bytesElement(
+    found.key === undefined
+      ? found.key_escaped.slice(0, KEY_CHARACTERS).replace(/%.?$/, "")
+      : encodeURIComponent(found.key.slice(0, KEY_CHARACTERS).toWellFormed()),
+  );
+
 function keyRow(found) {
-  const key = encodedOf(found, "key"),
-    start =
-      found.key === undefined
-        ? key.slice(0, KEY_CHARACTERS).replace(/%.?$/, "")
-        : encodeURIComponent(found.key.slice(0, KEY_CHARACTERS).toWellFormed());
+  const key = encodedOf(found, "key");
   const row = holding(
     "tr",
     "",
-    holding("td", "key", linkTo(`${listAddress()}/${key}`, bytesElement(start))),
+    holding("td", "key", linkTo(`${listAddress()}/${key}`, keyLabel(found))),
     holding("td", "", make("span", "tag", found.type)),
     make("td", "num", found.bytes === null ? "–" : sizeText(found.bytes)),
     make(
@@ -62,15 +71,33 @@ function markOpenKey() {
   for (const row of $("keys").tBodies[0].rows) row.classList.toggle("found", row.dataset.key === list.key);
 }
 
+const COMPARISONS = {
+  key: (a, b) => compareBytes(encodedOf(a, "key"), encodedOf(b, "key")),
+  type: (a, b) => a.type.localeCompare(b.type),
+  size: (a, b) => a.bytes - b.bytes,
+  expiry: (a, b) => (a.ttl_ms ?? Number.MAX_VALUE) - (b.ttl_ms ?? Number.MAX_VALUE),
+  range: (a, b) => a.range - b.range,
+};
+
+// Only the page is sorted. Which keys are on it depends on the keyspace's own order.
+function showRows() {
+  const [column, direction] = list.sort,
+    compare = (a, b) => direction * COMPARISONS[column](a, b) || COMPARISONS.key(a, b);
+  fillTable("keys", list.rows.toSorted(compare).map(keyRow));
+  markSorting("keys", list.sort);
+  markOpenKey();
+}
+
 function showPage(page, searching) {
   const percent = page.searched === null ? "" : ` ${Math.floor(100 * page.searched)} % of the keyspace is searched.`;
   $("keys").hidden = page.keys.length === 0;
-  fillTable("keys", page.keys.map(keyRow));
-  markOpenKey();
+  list.rows = page.keys;
+  showRows();
+  const isPartial = page.next !== null || list.cursors.length > 1;
   $("keys-status").textContent = searching
     ? `Searching: ${count(page.keys.length, "key")} so far.${percent}`
     : `Page ${list.cursors.length}: ${count(page.keys.length, "key")}` +
-      (page.keys.length < 2 ? "" : page.ordered ? ", in order" : ", in no order") +
+      (isPartial && !page.ordered ? ", sorted within this page" : "") +
       (page.next === null ? ". That is all." : page.keys.length < PAGE_KEYS ? "." + percent : "");
   $("keys-progress").firstChild.style.width = 100 * (page.searched ?? 0) + "%";
   const ofType = $("keys-type").value && " of the type " + $("keys-type").value;
@@ -151,7 +178,7 @@ export function showKeys() {
   list.left = false;
   markOpenKey();
   if (key === undefined) closeValue();
-  else openValue(keyspace, key);
+  else openValue(keyspace, key, () => loadPage(true));
 }
 
 function find(event) {
@@ -164,6 +191,7 @@ function find(event) {
 window.addEventListener("hashchange", () => (list.left ||= !/^#keys(\/|$)/.test(location.hash)));
 $("keys-form").addEventListener("submit", find);
 for (const id of ["keys-keyspace", "keys-type", "keys-separator"]) $(id).addEventListener("change", find);
+sortOnClick("keys", list, ["size"], showRows);
 $("keys-stop").addEventListener("click", () => (list.stops = true));
 $("keys-next").addEventListener("click", () => {
   list.cursors.push(list.next);

@@ -1,7 +1,7 @@
 // Makes a keyspace, or changes one. The node judges the choices.
 import { ask, askJson, explained } from "./api.js";
 import { $, holding, isConvergent as convergent, make, state } from "./page.js";
-import { sentence } from "./text.js";
+import { exactSize, sentence, SIZE_UNITS } from "./text.js";
 
 const CONVERGENT = ["quorum", "sites"];
 const EVICTIONS = [
@@ -9,19 +9,15 @@ const EVICTIONS = [
   ...["lru", "lfu", "random"].flatMap((order) => ["allkeys-" + order, "volatile-" + order]),
   "volatile-ttl",
 ];
-const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 const chosenBy = (choice, name) => (choice.origin === "keyspace" ? choice[name] : "");
 
-// The size in the largest unit that keeps it exact.
-function exactSize(bytes) {
-  const power = UNITS.findLastIndex((_, i) => bytes % 1024 ** i === 0);
-  return `${bytes / 1024 ** power} ${UNITS[power]}`;
-}
+// The API calls the default durability "always", and the manual calls it "quorum".
+export const durabilityName = ({ durability }) => (durability === "always" ? "quorum" : durability);
 
 function parseSize(text) {
   const [, number, unit = "B"] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+)?\s*$/i.exec(text) ?? [];
-  const power = UNITS.findIndex((known) => known.toLowerCase() === unit.toLowerCase());
-  if (number === undefined || power < 0) throw new Error("a size is a number and one of " + UNITS.join(", "));
+  const power = SIZE_UNITS.findIndex((known) => known.toLowerCase() === unit.toLowerCase());
+  if (number === undefined || power < 0) throw new Error("a size is a number and one of " + SIZE_UNITS.join(", "));
   return Math.ceil(number * 1024 ** power);
 }
 
@@ -38,7 +34,8 @@ const FIELDS = [
   {
     name: "durability",
     label: "Durability",
-    choices: ["always", "quorum", "all", "semi-sync", "own-disk", "memory"],
+    choices: ["quorum", "all", "semi-sync", "own-disk", "memory"],
+    read: durabilityName,
     applies: (k) => !convergent(k),
   },
   { name: "read_quorum", label: "Read quorum", most: 7, usual: "a majority", nullable: true, applies: convergent },
@@ -66,17 +63,17 @@ const FIELDS = [
     write: JSON.parse,
     applies: convergent,
   },
-  { name: "rebalancing", label: "Rebalancing", choices: ["", "fixed", "dynamic", "proportional"], usual: "the usual" },
+  { name: "rebalancing", label: "Rebalancing", choices: ["", "fixed", "dynamic", "proportional"], usual: "default" },
   {
     name: "ranges_min",
-    label: "Fewest ranges",
+    label: "Minimum ranges",
     most: 1024,
     usual: "1, or as named above",
     applies: (k) => k.consensus === "raft" && k.sharding !== "whole",
   },
   {
     name: "leader_zones",
-    label: "Zones of the leaders",
+    label: "Leader zones",
     usual: "any, or east, west",
     nullable: true,
     read: (k) => k.leader_zones?.join(", "),
@@ -103,7 +100,7 @@ const FIELDS = [
   {
     name: "retention",
     label: "Retention of series",
-    usual: "for ever, or 15d",
+    usual: "forever, or 15d",
     nullable: true,
     applies: (k) => !convergent(k),
   },
@@ -187,7 +184,7 @@ async function save(keyspace) {
 
 // Null: a new one.
 export function editKeyspace(keyspace) {
-  $("keyspace-title").textContent = keyspace ? "Change keyspace " + keyspace.name : "A new keyspace";
+  $("keyspace-title").textContent = keyspace ? "Change keyspace " + keyspace.name : "New keyspace";
   $("keyspace-yes").textContent = keyspace ? "Change" : "Create";
   $("keyspace-wrong").textContent = "";
   $("keyspace-fields").replaceChildren(

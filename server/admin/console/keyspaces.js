@@ -1,14 +1,15 @@
-// The keyspaces: their choices, and what this node does for each.
+// The Keyspaces page: the contents and settings of each keyspace, and this node's activity for it.
 import { ask, processOf } from "./api.js";
 import { confirmFirst } from "./asker.js";
-import { editKeyspace } from "./keyspace_form.js";
-import { $, action, fillTable, holding, linkTo, make, offerKeyspaces, state } from "./page.js";
-import { count, plain, seconds, short, sizeText } from "./text.js";
+import { countKeyspaces, keyCountCell, sizeCell } from "./keyspace_contents.js";
+import { durabilityName, editKeyspace } from "./keyspace_form.js";
+import { $, action, fillTable, holding, isConvergent, linkTo, make, offerKeyspaces, state, withCode } from "./page.js";
+import { count, plain, seconds, sentence, short, sizeText } from "./text.js";
 
 let before = null; // the figures of the last turn
 
 function waitsFor(k) {
-  const disks = k.write_quorum ? count(k.write_quorum, "disk") : "a majority of the disks";
+  const disks = k.write_quorum ? count(k.write_quorum, "disk") : "a majority of disks";
   if (k.consensus === "sites") return disks + " of its site";
   if (k.sloppy_quorum) return disks + ", also of stand-ins";
   return (
@@ -19,6 +20,23 @@ function waitsFor(k) {
       "semi-sync": "the leader’s disk, and the memory of " + count(k.durability_followers || 1, "follower"),
     }[k.durability] || disks
   );
+}
+
+// An eventually consistent keyspace has quorums instead of a durability mode.
+function durabilityCell(k) {
+  const cell = isConvergent(k) ? make("td", "bounds wide", waitsFor(k)) : make("td", "", durabilityName(k));
+  return Object.assign(cell, { title: "A write waits for " + waitsFor(k) });
+}
+
+function blockedNotice({ name, writes_blocked: { text, remedy } }) {
+  const headline = holding("b", "", `Writes to ${name} are blocked. `, withCode(sentence(text)));
+  return holding("li", "error", headline, withCode(remedy));
+}
+
+function nameCell({ name, number, writes_blocked: blocked }) {
+  const cell = holding("td", "id bounds", number === null ? name : linkTo("#keys/" + encodeURIComponent(name), name));
+  if (blocked) cell.append(holding("div", "", make("span", "tag bad", "blocked by " + blocked.reason)));
+  return cell;
 }
 
 function deleteKeyspace({ name, ranges }) {
@@ -34,8 +52,9 @@ const consensusCell = ({ consensus, leader_zones: zones }) =>
   zones?.length ? make("td", "bounds wide", `${consensus}, led in ${zones.join(", else ")}`) : make("td", "", consensus);
 
 function limitCell(k) {
-  const used = typeof k.used_bytes === "number" ? sizeText(k.used_bytes) + " of " : "";
-  return make("td", "bounds wide", k.max_bytes ? `${used}${sizeText(k.max_bytes)}, ${k.eviction}` : "none");
+  const used = typeof k.used_bytes === "number" ? [make("small", "", sizeText(k.used_bytes) + " used")] : [];
+  if (!k.max_bytes) return make("td", "", "none");
+  return holding("td", "described", sizeText(k.max_bytes), ...used, make("small", "", k.eviction));
 }
 
 function keyspaceRow(k) {
@@ -50,15 +69,17 @@ function keyspaceRow(k) {
   return holding(
     "tr",
     "",
-    holding("td", "id bounds", k.number === null ? k.name : linkTo("#keys/" + encodeURIComponent(k.name), k.name)),
+    nameCell(k),
     make("td", "num", k.number ?? "–"),
+    keyCountCell(k),
+    sizeCell(k),
+    make("td", "num", k.ranges),
     consensusCell(k),
     make("td", "num", copiesText(k)),
-    make("td", "bounds wide", waitsFor(k)),
+    durabilityCell(k),
     make("td", "", k.sharding),
     make("td", "", k.compaction.strategy),
     limitCell(k),
-    make("td", "num", k.ranges),
     holding("td", "wide", acts),
   );
 }
@@ -82,6 +103,10 @@ export function showKeyspaces(keyspaces) {
   $("n-keyspaces").textContent =
     `${count(keyspaces.length, "keyspace")}; with the system range, the cluster has ${plain.format(ranges + 1)} ranges`;
   fillTable("keyspaces", keyspaces.map(keyspaceRow));
+  const notices = keyspaces.filter((k) => k.writes_blocked).map(blockedNotice);
+  // Unchanged notices stay in place, so that the user can select and copy a command.
+  if (notices.map((notice) => notice.textContent).join("") !== $("blocked-keyspaces").textContent)
+    $("blocked-keyspaces").replaceChildren(...notices);
   const fed = keyspaces.filter((k) => k.feed);
   $("feeds-card").hidden = fed.length === 0;
   fillTable("feeds", fed.map(feedRow));
@@ -89,6 +114,11 @@ export function showKeyspaces(keyspaces) {
     $("series-keyspace"),
     keyspaces.map((k) => k.name),
   );
+}
+
+export function showKeyCounts() {
+  const isShown = () => $("keyspaces").checkVisibility();
+  return countKeyspaces(isShown, () => showKeyspaces(state.keyspaces));
 }
 
 export async function showKeyspaceFigures() {

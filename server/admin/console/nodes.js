@@ -30,7 +30,7 @@ export function showNodes(nodes, led) {
       const name = make("div", "name");
       name.append(make("i", "swatch " + colour(node.id)), make("span", "", "Node " + node.id));
       name.append(...nameBeside(node.id));
-      if (node.self) name.append(make("em", "", "this one"));
+      if (node.self) name.append(make("em", "", "this node"));
       if (node.membership !== "up") name.append(make("span", "tag " + node.membership, node.membership));
       if (node.disk_full) name.append(make("span", "tag damaged", "disk full"));
       if (node.self && state.gone) name.append(make("span", "tag", "unknown"));
@@ -45,7 +45,7 @@ export function showNodes(nodes, led) {
         ...factLines(node),
       );
       if (node.zone) facts.push(["Zone", node.zone]);
-      facts.push(["Starts", node.incarnation || "not heard of"]);
+      facts.push(["Starts", node.incarnation || "unknown"]);
       for (const [term, value] of facts) list.append(make("dt", "", term), make("dd", "", value));
       list.append(make("dt", "", "Admin"), holding("dd", "", consoleLink(node) ?? node.admin_addr));
       card.append(name, list, nodeButtons(node));

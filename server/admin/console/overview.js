@@ -70,7 +70,7 @@ export function showGlance(cluster, jobs) {
     count(names.length, "keyspace"),
     names.slice(0, KEYSPACES_NAMED).join(", ") + (names.length > KEYSPACES_NAMED ? ", …" : ""),
   );
-  if (jobs.length === 0) return say("glance-jobs", "None", "nothing moves, splits or is copied");
+  if (jobs.length === 0) return say("glance-jobs", "None", "no moves, splits or backups");
   const main = count(jobs.length, "job") + (blocked.length ? `, ${blocked.length} blocked` : "");
   say("glance-jobs", main, sentence((blocked[0] ?? jobs[0]).text), blocked.length ? "warn" : "");
 }

@@ -56,11 +56,16 @@ export function holding(tag, className, ...children) {
 
 export const linkTo = (href, ...children) => Object.assign(holding("a", "", ...children), { href });
 
-// A node is known by its number. Its name, if it has one, stands beside that.
-const nameOf = (id) => state.nodes.find((node) => node.id === id)?.name || "";
+// Text between backticks becomes code.
+export const withCode = (text) =>
+  holding("span", "", ...text.split("`").map((part, i) => (i % 2 ? make("code", "", part) : part)));
+
+// A node is known by its number. Its name follows in parentheses, unless it only repeats the number, as "node1" does.
+export const informativeName = (id, name) => (name && !new RegExp(`^node[-_]?0*${id}$`, "i").test(name) ? name : "");
+const nameOf = (id) => informativeName(id, state.nodes.find((node) => node.id === id)?.name);
 export const nodeLabel = (id) => "node " + id + (nameOf(id) && ` (${nameOf(id)})`);
 export const nameBeside = (id) =>
-  nameOf(id) ? [Object.assign(make("span", "host", nameOf(id)), { title: nameOf(id) })] : [];
+  nameOf(id) ? [Object.assign(make("span", "host", `(${nameOf(id)})`), { title: nameOf(id) })] : [];
 export const nodeName = (id) =>
   holding("span", "who", make("i", "swatch " + colour(id)), "node " + id, ...nameBeside(id));
 
@@ -107,6 +112,23 @@ export function fillTable(id, rows) {
       cell.dataset.name = names[i];
     });
   $(id).tBodies[0].replaceChildren(...rows);
+}
+
+// Shows by which column a table is sorted. `direction` is 1 for ascending and -1 for descending.
+export function markSorting(id, [column, direction]) {
+  for (const head of $(id).querySelectorAll("th[data-sort]"))
+    head.ariaSort = head.dataset.sort === column ? (direction > 0 ? "ascending" : "descending") : null;
+}
+
+// A click on a heading sorts by its column, or reverses the order. It sets `table.sort` and calls `redraw`.
+export function sortOnClick(id, table, descendingFirst, redraw) {
+  for (const head of $(id).querySelectorAll("th[data-sort]")) {
+    head.addEventListener("click", () => {
+      const column = head.dataset.sort;
+      table.sort = [column, table.sort[0] === column ? -table.sort[1] : descendingFirst.includes(column) ? -1 : 1];
+      redraw();
+    });
+  }
 }
 
 // With `keep`, a choice stays though its keyspace is gone: commands must not go to another one.

@@ -8,10 +8,14 @@ const KEYSPACE = [["name", "Keyspace"]];
 const TABLES = [
   {
     of: "protocols", title: "Without faults", names: KEYSPACE, bar: "sets_per_s",
-    note: "“To Raft” is the rate divided by that of Raft. p50 and p99 are the times of a SET. Messages, round trips and syncs are those of all nodes, per SET. " +
+    note: "Rates are medians of the rounds, and “To Raft” is the rate divided by that of Raft. “Lowest” and “Highest” are the ratios of single rounds: " +
+      "if they enclose 1, the difference may be noise. p50 and p99 are the latencies of a SET. Messages, round trips and syncs are those of all nodes, per SET. " +
       "“Effect on Raft's p99” is the factor by which this keyspace slows a Raft keyspace on the same nodes.",
+    caveat: "Compare these rates only with each other. Clients and leaders are spread over the three nodes, so with a single-leader protocol, two thirds of the SETs " +
+      "are forwarded and every node syncs its own small batches. The README's rate is several times higher. It comes from another run, in which one node has all clients and all leaders.",
     figures: [
-      ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
+      ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["to_raft_lowest", "Lowest", 2], ["to_raft_highest", "Highest", 2],
+      ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
       ["messages", "Messages", 2], ["round_trips", "Round trips", 2], ["syncs", "Syncs", 3],
       ["raft_p99_beside", "Effect on Raft's p99", 2], ["errors", "Errors", 0],
     ],
@@ -99,7 +103,7 @@ function cardsOf(run, table) {
     ...figures.map(([, heading]) => element("th", "num", heading)));
   const lines = rows.map((row) => element("tr", "", ...table.names.map(([field, heading]) => cell(heading, "", shortened(row[field], NAME_MAX))),
     ...bars.map((figure) => barCell(row, rows, figure)), ...figures.map((figure) => figureCell(row, figure))));
-  return [element("section", "card bench", element("div", "head", element("h2", "", table.title)), element("p", "", table.note),
+  return [element("section", "card bench", element("div", "head", element("h2", "", table.title)), ...[table.note, table.caveat].filter(Boolean).map((text) => element("p", "", text)),
     element("div", "scroll", element("table", "stacks", element("thead", "", head), element("tbody", "", ...lines))))];
 }
 
@@ -109,6 +113,12 @@ function legendOf(run) {
   const lines = [...MEANINGS].filter(([name]) => names.has(name)).flatMap(([name, text]) => [element("dt", "", name), element("dd", "", text)]);
   if (!lines.length) return [];
   return [element("section", "card bench", element("div", "head", element("h2", "", "What the rows are")), element("dl", "", ...lines))];
+}
+
+// Files from older versions lack these members, and a simulated compaction run has no date or machine.
+function factsOf(run) {
+  const facts = [["Version", run.version], ...(run.protocols ? [["Date", run.date], ["Machine", run.machine]] : [])];
+  return facts.map(([name, value]) => element("div", "", element("dt", "", name), element("dd", "", shortened(value, SETTING_MAX) || "not recorded")));
 }
 
 function parsed(text) {
@@ -124,6 +134,7 @@ function show(text, origin) {
   if (!cards.length) throw new Error("it has no figures of cairnd bench");
   $("figures").replaceChildren(...legendOf(run), ...cards);
   $("origin").textContent = origin;
+  $("run").replaceChildren(...factsOf(run));
   $("setting").textContent = shortened(run.setting, SETTING_MAX);
   $("wrong").hidden = true;
 }
@@ -140,7 +151,7 @@ async function textOf(file) {
 }
 
 const ownFigures = fetch("/protocols.json").then((reply) => reply.text())
-  .then((text) => show(text, "measured with this version, not on this cluster")).catch(complain("/protocols.json"));
+  .then((text) => show(text, "a recorded benchmark, not a measurement of this cluster")).catch(complain("/protocols.json"));
 
 $("file").addEventListener("change", (event) => {
   const [file] = event.target.files;

@@ -1,7 +1,20 @@
 // The table of ranges.
 import { ask, askJson, reason } from "./api.js";
-import { buttons } from "./asker.js";
-import { $, fillTable, holding, isConvergent, keyspaceNamed, make, nodeLabel, nodeName, state } from "./page.js";
+import { actionButtons, buttons } from "./asker.js";
+import { menuButton } from "./menu.js";
+import {
+  $,
+  fillTable,
+  holding,
+  isConvergent,
+  keyspaceNamed,
+  make,
+  markSorting,
+  nodeLabel,
+  nodeName,
+  sortOnClick,
+  state,
+} from "./page.js";
 import { boundsText, bytes, count, plain, short } from "./text.js";
 
 const ROWS = 50;
@@ -31,29 +44,37 @@ export function leaderships(ranges = state.ranges) {
   return led;
 }
 
-export function rangeButtons(range) {
+// Returns what an operator can do with a range, in the form that actionButtons() takes.
+function rangeActions(range) {
+  if (range.id === 0) return [];
   const path = `/v1/ranges/${range.id}/`,
     holders = range.replicas.map((r) => r.node);
   const others = state.nodes.map((n) => n.id).filter((id) => !holders.includes(id));
   const keyspace = keyspaceNamed(range.keyspace);
   const keepsBounds = keyspace && (keyspace.consensus !== "raft" || keyspace.sharding === "whole");
-  return buttons(
-    "range " + range.id,
-    range.id !== 0
-      ? [
-          ...(keepsBounds
-            ? []
-            : [
-                ["Split", path + "split"],
-                ["Merge", path + "merge"],
-              ]),
-          ["Move", path + "move", { from: holders, to: others }],
-          ...(isConvergent(keyspace)
-            ? []
-            : [["Transfer", path + "transfer", { to: holders.filter((id) => id !== range.leader?.node) }]]),
-        ]
-      : [],
-  );
+  return [
+    ...(keepsBounds
+      ? []
+      : [
+          ["Split", path + "split"],
+          ["Merge", path + "merge"],
+        ]),
+    ["Move", path + "move", { from: holders, to: others }],
+    ...(isConvergent(keyspace)
+      ? []
+      : [["Transfer", path + "transfer", { to: holders.filter((id) => id !== range.leader?.node) }]]),
+  ];
+}
+
+export const rangeButtons = (range) => buttons("range " + range.id, rangeActions(range));
+
+const MENU_TEXTS = { Split: "Split…", Merge: "Merge…", Move: "Move a replica…", Transfer: "Transfer leadership…" };
+
+function menuCell(range) {
+  const name = "range " + range.id,
+    asMenuItem = (button) => Object.assign(button, { textContent: MENU_TEXTS[button.textContent] }),
+    makeItems = () => actionButtons(name, rangeActions(range)).map(asMenuItem);
+  return holding("td", "menu-cell", range.id === 0 ? "" : menuButton("Actions for " + name, makeItems));
 }
 
 const farthest = (range) => Math.max(0, ...range.replicas.map((r) => r.lag));
@@ -85,7 +106,7 @@ function rangeRow(range) {
   const link = make("a", "", range.id),
     bounds = make("td", "bounds wide", boundsText(range));
   link.href = "#range/" + range.id;
-  link.title = "Watch its protocol and its tree";
+  link.title = "Show its elections and its LSM tree";
   bounds.title = boundsText(range, true);
   row.append(holding("td", "id", link), bounds);
   const tag = make("td");
@@ -128,7 +149,7 @@ function rangeRow(range) {
     make("td", "num", known && !convergent ? plain.format(range.commit) : "–"),
     make("td", "num", known ? bytes(range.size_bytes).join(" ") : "–"),
     make("td", "num", short(range.commands_per_s) + "/s"),
-    holding("td", "wide", rangeButtons(range)),
+    menuCell(range),
   );
   return row;
 }
@@ -143,10 +164,7 @@ export function showRanges() {
       (b.id === table.found) - (a.id === table.found) || direction * (ORDER[key](a) - ORDER[key](b)) || a.id - b.id,
   );
   fillTable("ranges", list.slice(0, table.rows).map(rangeRow));
-  for (const head of document.querySelectorAll("th[data-sort]")) {
-    head.removeAttribute("aria-sort");
-    if (head.dataset.sort === key) head.setAttribute("aria-sort", direction > 0 ? "ascending" : "descending");
-  }
+  markSorting("ranges", table.sort);
   $("n-ranges").textContent = !table.complete
     ? `${plain.format(state.ranges.length)} of ${plain.format(state.rangeCount)} so far`
     : list.length === state.ranges.length
@@ -154,7 +172,7 @@ export function showRanges() {
       : `${plain.format(list.length)} of ${plain.format(state.ranges.length)}`;
   $("more").hidden = list.length <= table.rows;
   $("no-ranges").hidden = list.length > 0;
-  $("no-ranges").textContent = state.ranges.length ? "No range fits." : "The ranges are not created yet.";
+  $("no-ranges").textContent = state.ranges.length ? "No range matches." : "The ranges are not created yet.";
 }
 
 async function findKey(event) {
@@ -188,13 +206,4 @@ $("more").addEventListener("click", () => {
   table.rows += 4 * ROWS;
   showRanges();
 });
-for (const head of document.querySelectorAll("th[data-sort]")) {
-  head.addEventListener("click", () => {
-    const key = head.dataset.sort;
-    table.sort = [
-      key,
-      table.sort[0] === key ? -table.sort[1] : ["lag", "size", "commit", "load"].includes(key) ? -1 : 1,
-    ];
-    showRanges();
-  });
-}
+sortOnClick("ranges", table, ["lag", "size", "commit", "load"], showRanges);

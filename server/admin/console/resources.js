@@ -84,7 +84,7 @@ function showMemory(metrics) {
 // Returns the node that the user has chosen. At first that is the one that serves the page.
 function chosenNode() {
   const id = Number(offerNodes($("inside-node"), state.nodes.find((node) => node.self)?.id));
-  $("whose").textContent = "Inside " + nodeLabel(id);
+  $("whose").textContent = "Details of " + nodeLabel(id);
   $("own-colour").className = "swatch " + colour(id);
   return id;
 }

@@ -100,7 +100,7 @@ function showHeat(ranges) {
   );
   const hottest = pieces.find((p) => most && density(p) === most);
   $("heat-sub").textContent = hottest
-    ? `Load. The hottest are the ${pieceText(hottest)}, with ${short(hottest.load)} commands/s.`
+    ? `Load: the hottest are the ${pieceText(hottest)}, with ${short(hottest.load)} commands/s.`
     : "No load.";
 }
 
@@ -113,7 +113,7 @@ export function showMaps() {
   const keyspace = keyspaceNamed(choice.value);
   $("n-slots").textContent = isConvergent(keyspace)
     ? `the consensus ${keyspace.consensus} has no single leader`
-    : "who leads which " + (keyspace?.sharding === "range" ? "keys" : "of the 16384 hash slots");
+    : "the leaders of the " + (keyspace?.sharding === "range" ? "key ranges" : "16,384 hash slots");
   $("key").placeholder = `Find a key of ${choice.value}…`;
   if (!leaderships()) return;
   (isConvergent(keyspace) ? showPeerSlots : showSlots)(state.ranges);

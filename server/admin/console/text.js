@@ -6,14 +6,19 @@ export function short(n) {
   if (n < 1e6) return (n / 1e3).toFixed(n < 1e5 ? 1 : 0) + "k";
   return (n / 1e6).toFixed(n < 1e7 ? 2 : 1) + "M";
 }
+export const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 export function bytes(n) {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
   let i = 0;
-  while (n >= 1024 && i < units.length - 1) {
+  while (n >= 1024 && i < SIZE_UNITS.length - 1) {
     n /= 1024;
     ++i;
   }
-  return [n >= 100 || i === 0 ? n.toFixed(0) : n.toFixed(1), units[i]];
+  return [n >= 100 || i === 0 ? n.toFixed(0) : n.toFixed(1), SIZE_UNITS[i]];
+}
+// The size in the largest unit that keeps it exact.
+export function exactSize(n) {
+  const power = n === 0 ? 0 : SIZE_UNITS.findLastIndex((_, i) => n % 1024 ** i === 0);
+  return `${n / 1024 ** power} ${SIZE_UNITS[power]}`;
 }
 export function seconds(s) {
   if (s < 1e-3) return [(s * 1e6).toFixed(0), "µs"];

@@ -104,7 +104,7 @@ function silentCard(node) {
     make(
       "p",
       "count",
-      up ? "It has not answered, or its version cannot." : "Its events show as far as this page has seen them.",
+      up ? "It has not answered, or its version reports no events." : "Only the events that this page has already seen are shown.",
     ),
   );
 }

@@ -51,7 +51,7 @@ function showTiles(all) {
       [short(all.intents), ""],
       stays
         ? "the oldest for " + age(all.oldest_intent_ms / 1000)
-        : `${count(all.decisions, "decision")}, ${short(all.settled)} settled by asking`,
+        : `${count(all.decisions, "decision")}, ${short(all.settled)} resolved by lookup`,
       stays,
     ),
   );

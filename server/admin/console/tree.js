@@ -27,7 +27,7 @@ function showCosts(costs) {
     tile(
       "Read amplification",
       costs.read,
-      "runs a read",
+      "runs per read",
       `${count(costs.runs_probed, "run")} searched by ${count(costs.reads, "read")}`,
     ),
     tile(
@@ -87,7 +87,7 @@ function showLevels(tree) {
 
 function nextText({ next, compacting, full_compaction_at, health }) {
   if (health.condition !== "ok") return `The tree is ${health.condition.replace("_", " ")}: ${health.reason}`;
-  if (full_compaction_at) return "Compacting everything, as it was asked.";
+  if (full_compaction_at) return "A requested full compaction is running.";
   if (!next) return compacting ? "Compacting." : "The strategy has nothing to compact.";
   return `${compacting ? "Compacting" : "Next"}: ${next.kind} ${count(next.files, "file")} of ${sizeText(next.bytes)} into level ${next.output_level} (${next.reason}).`;
 }
@@ -103,7 +103,7 @@ function noteChanges(tree, costs) {
       more("compacted_in_bytes"),
       `${sizeText(more("compacted_in_bytes"))} merged into ${sizeText(more("compacted_out_bytes"))}`,
     ],
-    ["drop", more("dropped_bytes"), `${sizeText(more("dropped_bytes"))} of dead rows went unread`],
+    ["drop", more("dropped_bytes"), `${sizeText(more("dropped_bytes"))} of obsolete rows dropped without reading`],
   ]) {
     if (size <= 0) continue;
     const tag = holding("span", "", make("span", "tag " + (kind === "flush" ? "" : "good"), kind));
@@ -149,7 +149,7 @@ export async function showTree(range, holders) {
 for (const what of ["flush", "compact"]) {
   $("tree-" + what).addEventListener("click", () => {
     ask(pathOn(watched.node, `/v1/storage/${what}?range=${watched.range}`), "POST").catch((error) =>
-      explain("It has failed", explained(error)),
+      explain("The request failed", explained(error)),
     );
   });
 }

@@ -79,7 +79,7 @@ function userRow(user) {
 
 function tokenRow({ name, user, expires_ms }) {
   const path = `/v1/tokens/${encodeURIComponent(name)}?user=${encodeURIComponent(user)}`,
-    revoke = () => confirmFirst("Revoke token " + name, "No node takes it any more.", () => ask(path, "DELETE"));
+    revoke = () => confirmFirst("Revoke token " + name, "All nodes will reject the token.", () => ask(path, "DELETE"));
   return holding(
     "tr",
     "",

@@ -2,12 +2,14 @@
 import { askJson, explained } from "./api.js";
 import { byteCount, bytesElement, encodedOf, hexDump } from "./bytes.js";
 import { isJsonContainer, JSON_START, layOutJson } from "./json_layout.js";
+import { changeExpiry, deleteKey } from "./key_changes.js";
 import { $, fillTable, holding, linkTo, make } from "./page.js";
 import { age, count, plain, sizeText } from "./text.js";
 
 // `cursors` has the cursor of each page up to the one that shows. Only the request with the newest `turn` counts.
 // `jsonAt` tells for some offsets where the text of a document stands there.
 const open = { keyspace: "", key: "", cursors: [""], page: null, hex: null, raw: false, jsonAt: new Map(), turn: 0 };
+let onKeyChanged = null;
 
 function excerpt(string) {
   if (string === null) return make("span", "count", "(behind an element that is too long)");
@@ -138,12 +140,21 @@ function showFacts({ keyspace, key }, type) {
   );
 }
 
+function forgetFacts() {
+  $("value-facts").replaceChildren();
+  $("value-changes").hidden = true;
+}
+
 function showValue() {
   const { key, items, next } = open.page,
     type = TYPES.get(key.type);
-  if (!type) return showInstead("There is no such key. It may have expired, or been deleted.");
+  if (!type) {
+    forgetFacts();
+    return showInstead("There is no such key. It may have expired, or been deleted.");
+  }
   const whole = next === null && open.cursors.length === 1;
   showFacts(open.page, type);
+  $("value-changes").hidden = false;
   showGroups(open.page.groups);
   $("value-hex").hidden = key.type !== "string";
   $("value-jump").hidden = whole || !type.from;
@@ -186,12 +197,13 @@ function turnTo(cursor) {
   loadValue();
 }
 
-// `key` is percent-encoded.
-export function openValue(keyspace, key) {
+// `key` is percent-encoded. `changed` runs after the user has deleted the key or changed its expiry.
+export function openValue(keyspace, key, changed) {
+  onKeyChanged = changed;
   Object.assign(open, { keyspace, key, cursors: [""], page: null, hex: null, jsonAt: new Map([[0, JSON_START]]) });
   $("value-card").hidden = false;
   $("value-key").replaceChildren(bytesElement(key));
-  $("value-facts").replaceChildren();
+  forgetFacts();
   $("value-from").value = "";
   showInstead("Reading…");
   $("value-card").scrollIntoView({ block: "nearest" });
@@ -203,6 +215,13 @@ export function closeValue() {
   $("value-card").hidden = true;
 }
 
+function showChange() {
+  loadValue();
+  onKeyChanged();
+}
+
+$("value-delete").addEventListener("click", () => deleteKey(open.keyspace, open.key, showChange));
+$("value-expire").addEventListener("click", () => changeExpiry(open.keyspace, open.key, open.page.key.ttl_ms, showChange));
 $("value-next").addEventListener("click", () => turnTo(open.page.next));
 $("value-previous").addEventListener("click", () => {
   open.cursors.pop();

@@ -35,6 +35,31 @@ void add_modules(RouteTable& table) {
                    }});
 }
 
+// The build embeds the Markdown pages and the SVG drawings of docs/, and the console's page /manual renders them.
+void add_manual_files(RouteTable& table) {
+  static constexpr std::string_view kText = "text/plain; charset=utf-8", kDrawing = "image/svg+xml";
+  const auto serve = [](const CallPointer& call, const AdminDone& done) {
+    const std::string path = call->text("path") != nullptr ? *call->text("path") : "README.md";
+    const std::string_view content = embedded_file("../docs/" + path);
+    if (!content.empty()) return done(file_reply(*call, path.ends_with(".svg") ? kDrawing : kText, content));
+    done(Problem{.status = 404, .detail = "the manual has no such page", .field = "path"}.reply());
+  };
+  table.push_back({.method = "GET",
+                   .path = "/manual/file",
+                   .id = "getManualFile",
+                   .summary = "A page of the manual in Markdown, or one of its drawings in SVG",
+                   .access = Access::kOpen,
+                   .runs_on = RunsOn::kAdminThread,
+                   .parameters = {{.name = "path",
+                                   .help = "the file's path in the manual; README.md by default",
+                                   .example = "limits.md"}},
+                   .body = {},
+                   .answers = {{200, kText, "", "The file; a drawing has the type image/svg+xml"},
+                               {304, "", "", "The copy named by If-None-Match is the same"},
+                               {404, kProblemJson, "Problem", "No such file"}},
+                   .run = serve});
+}
+
 }  // namespace
 
 void add_console_routes(RouteTable& table) {
@@ -45,6 +70,8 @@ void add_console_routes(RouteTable& table) {
   add_file(table, "/protocols", "getProtocolsPage", "text/html; charset=utf-8", "protocols.html");
   add_file(table, "/protocols.js", "getProtocolsScript", "text/javascript; charset=utf-8", "protocols.js");
   add_file(table, "/protocols.json", "getProtocolsFigures", "application/json", "protocols.json", "ProtocolFigures");
+  add_file(table, "/manual", "getManualPage", "text/html; charset=utf-8", "manual.html");
+  add_manual_files(table);
   add_file(table, "/favicon.svg", "getConsoleIcon", "image/svg+xml", "icon.svg");
 }
 

@@ -3,13 +3,15 @@
 behind, and the console shows a run. No check depends on speed."""
 import contextlib
 import json
+import math
 import os
+import re
 import signal
 import subprocess
 
 from console_page import MARKUP, console_of, look_at, shows
 from harness.admin_api import single
-from harness.cluster import BINARY, expect, gone, wait_for
+from harness.cluster import BINARY, expect, gone, http_get, wait_for
 from harness.runner import Runner
 
 SAFE = ("raft", "multipaxos", "zab", "raft-all", "quorum")
@@ -62,7 +64,13 @@ def faults(workspace):
 
 
 def speed(workspace):
-    rows = protocols_by_name(workspace, "--only speed,neighbours --keyspaces raft,sites --rounds 1 --seconds 0.1 --delay 10")
+    run = json.loads(bench(workspace, "protocols --json --only speed,neighbours --keyspaces raft,sites --rounds 3 --seconds 0.1 --delay 10"))
+    rows = {row["name"]: row for row in run["protocols"]}
+    version = subprocess.run([BINARY, "version"], capture_output=True, text=True, check=True).stdout.split()[1]
+    expect(run["version"] == version and re.fullmatch(r"2\d{3}-\d\d-\d\d", run["date"]) and " core" in run["machine"], "the origin: %s" % run)
+    sites = rows["sites"]
+    expect(math.isclose(sites["to_raft"], sites["sets_per_s"] / rows["raft"]["sets_per_s"], rel_tol=0.001)
+           and sites["to_raft_lowest"] <= sites["to_raft"] <= sites["to_raft_highest"], "the ratio to Raft: %s" % rows)
     expect(list(rows) == ["raft", "sites"] and rows["raft"]["to_raft"] == rows["raft"]["raft_p99_beside"] == 1, "the rows: %s" % rows)
     expect(all(row["sets_per_s"] > 0 and row["syncs"] > 0 and row["p99_ms"] >= row["p50_ms"] for row in rows.values()), "the figures: %s" % rows)
     expect(rows["raft"]["p50_ms"] >= 20, "a commit is faster than its round trip: %s" % rows)
@@ -106,12 +114,15 @@ def choose(browser, path, content=None):
 
 def console(workspace):
     table = bench(workspace, "compaction --memtables 16 --workloads zipf --out run.json")
-    with console_of(workspace, single(workspace), "protocols") as browser:
+    node = single(workspace)
+    recorded = json.loads(http_get(node.admin, "/protocols.json"))
+    with console_of(workspace, node, "protocols") as browser:
         shows(browser, "#figures", "A site is cut off")
+        shows(browser, "#run", recorded.get("version", "not recorded"))
         unexplained = browser.value("""[...document.querySelectorAll('tbody td:first-child')].map((cell) => cell.textContent)
           .filter((name) => ![...document.querySelectorAll('dt')].some((term) => term.textContent === name))""")
         expect(not unexplained, "the page does not explain the rows %s" % unexplained)
-        look_at(browser, workspace, "protocols", ".bench dd", "td.harm", ".bench > p")
+        look_at(browser, workspace, "protocols", "#figures dd", "td.harm", ".bench > p")
         choose(browser, os.path.join(workspace.path, "run.json"))
         shows(browser, "#origin", "from run.json")
         printed = [[text.strip() for text in line.split("|")[1:-1]] for line in table.splitlines() if "zipf" in line]
@@ -125,9 +136,11 @@ def console(workspace):
             choose(browser, os.path.join(workspace.path, "wrong%d.json" % number), content)
             shows(browser, "#wrong", words)
         shows(browser, "#figures", "zipf")
-        run = {"setting": MARKUP * 1000, "protocols": [{"name": MARKUP, "lost": 1234, "stale": MARKUP}]}
+        run = {"version": "0.7.1", "date": "2020-02-29", "machine": MARKUP, "setting": MARKUP * 1000,
+               "protocols": [{"name": MARKUP, "lost": 1234, "stale": MARKUP}]}
         choose(browser, os.path.join(workspace.path, "<img src=x>.json"), json.dumps(run))
-        for selector, text in (("#origin", "<img src=x>"), ("#setting", MARKUP), ("td", MARKUP), ("td.harm", "1,234")):
+        for selector, text in (("#origin", "<img src=x>"), ("#setting", MARKUP), ("td", MARKUP), ("td.harm", "1,234"),
+                               ("#run", "0.7.1"), ("#run", "2020-02-29"), ("#run", MARKUP)):
             shows(browser, selector, text)
         expect(browser.value("document.querySelector('#wrong').hidden"), "the complaint stays")
 

@@ -81,7 +81,7 @@ def check_nodes(browser, workspace, node):
                "the parts: %s" % browser.text(part))
     shows(browser, "#t-memory-sub", "of a budget of")
     shows(browser, "#p-memory", "Block cache")
-    own = browser.until("[...document.querySelectorAll('#nodes .node')].map(n => n.innerText).find(t => t.includes('this one') && /Leads\\s+\\d/.test(t))",
+    own = browser.until("[...document.querySelectorAll('#nodes .node')].map(n => n.innerText).find(t => t.includes('this node') && /Leads\\s+\\d/.test(t))",
                         "the leaderships of the node")
     expect(all(fact in own for fact in ("commands/s", "Memory", "Disk", "Version", "of its 17 ranges")), "the card of the node: %s" % own)
     with node.client_connection() as client:
@@ -480,8 +480,11 @@ def asks_for_the_token(workspace):
         browser.submit("#token", TOKEN)
         browser.until("!document.getElementById('board').hidden && document.getElementById('gate').hidden", "the board")
         expect_only_a_session(browser)
-        for link, wanted in (("/v1/openapi.json", "openapi"), ("/metrics", "cairn_build_info"), ("/v1/config", "data_dir")):
-            browser.click("footer a[href='%s']" % link)
+        for page, wanted in (("configuration", "data_dir"), ("api", "/v1/cluster")):
+            browser.click("footer a[href='#%s']" % page)
+            shows(browser, "[data-view=%s]" % page, wanted)
+        for link, wanted in (("/v1/openapi.json", "openapi"), ("/metrics", "cairn_build_info")):
+            browser.click("a[data-raw][href='%s']" % link)
             browser.until("document.getElementById('viewer').open && document.getElementById('viewer-text').innerText.includes('%s')" % wanted, link)
             browser.click("#viewer button")
         clean(browser, node.admin, allowed=("401",))  # Chromium notes these by itself

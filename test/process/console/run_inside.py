@@ -130,7 +130,7 @@ def protocols_at_work(workspace):
         browser.click("[data-shows=ranges]")
         browser.until("document.querySelector('#legend').innerText.match(/\\d+(?= range)/g)?.reduce((sum, n) => sum + +n, 0) === 2",
                       "a legend of the shown keyspace")
-        expect(not browser.value("!!document.querySelector('[aria-label=\"Split range %d\"]')" % ranges["raft"][1]), "a whole keyspace offers a split")
+        expect(actions_of(browser, ranges["raft"][1]) == ["Move", "Transfer"], "a whole keyspace offers a split")
         check_no_leader(browser, cluster, [ranges[name][1] for name in ("quorum", "sites")])
         look_at(browser, workspace, "ranges", "#ranges td.count", "#legend li")
     logs = ""
@@ -138,6 +138,11 @@ def protocols_at_work(workspace):
         with open(os.path.join(node.directory, "log")) as log:
             logs += log.read()
     expect("configuration: voters 1, 2, 3" in logs and not re.search(r" $", logs, re.M), "the log names the voters, and no line ends blank")
+
+
+def actions_of(browser, range_id):
+    browser.click("[aria-label='Actions for range %d']" % range_id)
+    return browser.value("{ const words = [...menu.children].map((item) => item.ariaLabel.split(' ')[0]); menu.hidePopover(); words; }")
 
 
 def check_no_leader(browser, cluster, convergent):
@@ -149,7 +154,7 @@ def check_no_leader(browser, cluster, convergent):
         done = subprocess.run([BINARY, "range", "transfer", str(range_id), "--to", "2", "--address", "127.0.0.1:%d" % node.admin],
                               capture_output=True, text=True, timeout=20)
         expect(done.returncode != 0 and "has no leader" in done.stderr, "the transfer of range %d: %s" % (range_id, done))
-        expect(not browser.value("!!document.querySelector('[aria-label=\"Transfer range %d\"]')" % range_id), "a transfer is offered")
+        expect(actions_of(browser, range_id) == ["Move"], "a transfer is offered")
     browser.enter("#keyspace", "quorum")
     shows(browser, "#legend", "1 range with no single leader")
     wait_for(lambda: sum(get(one, "/v1/cluster")["ranges"]["led_here"] for one in cluster.nodes) == 6, "leaders of only the six other ranges")

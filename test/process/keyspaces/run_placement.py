@@ -238,6 +238,7 @@ def console(workspace):
         expect(browser.value("document.getElementById('asker-yes').disabled"), "a refused request can be sent")
         browser.click("#asker-no")
         browser.click("[data-shows=ranges]")
+        browser.click("[aria-label='Actions for range 3']")
         click("Split range 3", "new range 17")
         expect(len(cluster.ranges()) == 16, "it has split before the second click")
         browser.click("#asker-yes")

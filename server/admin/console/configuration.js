@@ -1,0 +1,71 @@
+// The Configuration page: the settings of one node, with their values and where those came from.
+import { askJson, explained } from "./api.js";
+import { $, fillTable, holding, make, offerNodes, pathOn, state } from "./page.js";
+import { count, exactSize } from "./text.js";
+
+let settings = []; // These belong to the chosen node.
+
+const chosenNode = () => Number(offerNodes($("config-node"), state.nodes.find((node) => node.self)?.id));
+const isChanged = (setting) => !setting.origin.startsWith("default");
+
+function valueElement({ kind, value, set }) {
+  if (!set) return make("span", "count", "not set");
+  if (kind === "secret") return make("span", "count", "set, but hidden");
+  return make("code", "", kind === "bytes" ? exactSize(value) : String(value));
+}
+
+// The cell has only the name of a file, and its tooltip has the whole path.
+function sourceCell(setting) {
+  const text = setting.origin.replace(/^\/.*\//, "");
+  return Object.assign(make("td", isChanged(setting) ? "" : "count", text), { title: setting.origin });
+}
+
+function settingRow(setting) {
+  const help = setting.help ? [make("small", "", setting.help)] : [];
+  return holding(
+    "tr",
+    isChanged(setting) ? "changed" : "",
+    holding("td", "described", make("code", "", setting.key), ...help),
+    holding("td", "wide", valueElement(setting)),
+    sourceCell(setting),
+    make("td", "count wide", setting.allowed),
+  );
+}
+
+function showSettings() {
+  const words = $("config-search").value.trim().toLowerCase(),
+    matches = ({ key, help, value }) => `${key} ${help} ${value ?? ""}`.toLowerCase().includes(words),
+    shown = settings.filter((setting) => matches(setting) && (isChanged(setting) || !$("config-changed").checked));
+  fillTable("settings", shown.map(settingRow));
+  $("settings").hidden = shown.length === 0;
+  $("no-settings").hidden = shown.length > 0 || settings.length === 0;
+  $("n-settings").textContent = settings.length
+    ? `${shown.length < settings.length ? shown.length + " of " : ""}${count(settings.length, "setting")}`
+    : "";
+}
+
+// The table is redrawn only after a change, so that selected text stays selected.
+export async function showConfiguration() {
+  const node = chosenNode(),
+    answer = await askJson(pathOn(node, "/v1/config"));
+  if (node !== chosenNode() || JSON.stringify(answer) === JSON.stringify(settings)) return;
+  settings = answer;
+  showSettings();
+}
+
+function forgetSettings() {
+  settings = [];
+  showSettings();
+}
+
+export function configurationFailed(error) {
+  forgetSettings();
+  $("n-settings").textContent = explained(error);
+}
+
+$("config-search").addEventListener("input", showSettings);
+$("config-changed").addEventListener("change", showSettings);
+$("config-node").addEventListener("change", () => {
+  forgetSettings();
+  state.stale = true;
+});

@@ -1,0 +1,48 @@
+// How many keys each keyspace has, and how large it is.
+import { askJson, reason, Unauthorized } from "./api.js";
+import { make, state } from "./page.js";
+import { leaderships } from "./ranges.js";
+import { plain, sizeText } from "./text.js";
+
+// Maps the name of a keyspace to the text of its cell, the cell's tooltip, and whether the user was refused.
+const counts = new Map();
+
+// Requests one part of a count. That is the whole count if the user may read all keys, because the node then runs DBSIZE.
+async function countOf(keyspace) {
+  try {
+    const { keys, next } = await askJson("/v1/keys/count", "POST", { keyspace });
+    if (next === null) return { text: plain.format(keys), title: "The keys that your user may read" };
+    return { text: "≥ " + plain.format(keys), title: "The Keys page can count all keys that your user may read" };
+  } catch (error) {
+    if (error instanceof Unauthorized) throw error;
+    return { text: "–", title: "Not counted: " + reason(error), refused: error.problem?.status === 403 };
+  }
+}
+
+// Counts one keyspace at a time while `goesOn()`, and calls `counted` after each. It does not repeat a refused request,
+// because the ACL log records every refusal.
+export async function countKeyspaces(goesOn, counted) {
+  for (const { name, number } of state.keyspaces) {
+    if (!goesOn()) return;
+    if (number === null || counts.get(name)?.refused) continue;
+    counts.set(name, await countOf(name));
+    counted();
+  }
+  for (const name of counts.keys()) if (!state.keyspaces.some((k) => k.name === name)) counts.delete(name);
+}
+
+export function keyCountCell({ name, number }) {
+  const { text, title } = counts.get(name) ?? { text: number === null ? "–" : "…", title: "" };
+  return Object.assign(make("td", "num", text), { title });
+}
+
+// A range without a leader may not report its size, so the sum is then a lower bound.
+export function sizeCell({ name }) {
+  if (!leaderships()) return make("td", "num", "…");
+  const ranges = state.ranges.filter((range) => range.keyspace === name),
+    partial = ranges.some((range) => range.state === "leaderless" && range.local === null),
+    size = ranges.reduce((sum, range) => sum + range.size_bytes, 0);
+  return Object.assign(make("td", "num", (partial ? "≥ " : "") + sizeText(size)), {
+    title: "The SSTables and memtables of one replica of each range",
+  });
+}
