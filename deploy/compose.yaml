@@ -4,7 +4,7 @@
 #   docker compose exec node1 cairnd status
 #   docker compose --profile example up -d        adds an application that keeps writing while you stop nodes
 #   docker compose --profile monitoring up -d     adds Prometheus on port 9090 and Grafana on port 3000
-#   docker compose run --rm secrets && docker compose up -d --wait
+#   docker compose up --exit-code-from secrets secrets && docker compose up -d --wait
 #                                                 checks your settings in cairn.env, and applies them only if they are valid
 # `docker compose down` and `up` keep the data; `down --volumes` removes it, and the backups too.
 name: cairn
