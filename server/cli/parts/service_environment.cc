@@ -33,7 +33,9 @@ Variables process_environment() {
 
 Variables parse_environment_file(std::string_view text) {
   Variables variables;
-  std::istringstream lines{std::string(text)};
+  std::string with_line_feeds(text);
+  std::ranges::replace(with_line_feeds, '\r', '\n');  // For systemd, a carriage return also ends a line.
+  std::istringstream lines{with_line_feeds};
   for (std::string raw; std::getline(lines, raw);) {
     const std::string_view line = trimmed(raw);
     const size_t equals = line.find('=');

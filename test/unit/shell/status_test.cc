@@ -97,6 +97,7 @@ TEST_CASE("an environment file is read as systemd reads it") {
   const Variables read = parse_environment_file(
       "# secrets\n; more\n\nCAIRN_REQUIREPASS=a=b \nCAIRN_ADMIN__TOKEN=\"with blank\"\r\nno variable\nB='x'\nB=y\n");
   CHECK(read == Variables{{"CAIRN_REQUIREPASS", "a=b"}, {"CAIRN_ADMIN__TOKEN", "with blank"}, {"B", "y"}});
+  CHECK(parse_environment_file("# secrets\rA=1\rB=2\r") == Variables{{"A", "1"}, {"B", "2"}});
 }
 
 TEST_CASE("the service's variables count where the shell has none") {
