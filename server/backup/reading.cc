@@ -39,8 +39,8 @@ class CheckedSink final : public transfer::Sink {
 };
 
 Result<std::string> verification_result(const Manifest& manifest, const Census& census, const std::string& summary) {
-  if (census.unreadable == 0) return fmt::format("backup {} is sound: {}", manifest.id, summary);
-  return Error{ErrorCode::kCorruption, fmt::format("backup {} lacks {}. All else is sound: {}", manifest.id,
+  if (census.unreadable == 0) return fmt::format("backup {} is intact: {}", manifest.id, summary);
+  return Error{ErrorCode::kCorruption, fmt::format("backup {} lacks {}. Everything else is intact: {}", manifest.id,
                                                    census.describe_unreadable_keys(), summary)};
 }
 

@@ -78,7 +78,7 @@ void describe_stream_takeover_loss(NodeAdmin& node, const Feed& feed, const std:
       return done(effect + ", and that key cannot be read now to see whether it has any");
     done(is_application_stream(*replies) ? "the stream has entries that no feed has written, and " + effect : "");
   };
-  node.admin_commands().run_read_pipeline(
+  node.admin_commands().run_authorized_pipeline(
       0, {{"XRANGE", stream, "-", "+", "COUNT", "1"}, {"XREVRANGE", stream, "+", "-", "COUNT", "1"}}, kReplyBytesMax,
       judge);
 }

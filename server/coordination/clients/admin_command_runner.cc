@@ -119,7 +119,7 @@ struct AdminCommandRunner::Read {
 
   LocalSession session;
   TimerId deadline = 0;
-  ReadDone done;
+  PipelineDone done;
 };
 
 AdminCommandRunner::AdminCommandRunner(const Loop& loop, CommandRouter& router) : loop_(loop), router_(router) {}
@@ -129,8 +129,8 @@ AdminCommandRunner::~AdminCommandRunner() {
   for (const auto& [id, read] : reads_) router_.hub().remove(id);
 }
 
-void AdminCommandRunner::run_read_pipeline(uint32_t database, const std::vector<LineWords>& commands,
-                                           size_t reply_bytes_max, ReadDone done) {
+void AdminCommandRunner::run_authorized_pipeline(uint32_t database, const std::vector<LineWords>& commands,
+                                                 size_t reply_bytes_max, PipelineDone done) {
   if (loop_.stopped()) return done(Error{ErrorCode::kUnavailable, "the node is shutting down"});
   if (reads_.size() >= kSessionsMax)
     return done(Error{ErrorCode::kUnavailable, fmt::format("{} such requests run already", kSessionsMax)});

@@ -56,12 +56,12 @@ class AdminCommandRunner {
   // `done` runs once, maybe inside this call
   void run_commands_in_new_session(const AdminCommandRequest& request, Done done);
 
-  // Sends reading commands as one pipeline, with all rights: the caller has judged them by its user's rules. `done`
+  // Sends commands as one pipeline, with all rights: the caller has judged them by its user's rules. `done`
   // runs once, with about the first `reply_bytes_max` bytes of the replies in RESP2. The limits of time and of sessions
   // hold as for run_commands_in_new_session().
-  using ReadDone = std::function<void(Result<std::string>)>;
-  void run_read_pipeline(uint32_t database, const std::vector<std::vector<std::string>>& commands,
-                         size_t reply_bytes_max, ReadDone done);
+  using PipelineDone = std::function<void(Result<std::string>)>;
+  void run_authorized_pipeline(uint32_t database, const std::vector<std::vector<std::string>>& commands,
+                               size_t reply_bytes_max, PipelineDone done);
 
  private:
   struct Run;

@@ -64,8 +64,9 @@ std::vector<std::string> ExportPrecheck::notes_for_loading_file(const Directory&
   std::vector<std::string> lines;
   for (const auto& [id, keyspace] : directory.keyspaces()) {
     if (consensus::is_convergent(id)) {
-      lines.push_back(fmt::format("database {} is not of one moment, because keyspace {} has no single leader",
-                                  keyspace.number, keyspace.name));
+      lines.push_back(
+          fmt::format("database {} is not a point-in-time snapshot, because keyspace {} has no single leader",
+                      keyspace.number, keyspace.name));
     }
     for (const PrefixRule& rule : keyspace.rules) {
       if (!rule.active()) continue;

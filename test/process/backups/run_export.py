@@ -103,7 +103,7 @@ def losses(workspace):
     warned = cairnd("export", source(node), "--for=redis-7.0", "--lossy", file, says="exported 67 keys")
     for loss in "2 time series (such as", "expiries of fields in 1 hash", "1 index", "by-f", "siblings of 1 string":
         expect(loss in said and loss in warned, "%s is not named: %s%s" % (loss, said, warned))
-    expect(all(note in warned for note in ("database 1 is not of one moment", "cart:", "`databases 21`")), warned)
+    expect(all(note in warned for note in ("database 1 is not a point-in-time snapshot", "cart:", "`databases 21`")), warned)
     with loaded(file) as server, node.client_connection() as client:
         expect(server.pipeline([("SELECT", 20), ("GET", "k"), ("SELECT", 16), ("GET", "k")])[1::2] == [b"20", b"newer"], "it lacks something")
         expect("2 time series" in Path("%s.log" % file).read_text(), "the server does not log the loss")

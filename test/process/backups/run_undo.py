@@ -211,7 +211,7 @@ def latest_is_not_the_mistake(workspace):
     site.run("keyspace create carts --consensus quorum --ranges 1")
     site.send([("FLUSHALL",)])
     expect(site.get("backups")[0]["keys"] == 0, "the backup of the empty cluster")
-    site.run("backup verify", says="backup %s is sound" % site.ids()[1])
+    site.run("backup verify", says="backup %s is intact" % site.ids()[1])
 
 
 def a_deletion_is_undone_beside_clients(workspace):

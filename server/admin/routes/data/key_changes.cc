@@ -25,7 +25,7 @@ void change_one_key(const AdminSources& sources, const CallPointer& call, const 
   if (!reader) return done(reader.error().reply());
   const KeyReader::Command command = change(call->body, *key);
   if (!(*reader)->check_acl_or_reply_forbidden(command)) return;
-  (*reader)->run_read_commands({command}, [reader = *reader](const KeyReader::Replies& replies) {
+  (*reader)->run_commands({command}, [reader = *reader](const KeyReader::Replies& replies) {
     reader->send_json_reply({{"changed", replies[0].number > 0}});
   });
 }

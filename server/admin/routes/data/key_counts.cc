@@ -42,7 +42,7 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
 
  private:
   void ask_size() {
-    reader_->run_read_commands({{"DBSIZE"}}, [self = shared_from_this()](const KeyReader::Replies& replies) {
+    reader_->run_commands({{"DBSIZE"}}, [self = shared_from_this()](const KeyReader::Replies& replies) {
       self->keys_ = static_cast<uint64_t>(replies[0].number);
       self->finish();
     });
@@ -54,8 +54,8 @@ class KeyCensus : public std::enable_shared_from_this<KeyCensus> {
         in_order_ ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
                   : KeyReader::Command{"SCAN", *cursor_, "MATCH", wanted_.scan_pattern(), "COUNT", count};
     if (!wanted_.type.empty()) command.insert(command.end(), {"TYPE", std::string(redis_type_name_for(wanted_.type))});
-    reader_->run_read_commands(
-        {command}, [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
+    reader_->run_commands({command},
+                          [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
   }
 
   void take(const PartialReply& reply) {

@@ -63,8 +63,8 @@ class KeySearch : public std::enable_shared_from_this<KeySearch> {
                                      ? KeyReader::Command{"CAIRN.RANGE", *cursor_, "", "LIMIT", count}
                                      : KeyReader::Command{"SCAN", *cursor_, "MATCH", scan_pattern_, "COUNT", count};
     if (!in_order_ && !type_.empty()) command.insert(command.end(), {"TYPE", type_});
-    reader_->run_read_commands(
-        {command}, [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
+    reader_->run_commands({command},
+                          [self = shared_from_this()](const KeyReader::Replies& replies) { self->take(replies[0]); });
   }
 
   void take(const PartialReply& reply) {

@@ -114,9 +114,9 @@ bool KeyReader::check_acl_or_reply_forbidden(const Command& command) const {
   return !refused;
 }
 
-void KeyReader::run_read_commands(const std::vector<Command>& commands, std::function<void(const Replies&)> use) {
+void KeyReader::run_commands(const std::vector<Command>& commands, std::function<void(const Replies&)> use) {
   if (commands.empty()) return use({});
-  sources_.node->admin_commands().run_read_pipeline(
+  sources_.node->admin_commands().run_authorized_pipeline(
       database_, commands, kReplyBytesKept,
       [self = shared_from_this(), count = commands.size(), use = std::move(use)](const Result<std::string>& bytes) {
         // The number of a deleted keyspace may belong to another one by now.
@@ -140,18 +140,18 @@ void KeyReader::fetch_key_metadata(std::vector<std::string> keys,
   std::vector<Command> commands;
   for (const std::string& key : keys)
     commands.insert(commands.end(), {{"TYPE", key}, {"PTTL", key}, {"MEMORY", "USAGE", key}});
-  run_read_commands(commands,
-                    [self = shared_from_this(), keys = std::move(keys), use = std::move(use)](const Replies& replies) {
-                      std::vector<KeyDescription> described;
-                      for (size_t i = 0; i < keys.size(); ++i) {
-                        described.push_back({.key = keys[i],
-                                             .type = std::string(replies[3 * i].text),
-                                             .ttl_ms = nonnegative_integer_in_reply(replies[3 * i + 1]),
-                                             .bytes = nonnegative_integer_in_reply(replies[3 * i + 2]),
-                                             .length = std::nullopt});
-                      }
-                      self->fetch_value_lengths(std::move(described), use);
-                    });
+  run_commands(commands,
+               [self = shared_from_this(), keys = std::move(keys), use = std::move(use)](const Replies& replies) {
+                 std::vector<KeyDescription> described;
+                 for (size_t i = 0; i < keys.size(); ++i) {
+                   described.push_back({.key = keys[i],
+                                        .type = std::string(replies[3 * i].text),
+                                        .ttl_ms = nonnegative_integer_in_reply(replies[3 * i + 1]),
+                                        .bytes = nonnegative_integer_in_reply(replies[3 * i + 2]),
+                                        .length = std::nullopt});
+                 }
+                 self->fetch_value_lengths(std::move(described), use);
+               });
 }
 
 void KeyReader::fetch_value_lengths(std::vector<KeyDescription> keys,
@@ -164,7 +164,7 @@ void KeyReader::fetch_value_lengths(std::vector<KeyDescription> keys,
     commands.push_back(std::move(*command));
     asked.push_back(i);
   }
-  run_read_commands(commands, [keys = std::move(keys), asked, use = std::move(use)](const Replies& replies) mutable {
+  run_commands(commands, [keys = std::move(keys), asked, use = std::move(use)](const Replies& replies) mutable {
     for (size_t i = 0; i < asked.size(); ++i) {
       const PartialReply& reply = replies[i];
       keys[asked[i]].length = nonnegative_integer_in_reply(reply[0].text == "totalSamples" ? reply[1] : reply);

@@ -56,7 +56,7 @@ class KeyReader : public std::enable_shared_from_this<KeyReader> {
 
   // `use` gets one reply for each command, valid during that call. A reply beyond kReplyBytesKept is `cut`, and so is
   // one that is too long to be sent at all. Of the errors, only WRONGTYPE is passed on; any other fails the request.
-  void run_read_commands(const std::vector<Command>& commands, std::function<void(const Replies&)> use);
+  void run_commands(const std::vector<Command>& commands, std::function<void(const Replies&)> use);
   void fetch_key_metadata(std::vector<std::string> keys, std::function<void(std::vector<KeyDescription>)> use);
   // It leaves out the sizes that the user may not ask for.
   nlohmann::json key_metadata_json(const KeyDescription& key) const;

@@ -231,27 +231,26 @@ void add_stream_groups_and_answer(const std::shared_ptr<KeyReader>& reader, cons
   const KeyReader::Command command{"XINFO", "GROUPS", key.key};
   if (key.type != "stream" || !reader->is_allowed_by_acl(command))
     return answer_with_page(*reader, key, std::move(page));
-  reader->run_read_commands({command},
-                            [reader, key, page = std::move(page)](const KeyReader::Replies& replies) mutable {
-                              page.groups = consumer_groups_json(replies[0]);
-                              answer_with_page(*reader, key, std::move(page));
-                            });
+  reader->run_commands({command}, [reader, key, page = std::move(page)](const KeyReader::Replies& replies) mutable {
+    page.groups = consumer_groups_json(replies[0]);
+    answer_with_page(*reader, key, std::move(page));
+  });
 }
 
 // A reply that is too long is asked for again with fewer elements. A single element is shown as far as it was kept.
 void read_value_page(const std::shared_ptr<KeyReader>& reader, const ValuePager& pager, ValueQuestion question) {
   const KeyReader::Command command = pager.ask(question);
   if (!reader->check_acl_or_reply_forbidden(command)) return;
-  reader->run_read_commands(
-      {command}, [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
-        const PartialReply& reply = replies[0];
-        if (reply.cut && reply.type != '$' && question.count > 1) {
-          question.count = (question.count + 3) / 4;
-          return read_value_page(reader, pager, std::move(question));
-        }
-        if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
-        add_stream_groups_and_answer(reader, question.key, pager.page(question, reply));
-      });
+  reader->run_commands({command},
+                       [reader, &pager, question = std::move(question)](const KeyReader::Replies& replies) mutable {
+                         const PartialReply& reply = replies[0];
+                         if (reply.cut && reply.type != '$' && question.count > 1) {
+                           question.count = (question.count + 3) / 4;
+                           return read_value_page(reader, pager, std::move(question));
+                         }
+                         if (reply.type == '-') return reader->fail({.status = 409, .detail = std::string(reply.text)});
+                         add_stream_groups_and_answer(reader, question.key, pager.page(question, reply));
+                       });
 }
 
 void choose_pager_and_read_page(const std::shared_ptr<KeyReader>& reader, ValueQuestion question) {
