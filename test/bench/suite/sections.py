@@ -42,6 +42,7 @@ FEATURES = {
     "any-keys": Section(any_keys.any_keys, rounds=3, seconds=1),
     "across-ranges": Section(any_keys.across_ranges, rounds=7),
     "grown-costs": Section(many_ranges.costs, rounds=3, seconds=1, ranges=16),
+    "grown-cold": Section(many_ranges.cold_costs, rounds=3, seconds=2, ranges=16),
     "grown-hot-keys": Section(many_ranges.hot_keys, rounds=3, seconds=2, ranges=16),
     "grown-queue": Section(many_ranges.queue, rounds=3, seconds=4, ranges=16),
     "nodes-per-machine": Section(nodes_per_machine.nodes_per_machine, rounds=3, seconds=1),
