@@ -105,7 +105,10 @@ class Node final : private DataPlaneHost {
   bool make_room() override { return disk_.make_room(); }
   uint64_t room_without(uint64_t freed) const override { return disk_.room_without(freed); }
   void hear_links() override;
-  void connection_lost(NodeId peer, Channel channel) override { prober_.connection_lost(peer, channel); }
+  void connection_lost(NodeId peer, Channel channel) override {
+    prober_.connection_lost(peer, channel);
+    if (channel == Channel::kData) sentinel_.on_connection_lost(peer);
+  }
   Topology topology() const override;
   InfoSections info_sections() const override;
   void on_health(const PeerIdentity& from, std::string_view frame) override;

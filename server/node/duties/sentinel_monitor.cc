@@ -22,6 +22,8 @@ constexpr Duration kAnnouncementDelay = kSecond;
 // rule that the leader of the system range would use.
 constexpr Duration kFailoverTimeout = 1500 * kMillisecond;
 constexpr Duration kLongStall = 400 * kMillisecond;  // A node that stalls for so long may miss a failover.
+// Within this time after its connections close, the links find that the port of a dead process refuses them.
+constexpr Duration kDoubtAfterDisconnect = 300 * kMillisecond;
 
 // An application that listens to `*` must not get messages that it has never had. So patterns count only where the
 // operator has named a master, and thereby said that there are Sentinel clients. On the Sentinel port they always do.
@@ -56,8 +58,16 @@ SentinelView SentinelMonitor::view(ListenerKind kind) const {
   if (data_plane_.router().hub().settings.sentinel_master == config::SentinelMaster::kShared) {
     view.shared_master = recorded_master();
     view.record = master_record_freshness();
+    view.is_master_in_doubt = view.shared_master == doubted_master_ && loop_.now() < doubted_until_;
   }
   return view;
+}
+
+// The clients of a master that dies see their connections close at the same moment, and ask for its successor at once.
+void SentinelMonitor::on_connection_lost(NodeId peer) {
+  if (peer != recorded_master() || !state_.reaches(peer)) return;
+  doubted_master_ = peer;
+  doubted_until_ = loop_.now() + kDoubtAfterDisconnect;
 }
 
 NodeId SentinelMonitor::recorded_master() const {

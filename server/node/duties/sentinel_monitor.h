@@ -22,6 +22,7 @@ class SentinelMonitor : NodePart {
 
   SentinelView view(ListenerKind kind) const;  // The view has the addresses for connections of that kind.
   void tick(Instant now);
+  void on_connection_lost(NodeId peer);
 
  private:
   NodeId recorded_master() const;
@@ -40,6 +41,8 @@ class SentinelMonitor : NodePart {
   // The record is current if a read of the system range has finished that began after the last loss of contact.
   Instant lost_contact_at_ = 0, refreshed_at_ = 0;
   bool is_refreshing_ = false;
+  NodeId doubted_master_;  // The master whose connection broke last, and the time until which it is in doubt.
+  Instant doubted_until_ = 0;
   std::array<SentinelEvents, kListenerKinds.size()> events_;  // For each of kListenerKinds.
 };
 

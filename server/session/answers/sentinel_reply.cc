@@ -112,7 +112,6 @@ void write_other_sentinels_reply(const SentinelView& view, int64_t port_distance
   }
 }
 
-// A null makes a client ask its next sentinel.
 void write_master_address(const SentinelNode* master, RespWriter& reply) {
   if (master == nullptr) return reply.null_array();
   reply.array(2);
@@ -145,15 +144,20 @@ void write_sentinel_answer(const SessionHub& hub, const ClientState& client, con
   }
   const bool known = std::ranges::find(names, question.master_name) != names.end();
   if (subcommand == "GET-MASTER-ADDR-BY-NAME")
-    return write_master_address(known ? view.advertised_master() : nullptr, reply);
+    return write_master_address(known ? view.likeliest_master() : nullptr, reply);
   if (!known) return reply.error("ERR No such master with that name; add it to cluster.sentinel_names");
   if (subcommand == "MASTER") return write_sentinel_master_reply(view, question.master_name, reply);
   if (subcommand == "SENTINELS") return write_other_sentinels_reply(view, sentinel_port_offset(view, client), reply);
   write_sentinel_replicas_reply(view, subcommand == "SLAVES", reply);
 }
 
-bool is_sentinel_master_down(const SentinelView& view) {
-  return view.advertised_master() != nullptr && !view.advertised_master()->serves();
+// Whether the answer is likely to be better in a moment. Of the replies about a master, only its bare address has no
+// flag by which a node with an outdated record can send the client to another sentinel.
+bool should_delay_answer(const SentinelView& view, const SentinelQuestion& question) {
+  if (!question.subcommand.contains("MASTER")) return false;
+  const SentinelNode* master = view.advertised_master();
+  if (master != nullptr) return !master->serves() || view.is_master_in_doubt;
+  return question.subcommand == "GET-MASTER-ADDR-BY-NAME" && view.self.value != 0;
 }
 
 // A client that has lost its master asks at once, before the successor is recorded. If it got the old master again, it
@@ -165,7 +169,7 @@ void answer_after_failover(SessionHub& hub, uint64_t id, const SentinelQuestion&
     const Session* session = hub.find(id);
     if (session == nullptr) return;
     const SentinelView view = sentinel_view_for(hub, session->client());
-    if (is_sentinel_master_down(view) && waited < kWaitMax)
+    if (should_delay_answer(view, question) && waited < kWaitMax)
       return answer_after_failover(hub, id, question, waited + kLookEvery, done);
     std::string text;
     RespWriter reply(text, question.proto);
@@ -180,8 +184,7 @@ void answer_sentinel(const ConnectionCall& call) {
   const SentinelView view = sentinel_view_for(call.hub, call.client);
   const SentinelQuestion question{std::string(call.subcommand_name()),
                                   std::string(call.argv.size() > 2 ? call.argv[2] : ""), call.reply.proto()};
-  const bool asks_for_master = question.subcommand.contains("MASTER");
-  if (!asks_for_master || call.late == nullptr || !is_sentinel_master_down(view))
+  if (call.late == nullptr || !should_delay_answer(view, question))
     return write_sentinel_answer(call.hub, call.client, view, question, call.reply);
   call.answer_later([&hub = call.hub, id = call.client.id, question](const ReplyDone& done) {
     answer_after_failover(hub, id, question, 0, done);
@@ -190,9 +193,8 @@ void answer_sentinel(const ConnectionCall& call) {
 
 // A sentinel has no data, so the sections about them are left out.
 void answer_sentinel_info(const ConnectionCall& call) {
-  InfoSections sections = call.sink.info_sections();
+  InfoSections sections = collect_info_sections(call.sink, {});
   std::erase_if(sections, [](const auto& section) { return section.first != "server"; });
-  if (sections.empty()) sections.emplace_back().first = "server";
   sections[0].second.emplace_back("redis_mode", "sentinel");
 
   const SentinelView view = sentinel_view_for(call.hub, call.client);

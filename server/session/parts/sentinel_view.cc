@@ -39,6 +39,17 @@ const SentinelNode* SentinelView::advertised_master() const {
   return shared == nullptr || record == Record::kOverdue ? best_master_candidate() : shared;
 }
 
+// If this node does not serve, the others have replaced it by the rule of best_master_candidate().
+const SentinelNode* SentinelView::likeliest_master() const {
+  if (const SentinelNode* advertised = advertised_master()) return advertised;
+  const SentinelNode* shared = find(shared_master);
+  if (shared != nullptr && (shared->id != self || shared->serves())) return shared;
+  const auto best = std::ranges::min_element(nodes, {}, [this](const SentinelNode& node) {
+    return std::tuple(node.id == self, node.state, shared_master.value == 0 && node.id < self, node.id);
+  });
+  return best != nodes.end() && self.value != 0 ? &*best : nullptr;
+}
+
 std::vector<std::string_view> parse_sentinel_master_names(std::string_view configured) {
   constexpr std::string_view kSeparators = ", \t\r\n";
   std::vector<std::string_view> names;

@@ -43,6 +43,8 @@ struct SentinelView {
     kOverdue,  // The shared master is down, and the system range has failed to replace it in time.
   };
   Record record = Record::kCurrent;
+  // The connection to the shared master has just broken, and its heartbeats cannot have told yet whether it has died.
+  bool is_master_in_doubt = false;
 
   const SentinelNode* find(NodeId id) const;
   // Chooses among the nodes of the best state. Null: no node serves. A shared master is succeeded by the lowest id, so
@@ -50,8 +52,11 @@ struct SentinelView {
   // clients of different nodes go to different places.
   const SentinelNode* best_master_candidate() const;
   // The node that clients should use. Like Redis Sentinel, a node continues naming a failed shared master until the
-  // failover, because clients take every other answer for one. Null: the client should ask another sentinel.
+  // failover, because clients take every other answer for one. Null: this node cannot tell.
   const SentinelNode* advertised_master() const;
+  // The advertised master, or else the most likely one. Some clients fail instead of asking the next sentinel if they
+  // get no address. Null: this node knows no cluster.
+  const SentinelNode* likeliest_master() const;
 };
 
 // Splits the value of cluster.sentinel_names. Without any name it gives "mymaster", as Redis' example file has it.

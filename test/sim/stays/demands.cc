@@ -238,6 +238,7 @@ bool Demands::keeps_failing(size_t node, Window window) const {
 void Demands::one_master(Window window) {
   NodeId agreed;
   for (const Sample* sample : samples_in(window)) {
+    if (sample->withholds_master) return miss("no master", fmt::format("{} names no master", where(*sample)));
     const auto is_named = [&](size_t node) { return cluster_.id_of(node) == sample->master; };
     if (!faults_.is_healthy(sample->node) || std::ranges::none_of(healthy_nodes(), is_named)) continue;
     if (agreed.value != 0 && agreed != sample->master)

@@ -60,6 +60,8 @@ void Watch::look_at(size_t index) {
   sample.notes = node.health().summary().notes;
   if (std::string why; !node.ready(&why)) sample.not_ready = why.empty() ? "it gives no reason" : why;
   sample.master = master_of(node);
+  sample.withholds_master = node.identity().node.value != 0 &&
+                            node.data_plane().router().hub().sentinel_view({}).likeliest_master() == nullptr;
   sample.ranges = ranges_of(node);
   for (const server::PeerView& peer : node.peers()) {
     if (peer.reachable && peer.record.id != node.identity().node) sample.reached.push_back(peer.record.id);

@@ -23,7 +23,8 @@ struct Sample {
   std::vector<server::HealthMessage> status;
   std::vector<server::HealthMessage> notes;  // These leave the status "ok".
   std::string not_ready;                     // Empty: the node is ready.
-  NodeId master;                             // Sentinel names this node. 0: it names none.
+  NodeId master;                             // Sentinel names this node. 0: it can only guess.
+  bool withholds_master = false;  // The node is a member, and yet would answer a request for the address with a null.
   std::vector<NodeId> reached;
   std::map<RangeId, Range> ranges;
 

@@ -105,6 +105,25 @@ TEST_CASE("a question during a failover is answered with the new master", "[sent
   CHECK(c.master_of(2) == c.address(c.successor()));
 }
 
+TEST_CASE("a node that is cut off names the likeliest master, and flags it as down", "[sentinel]") {
+  Sentinels c;
+  const size_t isolated = GENERATE(0U, 2U);
+  c.cut(isolated, 1);
+  c.cut(isolated, 2 - isolated);
+  c.h.run_for(4 * kSecond);
+  CHECK(c.master_of(isolated) == c.master_of(1));
+  CHECK(c.master_of(isolated) == c.address(isolated == 0 ? c.successor() : "one"));
+  CHECK(c.sentinel(isolated, {"MASTER", "mymaster"}).contains(c.field("flags", "master,s_down,o_down")));
+}
+
+TEST_CASE("a question right after the master has died is answered with its successor", "[sentinel]") {
+  Sentinels c;
+  c.h.stop("one:7379");
+  c.nodes[2]->node->data_plane().on_disconnected(NodeId{1}, Channel::kData, false);
+  REQUIRE(c.nodes[2]->node->data_plane().router().hub().sentinel_view({}).advertised_master()->serves());
+  CHECK(c.master_of(2) == c.address(c.successor()));
+}
+
 TEST_CASE("the master stays when another node or a single link fails", "[sentinel]") {
   Sentinels c;
   Session& listener = c.listener(1);
@@ -118,7 +137,7 @@ TEST_CASE("the master stays when another node or a single link fails", "[sentine
   CHECK(c.take(failures).contains("slave three:6379 three 6379 @ mymaster one 6379"));
 }
 
-TEST_CASE("a node that has stalled names no master until it has reread the record", "[sentinel]") {
+TEST_CASE("a node that has stalled advertises no master until it has reread the record", "[sentinel]") {
   Sentinels c;
   c.h.machine.clock.advance(kSecond / 2);
   CHECK(c.nodes[1]->node->data_plane().router().hub().sentinel_view({}).advertised_master() == nullptr);
@@ -170,7 +189,7 @@ TEST_CASE("with `self`, every node names itself as the master, and the others as
   CHECK(c.sentinel(1, {"get-master-addr-by-name", "other"}) == "_\r\n");
 }
 
-TEST_CASE("with `self`, a node that is cut off names no master, and the others call its clients", "[sentinel]") {
+TEST_CASE("with `self`, a node that is cut off names another one, and the others call its clients", "[sentinel]") {
   Sentinels c;
   c.name_themselves();
   Session& beside_one = c.listener(0);
@@ -183,7 +202,7 @@ TEST_CASE("with `self`, a node that is cut off names no master, and the others c
 
   c.cut(2, 1);
   c.h.run_for(3 * kSecond);
-  CHECK(c.master_of(2) == "*-1\r\n");
+  CHECK((c.master_of(2) == c.address("one") || c.master_of(2) == c.address("two")));
   CHECK(c.sentinel(2, {"MASTER", "mymaster"}).contains(c.field("flags", "master,s_down,o_down")));
   CHECK(c.sentinel(0, {"REPLICAS", "mymaster"}).contains(c.field("flags", "slave,s_down,disconnected")));
   CHECK(c.take(beside_one) == c.switched("three", "one"));
