@@ -31,6 +31,7 @@ constexpr uint64_t full_session_id(NodeId node, uint64_t session) {
 
 struct KeyCount {
   uint64_t keys = 0, expiring = 0;
+  uint64_t with_expiring_fields = 0;
 };
 using KeyCounts = std::map<uint64_t, KeyCount>;  // The key is the number that SELECT takes.
 
@@ -103,7 +104,14 @@ class KeyspaceLimits {
 // Values that clients set for the whole cluster. Thread safety: on the range loop.
 class ClusterWideValues {
  public:
-  enum class Name : char { kLibraries = 'f', kEventClasses = 'e', kImports = 'i', kUsers = 'u', kBackups = 'b' };
+  enum class Name : char {
+    kLibraries = 'f',
+    kEventClasses = 'e',
+    kImports = 'i',
+    kUsers = 'u',
+    kBackups = 'b',
+    kRedisVersion = 'v'
+  };
   enum class Currency : uint8_t {
     kCurrent,
     // The node is asking the system range. SessionHub::resume_postponed() is called when that is over.

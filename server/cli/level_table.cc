@@ -158,7 +158,13 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kReplacedNodesLevel,
      "[removing an unreachable node](../operating/running.md#remove-a-node) does not wait for its return, and its "
      "replacement can take its [name](../operating/running.md#node-names)"},
-    {kRedisVersionLevel, "the cluster can behave as Redis 7.4"},
+    {kRedisVersionLevel,
+     "`CONFIG SET redis-version 7.4` selects the [Redis version](../using/clients.md#redis-version)"},
+    {kSubexpiryCountsLevel, "`INFO keyspace` counts the hashes with expiring fields on all nodes"},
+    {kOverlayPatchesLevel, "a string that is changed in place counts only once towards `maxmemory`"},
+    {kPackedPatchesLevel,
+     "a [bitmap](../using/data-types.md#bitmaps) above 32 MiB stores scattered bits in a few bytes each, and RESTORE "
+     "accepts it"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -85,7 +85,8 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "CONFIG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kConfig,
      .summary = "Commands about server parameters", .since = "2.0.0",
      .differs = "Only this node; [configuration](../operating/configuration.md#change-a-running-node). The password is not "
-                "shown. `maxmemory` and its policy belong to the [selected keyspace](../using/cache.md)"},
+                "shown. `maxmemory` and its policy belong to the [selected keyspace](../using/cache.md), and "
+                "[`redis-version`](../using/clients.md#redis-version) to the cluster"},
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
      .summary = "Number of keys", .since = "1.0.0",

@@ -55,6 +55,10 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   const auto rate = [&](uint64_t now, uint64_t then) {  // a reset of the statistics in between counts as nothing
     return before_.at == 0 || now < then ? 0.0 : static_cast<double>(now - then) / seconds;
   };
+  const auto ratio = [](uint64_t part, uint64_t whole) {
+    return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1));
+  };
+  const auto excess = [](uint64_t bytes, uint64_t over) { return std::to_string(static_cast<int64_t>(bytes - over)); };
   const auto add = [&](const char* section, std::string_view name, std::string value) {
     sections[section].emplace_back(name, std::move(value));
   };
@@ -75,15 +79,21 @@ void ProcessFields::extend(std::map<std::string, std::vector<std::pair<std::stri
   add("memory", "used_memory_rss_human", human_bytes(process.rss_bytes));
   add("memory", "used_memory_peak", std::to_string(peak_rss_));
   add("memory", "used_memory_peak_human", human_bytes(peak_rss_));
+  add("memory", "used_memory_peak_perc", fmt::format("{:.2f}%", 100 * ratio(process.rss_bytes, peak_rss_)));
   add("memory", "total_system_memory", std::to_string(system_memory()));
   add("memory", "total_system_memory_human", human_bytes(system_memory()));
   add("memory", "maxmemory", "0");
   add("memory", "maxmemory_human", "0B");
   add("memory", "maxmemory_policy", "noeviction");
   const uint64_t allocated = allocator.allocated > 0 ? allocator.allocated : process.rss_bytes;
-  add("memory", "mem_fragmentation_ratio",
-      fmt::format("{:.2f}",
-                  static_cast<double>(process.rss_bytes) / static_cast<double>(std::max<uint64_t>(allocated, 1))));
+  add("memory", "mem_fragmentation_ratio", fmt::format("{:.2f}", ratio(process.rss_bytes, allocated)));
+  add("memory", "mem_fragmentation_bytes", excess(process.rss_bytes, allocated));
+  add("memory", "allocator_frag_ratio", fmt::format("{:.2f}", ratio(allocator.active, allocator.allocated)));
+  add("memory", "allocator_frag_bytes", excess(allocator.active, allocator.allocated));
+  add("memory", "allocator_rss_ratio", fmt::format("{:.2f}", ratio(allocator.resident, allocator.active)));
+  add("memory", "allocator_rss_bytes", excess(allocator.resident, allocator.active));
+  add("memory", "rss_overhead_ratio", fmt::format("{:.2f}", ratio(process.rss_bytes, allocator.resident)));
+  add("memory", "rss_overhead_bytes", excess(process.rss_bytes, allocator.resident));
   add("memory", "allocator_allocated", std::to_string(allocator.allocated));
   add("memory", "allocator_active", std::to_string(allocator.active));
   add("memory", "allocator_resident", std::to_string(allocator.resident));

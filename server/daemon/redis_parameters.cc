@@ -158,7 +158,9 @@ constexpr FixedGroup kFixedGroups[] = {
      "lazyfree-lazy-user-del=no,lazyfree-lazy-user-flush=no,lfu-decay-time=1,lfu-log-factor=10,"
      "list-compress-depth=0,list-max-listpack-size=-2,list-max-ziplist-size=-2,maxmemory-eviction-tenacity=10,"
      "maxmemory-samples=5,no-appendfsync-on-rewrite=no,rdb-del-sync-files=no,rdb-save-incremental-fsync=yes,"
-     "rdbcompression=yes,sanitize-dump-payload=yes,set-max-intset-entries=512,stop-writes-on-bgsave-error=yes,"
+     "rdbcompression=yes,sanitize-dump-payload=yes,set-max-intset-entries=512,"
+     "set-max-listpack-entries=128,set-max-listpack-value=64,max-new-connections-per-cycle=10,"
+     "max-new-tls-connections-per-cycle=1,stop-writes-on-bgsave-error=yes,"
      "stream-node-max-bytes=4096,stream-node-max-entries=100,zset-max-listpack-entries=128,"
      "zset-max-listpack-value=64,zset-max-ziplist-entries=128,zset-max-ziplist-value=64"},
     // A connection answers these two for the keyspace that it has selected, once the node has loaded.
@@ -168,6 +170,8 @@ constexpr FixedGroup kFixedGroups[] = {
     {"Cairn writes no RDB file; every acknowledged write is on disk already", "save="},
     {"a long script is named in the log after 5 s and ended after 60 s; other clients never get BUSY because of it",
      "busy-reply-threshold=5000,lua-time-limit=5000"},
+    {"SORT with ALPHA and scripts compare bytes", "locale-collate="},
+    {"the log level decides what is logged; see loglevel", "hide-user-data-from-log=no"},
     {"a string has at most 32 MiB", "proto-max-bulk-len=33554432"},
     {"a new user has no channels; give it `&*`", "acl-pubsub-default=resetchannels"},
     {"INFO latencystats has these three percentiles; LATENCY HISTOGRAM tells more",
@@ -184,6 +188,7 @@ constexpr FixedGroup kFixedGroups[] = {
      "slave-lazy-flush=no,slave-priority=100,slave-read-only=yes,slave-serve-stale-data=yes,slaveof="},
     {"client.advertise and peer.advertise name the addresses of a node; change the file and restart",
      "bind-source-addr=,cluster-announce-bus-port=0,cluster-announce-hostname=,cluster-announce-ip=,"
+     "cluster-announce-human-nodename=,"
      "cluster-announce-port=0,cluster-announce-tls-port=0,cluster-preferred-endpoint-type=ip"},
     {"every range elects its own leader, and serves while a majority of its replicas runs",
      "cluster-allow-pubsubshard-when-down=no,cluster-allow-reads-when-down=no,cluster-allow-replica-migration=no,"
@@ -201,6 +206,7 @@ constexpr FixedGroup kFixedGroups[] = {
      "oom-score-adj=no,oom-score-adj-values=0 200 800,proc-title-template="},
     {"the table of tracked keys has a fixed bound", "tracking-table-max-keys=1000000"},
     {kImmutable,
+     "aof-rewrite-cpulist=,bgsave-cpulist=,bio-cpulist=,server-cpulist=,"
      "aclfile=,always-show-logo=no,aof_rewrite_cpulist=,appenddirname=,appendfilename=,bgsave_cpulist=,bio_cpulist=,"
      "cluster-config-file=,cluster-port=0,daemonize=no,databases=1,dbfilename=,disable-thp=no,"
      "enable-debug-command=no,enable-module-command=no,enable-protected-configs=no,io-threads=1,"

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/replica/replica.h"
+#include "server/session/answers/info_reply.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -27,6 +28,8 @@ Node::Node(const NodeEnvironment& env, NodeOptions options)
       link_env_{env_.clock, env.link_loop, env_.loop, env.links},
       state_(std::move(options)),
       data_plane_(env.data_plane, *this, state_) {
+  state_.options.replica.server = &data_plane_.router().hub().server;
+  offer_info_to_scripts(data_plane_.router());
   data_plane_.router().hub().sentinel_view = [this](ListenerKind kind) { return sentinel_.view(kind); };
   data_plane_.router().hub().cluster_clients.log_hint = [this](std::string_view library) {
     loop_.note(LogLevel::kInfo, fmt::format("a client uses {}, which detects a cluster and then rejects commands with "

@@ -2,14 +2,17 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
-#include "base/version.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/wire/address.h"
+#include "server/commands/scripting/function_libraries.h"
+#include "server/lua/vm/engine.h"
 #include "server/node/footprint.h"
 #include "server/node/node.h"
 #include "server/replica/replica.h"
+#include "server/session/answers/info_reply.h"
 #include "server/session/session.h"
 #include "storage/tablet/tablet.h"
 
@@ -20,6 +23,7 @@ struct ClientTotals {
   uint64_t connected = 0, blocked = 0, waiters = 0, input_max = 0, output_max = 0;
   uint64_t closed_query_buffer = 0, closed_output_buffer = 0, closed_idle = 0, closed_login = 0;
   uint64_t tracked = 0, tracked_keys = 0, scripts = 0, long_scripts = 0, channels = 0, patterns = 0, shard_channels = 0;
+  uint64_t subscribers = 0, watchers = 0;
   uint64_t hits = 0, misses = 0, expired = 0, evicted = 0;
 
   explicit ClientTotals(DataPlane& data_plane) {
@@ -39,6 +43,8 @@ struct ClientTotals {
     for (const auto& [id, session] : hub.sessions()) {
       input_max = std::max<uint64_t>(input_max, session->input_bytes());
       output_max = std::max<uint64_t>(output_max, session->pending_bytes());
+      subscribers += session->client().subscribed ? 1 : 0;
+      watchers += session->client().transaction.watched().empty() ? 0 : 1;
     }
     closed_query_buffer = hub.limits.query_buffer.get();
     closed_output_buffer = hub.limits.output_buffer.get();
@@ -53,6 +59,46 @@ struct ClientTotals {
     }
   }
 };
+
+// Monitors of Redis expect these fields. They measure forks, AOF rewrites, defragmentation, lazy freeing, MIGRATE and
+// the replication of Redis, none of which Cairn has. -1 is the time of something that has never run.
+struct ConstantInfoField {
+  std::string_view section, name, value;
+};
+constexpr auto kConstantInfoFields = std::to_array<ConstantInfoField>({
+    {"memory", "active_defrag_running", "0"},
+    {"memory", "lazyfree_pending_objects", "0"},
+    {"memory", "lazyfreed_objects", "0"},
+    {"memory", "mem_aof_buffer", "0"},
+    {"memory", "mem_clients_slaves", "0"},
+    {"memory", "mem_not_counted_for_evict", "0"},
+    {"memory", "mem_replication_backlog", "0"},
+    {"memory", "mem_total_replication_buffers", "0"},
+    {"persistence", "current_cow_size", "0"},
+    {"persistence", "current_cow_peak", "0"},
+    {"persistence", "rdb_last_cow_size", "0"},
+    {"persistence", "aof_last_cow_size", "0"},
+    {"persistence", "aof_rewrites", "0"},
+    {"persistence", "aof_last_rewrite_time_sec", "-1"},
+    {"persistence", "aof_current_rewrite_time_sec", "-1"},
+    {"persistence", "module_fork_in_progress", "0"},
+    {"persistence", "module_fork_last_cow_size", "0"},
+    {"stats", "latest_fork_usec", "0"},
+    {"stats", "total_forks", "0"},
+    {"stats", "sync_full", "0"},
+    {"stats", "sync_partial_ok", "0"},
+    {"stats", "sync_partial_err", "0"},
+    {"stats", "total_net_repl_input_bytes", "0"},
+    {"stats", "total_net_repl_output_bytes", "0"},
+    {"stats", "migrate_cached_sockets", "0"},
+    {"stats", "slave_expires_tracked_keys", "0"},
+    {"stats", "active_defrag_hits", "0"},
+    {"stats", "active_defrag_misses", "0"},
+    {"stats", "active_defrag_key_hits", "0"},
+    {"stats", "active_defrag_key_misses", "0"},
+    {"cpu", "used_cpu_sys_children", "0.000000"},
+    {"cpu", "used_cpu_user_children", "0.000000"},
+});
 
 bool missing(std::string* why, std::string text) {
   if (why != nullptr) *why = std::move(text);
@@ -159,6 +205,7 @@ InfoSections Node::info_sections() const {
   using Fields = std::vector<std::pair<std::string, std::string>>;
   std::map<std::string, Fields> extra;
   if (extend_info) extend_info(extra);
+  for (const auto& [section, name, value] : kConstantInfoFields) extra[std::string(section)].emplace_back(name, value);
   const auto fields = [&](const std::string& section, Fields own) {
     Fields& more = extra[section];
     own.insert(own.end(), more.begin(), more.end());
@@ -178,8 +225,7 @@ InfoSections Node::info_sections() const {
   const ClientTotals clients(data_plane());
   const auto port = split_address(state_.options.addresses.any_client()).second;
   InfoSections sections;
-  sections.push_back(fields("server", {{"redis_version", std::string(kRedisVersion)},
-                                       {"arch_bits", "64"},
+  sections.push_back(fields("server", {{"arch_bits", "64"},
                                        {"multiplexing_api", "epoll"},
                                        {"run_id", node_name(state_.identity.cluster, state_.identity.node)},
                                        {"tcp_port", std::to_string(port)},
@@ -190,6 +236,8 @@ InfoSections Node::info_sections() const {
                                         {"client_recent_max_output_buffer", std::to_string(clients.output_max)},
                                         {"blocked_clients", std::to_string(clients.blocked)},
                                         {"tracking_clients", std::to_string(clients.tracked)},
+                                        {"pubsub_clients", std::to_string(clients.subscribers)},
+                                        {"watching_clients", std::to_string(clients.watchers)},
                                         {"clients_in_timeout_table", "0"},
                                         {"long_scripts", std::to_string(clients.long_scripts)},
                                         {"waiters_at_leaders", std::to_string(clients.waiters)}}));
@@ -197,6 +245,13 @@ InfoSections Node::info_sections() const {
   auto& memory = sections.back().second;
   memory.emplace_back("mem_clients_normal", std::to_string(used.memory(MemoryConsumer::kConnections)));
   memory.emplace_back("number_of_cached_scripts", std::to_string(clients.scripts));
+  SessionHub& hub = data_plane().router().hub();
+  if (hub.shared != nullptr) {
+    memory.emplace_back("number_of_functions", std::to_string(hub.shared->libraries().functions()));
+    memory.emplace_back("number_of_libraries", std::to_string(hub.shared->libraries().all().size()));
+  }
+  memory.emplace_back("used_memory_lua", std::to_string(lua::memory_bytes_of_thread()));
+  memory.emplace_back("used_memory_lua_human", human_bytes(lua::memory_bytes_of_thread()));
   memory.emplace_back("mem_memtables", std::to_string(used.memory(MemoryConsumer::kMemtables)));
   memory.emplace_back("mem_block_cache", std::to_string(used.memory(MemoryConsumer::kBlockCache)));
   memory.emplace_back("mem_log_entries", std::to_string(used.memory(MemoryConsumer::kLogEntries)));
@@ -240,6 +295,7 @@ InfoSections Node::info_sections() const {
   counters.emplace_back("pubsub_patterns", std::to_string(clients.patterns));
   counters.emplace_back("pubsubshard_channels", std::to_string(clients.shard_channels));
   counters.emplace_back("tracking_total_keys", std::to_string(clients.tracked_keys));
+  counters.emplace_back("acl_access_denied_auth", std::to_string(hub.users.failed_logins.get()));
   const TransactionFacts across = admin_.transactions();
   for (const auto& [name, count] :
        {std::pair("transactions_committed", across.committed), std::pair("transactions_read", across.read),
@@ -261,13 +317,13 @@ InfoSections Node::info_sections() const {
                                             {"repl_backlog_histlen", "0"}}));
   sections.push_back(fields("cpu", {}));
   sections.push_back(fields("modules", {}));
-  Fields keyspace;
+  KeyCounts counts;
   for (const auto& [number, sum] : keys) {
     if (sum.rows > 0)
-      keyspace.emplace_back(fmt::format("db{}", number),
-                            fmt::format("keys={},expires={},avg_ttl=0", sum.rows, sum.expiring));
+      counts[number] = {static_cast<uint64_t>(sum.rows), static_cast<uint64_t>(sum.expiring),
+                        static_cast<uint64_t>(sum.partly_expiring)};
   }
-  sections.push_back(fields("keyspace", std::move(keyspace)));
+  sections.push_back(fields("keyspace", keyspace_info_fields(counts, hub.server.redis_version())));
   Fields consensus{{"node_id", std::to_string(state_.identity.node.value)},
                    {"incarnation", std::to_string(state_.identity.incarnation.value)},
                    {"ranges", std::to_string(replicas().size())},

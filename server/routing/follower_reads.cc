@@ -201,6 +201,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
   FollowerView view(node_.level(), replica.tablet(), replica.shape(), *intents, fetched, index.time_ms,
                     [this] { return loop_.random(); });
   view.set_retention(replica.retention());
+  view.server = node_.options.replica.server;
   if (call.target.trace != 0) view.traced_reads().begin(loop_.traces(), replica.range(), call);
   const size_t start = reply.size();
   KeyLookups lookups;

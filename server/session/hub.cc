@@ -116,21 +116,21 @@ void SessionHub::note_denial(DenialLog::Entry entry, const Session* session) {
 }
 
 void SessionHub::pause(PauseMode mode, Instant until, Instant now) {
-  const bool looser = mode < pause_;
-  pause_ = mode;
-  ++pause_number_;
+  const bool looser = mode < pause_.mode;
+  pause_.mode = mode;
+  ++pause_.number;
   if (run_after) {
-    run_after(until - std::min(now, until), [this, number = pause_number_] {
-      if (number == pause_number_) unpause();
+    run_after(until - std::min(now, until), [this, number = pause_.number] {
+      if (number == pause_.number) unpause();
     });
   }
   if (looser) resume_postponed();  // what only the stricter pause held back
 }
 
 void SessionHub::unpause() {
-  if (pause_ == PauseMode::kNone) return;
-  pause_ = PauseMode::kNone;
-  ++pause_number_;
+  if (pause_.mode == PauseMode::kNone) return;
+  pause_.mode = PauseMode::kNone;
+  ++pause_.number;
   resume_postponed();
 }
 

@@ -83,6 +83,7 @@ struct ClientLimitMetrics {
 class SessionHub {
  public:
   SharedSettings settings;
+  ServerFacts server;
   SlowLog slow_log;
   LatencyMonitor latency;
   KeySample key_sample;
@@ -144,10 +145,11 @@ class SessionHub {
   void unpause();
   void resume_postponed();
   void resume(uint64_t id) const;  // Resumes the postponed command of one session, unless the client is gone.
-  bool paused() const { return pause_ != PauseMode::kNone; }
-  bool pauses_all() const { return pause_ == PauseMode::kAll; }
+  bool paused() const { return pause_.mode != PauseMode::kNone; }
+  bool pauses_all() const { return pause_.mode == PauseMode::kAll; }
   bool pauses(const CommandSpec& spec) const {
-    return pause_ == PauseMode::kAll || (pause_ == PauseMode::kWrites && (spec.flags & (kWrite | kSendsMessages)) != 0);
+    return pause_.mode == PauseMode::kAll ||
+           (pause_.mode == PauseMode::kWrites && (spec.flags & (kWrite | kSendsMessages)) != 0);
   }
   size_t blocked() const;    // by a command or by a pause
   size_t postponed() const;  // connections that wait for the end of a pause
@@ -157,8 +159,11 @@ class SessionHub {
   Parameters* parameters_ = &fixed_;
   std::unordered_map<uint64_t, Session*> sessions_;
   std::map<uint64_t, std::function<void()>> local_owners_;
-  PauseMode pause_ = PauseMode::kNone;
-  uint64_t pause_number_ = 0;  // tells a timer whether its pause is still the one
+  struct Pause {
+    PauseMode mode = PauseMode::kNone;
+    uint64_t number = 0;  // Tells a timer whether its pause is still the current one.
+  };
+  Pause pause_;
 };
 
 acl::NodePasswords node_passwords(CommandSink& sink);

@@ -21,7 +21,8 @@ bool concerns_only_this_node(const Invocation& command) {
   const auto has = [&](std::string_view word) {
     return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
   };
-  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("notify-keyspace-events");
+  if (spec.session == SessionCommand::kConfig)
+    return !has("SET") || !(has("NOTIFY-KEYSPACE-EVENTS") || has("REDIS-VERSION"));
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
@@ -119,14 +120,14 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
 std::string LoginCheck::check_acl_and_log_denial(const Invocation& sent) {
   const std::optional<acl::Denial> denial = guard_of(client_, sink_).find_denial(sent);
   if (!denial) return {};
-  if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->client_error_text();
+  if (denial->reason == acl::Denial::Reason::kUnknownIndex) return denial->object;
   sink_.hub().note_denial({std::string(denial->reason_name()),
                            client_.transaction.open() ? "multi" : "toplevel",
                            denial->object,
                            client_.login.user->name,
                            {}},
                           &session_);
-  return denial->client_error_text();
+  return denial->client_error_text(client_.login.user->name, sink_.hub().server.redis_version());
 }
 
 }  // namespace cairn::server

@@ -7,15 +7,18 @@
 namespace cairn::storage {
 
 // How one version of a row affects the row count. A tombstone is kOther.
-enum class RowTag : uint8_t { kOther, kCounted, kExpiring };  // kExpiring rows are counted too.
+// Each tag also counts as the ones before it, except for kOther.
+enum class RowTag : uint8_t { kOther, kCounted, kExpiring, kPartlyExpiring };
 
 struct RowClass {
-  bool counted = false;     // Depends only on the key, so it is also known for a tombstone.
-  uint64_t expiry_ms = 0;   // when its owner deletes the row, in ms since 1970; 0: never
-  uint64_t more_bytes = 0;  // The size of other rows that are deleted along with this one.
-  bool deleted = false;     // the row only says that its key is deleted, and counts like a deletion
+  bool counted = false;          // Depends only on the key, so it is also known for a tombstone.
+  uint64_t expiry_ms = 0;        // when its owner deletes the row, in ms since 1970; 0: never
+  uint64_t more_bytes = 0;       // The size of other rows that are deleted along with this one.
+  bool deleted = false;          // the row only says that its key is deleted, and counts like a deletion
+  bool partly_expiring = false;  // Parts of the row's value have expiry times of their own. Requires an `expiry_ms`.
   RowTag tag() const {
-    return !counted || deleted ? RowTag::kOther : expiry_ms == 0 ? RowTag::kCounted : RowTag::kExpiring;
+    if (!counted || deleted) return RowTag::kOther;
+    return expiry_ms == 0 ? RowTag::kCounted : partly_expiring ? RowTag::kPartlyExpiring : RowTag::kExpiring;
   }
 };
 // May run on any thread. `value` is empty for a tombstone. A deleted prefix is `counted` if rows under it can be.
@@ -26,19 +29,24 @@ using RowFilter = bool (*)(std::string_view key);
 
 struct RowSum {
   int64_t rows = 0;
-  int64_t expiring = 0;  // How many of the rows have an expiry time.
-  int64_t bytes = 0;     // The weight of all rows, counted or not. It is 0 unless the tablet weighs its rows.
-  static RowSum of(RowTag tag) { return {tag != RowTag::kOther, tag == RowTag::kExpiring}; }
+  int64_t expiring = 0;         // How many of the rows have an expiry time.
+  int64_t bytes = 0;            // The weight of all rows, counted or not. It is 0 unless the tablet weighs its rows.
+  int64_t partly_expiring = 0;  // How many of the expiring rows are RowClass::partly_expiring.
+  static RowSum of(RowTag tag) {
+    return {tag != RowTag::kOther, tag >= RowTag::kExpiring, 0, tag == RowTag::kPartlyExpiring};
+  }
   RowSum& operator+=(const RowSum& other) {
     rows += other.rows;
     expiring += other.expiring;
     bytes += other.bytes;
+    partly_expiring += other.partly_expiring;
     return *this;
   }
   RowSum& operator-=(const RowSum& other) {
     rows -= other.rows;
     expiring -= other.expiring;
     bytes -= other.bytes;
+    partly_expiring -= other.partly_expiring;
     return *this;
   }
   friend RowSum operator+(RowSum a, const RowSum& b) { return a += b; }

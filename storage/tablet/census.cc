@@ -180,7 +180,7 @@ void TabletCensus::cleared(uint64_t next_memtable) {
 RowSum TabletCensus::total() const {
   const RowSum total = counts_.total();
   return {std::max<int64_t>(total.rows, 0), std::clamp<int64_t>(total.expiring, 0, std::max<int64_t>(total.rows, 0)),
-          weighs() ? std::max<int64_t>(total.bytes, 0) : 0};
+          weighs() ? std::max<int64_t>(total.bytes, 0) : 0, std::max<int64_t>(total.partly_expiring, 0)};
 }
 
 std::optional<RowSum> TabletCensus::tables() const {

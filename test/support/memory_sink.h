@@ -30,6 +30,9 @@ class MemorySink final : public server::CommandSink {
     shared.peers = &peers;
     shared.shared = &peers;
     rows.audience = &peers.audience();
+    rows.server = &shared.server;
+    shared.server.set_redis_version(server::RedisVersion::k70);  // redis_version_test.cc covers the differences of 7.4.
+    server::offer_info_to_scripts(*this);
   }
 
   uint32_t level() const override { return cluster_level; }
@@ -155,7 +158,7 @@ class MemorySink final : public server::CommandSink {
   Instant now() const override { return clock; }
   uint64_t wall_us() const override { return wall; }
   server::InfoSections info_sections() const override {
-    return {{"server", {{"redis_version", "7.0.15"}, {"process_id", "1"}, {"tcp_port", std::to_string(port)}}},
+    return {{"server", {{"process_id", "1"}, {"tcp_port", std::to_string(port)}}},
             {"clients", {{"connected_clients", std::to_string(shared.sessions().size())}}},
             {"memory", {{"used_memory", "1"}}},
             {"consensus", {{"groups", "1"}}},

@@ -701,12 +701,10 @@ class Restoration {
     return change_row("the functions", guarded_change(ClusterWideValues::Name::kLibraries, add));
   }
 
-  Result<void> set_event_classes() {
-    const std::string& saved = saved_row(ClusterWideValues::Name::kEventClasses);
-    const auto set = [saved](std::string_view /*row*/) { return Result<std::string>(saved); };
-    return saved.empty()
-               ? Result<void>()
-               : change_row("notify-keyspace-events", guarded_change(ClusterWideValues::Name::kEventClasses, set));
+  // Sets a cluster-wide parameter of CONFIG SET. Does nothing if `value` is empty.
+  Result<void> set_parameter(const char* parameter, ClusterWideValues::Name name, std::string value) {
+    const auto set = [value](std::string_view /*row*/) { return Result<std::string>(value); };
+    return value.empty() ? Result<void>() : change_row(parameter, guarded_change(name, set));
   }
 
   // Returns the saved database numbers that mean something else in this cluster. A restored ACL rule `db=` must not
@@ -763,7 +761,12 @@ class Restoration {
       flaws.push_back("it lacks " + lacks);
     if (is_whole_backup()) {
       note(load_libraries());
-      note(set_event_classes());
+      using enum ClusterWideValues::Name;
+      note(set_parameter("notify-keyspace-events", kEventClasses, saved_row(kEventClasses)));
+      // The applications of the saved cluster expect its Redis version.
+      const RedisVersion version = recorded_redis_version(saved_row(kRedisVersion));
+      if (version != recorded_redis_version(live_.shared(static_cast<char>(kRedisVersion)).bytes))
+        note(set_parameter("redis-version", kRedisVersion, std::string(setting_name(version))));
       if (live_.keyspace() != saved_default_settings())
         remarks += "; default keeps its choices, and the backup has others";
     }

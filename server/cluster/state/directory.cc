@@ -25,6 +25,7 @@ constexpr char kLibrariesRow = 'f', kImportsRow = 'i';
 constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u';
 constexpr char kBackupsRow = 'b';
+constexpr char kRedisVersionRow = 'v';
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -47,6 +48,7 @@ std::string slot_map_row_key(KeyspaceId keyspace) {
 }
 std::string keyspace_row_key(KeyspaceId keyspace) { return numbered(kKeyspaceRow, keyspace.value); }
 
+std::string redis_version_row_key() { return {kRedisVersionRow}; }
 std::string indexes_row_key(KeyspaceId keyspace) { return numbered(kIndexesRow, keyspace.value); }
 std::string feed_row_key(KeyspaceId keyspace) { return numbered(kFeedRow, keyspace.value); }
 
@@ -234,6 +236,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kImportsRow:
     case kUsersRow:
     case kBackupsRow:
+    case kRedisVersionRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;

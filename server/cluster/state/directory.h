@@ -90,6 +90,7 @@ std::string numbered_name(const std::string& name, NodeId node);  // Such as "db
 
 // Keys of the system range's rows.
 std::string cluster_row_key();
+std::string redis_version_row_key();
 std::string node_row_key(NodeId node);
 std::string range_row_key(RangeId range);
 std::string keyspace_row_key(KeyspaceId keyspace = {});

@@ -77,11 +77,49 @@ bool read_unit(EvalContext& ctx, std::string_view text, bool& bits) {
   return false;
 }
 
+// The arguments of BITCOUNT or BITPOS that limit the search.
+struct BitRange {
+  Positions positions{0, -1};
+  bool bits = false;  // The positions count bits, and not bytes.
+};
+
+// These two return false if an error was written.
+bool read_bitcount_range(EvalContext& ctx, Argv argv, BitRange& range) {
+  if (argv.size() == 3 || argv.size() > 5) {
+    ctx.reply.error(kSyntaxError);
+    return false;
+  }
+  if (argv.size() == 2) return true;
+  if (!read_integer(ctx, argv[2], range.positions.start) || !read_integer(ctx, argv[3], range.positions.end))
+    return false;
+  const bool ignores_unit = range.positions.reversed_from_end() && ctx.rows.is_redis_7_0();
+  return argv.size() == 4 || ignores_unit || read_unit(ctx, argv[4], range.bits);
+}
+
+bool read_bitpos_range(EvalContext& ctx, Argv argv, BitRange& range) {
+  if (argv.size() > 6) {
+    ctx.reply.error(kSyntaxError);
+    return false;
+  }
+  return (argv.size() <= 3 || read_integer(ctx, argv[3], range.positions.start)) &&
+         (argv.size() != 6 || read_unit(ctx, argv[5], range.bits)) &&
+         (argv.size() <= 4 || read_integer(ctx, argv[4], range.positions.end));
+}
+
+// Loads the string and reads the range. Redis 7.0 checks the range only if the key holds a string.
+Answered load_string_and_range(EvalContext& ctx, Argv argv, KeyAccess& key,
+                               bool (*read_range)(EvalContext&, Argv, BitRange&), BitRange& range) {
+  const bool checks_first = !ctx.rows.is_redis_7_0();
+  if (checks_first && !read_range(ctx, argv, range)) return EvalStatus::kDone;
+  if (const Answered answered = load_string(ctx, key)) return answered;
+  return checks_first || !key.found() || read_range(ctx, argv, range) ? Answered() : EvalStatus::kDone;
+}
+
 // From positions given in bytes or bits to bits of a string of `size` bytes.
-Positions bits_within(const Positions& range, size_t size, bool bits) {
+Positions bits_within(const BitRange& range, size_t size) {
   const auto bytes = static_cast<int64_t>(size);
-  if (bits) return range.within(bytes * 8);
-  const Positions part = range.within(bytes);
+  if (range.bits) return range.positions.within(bytes * 8);
+  const Positions part = range.positions.within(bytes);
   if (part.empty()) return {0, -1};
   return {part.start * 8, part.end * 8 + 7};
 }
@@ -346,21 +384,14 @@ EvalStatus evaluate_getbit(EvalContext& ctx, Argv argv) {
 
 EvalStatus evaluate_bitcount(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_string(ctx, key)) return *answered;
-  if (!key.found()) return answer(ctx, 0);
-  if (argv.size() == 3 || argv.size() > 5) return fail(ctx, kSyntaxError);
-  Positions range{0, -1};
-  bool bits = false;
-  if (argv.size() > 3) {
-    if (!read_integer(ctx, argv[2], range.start) || !read_integer(ctx, argv[3], range.end)) return EvalStatus::kDone;
-    if (range.reversed_from_end()) return answer(ctx, 0);
-    if (argv.size() == 5 && !read_unit(ctx, argv[4], bits)) return EvalStatus::kDone;
-  }
+  BitRange range;
+  if (const Answered answered = load_string_and_range(ctx, argv, key, read_bitcount_range, range)) return *answered;
+  if (!key.found() || range.positions.reversed_from_end()) return answer(ctx, 0);
   int64_t count = 0;
   const auto add = [&](std::string_view text, int64_t, Positions piece) {
     count += count_bits(text, piece.start, piece.end);
   };
-  if (const Answered answered = visit_bits(ctx, key, bits_within(range, key.text_size(), bits), add)) return *answered;
+  if (const Answered answered = visit_bits(ctx, key, bits_within(range, key.text_size()), add)) return *answered;
   return answer(ctx, count);
 }
 
@@ -369,15 +400,10 @@ EvalStatus evaluate_bitpos(EvalContext& ctx, Argv argv) {
   if (!read_integer(ctx, argv[2], bit)) return EvalStatus::kDone;
   if (bit != 0 && bit != 1) return fail(ctx, "ERR The bit argument must be 1 or 0.");
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_string(ctx, key)) return *answered;
+  BitRange range;
+  if (const Answered answered = load_string_and_range(ctx, argv, key, read_bitpos_range, range)) return *answered;
   if (!key.found()) return answer(ctx, bit == 1 ? -1 : 0);
-  if (argv.size() > 6) return fail(ctx, kSyntaxError);
-  Positions range{0, -1};
-  bool bits = false;
-  if (argv.size() > 3 && !read_integer(ctx, argv[3], range.start)) return EvalStatus::kDone;
-  if (argv.size() == 6 && !read_unit(ctx, argv[5], bits)) return EvalStatus::kDone;
-  if (argv.size() > 4 && !read_integer(ctx, argv[4], range.end)) return EvalStatus::kDone;
-  const Positions part = bits_within(range, key.text_size(), bits);
+  const Positions part = bits_within(range, key.text_size());
   if (part.empty()) return answer(ctx, -1);
   int64_t found = -1;
   if (const Answered answered = search_bit(ctx, key, part, bit == 1, found)) return *answered;

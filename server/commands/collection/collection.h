@@ -95,6 +95,10 @@ class Collection {
   // Says that a new collection is certain to be saved with this many elements. A large one is then not gathered in
   // memory first.
   void use_row_layout_if_large(uint64_t elements);
+  // Gives each name a row of its own, however small the collection is. Requires: !packed().
+  void use_row_layout() {
+    if (!exploded() && call_.ok()) convert_inline_to_rows();
+  }
   // Writes the meta row, or deletes the key if it is empty and no stream. Only announce() and announce_stored() may
   // follow.
   void save_or_delete_if_empty(std::string_view header = {});

@@ -1,14 +1,20 @@
-// OBJECT. It names the encodings that Redis 7.0 would use, not Cairn's own.
+// OBJECT. It names the encodings that Redis would use, not Cairn's own.
+#include <bit>
+
 #include "server/commands/collection/collection.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_access.h"
 #include "server/commands/info/command_info.h"
+#include "server/commands/list/list_rows.h"
+#include "server/commands/set/set_rows.h"
 #include "server/resp/number.h"
 
 namespace cairn::server {
 namespace {
 constexpr size_t kEmbeddedStringMax = 44;
 constexpr uint64_t kPackedFieldsMax = 512;
+constexpr uint64_t kListpackMembersMax = 128;
+constexpr size_t kListpackBytesMax = 8192, kListpackFrameBytes = 7;
 
 std::string_view redis_string_encoding_name(Call& call, KeyAccess& key) {
   int64_t number = 0;
@@ -28,14 +34,51 @@ bool should_report_hash_as_listpack(Call& call, KeyAccess& key) {
   return longest <= kInlineItemBytesMax;
 }
 
+// The bytes that an element takes in a listpack, with its header and with its length at the end.
+size_t listpack_element_bytes(std::string_view element) {
+  if (int64_t number = 0; parse_integer(element, number)) {
+    if (number >= 0 && number < 128) return 2;
+    const int bits = std::bit_width(static_cast<uint64_t>(number < 0 ? ~number : number)) + 1;
+    return bits <= 13 ? 3 : bits <= 32 ? 2 + static_cast<size_t>(bits + 7) / 8 : 10;
+  }
+  const size_t bytes = element.size() + (element.size() < 64 ? 1 : element.size() < 4096 ? 2 : 5);
+  return bytes + (bytes < 128 ? 1 : 2);
+}
+
+bool should_report_list_as_listpack(Call& call, std::string_view key) {
+  List list(call, key);
+  if (call.ctx.rows.is_redis_7_0() || 2 * list.size() > kListpackBytesMax) return false;
+  size_t bytes = kListpackFrameBytes;
+  list.visit_from_end(End::kLow, std::min(list.size(), kListpackMembersMax),
+                      [&](std::string_view /*row*/, std::string_view element) {
+                        return (bytes += listpack_element_bytes(element)) <= kListpackBytesMax;
+                      });
+  return bytes <= kListpackBytesMax;
+}
+
+std::string_view redis_set_encoding_name(Call& call, std::string_view key) {
+  Collection set(call, key, Encoding::kSet);
+  if (!set.outgrown) return "intset";
+  bool is_small = !call.ctx.rows.is_redis_7_0() && set.count <= kListpackMembersMax;
+  if (is_small)
+    visit_set(set, [&](std::string_view member) { return is_small = member.size() <= kInlineItemBytesMax; });
+  return is_small ? "listpack" : "hashtable";
+}
+
+std::string_view redis_hash_encoding_name(Call& call, KeyAccess& key) {
+  const bool has_expiries = key.meta().first_due.ms != 0 && !call.ctx.rows.is_redis_7_0();
+  if (!should_report_hash_as_listpack(call, key)) return "hashtable";
+  return has_expiries ? "listpackex" : "listpack";
+}
+
 std::string_view redis_object_encoding_name(Call& call, KeyAccess& key) {
-  const auto outgrown = [&] { return Collection(call, key.user_key(), key.meta().encoding).outgrown; };
   switch (key.meta().type()) {
     case ValueType::kString: return redis_string_encoding_name(call, key);
-    case ValueType::kHash: return should_report_hash_as_listpack(call, key) ? "listpack" : "hashtable";
-    case ValueType::kList: return "quicklist";
-    case ValueType::kSet: return outgrown() ? "hashtable" : "intset";
-    case ValueType::kSortedSet: return outgrown() ? "skiplist" : "listpack";
+    case ValueType::kHash: return redis_hash_encoding_name(call, key);
+    case ValueType::kList: return should_report_list_as_listpack(call, key.user_key()) ? "listpack" : "quicklist";
+    case ValueType::kSet: return redis_set_encoding_name(call, key.user_key());
+    case ValueType::kSortedSet:
+      return Collection(call, key.user_key(), Encoding::kSortedSet).outgrown ? "skiplist" : "listpack";
     case ValueType::kSeries:
     case ValueType::kJson:
     case ValueType::kBloom: return "raw";

@@ -20,7 +20,7 @@ inline constexpr auto kValueCommands = std::to_array<CommandSpec>({
      .categories = kAclKeyspace | kAclRead | kAclSlow, .place = CommandPlace::kRange, .evaluate = &with_call<run_dump>,
      .tips = "nondeterministic_output", .key_flags = "RO access", .arguments = "key:key",
      .summary = "The value of a key in the format of Redis", .since = "2.6.0",
-     .differs = "Writes plain encodings without compression"},
+     .differs = "Writes plain encodings, and compresses only bitmaps above 32 MiB"},
     {.name = "MOVE", .arity = 3, .flags = kWrite | kFast | kMovesToDatabase, .first_key = 1, .last_key = 1, .step = 1, .cost = Cost::kValue,
      .categories = kAclKeyspace | kAclWrite | kAclFast, .place = CommandPlace::kRange, .evaluate = &evaluate_move,
      .key_flags = "RW access update", .arguments = "key:key db:int",

@@ -97,6 +97,9 @@ inline constexpr uint32_t kSectorStampsLevel = 28;
 inline constexpr uint32_t kNodeTransactionsLevel = 29;
 inline constexpr uint32_t kReplacedNodesLevel = 30;
 inline constexpr uint32_t kRedisVersionLevel = 30;
+inline constexpr uint32_t kSubexpiryCountsLevel = 30;
+inline constexpr uint32_t kOverlayPatchesLevel = 30;
+inline constexpr uint32_t kPackedPatchesLevel = 30;
 
 inline constexpr uint32_t kBuildLevel = 30;  // This build knows all levels up to this one.
 

@@ -9,6 +9,8 @@ class MemoryBudget;
 
 namespace cairn::server {
 
+class ServerFacts;
+
 struct RowLimits {
   uint64_t first_page_rows = UINT64_MAX;  // It caps the first page of a walk through a collection. Later pages grow.
   uint32_t block_samples_min = 240;       // Without a retention, a block of a series is sealed only with this many.
@@ -19,6 +21,7 @@ struct RowLimits {
   uint32_t json_piece_bytes = 4096;        // A value of a JSON document is split into pieces when it has more bytes.
   uint32_t feed_page_bytes = 512U << 10U;  // A feed publishes about this many bytes of a queue at once, at most.
   MemoryBudget* memory = nullptr;          // The node's budget. MemoryBudget::or_unlimited() stands in for null.
+  const ServerFacts* server = nullptr;     // Null: the rows are not evaluated for a client.
 };
 
 }  // namespace cairn::server

@@ -1,5 +1,6 @@
 #include "server/commands/rows/row_view.h"
 
+#include "sharding/range_descriptor.h"
 #include "storage/rows/row_page.h"
 
 namespace cairn::server {
@@ -23,6 +24,10 @@ bool RowView::keys_of_pages(const std::vector<storage::RowPage>& pages, std::vec
     if (page(pages[i], take, found[i].end) != RowState::kFound) return false;
   }
   return true;
+}
+
+void RowView::capture_info_for_background() {
+  if (server != nullptr && server->capture_info) captured_info = server->capture_info(range->keyspace_id, kSecond);
 }
 
 }  // namespace cairn::server

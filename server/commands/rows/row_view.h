@@ -17,6 +17,7 @@
 #include "server/commands/rows/notice.h"
 #include "server/commands/rows/retention.h"
 #include "server/commands/rows/row_limits.h"
+#include "server/commands/rows/server_facts.h"
 #include "server/commands/rows/work_budget.h"
 
 namespace cairn::storage {
@@ -203,6 +204,11 @@ class RowView : public RowLimits {
   // False: the command gives up as if rows were missing.
   bool take_memory(uint64_t bytes) const { return work_memory == nullptr || work_memory->add_elements(bytes); }
 
+  RedisVersion redis_version() const { return server != nullptr ? server->redis_version() : kRedisVersionOfNewCluster; }
+  bool is_redis_7_0() const { return redis_version() == RedisVersion::k70; }
+  // Only the range loop can collect the figures of INFO. Call this there, before a script moves to another thread.
+  void capture_info_for_background();
+
   void drop_kept() {
     kept_.clear();
     if (work_memory != nullptr) work_memory->drop_elements();
@@ -245,6 +251,7 @@ class RowView : public RowLimits {
   bool importing = false;                    // The keyspace follows an import, and this evaluation may write.
   uint64_t expiry_stops_at_ms = UINT64_MAX;  // see expiry_clock_ms()
   uint32_t events = 0;                       // see notify()
+  InfoReport captured_info;                  // Empty: the evaluation runs on the range loop.
   Notices notices;  // The notices that this evaluation has made. They are sent when its reply may leave.
 
  private:

@@ -1,6 +1,6 @@
 #include "server/commands/scripting/keyless_commands.h"
 
-#include "base/version.h"
+#include "server/commands/blocking/wait_request.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/inner_commands.h"
@@ -8,6 +8,7 @@
 #include "server/commands/messages/publish.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/resp/number.h"
+#include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
 #include "storage/rows/row_page.h"
 
@@ -141,6 +142,25 @@ EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
   return ctx.rows.work.spend(examined) ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
 
+// The figures are those of the node that runs the script.
+EvalStatus evaluate_info(EvalContext& ctx, Argv argv, bool is_standalone) {
+  const RowView& rows = ctx.rows;
+  InfoReport report = rows.captured_info;
+  if (!report && rows.server != nullptr && rows.server->capture_info)
+    report = rows.server->capture_info(rows.range != nullptr ? rows.range->keyspace_id : ctx.keyspace, 0);
+  if (!report) return fail(ctx, "ERR INFO cannot run in a script here: send it as a command of its own");
+  ctx.reply.verbatim(report(argv.subspan(1), is_standalone));
+  return EvalStatus::kDone;
+}
+
+// A script cannot wait, and its writes reach no replica and no disk before it has ended.
+EvalStatus evaluate_wait(EvalContext& ctx, Argv argv) {
+  CopyRequest request;
+  if (const std::string_view error = request.parse(argv); !error.empty()) return fail(ctx, error);
+  request.answer(0, ctx.reply, false);
+  return EvalStatus::kDone;
+}
+
 EvalStatus evaluate_database_size(EvalContext& ctx, Argv argv) {
   return evaluate_keys_scan_or_dbsize(ctx, *find_command("DBSIZE"), argv);
 }
@@ -183,15 +203,14 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
   if (name == "PUBSUB") return evaluate_pubsub(ctx, argv);
   if (is("CLUSTER", "KEYSLOT")) return answer(ctx, sharding::key_slot(argv[2]));
   if (name == "SELECT") return evaluate_select(ctx, argv);
+  if (name == "INFO") return evaluate_info(ctx, argv, whole && !ctx.rows.has_all_keys);
+  if (spec.session == SessionCommand::kWait) return evaluate_wait(ctx, argv);
   if (name == "TIME") {
     reply_with_script_time(ctx);
   } else if (name == "PING" && argv.size() > 2) {
     ctx.reply.error("ERR wrong number of arguments for 'ping' command");
   } else if (name == "PING" || name == "ECHO") {
     argv.size() == 1 ? ctx.reply.status("PONG") : ctx.reply.bulk(argv[1]);
-  } else if (name == "INFO") {  // scripts ask it for the version
-    ctx.reply.verbatim("# Server\r\nredis_version:" + std::string(kRedisVersion) +
-                       "\r\nredis_mode:" + (whole && !ctx.rows.has_all_keys ? "standalone" : "cluster") + "\r\n");
   } else {
     ctx.reply.error("ERR " + std::string(name) + " cannot run in a script here: send it as a command of its own");
   }

@@ -45,7 +45,7 @@ void answer_scores(Call& call, bool as_array) {
   if (as_array) call.reply.array(call.argv.size() - 2);
   for (const std::string_view member : call.argv.subspan(2)) {
     const auto score = set.score(member);
-    score ? write_score(call.reply, *score) : call.reply.null();
+    score ? write_score(call, *score) : call.reply.null();
   }
 }
 
@@ -61,7 +61,7 @@ void answer_rank(Call& call, End from) {
   const uint64_t rank = set.rank(encode_score_member_key(*score, call.argv[2]));
   if (scored) call.reply.array(2);
   call.count(from == End::kLow ? rank : set.size() - 1 - rank);
-  if (scored) write_score(call.reply, *score);
+  if (scored) write_score(call, *score);
 }
 
 // Pops up to `wanted` members from `end`, and returns their order keys (score and member).
@@ -164,8 +164,9 @@ void run_zrandmember(Call& call) {
 }
 
 void run_zscan(Call& call) {
-  run_sscan_or_zscan(call, Encoding::kSortedSet,
-                     [](std::string_view score) { return score_text(decode_score_from_key(score)); });
+  run_sscan_or_zscan(call, Encoding::kSortedSet, [](std::string_view score, RedisVersion version) {
+    return score_text(decode_score_from_key(score), version);
+  });
 }
 
 }  // namespace cairn::server

@@ -8,18 +8,12 @@
 
 #include "base/codec.h"
 #include "server/commands/collection/members.h"
+#include "server/resp/double_text.h"
 
 namespace cairn::server {
 namespace {
 constexpr uint64_t kSignBit = uint64_t{1} << 63;
 constexpr uint64_t kErasedOneByOne = 64;
-
-using ScoreText = std::array<char, 32>;
-std::string_view print_score(double score, ScoreText& text) {
-  if (score != 0 && std::fabs(score) < 0x1p52 && score == static_cast<double>(static_cast<int64_t>(score)))
-    return {text.data(), std::to_chars(text.begin(), text.end(), static_cast<int64_t>(score)).ptr};
-  return {text.data(), std::to_chars(text.begin(), text.end(), score, std::chars_format::general, 17).ptr};
-}
 }  // namespace
 
 std::string encode_score_member_key(double score, std::string_view member) {
@@ -47,14 +41,10 @@ bool parse_score(std::string_view text, double& score) {
   return end == terminated.c_str() + terminated.size() && !beyond && !std::isnan(score);
 }
 
-std::string score_text(double score) {
-  ScoreText text;
-  return std::string(print_score(score, text));
-}
+std::string score_text(double score, RedisVersion version) { return std::string(DoubleText(score, version).view()); }
 
-void write_score(RespWriter& reply, double score) {
-  ScoreText text;
-  write_double(reply, print_score(score, text));
+void write_score(Call& call, double score) {
+  write_double(call.reply, DoubleText(score, call.ctx.rows.redis_version()).view());
 }
 
 void write_double(RespWriter& reply, std::string_view text) {
@@ -70,7 +60,7 @@ Scores score_reply_format(const Call& call, bool with_scores) {
 bool write_member_and_score(Call& call, std::string_view order_key, Scores scores) {
   if (scores == Scores::kPaired) call.reply.array(2);
   if (!call.reply_bulk(member_of(order_key))) return false;
-  if (scores != Scores::kWithout) write_score(call.reply, decode_score_from_key(order_key));
+  if (scores != Scores::kWithout) write_score(call, decode_score_from_key(order_key));
   return true;
 }
 
@@ -224,7 +214,7 @@ void add_scored_members_and_reply(Call& call, const AddOptions& options,
   }
   if (added + changed > 0) set.save(options.increment ? "zincr" : "zadd");
   if (!options.increment) return call.count(options.count_changed ? added + changed : added);
-  result ? write_score(call.reply, *result) : call.reply.null();
+  result ? write_score(call, *result) : call.reply.null();
 }
 
 }  // namespace cairn::server

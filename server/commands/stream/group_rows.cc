@@ -2,9 +2,14 @@
 
 #include <algorithm>
 
+#include "server/commands/rows/row_class.h"
+
 namespace cairn::server {
 namespace {
 constexpr char kGroupPart = 'g', kConsumerPart = 'c', kDeliveryPart = 'p', kIndexPart = 'i', kClaimPart = 'r';
+static_assert(std::ranges::equal(kConsumerGroupParts,
+                                 std::array{kGroupPart, kConsumerPart, kDeliveryPart, kIndexPart, kClaimPart}));
+constexpr uint64_t kSeenTimeResolutionMs = 3000;
 constexpr uint64_t kDeliveriesAtFirst = 256;
 constexpr uint64_t kIndexedInOneStep = 256;
 constexpr uint64_t kPassedCountedMax = 65'536;  // This limit keeps the log entry of a step small.
@@ -254,6 +259,11 @@ void Group::touch_or_create_consumer(std::string_view name) {
     rows_.announce("xgroup-createconsumer");
   }
   loaded_[std::string(name)].seen_ms = rows_.call().ctx.rows.now_ms();
+}
+
+bool Group::is_seen_time_outdated(std::string_view consumer) {
+  const Consumer* known = find_consumer(consumer);
+  return known == nullptr || age_ms(known->seen_ms) >= kSeenTimeResolutionMs;
 }
 
 void Group::update_consumer_active_time(std::string_view name) {

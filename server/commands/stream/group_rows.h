@@ -78,6 +78,8 @@ class Group {
   void destroy();  // Deletes the group. No save() is needed.
   // Notes that the consumer was seen, and creates it, with the event, if it is new.
   void touch_or_create_consumer(std::string_view name);
+  // Whether a poll that finds nothing should touch its consumer. It does so only now and then, because that is a write.
+  bool is_seen_time_outdated(std::string_view consumer);
   uint64_t remove_consumer(std::string_view name);  // Returns how many deliveries the consumer had.
   void advance_last_delivered_id(StreamId id);      // Notes that the group has read this entry.
   void add_or_reassign_pending_entry(const std::optional<Delivery>& before, const Delivery& updated);

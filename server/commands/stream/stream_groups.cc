@@ -78,7 +78,7 @@ void run_xgroup(Call& call) {
   const bool places = call.is(1, "CREATE") || call.is(1, "SETID");
   if (!(places ? create_group_or_set_id(call, stream, group, options) : create_or_delete_consumer(call, group))) return;
   group.save();
-  stream.save();
+  places ? stream.save() : stream.save_without_modification();
   if (places) stream.rows.announce(call.is(1, "CREATE") ? "xgroup-create" : "xgroup-setid");
   if (call.is(1, "DELCONSUMER")) stream.rows.announce("xgroup-delconsumer");
 }

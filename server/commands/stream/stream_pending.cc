@@ -24,7 +24,15 @@ struct NamedGroup {
   }
   void save() {
     group.save();
-    stream.save();
+    stream.save_without_modification();
+  }
+  // In Redis 7.4 a claim sees its consumer, and creates it, even if it claims nothing. The source of an import may be a
+  // Redis 7.0. False: nothing has changed.
+  bool touch_claiming_consumer(std::string_view name) {
+    const RowView& rows = stream.rows.call().ctx.rows;
+    if (rows.is_redis_7_0() || rows.importing || !group.is_seen_time_outdated(name)) return false;
+    group.touch_or_create_consumer(name);
+    return true;
   }
 
   const Asking asking;
@@ -198,7 +206,9 @@ void run_xnack(Call& call) {
     ++released;
   }
   call.count(released);
-  if (released > 0) named.save();
+  if (released == 0) return;
+  named.group.save();
+  named.stream.save();  // This wakes the consumers that wait with CLAIM.
 }
 
 void run_xack(Call& call) {
@@ -214,7 +224,6 @@ void run_xack(Call& call) {
     if (const auto delivery = named.group.find_pending_entry(id)) named.group.acknowledge(*delivery);
   }
   call.count(before - named.group.pending().count);
-  named.stream.rows.may_keep_meta_row = true;
   if (before != named.group.pending().count) named.save();
 }
 
@@ -250,6 +259,7 @@ void run_xclaim(Call& call) {
   }
   if (!parse_claim_options(call, 5 + ids.size(), claim)) return;
   named.group.last_id = std::max(named.group.last_id, claim.last_id);
+  named.touch_claiming_consumer(call.argv[3]);
   const size_t start = call.reply.size();
   size_t claimed = 0;
   for (const StreamId id : ids)
@@ -265,6 +275,7 @@ void run_xautoclaim(Call& call) {
   if (!parse_auto_claim(call, claim, low, number)) return;
   NamedGroup named(call);
   if (!named.usable()) return;
+  const bool has_touched = named.touch_claiming_consumer(call.argv[3]);
   const uint64_t wanted = clamp_to_non_negative(number), looked_max = wanted * kLookedAtPerClaim;
   const std::vector<Delivery> pending = named.group.list_pending_entries({.low = low, .limit = looked_max + 1});
   const size_t start = call.reply.size();
@@ -283,7 +294,7 @@ void run_xautoclaim(Call& call) {
   call.reply.buffer().insert(start, head);
   call.reply.array(gone.size());
   for (const StreamId id : gone) call.reply.bulk(id.text());
-  if (claimed + gone.size() > 0) named.save();
+  if (has_touched || claimed + gone.size() > 0) named.save();
 }
 
 }  // namespace cairn::server

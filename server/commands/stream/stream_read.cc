@@ -9,9 +9,6 @@
 namespace cairn::server {
 namespace {
 
-// A poll that finds nothing records that its consumer was seen only this often, because each record is a write.
-constexpr uint64_t kSeenTimeResolutionMs = 3000;
-
 class StreamRead {
  public:
   StreamRead(Call& call, bool grouped, bool is_poll = false) : call_(call), grouped_(grouped), is_poll_(is_poll) {}
@@ -79,8 +76,10 @@ class StreamRead {
 
   bool parse_streams(Argv rest) {
     if (rest.size() % 2 != 0) {
-      return call_.reject_with_error(
-          "ERR Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.");
+      const bool is_7_0 = call_.ctx.rows.is_redis_7_0();
+      const std::string name = is_7_0 ? "XREAD" : grouped_ ? "'xreadgroup'" : "'xread'";
+      return call_.reject_with_error("ERR Unbalanced " + name + " list of streams: for each stream key an ID or '" +
+                                     (grouped_ && !is_7_0 ? ">" : "$") + "' must be specified.");
     }
     keys_ = rest.first(rest.size() / 2);
     return !grouped_ || group_ || call_.reject_with_error("ERR Missing GROUP option for XREADGROUP");
@@ -149,10 +148,8 @@ class StreamRead {
   }
 
   void note_empty_poll(Stream& stream, Group& group, bool must_save) {
-    const Consumer* known = group.consumer(consumer_);
-    if (!must_save && known != nullptr && group.age_ms(known->seen_ms) < kSeenTimeResolutionMs) return;
+    if (!must_save && !group.is_seen_time_outdated(consumer_)) return;
     group.touch_or_create_consumer(consumer_);
-    stream.rows.may_keep_meta_row = true;
     save(stream, group);
   }
 
@@ -196,7 +193,7 @@ class StreamRead {
 
   static void save(Stream& stream, Group& group) {
     group.save();
-    stream.save();
+    stream.save_without_modification();
   }
 
   Call& call_;

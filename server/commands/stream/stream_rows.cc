@@ -43,6 +43,8 @@ Stream::Stream(Call& call, std::string_view key) : rows(call, key, Encoding::kSt
 }
 
 void Stream::save() {
+  // Groups need rows of their own, because a write of the meta row modifies the key for WATCH and for client caches.
+  if (groups > 0) rows.use_row_layout();
   std::string header;
   header.reserve(3 * 2 * sizeof(uint64_t) + 4 * kVarintBytesMax);
   for (const StreamId id : {first_, last_, highest_deleted}) put_id(header, id);

@@ -51,6 +51,11 @@ class Stream {
   void trim_oldest(uint64_t count);  // Removes the oldest entries. Requires: count <= size().
   void set_last_id(StreamId id);
   void save();
+  // Call this instead of save() if only the progress of groups has changed. That aborts no WATCH, and wakes no client.
+  void save_without_modification() {
+    rows.may_keep_meta_row = true;
+    save();
+  }
 
   // How many entries had been added up to and with this one. None: deletions in the middle hide that.
   std::optional<uint64_t> entries_added_up_to(StreamId id) const;

@@ -191,7 +191,7 @@ constexpr auto kSubcommands = std::to_array<SubcommandSpec>({
      "", "The modules whose commands Cairn has", "4.0.0"},
     {"OBJECT", "ENCODING", 3, kReadOnly, kAclKeyspace | kAclRead | kAclSlow, "nondeterministic_output",
      "key:key",
-     "The encoding that Redis would use", "2.2.3", "For strings and hashes, it depends only on the current value", {}, "RO"},
+     "The encoding that Redis would use", "2.2.3", "For strings, hashes, lists and the `listpack` of sets, it depends only on the current value", {}, "RO"},
     {"OBJECT", "FREQ", 3, kReadOnly, kAclKeyspace | kAclRead | kAclSlow, "nondeterministic_output",
      "key:key",
      "The logarithmic counter of uses, under an LFU policy", "4.0.0", "", {}, "RO"},

@@ -196,7 +196,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
   if (const Admission admission = admit_queue_or_refuse(call, way, reply); admission != Admission::kGoesOn)
     return answered(admission == Admission::kRefused);
   if (is_vacant(place.keyspace)) {
-    run_read_on_empty_database(call, loop_, level(), reply);
+    run_read_on_empty_database(call, loop_, level(), hub_.server, reply);
     return answered(true);
   }
   if (way == Way::kOneRange) return range_router_.route_client_command(call, reply);

@@ -7,9 +7,11 @@
 
 namespace cairn::server {
 
-void run_read_on_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, RespWriter& reply) {
+void run_read_on_empty_database(const CommandCall& call, const Loop& loop, uint32_t level, const ServerFacts& server,
+                                RespWriter& reply) {
   const sharding::RangeDescriptor no_range;
   ScratchRows rows(level, &no_range, loop.wall_ms(), 0);
+  rows.server = &server;
   KeyLookups lookups;
   const size_t start = reply.size();
   if ((call.spec->flags & kWrite) == 0 &&

@@ -18,6 +18,9 @@ struct ReplicaCount {
 
   auto rank() const { return std::tuple(generation, applied, count.keys); }
 };
+// A report that begins with this byte has one more count for each range. Other reports begin with the id of a data
+// range.
+constexpr char kWithExpiringFields = '\0';
 constexpr Duration kCompleteSumKept = 60 * kSecond, kLookEvery = 100 * kMillisecond;
 }  // namespace
 
@@ -60,7 +63,8 @@ void KeyCounter::drop_inherited_counts_if_recounted() {
 }
 
 std::string KeyCounter::encode_local_counts() const {
-  std::string report;
+  const bool has_field_counts = node_.level() >= kSubexpiryCountsLevel;
+  std::string report(has_field_counts ? 1 : 0, kWithExpiringFields);
   for (const auto& [range, replica] : ranges_.all()) {
     const sharding::RangeDescriptor& shape = replica->shape();
     if (range == kSystemRange || replica->blank()) continue;
@@ -75,6 +79,7 @@ std::string KeyCounter::encode_local_counts() const {
     for (const uint64_t part : {range.value, uint64_t{shape.number}, shape.generation, applied})
       put_varint(report, part);
     for (const auto keys : {sum.rows, sum.expiring}) put_varint(report, keys > 0 ? static_cast<uint64_t>(keys) : 0);
+    if (has_field_counts) put_varint(report, static_cast<uint64_t>(std::max<int64_t>(sum.partly_expiring, 0)));
   }
   return report;
 }
@@ -82,9 +87,11 @@ std::string KeyCounter::encode_local_counts() const {
 KeyCounts KeyCounter::sum_node_reports(std::span<const std::string> reports) const {
   std::map<RangeId, ReplicaCount> newest;
   for (const std::string& report : reports) {
-    for (Decoder in(report); in.ok() && !in.at_end();) {
+    const bool has_field_counts = report.starts_with(kWithExpiringFields);
+    for (Decoder in(std::string_view(report).substr(has_field_counts ? 1 : 0)); in.ok() && !in.at_end();) {
       const RangeId range{in.varint()};
-      const ReplicaCount next{in.varint(), in.varint(), in.varint(), {in.varint(), in.varint()}};
+      const ReplicaCount next{
+          in.varint(), in.varint(), in.varint(), {in.varint(), in.varint(), has_field_counts ? in.varint() : 0}};
       if (in.ok() && next.rank() >= newest[range].rank()) newest[range] = next;
     }
   }
@@ -95,6 +102,7 @@ KeyCounts KeyCounter::sum_node_reports(std::span<const std::string> reports) con
     if (found == newest.end() || found->second.count.keys == 0) return;
     counts[found->second.number].keys += found->second.count.keys;
     counts[found->second.number].expiring += found->second.count.expiring;
+    counts[found->second.number].with_expiring_fields += found->second.count.with_expiring_fields;
   };
   for (const auto& [range, row] : node_.directory.ranges()) {
     const auto is_reported = [&](const auto& parent) { return newest.contains(parent.first); };

@@ -332,6 +332,7 @@ void TransactionAttempt::evaluate_commands() {
   if (!std::exchange(was_in_background_, true) && plan_.runs_scripts) renew_lock_leases();
   if (over_) return;
   if (!plan_.runs_scripts) return evaluate_in_background(time, nullptr);
+  evaluator().capture_info_for_background();
   awaits_thread_ = true;
   loop_.await_script_thread([self = shared_from_this(), time, since = loop_.now()](ScriptThread thread) {
     self->awaits_thread_ = false;

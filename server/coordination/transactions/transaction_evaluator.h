@@ -75,6 +75,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   Effects effects_limit_per_range() const;       // The most that the transaction may write in one range.
   std::vector<Part>& parts() { return parts_; }  // TransactionReadCache::Key::share is an index into the parts.
   using RowView::cache;
+  using RowView::capture_info_for_background;
   void note_changed_watch() { watch_changed_ = true; }
 
   // Lets the next run wait for the rows that it misses, if a coroutine is free. Requires: !is_paused().

@@ -1,11 +1,13 @@
 #include <openssl/sha.h>
 
+#include <cmath>
 #include <vector>
 
 #include "base/text.h"
 #include "server/lua/library/libraries.h"
 #include "server/lua/library/replies.h"
 #include "server/lua/vm/run_state.h"
+#include "server/resp/double_text.h"
 
 namespace cairn::server::lua {
 namespace {
@@ -23,6 +25,15 @@ void push_redis_error(lua_State* state, std::string_view message) {
   push_error_table(state, Text("ERR ").append(message));
 }
 
+bool is_redis_7_0() { return run_state.redis_version == RedisVersion::k70; }
+
+// Lua's own conversion keeps only 14 digits. Redis 7.4 passes -0 on as 0.
+void push_number_as_argument(lua_State* state, double number) {
+  spend(std::fabs(number) < 1e14 && static_cast<double>(static_cast<int64_t>(number)) == number ? kStepsPerElement
+                                                                                                : kStepsPerNumber);
+  push_text(state, DoubleText(number == 0 && !is_redis_7_0() ? 0 : number, run_state.redis_version).view());
+}
+
 // Converts the Lua arguments to the words of a command. Returns an error text, which is empty on success.
 std::string_view lua_arguments_to_argv(lua_State* state, std::vector<std::string_view>& argv) {
   const int count = lua_gettop(state);
@@ -30,8 +41,8 @@ std::string_view lua_arguments_to_argv(lua_State* state, std::vector<std::string
   if (count == 0) return "Please specify at least one argument for this redis lib call";
   argv.clear();
   for (int i = 1; i <= count; ++i) {
-    if (lua_type(state, i) == LUA_TNUMBER) {  // Lua's own conversion keeps only 14 digits.
-      push_text(state, Digits(lua_tonumber(state, i), 17).view());
+    if (lua_type(state, i) == LUA_TNUMBER) {
+      push_number_as_argument(state, lua_tonumber(state, i));
       lua_replace(state, i);
     }
     if (!lua_isstring(state, i)) return "Lua redis lib command arguments must be strings or integers";
@@ -114,7 +125,7 @@ int redis_log(lua_State* state) {
   if (lua_gettop(state) < 2) raise_redis_error(state, "redis.log() requires two arguments or more.");
   if (!lua_isnumber(state, 1)) raise_redis_error(state, "First argument must be a number (log level).");
   const int64_t level = truncated(lua_tonumber(state, 1));
-  if (level < 0 || level > 3) raise_redis_error(state, "Invalid debug level.");
+  if (level < 0 || level > 3) raise_redis_error(state, is_redis_7_0() ? "Invalid debug level." : "Invalid log level.");
   Text line;
   for (int i = 2; i <= lua_gettop(state); ++i) {
     spend(kStepsPerElement);
@@ -137,7 +148,9 @@ int redis_setresp(lua_State* state) {
 // Every write is replicated, whatever the script asks for.
 int redis_set_repl(lua_State* state) {
   spend(kStepsPerCall);
-  if (lua_gettop(state) != 1) raise_redis_error(state, "redis.set_repl() requires two arguments.");
+  if (lua_gettop(state) != 1)
+    raise_redis_error(
+        state, is_redis_7_0() ? "redis.set_repl() requires two arguments." : "redis.set_repl() requires one argument.");
   if (const int64_t flags = truncated(lua_tonumber(state, 1)); flags < 0 || flags > 3) {
     raise_redis_error(state, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
   }
@@ -175,16 +188,16 @@ void raise_redis_error(lua_State* state, std::string_view message) {
   raise_stack_top_as_error(state);
 }
 
-void push_redis_library(lua_State* state, Scope scope) {
+void push_redis_library(lua_State* state, Scope scope, RedisVersion version) {
   lua_newtable(state);
   add_functions_to_top_table(state, {{"log", redis_log}});
   set_integer_fields(state, {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}});
-  set_integer_fields(state, {{"REDIS_VERSION_NUM", 0x07'00'0F}});
-  set_text_field(state, "REDIS_VERSION", "7.0.15");
+  set_integer_fields(state, {{"REDIS_VERSION_NUM", release_number(version)}});
+  set_text_field(state, "REDIS_VERSION", release_name(version));
   // Scripts for Valkey read these.
   set_text_field(state, "SERVER_NAME", "cairn");
-  set_text_field(state, "VALKEY_VERSION", "7.0.15");
-  set_integer_fields(state, {{"VALKEY_VERSION_NUM", 0x07'00'0F}});
+  set_text_field(state, "VALKEY_VERSION", release_name(version));
+  set_integer_fields(state, {{"VALKEY_VERSION_NUM", release_number(version)}});
   if (scope == Scope::kLoading) return add_register_function(state);
 
   add_functions_to_top_table(state, {{"acl_check_cmd", redis_acl_check_cmd},

@@ -1,8 +1,10 @@
 #include <algorithm>
+#include <cmath>
 
 #include "server/lua/library/replies.h"
 #include "server/lua/vm/read_only.h"
 #include "server/lua/vm/run_state.h"
+#include "server/resp/double_text.h"
 
 namespace cairn::server::lua {
 namespace {
@@ -87,6 +89,13 @@ void write_table_as_array(lua_State* state, int table, RespWriter& out, int dept
   }
 }
 
+// Redis 7.4 prints no sign in front of "nan".
+void write_lua_double(RespWriter& out, double number) {
+  spend(kStepsPerNumber);
+  const bool drops_sign = std::isnan(number) && run_state.redis_version != RedisVersion::k70;
+  write_resp3_number_or_bulk(out, ",", drops_sign ? "nan" : DoubleText(number, run_state.redis_version).view());
+}
+
 void write_table(lua_State* state, int table, RespWriter& out, int depth) {
   const auto has = [&](std::string_view name, int type) {
     lua_settop(state, table);
@@ -94,8 +103,7 @@ void write_table(lua_State* state, int table, RespWriter& out, int depth) {
   };
   if (has("err", LUA_TSTRING)) return write_error_line(out, until_nul(string_at_stack_index(state, -1)));
   if (has("ok", LUA_TSTRING)) return write_line(out, "+", until_nul(string_at_stack_index(state, -1)));
-  if (has("double", LUA_TNUMBER))
-    return write_resp3_number_or_bulk(out, ",", Digits(lua_tonumber(state, -1), 17).view());
+  if (has("double", LUA_TNUMBER)) return write_lua_double(out, lua_tonumber(state, -1));
   if (has("big_number", LUA_TSTRING)) return write_resp3_number_or_bulk(out, "(", string_at_stack_index(state, -1));
   if (has("verbatim_string", LUA_TTABLE) && write_verbatim(state, table + 1, out)) return;
   if (has("map", LUA_TTABLE)) return write_table_as_map_or_set(state, out, true, depth);

@@ -1,4 +1,4 @@
-// Lua 5.1 as Redis 7.0 offers it to scripts and functions: sandboxed, and bounded in memory and in steps.
+// Lua 5.1 as Redis offers it to scripts and functions: sandboxed, and bounded in memory and in steps.
 //
 // Thread safety: any thread. Each thread has its own Lua state with what it has compiled. No call runs inside another.
 #pragma once
@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "server/resp/redis_version.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server::lua {
@@ -53,6 +54,7 @@ class Host {
   virtual std::string check_command(Words argv) = 0;       // redis.acl_check_cmd: the error to raise, or nothing
   virtual bool may_run(Words /*argv*/) { return true; }    // redis.acl_check_cmd: its answer if there is no error
   virtual uint64_t random() = 0;                           // seeds math.random, if the run uses that
+  virtual RedisVersion redis_version() const { return kRedisVersionOfNewCluster; }
 };
 
 enum class Outcome : uint8_t {
@@ -77,7 +79,9 @@ struct Library {
   std::vector<Function> functions;
 };
 // Runs the text of FUNCTION LOAD, for a few milliseconds at most.
-Result<Library> load_library_for_validation(std::string_view text);
+Result<Library> load_library_for_validation(std::string_view text, RedisVersion version = kRedisVersionOfNewCluster);
+
+size_t memory_bytes_of_thread();  // What the Lua state of this thread holds, including garbage.
 
 std::string sha1_hex(std::string_view text);
 

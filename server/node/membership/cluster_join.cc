@@ -133,6 +133,8 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   state_.identity.cluster = answer->cluster;
   // The answer has the cluster's format level, so clients need not wait until the directory is loaded.
   (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(), state_.identity.level);
+  if (const auto version = state_.identity.last_known_redis_version())
+    data_plane_.router().hub().server.set_redis_version(*version);
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) find_or_add_peer_hint(id).address = address;
   }
@@ -176,7 +178,7 @@ void ClusterJoin::announce() {
   probe_changed_peer_addresses();
   record_restored_cluster();
   announce_addresses();
-  persist_format_level();
+  persist_level_and_redis_version();
   finalize_restored_cluster_name();
 }
 
@@ -225,15 +227,22 @@ void ClusterJoin::add_peer_address_problems(AdviceFacts& facts) const {
   }
 }
 
-void ClusterJoin::persist_format_level() {
-  if (state_.directory.level() <= state_.identity.level || loop_.now() < record_level_at_) return;
-  record_level_at_ = loop_.now() + kRecordLevelPause;
+void ClusterJoin::persist_level_and_redis_version() {
+  const uint32_t level = std::max(state_.directory.level(), state_.identity.level);
+  const ServerFacts& server = data_plane_.router().hub().server;
+  const bool has_version = level >= kRedisVersionLevel && server.knows_redis_version();
+  const std::optional<RedisVersion> version = has_version ? server.redis_version() : state_.identity.redis_version;
+  if ((level == state_.identity.level && version == state_.identity.redis_version) || loop_.now() < record_level_at_)
+    return;
   Identity raised = state_.identity;
-  raised.level = state_.directory.level();
+  raised.level = level;
+  raised.redis_version = version;
   if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, raised); !saved) {
+    record_level_at_ = loop_.now() + kRecordLevelPause;
     return loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
   }
-  state_.identity.level = raised.level;
+  state_.identity.level = level;
+  state_.identity.redis_version = version;
 }
 
 NodeAddresses ClusterJoin::own_addresses() const {

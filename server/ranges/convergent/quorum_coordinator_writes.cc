@@ -34,7 +34,8 @@ KeyContext QuorumCoordinator::make_key_context(Call& call, const ConvergentRange
           range.chosen && range.chosen->siblings,
           loop_.random(),
           exchange_.cluster_level(),
-          fence};
+          fence,
+          node_.options.replica.server};
 }
 
 void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range) {

@@ -9,6 +9,7 @@
 #include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
 #include "server/commands/fence.h"
+#include "server/commands/rows/row_class.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {
@@ -51,7 +52,7 @@ void add_cache_invalidations(std::string_view operations, bool convergent, uint6
   for (storage::Op op; reader.next(op);) {
     if (op.kind == storage::OpKind::kClear || op.key == kDatabasesRow)
       notices.push_back({.kind = Notice::Kind::kAllChanged});
-    const std::string_view prefix = sharding::changed_key_of(op.key);
+    const std::string_view prefix = modified_key_of(op.key);
     if (convergent && op.kind == storage::OpKind::kDelete) continue;
     if (prefix.empty() || std::exchange(last, prefix) == prefix) continue;
     Notice& changed = notices.emplace_back(Notice{.kind = Notice::Kind::kChanged, .sender = writer});

@@ -85,6 +85,7 @@ DetachedCommand::DetachedCommand(OwnedCommand command, const Facts& facts, const
       bulk_(options.bulk_piece_bytes) {
   events = audience->events();
   if (!range->feed.empty()) events |= event_classes_needed_by_feed(*range);
+  if ((command_.spec()->flags & kRunsScripts) != 0) capture_info_for_background();
   memory_.turn() = std::move(turn);
   if (takes_memory_turn(*command_.spec())) work_memory = &memory_;
 }

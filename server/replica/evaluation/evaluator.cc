@@ -10,7 +10,7 @@
 #include "server/commands/index/catalog.h"
 #include "server/commands/key_access.h"
 #include "server/commands/messages/subscriber_counts.h"
-#include "sharding/token_keys.h"
+#include "server/commands/rows/row_class.h"
 
 namespace cairn::server {
 namespace {
@@ -241,7 +241,7 @@ void Evaluator::invalidate_watches_and_vectors(std::string_view operations) {
     if (op.kind == storage::OpKind::kClear) {
       watched_.all_changed(evaluation_);
     } else {
-      watched_.changed(sharding::changed_key_of(op.key), evaluation_);
+      watched_.changed(modified_key_of(op.key), evaluation_);
       vector_cache_.mark_written_key_stale(op.key, pending_.batch_number());
     }
   }

@@ -12,6 +12,7 @@ namespace cairn::server {
 namespace {
 
 const std::string kEventsParameter = "notify-keyspace-events";                           // of the whole cluster
+const std::string kVersionParameter = "redis-version";                                   // of the whole cluster
 const std::string kLimitParameter = "maxmemory", kPolicyParameter = "maxmemory-policy";  // of the selected keyspace
 
 // A node that loads does not know its cluster.
@@ -24,6 +25,7 @@ void get(const ConnectionCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(ClusterWideValues::Name::kEventClasses);
+  parameters[kVersionParameter] = setting_name(call.hub.server.redis_version());
   if (call.hub.size_limits != nullptr) {
     const SizeLimit limit = call.hub.size_limits->limit_of(call.client.selected.keyspace);
     parameters[kLimitParameter] = std::to_string(limit.max_bytes);
@@ -68,16 +70,26 @@ std::string take_limit(const ConnectionCall& call, const std::string& name, std:
   return call.hub.size_limits->objection_to(keyspace, change.applied_to(call.hub.size_limits->limit_of(keyspace)));
 }
 
-// Changes what the system range keeps: first the limit, which it may refuse, and then the classes of events.
-void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit,
-                std::optional<uint32_t> events) {
-  call.answer_later([&hub = call.hub, keyspace = call.client.selected.keyspace, limit, events](const ReplyDone& done) {
-    const auto set_events = [&hub, events, done](std::string_view reply) {
-      if (!events || reply.starts_with('-')) return done(reply);
-      const auto text = [events](std::string_view) { return Result<std::string>(event_classes_text(*events)); };
-      hub.shared->change(ClusterWideValues::Name::kEventClasses, text, done);
+// The new rows of the system range, by their names.
+using SharedValues = std::map<ClusterWideValues::Name, std::string>;
+
+// Stores one value after another, and stops at the first error.
+void store_shared_values(SessionHub& hub, SharedValues values, const ReplyDone& done) {
+  if (values.empty()) return done("+OK\r\n");
+  const auto first = values.extract(values.begin());
+  const auto text = [value = first.mapped()](std::string_view /*present*/) { return Result<std::string>(value); };
+  hub.shared->change(first.key(), text, [&hub, values, done](std::string_view reply) {
+    reply.starts_with('-') ? done(reply) : store_shared_values(hub, values, done);
+  });
+}
+
+// Changes what the system range keeps: first the limit, which it may refuse, and then the other values.
+void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit, const SharedValues& values) {
+  call.answer_later([&hub = call.hub, keyspace = call.client.selected.keyspace, limit, values](const ReplyDone& done) {
+    const auto store_values = [&hub, values, done](std::string_view reply) {
+      reply.starts_with('-') ? done(reply) : store_shared_values(hub, values, done);
     };
-    limit ? hub.size_limits->change_limit(keyspace, *limit, set_events) : set_events({});
+    limit ? hub.size_limits->change_limit(keyspace, *limit, store_values) : store_values({});
   });
 }
 
@@ -86,6 +98,7 @@ void set(const ConnectionCall& call) {
   Parameters::Changes changes;
   std::set<std::string> seen;
   std::optional<uint32_t> events;
+  std::optional<RedisVersion> version;
   std::optional<SizeLimitChange> limit;
   for (size_t i = 2; i < call.argv.size(); i += 2) {
     std::string name = ascii_lower(call.argv[i]);
@@ -99,16 +112,24 @@ void set(const ConnectionCall& call) {
         return call.reply.error(kLoadingError);
       const std::string why = take_limit(call, name, call.argv[i + 1], limit ? *limit : limit.emplace());
       if (!why.empty()) return refuse_parameter(call, name, why);
+    } else if (name == kVersionParameter) {
+      if (version = parse_redis_version(call.argv[i + 1]); !version)
+        return refuse_parameter(call, name, "argument(s) must be one of the following: 7.0, 7.4");
     } else if (name != kEventsParameter) {
       changes.emplace_back(std::move(name), call.argv[i + 1]);
     } else if (events = parse_event_classes(call.argv[i + 1]); !events) {
       return refuse_parameter(call, name, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     }
   }
-  if (events && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
+  if ((events || version) && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
   const bool old_level = call.sink.level() < kMessagesLevel;
   if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter, kMessagesLevel));
-  if (old_level) events.reset();
+  const bool has_fixed_version = call.sink.level() < kRedisVersionLevel;
+  if (has_fixed_version && version == RedisVersion::k74)
+    return call.reply.error(needs_level(kVersionParameter, kRedisVersionLevel));
+  SharedValues values;
+  if (events && !old_level) values[ClusterWideValues::Name::kEventClasses] = event_classes_text(*events);
+  if (version && !has_fixed_version) values[ClusterWideValues::Name::kRedisVersion] = setting_name(*version);
   // This node may lag, so the system range decides what is no change, unless it cannot or need not be asked.
   if (limit &&
       (call.late == nullptr || call.sink.level() < kEvictionLevel || is_vacant(call.client.selected.keyspace))) {
@@ -116,11 +137,11 @@ void set(const ConnectionCall& call) {
     if (limit->applied_to(present) == present) limit.reset();
   }
   // A transaction cannot wait for the system range. It is refused before any parameter has changed.
-  if ((limit || events) && call.late == nullptr) return set_shared(call, limit, events);
+  if ((limit || !values.empty()) && call.late == nullptr) return set_shared(call, limit, values);
   if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {
     return call.reply.error("ERR " + done.error().message);
   }
-  limit || events ? set_shared(call, limit, events) : call.reply.ok();
+  limit || !values.empty() ? set_shared(call, limit, values) : call.reply.ok();
 }
 
 void resetstat(const ConnectionCall& call) {

@@ -1,12 +1,14 @@
 #include "server/session/answers/info_reply.h"
 
+#include <fmt/format.h>
 #include <algorithm>
 #include <array>
 #include <cstdio>
+#include <memory>
 
 #include "base/ascii.h"
-#include "base/version.h"
 #include "server/commands/info/command_info.h"
+#include "server/session/hub.h"
 
 namespace cairn::server {
 namespace {
@@ -84,6 +86,28 @@ void add_stats(InfoSections& sections, const CommandStats& stats) {
   fill_in(counters, "total_commit_wait_usec", std::to_string(stats.commit_wait_us.get()));
 }
 
+void add_size_limit(Fields& memory, const KeyspaceLimits& limits, KeyspaceId keyspace) {
+  const auto show = [&memory](std::string_view name, std::string value) {
+    const auto known = std::ranges::find_if(memory, [name](const auto& field) { return field.first == name; });
+    (known != memory.end() ? *known : memory.emplace_back(name, "")).second = std::move(value);
+  };
+  const SizeLimit limit = limits.limit_of(keyspace);
+  show("maxmemory", std::to_string(limit.max_bytes));
+  show("maxmemory_human", human_bytes(limit.max_bytes));
+  show("maxmemory_policy", std::string(to_string(limit.policy)));
+  if (const auto bytes = limits.size_of(keyspace)) show("used_memory_dataset", std::to_string(*bytes));
+}
+
+// A script cannot wait for other nodes, so the keys are counted from the replicas of this one, as inside MULTI.
+InfoReport capture_info_report(CommandSink& sink, KeyspaceId keyspace) {
+  const SessionHub& hub = sink.hub();
+  const auto sections = std::make_shared<InfoSections>(collect_info_sections(sink, keyspace));
+  if (hub.stats != nullptr) add_stats(*sections, *hub.stats);
+  if (hub.peers != nullptr)
+    section_of(*sections, "keyspace") = keyspace_info_fields(hub.peers->count_keys_here(), hub.server.redis_version());
+  return [sections](Argv wanted, bool is_standalone) { return info_text(*sections, wanted, is_standalone, nullptr); };
+}
+
 void append_section(std::string& text, std::string_view title, const Fields& fields) {
   if (!text.empty()) text += "\r\n";
   text += "# ";
@@ -114,9 +138,42 @@ void write_modules(RespWriter& reply) {
   }
 }
 
+InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace) {
+  const SessionHub& hub = sink.hub();
+  InfoSections sections = sink.info_sections();
+  Fields& server = section_of(sections, "server");
+  server.emplace(server.begin(), "redis_version", release_name(hub.server.redis_version()));
+  if (hub.size_limits != nullptr) add_size_limit(section_of(sections, "memory"), *hub.size_limits, keyspace);
+  return sections;
+}
+
+Fields keyspace_info_fields(const KeyCounts& counts, RedisVersion version) {
+  Fields fields;
+  for (const auto& [number, count] : counts) {
+    std::string line = fmt::format("keys={},expires={},avg_ttl=0", count.keys, count.expiring);
+    if (version != RedisVersion::k70) line += fmt::format(",subexpiry={}", count.with_expiring_fields);
+    fields.emplace_back(fmt::format("db{}", number), std::move(line));
+  }
+  return fields;
+}
+
+void offer_info_to_scripts(CommandSink& sink) {
+  struct Captured {
+    InfoReport report;
+    Instant at = 0;
+  };
+  sink.hub().server.capture_info = [&sink, recent = std::map<KeyspaceId, Captured>()](KeyspaceId keyspace,
+                                                                                      Duration age_max) mutable {
+    if (age_max == 0) return capture_info_report(sink, keyspace);
+    const Instant now = sink.now();
+    std::erase_if(recent, [&](const auto& one) { return now - one.second.at >= age_max; });
+    if (!recent.contains(keyspace)) recent[keyspace] = {capture_info_report(sink, keyspace), now};
+    return recent[keyspace].report;
+  };
+}
+
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats) {
   Fields& server = section_of(sections, "server");
-  fill_in(server, "redis_version", kRedisVersion);
   fill_in(server, "redis_mode", whole ? "standalone" : "cluster");
   fill_in(server, "arch_bits", "64");
   fill_in(section_of(sections, "persistence"), "loading", "0");

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "server/call/command_sink.h"
+#include "server/call/peers.h"
 #include "server/commands/command.h"
 #include "server/session/parts/command_stats.h"
 
@@ -12,9 +13,16 @@ namespace cairn::server {
 
 // Returns the text of INFO. Redis' sections come in Redis' order, and Cairn's own come last, because tools take the
 // first occurrence of a name in the whole text. `wanted` has section names, "default", "all" or "everything"; no name
-// means "default". Fields that every client relies on (redis_version, redis_mode, arch_bits, loading, cluster_enabled,
-// role) are filled in if `sections` lacks them. `stats` may be null.
+// means "default". Fields that every client relies on (redis_mode, arch_bits, loading, cluster_enabled, role)
+// are filled in if `sections` lacks them. `stats` may be null.
 std::string info_text(InfoSections sections, Argv wanted, bool whole, const CommandStats* stats);
+
+// Returns the sections of the sink with the Redis version, and with the size limit of the keyspace.
+InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace);
+// Returns the lines of the section `keyspace`, as names and values.
+std::vector<std::pair<std::string, std::string>> keyspace_info_fields(const KeyCounts& counts, RedisVersion version);
+// Sets ServerFacts::capture_info in the hub of the sink.
+void offer_info_to_scripts(CommandSink& sink);
 
 // Writes the list of modules for MODULE LIST and HELLO. Clients look there for the time series module before they use
 // its commands.

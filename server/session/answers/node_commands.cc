@@ -15,45 +15,29 @@ namespace {
 constexpr std::string_view kKeyspaceTitle = "# Keyspace\r\n";
 
 // `text` has the section of the keyspace, with the share of this node.
-std::string with_key_counts(std::string text, const KeyCounts& counts) {
+std::string with_key_counts(std::string text, const KeyCounts& counts, RedisVersion version) {
   const size_t first = text.find(kKeyspaceTitle) + kKeyspaceTitle.size();
   size_t end = first;
   while (text.compare(end, 2, "db") == 0) end = text.find('\n', end) + 1;
   std::string lines;
-  for (const auto& [number, count] : counts)
-    lines += fmt::format("db{}:keys={},expires={},avg_ttl=0\r\n", number, count.keys, count.expiring);
+  for (const auto& [name, value] : keyspace_info_fields(counts, version))
+    lines += fmt::format("{}:{}\r\n", name, value);
   return text.replace(first, end - first, lines);
-}
-
-// The section `memory` tells the size limit of the selected keyspace.
-InfoSections with_size_limit(InfoSections sections, const ConnectionCall& call) {
-  const auto memory = std::ranges::find(sections, "memory", &InfoSections::value_type::first);
-  if (call.hub.size_limits == nullptr || memory == sections.end()) return sections;
-  auto& fields = memory->second;
-  const auto show = [&fields](std::string_view name, std::string value) {
-    const auto known = std::ranges::find_if(fields, [name](const auto& field) { return field.first == name; });
-    (known != fields.end() ? *known : fields.emplace_back(name, "")).second = std::move(value);
-  };
-  const KeyspaceId keyspace = call.client.selected.keyspace;
-  const SizeLimit limit = call.hub.size_limits->limit_of(keyspace);
-  show("maxmemory", std::to_string(limit.max_bytes));
-  show("maxmemory_human", human_bytes(limit.max_bytes));
-  show("maxmemory_policy", std::string(to_string(limit.policy)));
-  if (const auto bytes = call.hub.size_limits->size_of(keyspace)) show("used_memory_dataset", std::to_string(*bytes));
-  return sections;
 }
 
 void info(const ConnectionCall& call) {
   if (call.client.sentinel_port) return answer_sentinel_info(call);
-  std::string text = info_text(with_size_limit(call.sink.info_sections(), call), call.argv.subspan(1),
+  std::string text = info_text(collect_info_sections(call.sink, call.client.selected.keyspace), call.argv.subspan(1),
                                sees_standalone(call.client, call.sink), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
-  if (call.late == nullptr) return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here()));
-  call.answer_later([&peers, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
-    peers.count_keys([text, proto, done = std::move(done)](const KeyCounts& counts) {
+  const RedisVersion version = call.hub.server.redis_version();
+  if (call.late == nullptr)
+    return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here(), version));
+  call.answer_later([&peers, version, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
+    peers.count_keys([text, proto, version, done = std::move(done)](const KeyCounts& counts) {
       std::string reply;
-      RespWriter(reply, proto).verbatim(with_key_counts(text, counts));
+      RespWriter(reply, proto).verbatim(with_key_counts(text, counts, version));
       done(reply);
     });
   });
@@ -106,7 +90,10 @@ void last_save(const ConnectionCall& call) {
 constexpr ConnectionCommand kNodeAnswers[] = {
     {"BGSAVE", save},
     {"CAIRN.IMPORT", answer_import},
-    {"COMMAND", [](const ConnectionCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
+    {"COMMAND",
+     [](const ConnectionCall& c) {
+       answer_command(c.subcommand_name(), c.argv, c.reply, c.hub.server.redis_version());
+     }},
     {"HOTKEYS", answer_hot_keys},
     {"INFO", info},
     {"LASTSAVE", last_save},

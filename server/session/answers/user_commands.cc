@@ -9,6 +9,7 @@
 #include "server/commands/acl/user_table.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/sorted_set/sorted_set_rows.h"
+#include "server/resp/double_text.h"
 #include "server/resp/number.h"
 #include "server/session/connection_commands.h"
 #include "server/session/parts/wording.h"
@@ -73,7 +74,7 @@ void acl_dryrun(const ConnectionCall& call) {
   if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
   const auto denial = guard_of(call.client, call.sink).find_denial(*user, asked, call.client.selected);
   if (!denial || denial->reason == acl::Denial::Reason::kUnknownIndex) return call.reply.ok();
-  call.reply.bulk(denial->acl_dryrun_text());
+  call.reply.bulk(denial->acl_dryrun_text(user->name, call.hub.server.redis_version()));
 }
 
 void acl_cat(const ConnectionCall& call) {
@@ -110,18 +111,30 @@ void acl_log(const ConnectionCall& call) {
   }
   if (call.argv.size() == 3 && !parse_integer(call.argv[2], most)) return call.reply.error(kNotAnInteger);
   const auto count = static_cast<size_t>(std::clamp<int64_t>(most, 0, std::ssize(log.entries())));
+  const RedisVersion version = call.hub.server.redis_version();
+  const auto write_number = [&](std::string_view name, uint64_t number) {
+    call.reply.bulk(name);
+    call.reply.integer(static_cast<int64_t>(number));
+  };
+  const Instant now = call.sink.now();
+  const auto wall_ms_at = [now, wall_us = call.sink.wall_us()](Instant at) {
+    return (wall_us - (now - at) / kMicrosecond) / 1000;
+  };
   call.reply.array(count);
   for (size_t i = 0; i < count; ++i) {
     const DenialLog::Entry& entry = log.entries()[i];
-    call.reply.map(7);
-    call.reply.bulk("count");
-    call.reply.integer(static_cast<int64_t>(entry.count));
+    call.reply.map(version == RedisVersion::k70 ? 7 : 10);
+    write_number("count", entry.count);
     write_words_as_bulk_strings({"reason", entry.reason, "context", entry.context, "object", entry.object, "username",
                                  entry.user, "age-seconds"},
                                 call.reply);
-    const uint64_t age_ms = (call.sink.now() - entry.at) / kMillisecond;
-    write_score(call.reply, static_cast<double>(age_ms) / 1000);
+    const uint64_t age_ms = (now - entry.at) / kMillisecond;
+    write_double(call.reply, DoubleText(static_cast<double>(age_ms) / 1000, version).view());
     write_words_as_bulk_strings({"client-info", entry.client}, call.reply);
+    if (version == RedisVersion::k70) continue;
+    write_number("entry-id", entry.id);
+    write_number("timestamp-created", wall_ms_at(entry.first_at));
+    write_number("timestamp-last-updated", wall_ms_at(entry.at));
   }
 }
 

@@ -23,6 +23,7 @@ struct Dialect;
 // What REPLCONF has chosen for SYNC.
 struct ExportOptions {
   bool only_file = false, takes_end_mark = false, lossy = false;
+  bool only_functions = false;
   // The RDB dialect that `cairnd export` has asked for, or null. With a dialect the file is sent in frames.
   const rdb::Dialect* dialect = nullptr;
 };

@@ -12,6 +12,8 @@ void DenialLog::add(Entry entry) {
   const auto equal = std::find_if(entries_.begin(), end, [&](const Entry& earlier) {
     return kind(earlier) == kind(entry) && entry.at <= earlier.at + 60 * kSecond;
   });
+  entry.id = equal != end ? equal->id : next_id_++;
+  entry.first_at = equal != end ? equal->first_at : entry.at;
   if (equal != end) {
     entry.count += equal->count;
     entries_.erase(equal);

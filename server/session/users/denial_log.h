@@ -16,6 +16,9 @@ class DenialLog {
     std::string client;  // The client's line of CLIENT LIST.
     Instant at = 0;      // The time of the latest denial that this entry counts.
     uint64_t count = 1;
+    // add() sets these two. They stay as they are when the entry counts a further denial.
+    uint64_t id = 0;
+    Instant first_at = 0;
   };
 
   void add(Entry entry);  // Equal denials within a minute share one entry.
@@ -24,6 +27,7 @@ class DenialLog {
 
  private:
   std::deque<Entry> entries_;
+  uint64_t next_id_ = 0;
 };
 
 }  // namespace cairn::server

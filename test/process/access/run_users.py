@@ -165,8 +165,8 @@ def denials_are_logged(nodes, admin):
         with Client(node.client) as reader:
             answers(reader, ("ACL LOG RESET", b"OK"), ("HELLO 2 AUTH u wrong", "WRONGPASS"))
             answers(login(node, "u"), ("GET x", "NOPERM"), ("GET x", "NOPERM"), ("MULTI", b"OK"), ("APPEND {a} 1", "NOPERM"), ("DISCARD", b"OK"),
-                    (("EVAL", "return redis.call('GET','y')", 1, "{a}"), "can't access"),
-                    (("EVAL", "redis.call('SET',KEYS[2],1) return redis.call('GET','z')", 2, "{a}", "{b}"), "can't access"),
+                    (("EVAL", "return redis.call('GET','y')", 1, "{a}"), "No permissions to access a key"),
+                    (("EVAL", "redis.call('SET',KEYS[2],1) return redis.call('GET','z')", 2, "{a}", "{b}"), "No permissions to access a key"),
                     (("EVAL", "return {redis.acl_check_cmd('append'), redis.acl_check_cmd('get')}", 0), [None, 1]))
             wanted = [[1, b"key", b"lua", b"z", b"u"], [1, b"key", b"lua", b"y", b"u"], [1, b"command", b"multi", b"append", b"u"],
                       [2, b"key", b"toplevel", b"x", b"u"], [1, b"auth", b"toplevel", b"HELLO", b"u"]]

@@ -10,22 +10,13 @@ from users_grammar import KEYS, PATTERNS, Calls, Rules, describe, pairs
 
 CALLS_OF_RULE = 25
 IN_SCRIPT = "local r = redis.pcall(unpack(ARGV)); return {type(r) == 'table' and r.err or '', redis.acl_check_cmd(unpack(ARGV))}"
-# Later versions have reworded the denials: their words, and those of Redis 7.0.
-REWORDED = [
-    ("^User u has", "This user has"),
-    ("NOPERM User u has", "NOPERM this user has"),
-    ("NOPERM No permissions to access a (key|channel)", r"NOPERM this user has no permissions to access one of the \1s used as arguments"),
-    ("ACL failure in script: User u has no permissions to run the '.*' command", "The user executing the script can't run this command or subcommand"),
-    ("ACL failure in script: No permissions to access a key",
-     "The user executing the script can't access at least one of the keys mentioned in the command arguments"),
-    ("ACL failure in script: No permissions to access a channel", "The user executing the script can't publish to the channel mentioned in the command")]
 
 
 @contextlib.contextmanager
 def both(workspace, program):
     """For Cairn and the other server: a connection of `default`, and one of the user `u`."""
     node = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start().nodes[0]
-    with redis_port(program) as port:
+    with redis_port(program, beside=node.client) as port:
         sides = [(Client(one), Client(one)) for one in (node.client, port)]
         for admin, user in sides:
             expect([admin("ACL", "SETUSER", "u", "on", "nopass"), user("AUTH", "u", "x")] == [b"OK"] * 2, "the login")
@@ -64,20 +55,9 @@ def is_judged_otherwise_later(argv):
             or (argv[0] == "PFMERGE" and len(argv) == 2))
 
 
-def in_words_of_7_0(reply):
-    if isinstance(reply, list):
-        return [in_words_of_7_0(item) for item in reply]
-    if isinstance(reply, bytes):
-        return in_words_of_7_0(reply.decode("latin1")).encode("latin1")
-    if isinstance(reply, str):
-        for later, earlier in REWORDED:
-            reply = type(reply)(re.sub(later, earlier, reply))
-    return reply
-
-
 def denial(reply):
     text = reply[0].decode("latin1") if isinstance(reply, list) and reply and isinstance(reply[0], bytes) else reply
-    return text if isinstance(text, str) and re.search("NOPERM|The user executing|ACL permissions", text) else None
+    return text if isinstance(text, str) and re.search("NOPERM|The user executing|ACL failure in script|ACL permissions", text) else None
 
 
 def meaning(user, with_commands):
@@ -118,8 +98,6 @@ def beside_redis(workspace, count, seed):
 
         def same(what, asked, who, view=lambda reply: reply):
             replies = [side[who].pipeline(asked) for side in sides]
-            if is_after_7_0():
-                replies[1] = in_words_of_7_0(replies[1])
             for argv, got, wanted in zip(asked, *replies):
                 expect(view(got) == view(wanted), "%s %r, seed %d, after %r:\n  cairn %r\n  redis %r" % (what, argv, seed, history, got, wanted))
             return replies[1]

@@ -126,7 +126,7 @@ class Stage:
                     text = repr([next(replies) for _ in words])
                     told = "%s, %s: %r answers %s" % (what, path, argv, text)
                     expect(shows or (MARK not in text and str(NUMBER) not in text), told)
-                    reasons = ("NOPERM", "ACL permissions", "The user executing the script", "not allowed from script")
+                    reasons = ("NOPERM", "ACL permissions", "ACL failure in script", "not allowed from script")
                     expect(not denied or any(reason in text for reason in reasons), told)
             self.sent += len(forms)
         after = self.rows()

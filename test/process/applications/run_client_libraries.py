@@ -123,7 +123,7 @@ def cli_modes(workspace):
     expect(cli(demo.port, "-3", "--json", "hgetall", "none") == "{}", "--json of an empty hash")
     cli(demo.port, "hset", "j", "a", "1")
     expect(json.loads(cli(demo.port, "-3", "--json", "hgetall", "j")) == {"a": "1"}, "--json of a map")
-    expect("redis_version:7.0.15" in cli(demo.port, "info", "server"), "INFO")
+    expect("redis_version:7.4.7" in cli(demo.port, "info", "server"), "INFO")
     expect("MULTI" not in cli(demo.port, "command", "docs", "get").upper(), "COMMAND DOCS")
     for i, other in enumerate(demo.ports()):
         code, output = run("redis-cli", "--cluster", "info", "127.0.0.1:%d" % other)

@@ -8,11 +8,10 @@ Errors are compared word for word, values by value, the lists of HGETALL and its
 with a tolerance; what HRANDFIELD chose is held against an HGETALL behind it; of SCAN and HSCAN whole iterations are
 compared; transactions have another connection write in between. Keys of commands that take several of one slot share a tag. redis-server is told to limit strings to 32 MiB as
 Cairn does. One half of the commands runs in RESP2, the other in RESP3. Prints `commands=N mismatches=M existing=P%`; exit code 1 on a mismatch.
-Beside a later redis-server than 7.0, the cases in which Redis has changed since are left out.
+The cluster gets the `redis-version` of that server. CHANGED_AFTER_7_0 lists what differs from a later one.
 Needs only the standard library.
 """
 import argparse
-import functools
 import random
 import shutil
 import signal
@@ -360,16 +359,8 @@ def pairs(reply, proto):
         sorted(zip(reply[::2], reply[1::2]))
 
 
-def is_refused_earlier(name, ours, theirs):
-    """Later versions check the range of BITCOUNT and BITPOS first, also if the key is missing or of another type."""
-    return name in (b"BITCOUNT", b"BITPOS") and theirs in ("ERR syntax error", "ERR value is not an integer or out of range") and \
-        (ours in (0, -1) or str(ours).startswith("WRONGTYPE"))
-
-
-def same(argv, ours, theirs, proto, after_7_0):
+def same(argv, ours, theirs, proto):
     name = argv[0].upper()
-    if after_7_0 and is_refused_earlier(name, ours, theirs):
-        return True
     if isinstance(theirs, Error) or isinstance(ours, Error):
         return ours == theirs
     if name == b"HGETALL":
@@ -432,12 +423,11 @@ EQUAL_ANSWERS = (
     "HSCAN HSCAN,nosuch HSCAN,nosuch,x HSCAN,nosuch,0 HSCAN,nosuch,0,COUNT,x HSCAN,nosuch,-1 KEYS KEYS,a,b KEYS,nosuch* RANDOMKEY,x SWAPDB,0 "
     "MULTI,x EXEC EXEC,x DISCARD DISCARD,x WATCH UNWATCH UNWATCH,x MULTI MULTI WATCH,a GET nosuch,x EXEC MULTI SET,a,b EXEC DEL,a "
     "INFO,nosuch TIME,x RESET,x READONLY,x DBSIZE,x FLUSHALL,x CLIENT,SETNAME, CLIENT,GETNAME").split(" ")
-# What Redis has changed since 7.0, by the names that Checks gives its comparisons.
+# Where the setting 7.4 keeps the behavior of Redis 7.0 (docs/using/clients.md#redis-version), by the names of the comparisons.
 CHANGED_AFTER_7_0 = {
-    "HELLO b'version'",
+    "HELLO b'version'",  # The server may be any later release.
     "COMMAND GETKEYS PING",  # A name without arguments is enough.
     "SCAN  COUNT -1", "HSCAN nosuch -1",  # A cursor may not be empty or negative.
-    *("flags of %r" % name for name in b"blmove blpop brpop brpoplpush bzpopmax bzpopmin wait".split()),  # Scripts may call these.
     "categories of b'wait'",  # It counts as blocking.
     "tips of b'msetnx'", "tips of b'randomkey'", "tips of b'scan'",  # The first has lost its policies, the others have one more.
     *("key specifications of %r" % name for name in b"georadius georadiusbymember xread xreadgroup".split()),  # Marked as incomplete.
@@ -608,11 +598,13 @@ def main():
     args = parser.parse_args()
     rng = random.Random(args.seed)
     after_7_0 = is_after_7_0(args.redis)
-    alike = functools.partial(same, after_7_0=after_7_0)
     process, port, directory = start_redis(args.redis)
     mismatches = total = on_existing = on_keys = 0
     try:
         addresses = [a.rsplit(":", 1) for a in args.cairn.split(",")]
+        host, first_port = addresses[0]
+        if Client(host, int(first_port))("CONFIG", "SET", "redis-version", "7.4" if after_7_0 else "7.0") != Status(b"OK"):
+            sys.exit("the cluster does not take the setting redis-version")
         for proto in (2, 3):
             theirs = Client("127.0.0.1", port)
             nodes = [Client(host, int(p)) for host, p in addresses]
@@ -662,7 +654,7 @@ def main():
                             mismatches += 1
                             print("MISMATCH seed=%d RESP%d %r\n  cairn %r\n  redis %r\n  of %r" % (args.seed, proto, *chosen, every))
                     chosen = (argv, a, b) if argv[0].upper() == b"HRANDFIELD" else None
-                    if not alike(argv, a, b, proto):
+                    if not same(argv, a, b, proto):
                         mismatches += 1
                         if mismatches <= 20:
                             print("MISMATCH seed=%d RESP%d %r\n  cairn %s\n  redis %s" %
@@ -685,7 +677,7 @@ def main():
                             print("MISMATCH seed=%d RESP%d %s: %r, redis %r" % (args.seed, proto, what, a, b))
                 if rng.random() < 0.5:
                     pair = [node, rng.choice(others)]
-                    for what, a, b, equal in differential_multi.compare(rng, generator, whole, pair, [theirs, their_other], alike, proto):
+                    for what, a, b, equal in differential_multi.compare(rng, generator, whole, pair, [theirs, their_other], same, proto):
                         total += 1
                         if not equal:
                             mismatches += 1

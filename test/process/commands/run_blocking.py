@@ -70,22 +70,14 @@ def play(ports, scene, proto):
         return run(then), run("DBSIZE; LLEN a; LLEN b"), [unblock(client) for client in clients]
 
 
-def without_errors_of_groups(scene, played):
-    """In later versions, an XREADGROUP whose stream or group goes away ends with the error that a new call would get."""
-    *others, endings = played
-    return *others, ["an error" if command == READ and isinstance(reply, Error) else reply for command, reply in zip(scene[1], endings)]
-
-
 def scenes(workspace):
     ports = start(workspace).ports()
-    with redis_port() as port:
+    with redis_port(beside=ports[0]) as port:
         for scene, first in itertools.product(SCENES, range(3)):
             if is_after_7_0() and scene is WOKEN_BY_SECOND_KEY:
                 continue
             proto = 2 + first % 2
             ours, theirs = play(ports[first:] + ports[:first], scene, proto), play([port], scene, proto)
-            if is_after_7_0():
-                ours, theirs = without_errors_of_groups(scene, ours), without_errors_of_groups(scene, theirs)
             expect(ours == theirs, "%.300r\n  cairn %r\n  redis %r" % (scene, ours, theirs))
 
 

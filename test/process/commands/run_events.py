@@ -126,7 +126,7 @@ class Pair:
 def pair_of_servers(workspace):
     # An event may be late when its leader changes, and the comparison with Redis does not wait for that.
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES, **FIXED_LEADERS}).start()
-    with redis_port() as port:
+    with redis_port(beside=cluster.ports()[0]) as port:
         theirs = Server(port, port)
         theirs.writer("CONFIG", "SET", "hz", 500)  # timeouts are met to 2 ms
         yield cluster, Pair(listen(cluster), theirs)

@@ -50,7 +50,7 @@ class LaterGrammar(Grammar):
 
     def next(self):
         argv = self.expand(self.rng.choice(self.own))
-        # The errors of XREAD keep the words of Redis 7.0, and those of HSETEX the words of Redis 8.
+        # The errors of XREAD keep the words of Redis 7.4, and those of HSETEX the words of Redis 8.
         if self.rng.random() < 0.05 and not argv[0].endswith("SCAN") and not argv[0].startswith(("XREAD", "HSETEX", "EVAL")):
             argv = argv[:self.rng.randrange(1, len(argv) + 1)]
         return argv
@@ -69,10 +69,6 @@ class LaterGrammar(Grammar):
 class LaterComparison(Comparison):
     unequal_fields = {b"inactive"}  # Each server has its own clock.
     follows_7_0 = False
-
-    def with_consumers(self, commands):
-        """As in Redis 7.0, an XCLAIM that claims nothing does not create its consumer in Cairn."""
-        return [each for argv in commands for each in [["XGROUP", "CREATECONSUMER", *argv[1:4]]] * (argv[0] == "XCLAIM") + [argv]]
 
     def run_scan(self, argv):
         if isinstance(ask(self.theirs, [argv])[0], Error):

@@ -48,7 +48,7 @@ def differences(ours, theirs, family, batches):
 
 def compare(workspace, batches):
     cluster = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start()
-    with redis_port() as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
+    with redis_port(beside=cluster.ports()[0]) as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
         for family in TEMPLATES:
             difference = next(differences(ours, theirs, family, batches), None)
             expect(difference is None, "%s: %s" % (family, difference))

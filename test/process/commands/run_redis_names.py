@@ -15,11 +15,9 @@ TAKEN = {"maxmemory": "0mb", "maxmemory-policy": "NoEviction", "save": "", "appe
 REFUSED = {"maxmemory": ("much", "a memory value"), "maxmemory-clients": ("1gb", "each connection"),
            "save": ("900 1", "no RDB file"), "busy-reply-threshold": (100, "60 s"), "tls-port": (1, "client.tls_listen")}
 
-# What Redis has added since 7.0 and Cairn does not know: the commands of vector sets, and some parameters.
+# What Redis has added since 7.4 and Cairn does not know: the commands of vector sets, and some parameters.
 LATER_COMMANDS = b"VADD VCARD VDIM VEMB VGETATTR VINFO VISMEMBER VLINKS VRANDMEMBER VREM VSETATTR VSIM".split()
-LATER_PARAMETERS = b"""aof-rewrite-cpulist bgsave-cpulist bio-cpulist cluster-announce-human-nodename cluster-compatibility-sample-ratio
-    hide-user-data-from-log locale-collate max-new-connections-per-cycle max-new-tls-connections-per-cycle replica-full-sync-buffer-limit
-    server-cpulist set-max-listpack-entries set-max-listpack-value""".split()
+LATER_PARAMETERS = [b"cluster-compatibility-sample-ratio", b"replica-full-sync-buffer-limit"]
 
 
 def commands(node, theirs):
@@ -72,7 +70,7 @@ def parameters(node, theirs):
 
 def with_servers(workspace, check):
     node = Cluster(workspace.path, 1).start().nodes[0]
-    with redis_port() as port:
+    with redis_port(beside=node.client) as port:
         check(node, Client("127.0.0.1", port))
 
 

@@ -9,7 +9,7 @@ UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL"}
 ALONE = {"SPOP", "SRANDMEMBER", "ZRANDMEMBER", "SSCAN", "ZSCAN", "DUMP"}  # their check takes more commands
 # Each server has its own clock, and Cairn has no radix tree.
 OWN_FIELDS = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
-# Redis 7.0 lacks the first two, and miscounts the others after a trim. run_later_servers.py compares them.
+# Redis 7.0 lacks the first two, and miscounts the others after a trim. Later servers have their own clocks for the first two.
 LATER_FIELDS = {b"inactive", b"active-time", b"entries-read", b"lag"}
 CONTENT = {b"list": ["LRANGE", "0", "-1"], b"set": ["SMEMBERS"], b"zset": ["ZRANGE", "0", "-1", "WITHSCORES"],
            b"stream": ["XRANGE", "-", "+"], b"hash": ["HGETALL"]}
@@ -46,7 +46,7 @@ def comparable(name, reply):
 
 
 def printed_as(form, reply):
-    """Later versions print scores and coordinates with the fewest digits, where Redis 7.0 has 17 digits or 17 decimals."""
+    """Redis 7.4 prints a few scores with other last digits than the shortest ones, and Redis 8 prints coordinates as scores."""
     if isinstance(reply, list) and not isinstance(reply, Map):
         return type(reply)(printed_as(form, item) for item in reply)
     if isinstance(reply, bytes) and re.fullmatch(rb"-?[\d.]+(e[-+]\d+)?", reply):
@@ -95,8 +95,8 @@ def whole_scan(client, argv, step):
 
 
 class Comparison:
-    unequal_fields = LATER_FIELDS
-    follows_7_0 = True  # The other server is redis-server, of which only the behaviour of 7.0 counts.
+    unequal_fields = {b"inactive", b"active-time"} if is_after_7_0() else LATER_FIELDS
+    follows_7_0 = True  # The other server is the redis-server on the PATH.
 
     def __init__(self, our_port, their_port, proto):
         self.ours, self.theirs = Client("127.0.0.1", our_port), Client("127.0.0.1", their_port)
@@ -129,8 +129,8 @@ class Comparison:
             if self.follows_7_0 and is_after_7_0():
                 if argv[0].startswith(("Z", "BZ", "GEO")):
                     a, b = (printed_as(b"%.17f" if argv[0].startswith("GEO") else b"%.17g", reply) for reply in (a, b))
-                if argv[0] == "OBJECT" and (a, b) == (b"hashtable", b"listpack"):  # Later versions keep small sets in a listpack.
-                    continue
+                if argv[0] == "OBJECT" and (a, b) in ((b"listpack", b"hashtable"), (b"listpack", b"quicklist")):
+                    continue  # Redis remembers that the collection has been large, and Cairn judges by its present value.
             self.check(comparable(argv[0], a) == comparable(argv[0], b), argv, a, b)
 
     def run_alone(self, argv):

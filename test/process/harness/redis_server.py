@@ -10,17 +10,24 @@ from harness.resp import Client
 
 
 def differs_in_scripts(name):
-    """Redis 7.0 refuses all of these in a script, and later versions run them without waiting. Cairn runs only the pops."""
-    return name in (("WAIT", "WAITAOF") if is_after_7_0() else ("BLMOVE", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZPOPMAX", "BZPOPMIN"))
+    """Redis 7.0 refuses all of these in a script, and later versions run them without waiting. Cairn always runs the pops."""
+    return not is_after_7_0() and name in ("BLMOVE", "BLPOP", "BRPOP", "BRPOPLPUSH", "BZPOPMAX", "BZPOPMIN")
 
 
 @functools.cache
 def is_after_7_0(program="redis-server"):
-    """Cairn follows Redis 7.0. A comparison with a later server leaves out the cases in which Redis has changed since."""
+    """Cairn meets Redis 7.0 with the setting `redis-version 7.0`, and any later server with 7.4."""
     text = subprocess.run([program, "--version"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True).stdout
     found = re.search(r"\bv=(\d+)\.(\d+)\.", text)
     expect(found, "%s tells no version: %r" % (program, text))
     return (int(found[1]), int(found[2])) > (7, 0)
+
+
+def select_version_of(program, cairn_port):
+    """Makes the cluster behave as the version of Redis that is nearest to the program's."""
+    with Client(cairn_port) as client:
+        reply = client("CONFIG", "SET", "redis-version", "7.4" if is_after_7_0(program) else "7.0")
+    expect(reply == b"OK", "CONFIG SET redis-version: %r" % reply)
 
 
 class NotStarted(Failure):
@@ -64,8 +71,10 @@ class RedisServer:
 
 
 @contextlib.contextmanager
-def redis_port(program="redis-server"):
-    """Yields the port of an empty server that has Cairn's limit for a string."""
+def redis_port(program="redis-server", *, beside=None):
+    """Yields the port of an empty server that has Cairn's limit for a string. The cluster at the port `beside` takes its version."""
+    if beside:
+        select_version_of(program, beside)
     with (tempfile.TemporaryDirectory(prefix="cairn-redis-") as directory,
           RedisServer(directory, "--proto-max-bulk-len", 32 << 20, program=program) as server):
         yield server.port

@@ -201,19 +201,8 @@ TEMPLATES = {
 }
 KEYS = ["{s}string", "{s}hash", "{s}list", "{s}set", "{s}zset", "{s}stream"]
 
-# What Redis has changed since 7.0: a pattern in the templates and rules, and what takes its place beside a later server.
-AFTER_7_0 = [
-    # It prints a double with the fewest digits instead of 17, in a reply and as the argument of a command.
-    (r"double=<scalar>", "double=<plain_scalar>"),
-    (r"^('(?:set|incrby|rpush|zadd|echo)',.*)<number>", r"\1<plain_number>"),
-    # It has reworded the error of set_repl() for a wrong number of arguments.
-    (r"^redis\.<api>\(<anys>\)$", "<api_call>"),
-    # It tells its own version.
-    (r"k=='SERVER_NAME'", "k=='SERVER_NAME' or k:find('^REDIS_VERSION')"),
-]
-RULES["api_call"] = ["redis.%s(%s)" % (name, "<any>" if name == "set_repl" else "<anys>") for name in RULES["api"]]
-RULES["plain_number"] = words("<small> <small> 0.5 -1.5 1e14 99999999999999 255 -32769 2^31 -2^31-1 2^53 1/0 -1/0")
-RULES["plain_scalar"] = words("<plain_number> <plain_number> <string> <string> true false nil cjson.null")
+# A pattern in the templates and rules, and what takes its place beside a later server, which may be any release.
+AFTER_7_0 = [(r"k=='SERVER_NAME'", "k=='SERVER_NAME' or k:find('^REDIS_VERSION')")]
 
 
 class Grammar:

@@ -159,10 +159,11 @@ void Stage::open() {
             .sharding = server::Sharding::kWhole,
             .rules = {{std::string(kStranger.substr(0, 2))}}});
   }
-  const Words events{"CONFIG", "SET", "notify-keyspace-events", "KEA"};
-  connect(0)->require(events);
+  const Words settings{"CONFIG", "SET",           "notify-keyspace-events",
+                       "KEA",    "redis-version", random_.chance(0.25) ? "7.0" : "7.4"};
+  connect(0)->require(settings);
   const auto source = connect_plain(0);
-  source->require(events);
+  source->require(settings);
   if (restricted()) {
     const Words tenant{"ACL", "SETUSER", "tenant", "on", ">secret", "~" + commands_.key("*"), "&*", "+@all", "-acl"};
     connect(0)->require(tenant);

@@ -297,6 +297,7 @@ TEST_CASE("weights are stored in a version of their own, which only a store that
   CHECK(plain[8] == 1);
   CHECK(weighed[8] == 2);
   CHECK(decode_row_sums(weighed).at(7).sum == RowSum{5, 2, 900});
+  CHECK(decode_row_sums(encode_row_sums({{7, {{100}, {5, 2, 0, 1}}}})).at(7).sum == RowSum{5, 2, 0, 1});
 }
 
 TEST_CASE("a count stays exact when lookups are given up during a scan") {

@@ -112,6 +112,7 @@ class ConvergentCommand {
         key_(first_key_of_command(spec, argv)),
         written_ms_(context.level >= kValueExpiryLevel ? context.now_ms : 0),
         expiries_(state_) {
+    rows_.server = context.server;
     clock_.observe(std::max(context.after, state_.newest_stamp_time()));
     expiries_.remove_expired(state_, context.now_ms, written_ms_ != 0);
     type_ = redis_value_type_of(state_);
