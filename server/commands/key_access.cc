@@ -138,8 +138,15 @@ KeyState KeyAccess::visit_part(size_t offset, size_t size, const PieceVisit& pie
   return KeyState::kFound;
 }
 
+// Only bitmaps are so long. They are read in the background.
+KeyState KeyAccess::admit_long_read(size_t size) {
+  if (size <= kStringBytesMax) return KeyState::kFound;
+  if (size > kReadStringBytesMax) return KeyState::kTooLong;
+  return ctx_.rows.work.expect(WorkBudget::kBackground) ? KeyState::kFound : KeyState::kNeedsRows;
+}
+
 KeyState KeyAccess::append_part(size_t offset, size_t size, std::string& out) {
-  if (size > kStringBytesMax) return KeyState::kTooLong;
+  if (const KeyState state = admit_long_read(size); state != KeyState::kFound) return state;
   const size_t start = out.size();
   out.reserve(start + size + 2);  // The end of a bulk string may follow.
   const auto append = [&](uint64_t at, std::string_view piece) {
@@ -157,7 +164,7 @@ KeyState KeyAccess::write_text() {
     reply.bulk(meta_.payload);
     return KeyState::kFound;
   }
-  if (text_size() > kStringBytesMax) return KeyState::kTooLong;
+  if (const KeyState state = admit_long_read(text_size()); state != KeyState::kFound) return state;
   const size_t start = reply.size();
   if (WorkMemory* memory = ctx_.rows.work_memory; memory != nullptr && !memory->set_reply(start + text_size()))
     return KeyState::kNeedsRows;
@@ -176,7 +183,7 @@ KeyState KeyAccess::read_part(size_t offset, size_t size, std::string_view& part
     part = meta_.payload.substr(offset, size);
     return KeyState::kFound;
   }
-  if (size > kStringBytesMax) return KeyState::kTooLong;
+  if (const KeyState state = admit_long_read(size); state != KeyState::kFound) return state;
   if (!ctx_.rows.take_memory(size)) return KeyState::kNeedsRows;
   std::string text;
   const KeyState state = append_part(offset, size, text);

@@ -22,8 +22,11 @@ inline constexpr std::string_view kStringTooLong = "ERR string exceeds maximum a
 inline constexpr std::string_view kSyntaxError = "ERR syntax error";
 inline constexpr std::string_view kWouldOverflow = "ERR increment or decrement would overflow";
 inline constexpr std::string_view kCorruptRow = "ERR the stored row of this key is of an unknown format";
+// A bitmap of this length fits into a reply.
+inline constexpr size_t kReadStringBytesMax = kReplyBytesMax - (size_t{1} << 20);
+static_assert(kReadStringBytesMax == 267386880);
 inline constexpr std::string_view kTooLongToRead =
-    "ERR a command reads at most 33554432 bytes of a string at once; read this bitmap in parts with GETRANGE";
+    "ERR a command reads at most 267386880 bytes of a string at once; read this bitmap in parts with GETRANGE";
 
 // While it lives, the keys that are loaded are asked for, or are not: only then do they count as hits and misses, and
 // an absent one sends `keymiss`. A command that writes asks for its sources.
@@ -66,7 +69,7 @@ class KeyAccess {
   StringLayout layout() const;
 
   // The next five functions read a loaded string, which has the bytes [offset, offset + size). They return kFound,
-  // kNeedsRows or kCorrupt. All but visit_part() return kTooLong for more than kStringBytesMax.
+  // kNeedsRows or kCorrupt. All but visit_part() return kTooLong for more than kReadStringBytesMax.
   //
   // Calls `piece` with the stored bytes in ascending order. The bytes between the pieces are zero.
   KeyState visit_part(size_t offset, size_t size, const PieceVisit& piece);
@@ -113,6 +116,7 @@ class KeyAccess {
   std::string_view element_key(uint64_t version, std::string_view field);
 
  private:
+  KeyState admit_long_read(size_t size);
   void keep_layout();
   void drop_rows();
   bool may_store_apart() const;

@@ -45,8 +45,12 @@ std::optional<size_t> estimate_size(RowView& rows, KeyAccess& key, const SizeEst
   size_t bytes = key.meta_key().size() + key.meta_bytes() + options.row_overhead;
   if (key.chunked()) {
     const StringLayout layout = key.layout();
-    bytes += layout.stored_bytes_max() +
-             (layout.chunks() + layout.patches) * (key.rows_prefix().size() + 4 + options.row_overhead);
+    const uint64_t counted_patches =
+        layout.has_overlays ? std::min<uint64_t>(layout.patches, pieces_for(layout.length, layout.patch_bytes) -
+                                                                     layout.patches_of_base())
+                            : layout.patches;
+    bytes += layout.counted_bytes() +
+             (layout.chunks() + counted_patches) * (key.rows_prefix().size() + 4 + options.row_overhead);
   } else if (key.meta().has_more_rows()) {
     // The rows are sorted by a hash, so the first ones are a representative sample.
     storage::RowPage page;

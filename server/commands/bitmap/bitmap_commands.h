@@ -53,7 +53,7 @@ inline constexpr auto kBitmapCommands = std::to_array<CommandSpec>({
      .key_flags = "RW access update",
      .arguments = "key:key offset:int value:int",
      .summary = "Sets or clears a bit of a string", .since = "2.2.0",
-     .differs = "From offset 2^28 on, the string is too long for GET"},
+     .differs = "GET reads a [bitmap](../using/data-types.md#bitmaps) of up to 255 MiB"},
 });
 // clang-format on
 

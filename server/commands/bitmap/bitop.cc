@@ -3,33 +3,21 @@
 #include <array>
 #include <cstring>
 #include <functional>
-#include <set>
 #include <vector>
 
 #include "base/codec.h"
 #include "server/commands/arguments.h"
 #include "server/commands/bitmap/bitmap_commands.h"
-#include "server/commands/string/string_editor.h"
+#include "server/commands/bitmap/sparse_bitmap.h"
 
 namespace cairn::server {
 namespace {
-constexpr uint64_t kBitopBlockBytes = 2048;
-constexpr std::string_view kTooDenseForBitop =
-    "ERR BITOP works on at most 33554432 bytes, not counting stretches of zeros in all its sources; nothing was "
-    "changed";
 
 // kOne and later operators need kLaterCommandsLevel. kDiff and later ones combine the first source with the union of
 // the others.
 enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr };
 constexpr auto kBitOpNames =
     std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
-
-// The bytes of the result that are computed. Above kStringBytesMax these are only the stretches in which some source
-// stores bytes, for the rest of the result is zero.
-struct BitopResult {
-  std::vector<ByteRange> ranges;         // They ascend, and do not touch each other.
-  std::string& bytes = value_scratch();  // The bytes of all ranges, one after another.
-};
 
 // `combine(mine, theirs)` gets eight bytes of `into` and of `piece` at a time, from the first on. Zeros fill the last.
 template <class Combine>
@@ -70,24 +58,21 @@ void apply_bitop_to_piece(BitOp op, std::string& result, std::string& seen, size
 }
 
 // The text of a source is folded into `result`, as if zero bytes followed it.
-Answered fold_source_into_result(EvalContext& ctx, BitOp op, BitopResult& result, std::string& seen,
+Answered fold_source_into_result(EvalContext& ctx, BitOp op, std::string& result, std::string& seen,
                                  std::string_view source) {
   KeyAccess key(ctx, source);
   if (const Answered answered = load_key(ctx, key)) return answered;
   const bool zeros_clear = op == BitOp::kAnd || op == BitOp::kAndOr || op == BitOp::kDiff;
-  size_t done = 0, range_at = 0;
-  auto range = result.ranges.begin();
+  size_t done = 0;
   const auto fold_zeros = [&](size_t end) {
-    if (zeros_clear) std::fill_n(result.bytes.data() + done, end - done, '\0');
+    if (zeros_clear) std::fill_n(result.data() + done, end - done, '\0');
   };
-  const KeyState state = key.visit_part(0, key.text_size(), [&](uint64_t offset, std::string_view piece) {
-    while (offset >= range->offset + range->size) range_at += range++->size;
-    const size_t at = range_at + offset - range->offset;
+  const KeyState state = key.visit_part(0, key.text_size(), [&](uint64_t at, std::string_view piece) {
     fold_zeros(at);
-    apply_bitop_to_piece(op, result.bytes, seen, at, piece);
+    apply_bitop_to_piece(op, result, seen, at, piece);
     done = at + piece.size();
   });
-  fold_zeros(result.bytes.size());
+  fold_zeros(result.size());
   return go_on(ctx, state);
 }
 
@@ -105,10 +90,10 @@ std::vector<std::string_view> sources_affecting_result(BitOp op, Argv keys) {
 }
 
 // Combines one source at a time, so that for long strings only the result is held in memory.
-Answered fold_all_bitop_sources(EvalContext& ctx, BitOp op, Argv sources, BitopResult& result) {
+Answered fold_all_bitop_sources(EvalContext& ctx, BitOp op, Argv sources, std::string& result) {
   const bool first_apart = op >= BitOp::kDiff;
   const BitOp of_others = first_apart ? BitOp::kOr : op;
-  std::string seen(op == BitOp::kOne ? result.bytes.size() + sizeof(uint64_t) : 0, '\0');
+  std::string seen(op == BitOp::kOne ? result.size() + sizeof(uint64_t) : 0, '\0');
   for (const std::string_view source : sources_affecting_result(of_others, sources.subspan(first_apart ? 1 : 0))) {
     if (const Answered answered = fold_source_into_result(ctx, of_others, result, seen, source)) return answered;
   }
@@ -133,56 +118,63 @@ Answered find_longest_source_length(EvalContext& ctx, Argv keys, size_t& longest
   return std::nullopt;
 }
 
-// Adds the numbers of the blocks in which a source stores bytes.
-Answered collect_stored_block_numbers(EvalContext& ctx, std::string_view source, std::set<uint64_t>& blocks) {
-  KeyAccess key(ctx, source);
-  if (const Answered answered = load_key(ctx, key)) return answered;
-  const uint64_t stored = key.chunked() ? key.layout().stored_bytes_max() : key.text_size();
-  if (stored > 2 * kStringBytesMax) return fail(ctx, kTooDenseForBitop);  // Patches and chunks may overlap.
-  if (!ctx.rows.work.spend(WorkBudget::of_scanned(stored))) return EvalStatus::kNeedsRows;
-  const auto mark = [&](uint64_t offset, std::string_view piece) {
-    for (uint64_t block = offset / kBitopBlockBytes; block * kBitopBlockBytes < offset + piece.size(); ++block)
-      blocks.insert(block);
-  };
-  if (const Answered answered = go_on(ctx, key.visit_part(0, key.text_size(), mark))) return answered;
-  return blocks.size() * kBitopBlockBytes > kStringBytesMax ? fail(ctx, kTooDenseForBitop) : Answered();
+uint64_t bits_of_both(uint64_t own, uint64_t other) { return own & other; }
+uint64_t bits_of_either(uint64_t own, uint64_t other) { return own | other; }
+uint64_t bits_of_just_one(uint64_t own, uint64_t other) { return own ^ other; }
+uint64_t bits_of_own_only(uint64_t own, uint64_t other) { return own & ~other; }
+uint64_t bits_of_other_only(uint64_t own, uint64_t other) { return other & ~own; }
+
+// For kOr and kXor, and for kAnd, whose result begins as its first source.
+SparseBitmap fold_sparse_sources(Call& call, BitOp op, Argv keys) {
+  SparseBitmap result(call);
+  SparseBitmap::Combine combine = bits_of_either;
+  for (const std::string_view source : sources_affecting_result(op, keys)) {
+    result.combine_with(SparseBitmap::read(call, source), combine);
+    if (op != BitOp::kOr) combine = op == BitOp::kAnd ? bits_of_both : bits_of_just_one;
+  }
+  return result;
 }
 
-// Sets up the byte ranges of a result of `length` bytes, and gives them their initial content.
-Answered initialize_bitop_result(EvalContext& ctx, BitOp op, Argv sources, size_t length, BitopResult& result) {
-  if (length <= kStringBytesMax) {
-    result.ranges = {{0, length, true}};
+SparseBitmap bits_of_exactly_one_source(Call& call, Argv keys) {
+  SparseBitmap seen(call), repeated(call);
+  for (const std::string_view key : sources_affecting_result(BitOp::kOne, keys)) {
+    SparseBitmap source = SparseBitmap::read(call, key), common(call);
+    common.combine_with(source, bits_of_either);
+    common.combine_with(seen, bits_of_both);
+    repeated.combine_with(common, bits_of_either);
+    seen.combine_with(source, bits_of_either);
+  }
+  seen.combine_with(repeated, bits_of_own_only);
+  return seen;
+}
+
+SparseBitmap compute_sparse_bitop(Call& call, BitOp op, Argv keys, uint64_t length) {
+  if (op == BitOp::kOne) return bits_of_exactly_one_source(call, keys);
+  if (op < BitOp::kNot) return fold_sparse_sources(call, op, keys);
+  SparseBitmap first = SparseBitmap::read(call, keys[0]);
+  if (op == BitOp::kNot) {
+    first.invert(length);
   } else {
-    if (op == BitOp::kNot) return fail(ctx, kTooDenseForBitop);
-    std::set<uint64_t> blocks{(length - 1) / kBitopBlockBytes};  // The last block gives the result its length.
-    for (const std::string_view source : sources_affecting_result(BitOp::kOr, sources)) {
-      if (const Answered answered = collect_stored_block_numbers(ctx, source, blocks)) return answered;
-    }
-    for (const uint64_t block : blocks) {
-      const uint64_t offset = block * kBitopBlockBytes;
-      if (!blocks.contains(block - 1)) result.ranges.push_back({offset, 0, true});
-      result.ranges.back().size += std::min(kBitopBlockBytes, length - offset);
-    }
+    first.combine_with(fold_sparse_sources(call, BitOp::kOr, keys.subspan(1)), op == BitOp::kDiff ? bits_of_own_only
+                                                                               : op == BitOp::kDiff1
+                                                                                   ? bits_of_other_only
+                                                                                   : bits_of_both);
   }
-  size_t bytes = 0;
-  for (const ByteRange& range : result.ranges) bytes += range.size;
-  result.bytes.assign(bytes, op == BitOp::kAnd || op == BitOp::kNot ? '\xff' : '\0');
-  return std::nullopt;
+  return first;
 }
 
-Answered store_sparse_bitop_result(EvalContext& ctx, KeyAccess& target, const BitopResult& result) {
-  target.drop();
-  StringEditor editor(ctx, target);
-  if (const Answered answered = editor.load(result.ranges))
-    // kRefused rolls back the change of the target.
-    return answered == EvalStatus::kDone ? EvalStatus::kRefused : *answered;
-  std::string_view bytes = result.bytes;
-  for (const ByteRange& range : result.ranges) {
-    editor.write(range.offset, bytes.substr(0, range.size));
-    bytes.remove_prefix(range.size);
+// A result above kStringBytesMax takes time and space only for the parts in which bits are set.
+EvalStatus evaluate_sparse_bitop(EvalContext& ctx, BitOp op, Argv argv, uint64_t length) {
+  Call call(ctx, argv);
+  const SparseBitmap result = compute_sparse_bitop(call, op, argv.subspan(3), length);
+  KeyAccess target(ctx, argv[2]);
+  if (call.ok() && call.record_read_result(target.load())) {
+    target.drop();
+    result.store(target, length, 0);
+    notify(ctx, kStringEvent, "set", argv[2]);
+    call.count(length);
   }
-  editor.save();
-  return std::nullopt;
+  return call.finish();
 }
 
 }  // namespace
@@ -203,9 +195,10 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
   size_t longest = 0;
   if (const Answered answered = find_longest_source_length(ctx, argv.subspan(3), longest)) return *answered;
   if (target_missing) return EvalStatus::kNeedsRows;
+  if (longest > kStringBytesMax) return evaluate_sparse_bitop(ctx, op, argv, longest);
 
-  BitopResult result;
-  if (const Answered answered = initialize_bitop_result(ctx, op, argv.subspan(3), longest, result)) return *answered;
+  std::string& result = value_scratch();
+  result.assign(longest, op == BitOp::kAnd || op == BitOp::kNot ? '\xff' : '\0');
   if (const Answered answered = fold_all_bitop_sources(ctx, op, argv.subspan(3), result)) return *answered;
   KeyAccess target(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, target)) return *answered;
@@ -213,11 +206,7 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
     target.erase();
     return answer(ctx, 0);
   }
-  if (longest <= kStringBytesMax) {
-    target.put_string(result.bytes, {}, 0);
-  } else if (const Answered answered = store_sparse_bitop_result(ctx, target, result)) {
-    return *answered;
-  }
+  target.put_string(result, {}, 0);
   notify(ctx, kStringEvent, "set", argv[2]);
   return answer(ctx, static_cast<int64_t>(longest));
 }

@@ -6,6 +6,7 @@
 
 #include "server/commands/bloom/filter.h"
 #include "server/commands/collection/members.h"
+#include "server/commands/dump/bitmap_payload.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_access.h"
@@ -117,7 +118,7 @@ class Dump {
   void text(KeyAccess& key) {
     constexpr size_t kPartBytes = 1U << 20U;
     const size_t length = key.text_size();
-    if (length > kStringBytesMax && !form_.record) return call_.refuse(kTooLongToRead);
+    if (length > kStringBytesMax && !form_.record) return append_compressed_bitmap(call_, key, begin(Type::kString));
     if (place_.number > length) return call_.refuse(kCorruptRow);
     if (!begun()) put_length(begin(Type::kString), length);
     const size_t size = std::min(length - place_.number, length > kStringBytesMax ? kPartBytes : length);

@@ -1,6 +1,8 @@
 // RESTORE.
+#include "server/commands/dump/bitmap_payload.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/commands/eviction.h"
 #include "server/commands/generic/value_commands.h"
 #include "server/commands/hash/hash_view.h"
 #include "server/commands/json/path_command.h"
@@ -82,8 +84,18 @@ std::optional<rdb::Value> parse_document_from_list_parts(Call& call, std::string
   return value;
 }
 
-// Returns nothing if the command must stop.
-std::optional<rdb::Value> verify_and_parse_restore_payload(Call& call, std::string_view payload) {
+std::optional<rdb::Value> parse_bitmap_as_rdb_value(Call& call, std::string_view body,
+                                                    std::optional<rdb::RestoredBitmap>& bitmap) {
+  if (!allows_option(call.ctx, kPackedPatchesLevel, "RESTORE of a string above 32 MiB")) return std::nullopt;
+  if (bitmap = rdb::parse_bitmap_payload(call, body); !bitmap) return std::nullopt;
+  if (!is_above_limit(call.ctx.rows, bitmap->length)) return rdb::Value();
+  call.reject_with_error(kValueAboveLimit);
+  return std::nullopt;
+}
+
+// Returns nothing if the command must stop. A string above kStringBytesMax goes to `bitmap`, and its Value is empty.
+std::optional<rdb::Value> verify_and_parse_restore_payload(Call& call, std::string_view payload,
+                                                           std::optional<rdb::RestoredBitmap>& bitmap) {
   const bool string = payload.starts_with('\0');  // Long strings can be written only on the event loop.
   if (!string && !call.spend(payload.size() / 32)) return std::nullopt;
   const auto checked = rdb::verify_and_strip_dump_footer(payload);
@@ -91,6 +103,7 @@ std::optional<rdb::Value> verify_and_parse_restore_payload(Call& call, std::stri
     call.reject_with_error("ERR DUMP payload version or checksum are wrong");
     return std::nullopt;
   }
+  if (rdb::is_bitmap_payload(checked->body)) return parse_bitmap_as_rdb_value(call, checked->body, bitmap);
   if (payload_starts_with_byte(checked->body, rdb::kDocumentEnd))
     return parse_document_from_list_parts(call, checked->body.substr(1));
   const bool marked = payload_starts_with_byte(checked->body, rdb::kStreamEnd) ||
@@ -208,6 +221,12 @@ void extend_series_or_bloom_and_reply(Call& call, const rdb::Value& value) {
   call.reply.ok();
 }
 
+void restore_bitmap(Call& call, const rdb::RestoredBitmap& bitmap, uint64_t expire_ms) {
+  notify(call.ctx, kNewKeyEvent, "new", call.argv[1]);
+  KeyAccess key(call.ctx, call.argv[1]);
+  bitmap.bits.store(key, bitmap.length, expire_ms);
+}
+
 // Creates the key from `value`. Requires: the key does not exist.
 void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   const std::string_view key = call.argv[1];
@@ -254,7 +273,8 @@ void run_restore(Call& call) {
   int64_t ttl = 0;
   if (!call.parse_integer_argument(2, ttl)) return;
   if (ttl < 0) return call.reply.error("ERR Invalid TTL value, must be >= 0");
-  const auto value = verify_and_parse_restore_payload(call, call.argv[3]);
+  std::optional<rdb::RestoredBitmap> bitmap;
+  const auto value = verify_and_parse_restore_payload(call, call.argv[3], bitmap);
   if (!value) return;
   const bool adds = payload_starts_with_byte(call.argv[3], rdb::kAddition);
   const bool of_documents_level = adds || value->type == ValueType::kJson || value->type == ValueType::kBloom;
@@ -270,7 +290,7 @@ void run_restore(Call& call) {
   call.reply.ok();
   if (expire_ms != 0 && expire_ms <= call.ctx.rows.deletes_by_ms()) return key.erase();
   key.drop();
-  restore_value(call, *value, expire_ms);
+  bitmap ? restore_bitmap(call, *bitmap, expire_ms) : restore_value(call, *value, expire_ms);
   notify(call.ctx, kGenericEvent, "restore", call.argv[1]);
 }
 

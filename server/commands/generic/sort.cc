@@ -160,6 +160,11 @@ class Sort {
       notify(call_.ctx, kKeyMissEvent, "keymiss", name);
       return text;
     }
+    // STORE would make an element of it, which cannot be as long as a bitmap.
+    if (field.empty() && key.chunked() && key.text_size() > kStringBytesMax) {
+      call_.refuse(kStringTooLong);
+      return text;
+    }
     if (field.empty() && key.meta().type() == ValueType::kString)
       call_.record_read_result(key.read_part(0, key.text_size(), text.emplace()));
     if (field.empty() || key.meta().type() != ValueType::kHash) return text;

@@ -229,8 +229,8 @@ void List::remove_from_end(End end, uint64_t count) {
   }
   rows_.discard_rows_between(block_prefix(low ? first_ : end_ - 1), block_prefix(survivor));
   // Removed elements otherwise stay on disk until their whole block is dead. In a short list, such as a capped one,
-  // they would take many times the space of the live ones.
-  if (large_elements_ || size() - count < kBlockSize) {
+  // they would take many times the space of the live ones. Under a size limit they would count as data.
+  if (large_elements_ || rows_.call().ctx.rows.cache.limited || size() - count < kBlockSize) {
     const uint64_t block = block_start(1, survivor);
     for (uint64_t at = std::max(from, block); at < std::min(to, block + kBlockSize); ++at)
       rows_.remove_row(row_name_for_position(at));

@@ -51,12 +51,17 @@ KeyState StringRows::read_chunk(uint64_t number, std::string_view& bytes) {
   return bytes.size() == chunk_size(number) ? KeyState::kFound : KeyState::kCorrupt;
 }
 
-KeyState StringRows::read_patch(uint64_t number, std::string_view& bytes) {
+KeyState StringRows::read_patch(uint64_t number, std::string_view& bytes, size_t& row_bytes) {
   if (number >= max_patch_count()) return KeyState::kAbsent;
-  const RowResult row = rows_.get(row_key(kPatchNumberBit + number));
+  const RowResult row = rows_.get(patch_key(number));
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
   bytes = row.value;
-  return bytes.size() <= patch_size(number) ? KeyState::kFound : KeyState::kCorrupt;
+  row_bytes = bytes.size();
+  if (!is_packed_patch(bytes)) return bytes.size() <= patch_size(number) ? KeyState::kFound : KeyState::kCorrupt;
+  std::string plain;
+  if (!unpack_patch(row.value, patch_size(number), plain)) return KeyState::kCorrupt;
+  bytes = rows_.keep(std::move(plain));
+  return KeyState::kFound;
 }
 
 // All missing rows are asked for together.
@@ -79,7 +84,7 @@ KeyState StringRows::scan_rows(uint64_t first, uint64_t end, const NumberedVisit
     page.bound = row_key(end);
     // Without a limit on its rows, the fetch of a page reserves the memory for a large one.
     page.bytes_max = kBitmapBytesMax / 4;
-    const uint64_t row_bytes = first >= kPatchNumberBit ? layout_.patch_bytes : layout_.chunk_bytes;
+    const uint64_t row_bytes = first >= kOverlayNumberBit ? layout_.patch_bytes : layout_.chunk_bytes;
     if (std::min((end - first) * row_bytes, layout_.stored_bytes_max()) <= (1U << 20U)) page.rows_max = end - first + 1;
   }
   bool valid = true;
@@ -111,16 +116,18 @@ KeyState StringRows::visit_chunks(uint64_t from, uint64_t to, const PieceVisit& 
   return state == KeyState::kFound && next != end ? KeyState::kCorrupt : state;
 }
 
-// Visits the whole patches that overlap [from, to), also empty ones.
+// Visits the whole patches that overlap [from, to), also empty ones. All of them lie within the base, where each is one
+// piece, or all lie behind it.
 KeyState StringRows::visit_patches(uint64_t from, uint64_t to, const PieceVisit& piece) {
   if (from >= to) return KeyState::kFound;
-  const uint64_t first = kPatchNumberBit + from / layout_.patch_bytes;
-  const uint64_t end = kPatchNumberBit + pieces_for(to, layout_.patch_bytes);
-  const auto see = [&](uint64_t number, std::string_view bytes) {
-    if (bytes.size() > patch_size(number - kPatchNumberBit)) return false;
+  const uint64_t first_patch = from / layout_.patch_bytes, first = layout_.row_number_of_patch(first_patch);
+  const uint64_t end = first + pieces_for(to, layout_.patch_bytes) - first_patch;
+  const auto see = [&](uint64_t row_number, std::string_view row) {
+    const uint64_t number = first_patch + row_number - first;
+    if (is_packed_patch(row) && number < layout_.patches_of_base()) return false;
     ++patches_seen_;
-    piece((number - kPatchNumberBit) * layout_.patch_bytes, bytes);
-    return true;
+    const auto show = [&](uint64_t at, std::string_view run) { piece((number * layout_.patch_bytes) + at, run); };
+    return visit_patch_runs(row, patch_size(number), std::ref(show));
   };
   return end - first <= kPatchLookupsMax ? look_up_rows(first, end, std::ref(see))
                                          : scan_rows(first, end, std::ref(see));
@@ -155,8 +162,7 @@ KeyState StringRows::visit(uint64_t offset, uint64_t size, const PieceVisit& pie
   const uint64_t end = offset + size;
   if (layout_.patches == 0) return visit_chunks(offset, end, piece);
   patches_seen_ = 0;
-  const uint64_t base_end =
-      std::clamp(pieces_for(layout_.base_length, layout_.patch_bytes) * layout_.patch_bytes, offset, end);
+  const uint64_t base_end = std::clamp(layout_.patches_of_base() * layout_.patch_bytes, offset, end);
   const auto show = [&](uint64_t at, std::string_view bytes) {
     visit_overlapping_bytes(offset, end, at, bytes, piece);
   };
@@ -176,7 +182,7 @@ bool StringRows::are_few() const {
 
 void StringRows::remove_from(uint64_t first_chunk) {
   for (uint64_t number = first_chunk; number < layout_.chunks(); ++number) rows_.remove(row_key(number));
-  for (uint64_t number = 0; number < max_patch_count(); ++number) rows_.remove(row_key(kPatchNumberBit + number));
+  for (uint64_t number = 0; number < max_patch_count(); ++number) remove_patch(number);
 }
 
 void StringRows::remove_all() { are_few() ? remove_from(0) : rows_.remove_prefix(prefix()); }

@@ -42,12 +42,13 @@ class StringRows {
 
   // These two look one row up. Only a patch can be kAbsent.
   KeyState read_chunk(uint64_t number, std::string_view& bytes);
-  KeyState read_patch(uint64_t number, std::string_view& bytes);
+  KeyState read_patch(uint64_t number, std::string_view& bytes, size_t& row_bytes);  // `bytes` are unpacked.
   // As KeyAccess::visit_part().
   KeyState visit(uint64_t offset, uint64_t size, const PieceVisit& piece);
 
   void put_chunk(uint64_t number, std::string_view bytes) { rows_.put(row_key(number), bytes); }
-  void put_patch(uint64_t number, std::string_view bytes) { rows_.put(row_key(kPatchNumberBit + number), bytes); }
+  void put_patch(uint64_t number, std::string_view row) { rows_.put(patch_key(number), row); }
+  void remove_patch(uint64_t number) { rows_.remove(patch_key(number)); }
   // Whether the rows are few enough for remove_from().
   bool are_few() const;
   // Deletes all patches, and the chunks from this one on. The version may then be used further.
@@ -59,6 +60,7 @@ class StringRows {
 
   std::string_view prefix() const { return std::string_view(row_key_).substr(0, prefix_bytes_); }
   std::string_view row_key(uint64_t number);  // It is valid until the next call.
+  std::string_view patch_key(uint64_t number) { return row_key(layout_.row_number_of_patch(number)); }
   uint64_t chunk_size(uint64_t number) const;
   uint64_t patch_size(uint64_t number) const;
   uint64_t max_patch_count() const;

@@ -213,7 +213,7 @@ EvalStatus get_long_texts(EvalContext& ctx, Argv argv, size_t counted, size_t re
     ctx.asking = asking && i > counted;
     KeyAccess key(ctx, argv[i]);
     needs_rows = key.load() == KeyState::kNeedsRows || needs_rows;
-    if (key.chunked() && key.text_size() > kStringBytesMax) return fail(ctx, kTooLongToRead);
+    if (key.chunked() && key.text_size() > kReadStringBytesMax) return fail(ctx, kTooLongToRead);
     if (key.meta().type() == ValueType::kString) bytes += key.text_size();
     if (bytes > kReplyBytesMax || !ctx.reply.has_room(bytes)) return refuse_long_reply(ctx);
   }

@@ -16,14 +16,37 @@ StringEditor::Pages StringEditor::choose_write_granularity(uint64_t written_byte
     const bool leaves_meta_row = sizes.enabled && written_bytes != 0 && length_ > sizes.changed_inline_max();
     return leaves_meta_row && key_.text_size() + written_bytes <= sizes.entry_max ? Pages::kPatches : Pages::kWhole;
   }
+  if (written_bytes != 0 && counts_patches_twice()) return Pages::kWhole;
   if (sizes.enabled || layout_.patched()) return written_bytes <= sizes.entry_max ? Pages::kPatches : Pages::kWhole;
   return std::max(written_bytes, length_ - key_.text_size()) <= sizes.entry_max ? Pages::kChunks : Pages::kWhole;
 }
 
+// A string that got its first patch below kOverlayPatchesLevel counts its base and its patches until it is written
+// anew.
+bool StringEditor::counts_patches_twice() const {
+  return ctx_.rows.level >= kOverlayPatchesLevel && ctx_.rows.cache.limited && !layout_.has_overlays &&
+         layout_.stored_bytes_max() > layout_.length + layout_.patch_bytes;
+}
+
+// The patches of a shorter string always fit into a log entry, and are cheaper to change in their plain form.
+bool StringEditor::packs_patches() const { return length_ > kStringBytesMax && ctx_.rows.level >= kPackedPatchesLevel; }
+
+// Judges by an upper bound of the packed patches. Requires: the pages are read.
+bool StringEditor::fits_log_entry(std::span<const ByteRange> ranges) const {
+  constexpr uint64_t kRowOverheadBytes = 24, kRunOverheadBytes = 8;
+  uint64_t bytes = 0;
+  for (const Page& page : pages_)
+    bytes += key_.meta_key().size() + kRowOverheadBytes + (page.has_patch ? page.patch_row_bytes : page.stored.size());
+  for (const ByteRange& range : ranges) bytes += range.size + kRunOverheadBytes;
+  return bytes <= kSharedEntryMax.bytes;
+}
+
 void StringEditor::update_layout_for_edit() {
   if (!key_.chunked()) layout_.chunk_bytes = StringSizes(ctx_.rows).chunk_bytes();
-  if (kind_ == Pages::kPatches && !layout_.patched())
+  if (kind_ == Pages::kPatches && !layout_.patched()) {
     layout_.patch_bytes = StringSizes::patch_bytes(layout_.chunk_bytes);
+    layout_.has_overlays = ctx_.rows.level >= kOverlayPatchesLevel;
+  }
   layout_.histogram = {};
   page_bytes_ = kind_ == Pages::kPatches ? layout_.patch_bytes : layout_.chunk_bytes;
 }
@@ -55,7 +78,7 @@ KeyState StringEditor::read_pages() {
   std::string_view chunk;
   for (Page& page : pages_) {
     const uint64_t start = page.number * page_bytes_, wanted = start / layout_.chunk_bytes;
-    KeyState state = rows.read_patch(page.number, page.stored);
+    KeyState state = rows.read_patch(page.number, page.stored, page.patch_row_bytes);
     page.has_patch = state == KeyState::kFound;
     if (state == KeyState::kAbsent && start < layout_.base_length) {
       if (std::exchange(chunk_number, wanted) != wanted) chunk_state = rows.read_chunk(wanted, chunk);
@@ -88,11 +111,13 @@ Answered StringEditor::load(std::span<const ByteRange> ranges) {
   update_layout_for_edit();
   collect_affected_pages(ranges);
   const uint64_t bytes = pages_.size() * (page_bytes_ + key_.meta_key().size());
-  if (written_bytes != 0 && bytes > kSharedEntryMax.bytes)
+  const bool may_be_too_large = written_bytes != 0 && bytes > kSharedEntryMax.bytes;
+  if (may_be_too_large && !packs_patches())
     return length_ <= kStringBytesMax ? load_whole_string(true) : fail(ctx_, kTooManyPatches);
   if (pages_.size() > 2 && !(ctx_.rows.work.spend(WorkBudget::of_scanned(bytes)) && ctx_.rows.take_memory(bytes)))
     return EvalStatus::kNeedsRows;
-  return go_on(ctx_, read_pages());
+  if (const Answered answered = go_on(ctx_, read_pages())) return answered;
+  return may_be_too_large && !fits_log_entry(ranges) ? fail(ctx_, kTooManyPatches) : Answered();
 }
 
 StringEditor::Page& StringEditor::page_at(uint64_t offset) {
@@ -139,6 +164,22 @@ void StringEditor::write(uint64_t offset, std::string_view bytes) {
   }
 }
 
+// Behind the base, a patch of zeros needs no row.
+void StringEditor::save_patch(StringRows& rows, Page& page) {
+  const std::string_view bytes = without_trailing_zeros(mutable_page_bytes(page));
+  const bool is_behind_base = page.number >= layout_.patches_of_base();
+  const std::string packed = is_behind_base && packs_patches() ? pack_patch(bytes) : "";
+  const std::string_view row = packed.empty() ? bytes : packed;
+  if (is_behind_base) layout_.tail_bytes += static_cast<uint32_t>(row.size() - page.patch_row_bytes);
+  if (!row.empty() || (!is_behind_base && !page.stored.empty())) {
+    rows.put_patch(page.number, row);
+    layout_.patches += page.has_patch ? 0 : 1;
+  } else if (is_behind_base && page.has_patch) {
+    rows.remove_patch(page.number);
+    --layout_.patches;
+  }
+}
+
 void StringEditor::save() {
   if (kind_ == Pages::kWhole) {
     write(0, {});
@@ -153,10 +194,7 @@ void StringEditor::save() {
     if (kind_ == Pages::kChunks) {
       if (mutable_page_bytes(page) != page.stored) rows.put_chunk(page.number, page.changed);
     } else if (!page.changed.empty() || !key_.chunked()) {
-      const std::string_view bytes = without_trailing_zeros(mutable_page_bytes(page));
-      if (bytes.empty() && page.stored.empty()) continue;
-      rows.put_patch(page.number, bytes);
-      layout_.patches += page.has_patch ? 0 : 1;
+      save_patch(rows, page);
     }
   }
   layout_.length = length_;

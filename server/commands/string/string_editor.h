@@ -15,6 +15,8 @@ namespace cairn::server {
 inline constexpr std::string_view kTooManyPatches =
     "ERR the command would write more than 41943040 bytes of a bitmap; nothing was changed";
 
+class StringRows;
+
 struct ByteRange {
   uint64_t offset = 0;
   uint64_t size = 0;
@@ -48,16 +50,21 @@ class StringEditor {
     uint64_t number = 0;
     std::string_view stored = {};  // The page's stored bytes. Any bytes after them are zero.
     bool has_patch = false;
+    size_t patch_row_bytes = 0;
     std::string changed = {};  // Empty: nothing was written.
   };
 
   Pages choose_write_granularity(uint64_t written_bytes) const;
+  bool counts_patches_twice() const;
+  bool packs_patches() const;
+  bool fits_log_entry(std::span<const ByteRange> ranges) const;
   void update_layout_for_edit();
   void collect_affected_pages(std::span<const ByteRange> ranges);
   KeyState read_pages();
   Answered load_whole_string(bool writes);
   Page& page_at(uint64_t offset);
   std::string& mutable_page_bytes(Page& page) const;
+  void save_patch(StringRows& rows, Page& page);
 
   EvalContext& ctx_;
   KeyAccess& key_;

@@ -4,7 +4,7 @@ import random
 
 from harness.admin_api import ask
 from harness.backup_place import Place
-from harness.cluster import expect
+from harness.cluster import Cluster, expect
 from harness.redis_server import RedisServer
 from harness.resp import Client
 from harness.runner import Runner
@@ -87,10 +87,31 @@ def sparse_bitmaps(workspace):
             expect(ours("MEMORY", "USAGE", "last") < 10_000, "the restored bitmap is not sparse")
 
 
+def scattered_bits(workspace):
+    """Days of a site whose user ids are spread over 400 million bits. Their keys lie in different ranges."""
+    cluster, chance = Cluster(workspace.path, 3).start(), random.Random(3)
+    users = chance.sample(range(400_000_000), 70_000)
+
+    def bits(key, some, value=1):
+        return "BITFIELD", key, *(word for user in some for word in ("SET", "u1", user, value))
+    with RedisServer(workspace.sub("redis")) as redis, Client(redis.port, 60) as theirs, Client(cluster.ports()[0], 60) as ours:
+        compare(ours, theirs, [bits("monday", users[:50_000]), bits("tuesday", users[45_000:]), bits("emptied", users[:20_000]),
+                               bits("emptied", users[:20_000], 0)])
+        for operation, other in ("AND", "tuesday"), ("XOR", "emptied"), ("OR", "tuesday"):
+            compare(ours, theirs, [("BITOP", operation, "result", "monday", other), ("BITCOUNT", "result")])
+        compare(ours, theirs, [("COPY", "result", "copy"), ("RENAME", "copy", "{a}renamed"), ("GET", "{a}renamed")])
+        expect(ours("MEMORY", "USAGE", "emptied") < 1000, "the cleared bits take space")
+        dumps = ours("DUMP", "result"), theirs("DUMP", "result")
+        expect([theirs("RESTORE", "restored", 0, dumps[0]), ours("RESTORE", "restored", 0, dumps[1])] == [b"OK"] * 2, "RESTORE of the other's DUMP")
+        compare(ours, theirs, [("GET", "restored"), ("SETBIT", "{a}renamed", 600_000_000, 1), ("BITOP", "NOT", "{a}inverse", "{a}renamed"),
+                               ("BITCOUNT", "{a}inverse"), ("BITPOS", "{a}inverse", 0), ("GETRANGE", "{a}inverse", -100_000, -1)])
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("strings_thresholds", lambda workspace: thresholds(workspace, 3000 if runner.arguments.full else 120))
     runner.check("strings_sparse_bitmaps", sparse_bitmaps)
+    runner.check("strings_scattered_bits", scattered_bits)
     runner.finish()
 
 

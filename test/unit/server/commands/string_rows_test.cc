@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/commands/bitmap/bit_count.h"
+#include "server/commands/dump/rdb.h"
 #include "server/commands/string/string_editor.h"
 #include "test/support/command_lines.h"
 
@@ -76,7 +77,7 @@ TEST_CASE("strings answer alike in every form, before and after the level of pat
   size_t patched = 0, apart = 0;
   for (int step = 0; step < 4000; ++step) {
     const bool is_old = step < 800;
-    split.sink.rows.level = is_old ? kSparseStringsLevel - 1 : kSparseStringsLevel;
+    split.sink.rows.level = is_old ? kSparseStringsLevel - 1 : step < 2400 ? kSparseStringsLevel : kOverlayPatchesLevel;
     const std::vector<std::string> words = drawn_string_command(random);
     INFO(step << " " << words[0]);
     split.sink.rows.cool();
@@ -150,7 +151,7 @@ TEST_CASE("a string of few rows moves out of its meta row once, and leaves no de
   CHECK(h.sink.rows.removed_prefixes == 0);
 }
 
-TEST_CASE("a bitmap above 32 MiB stays sparse, and commands that need all of it change nothing") {
+TEST_CASE("a bitmap of 512 MiB stays sparse, and commands that need all of it change nothing") {
   SessionHarness h;
   use_product_sizes(h);
   h.sink.rows.level = kSparseStringsLevel - 1;
@@ -165,16 +166,103 @@ TEST_CASE("a bitmap above 32 MiB stays sparse, and commands that need all of it 
   CHECK(h.sink.rows.rows().size() == 7);
   run_line(h, "RPUSH names k");
   const auto before = h.sink.rows.rows();
-  for (const char* line : {"GET k", "MGET none k", "GETDEL k", "GETSET k v", "GETEX k EX 5", "SET k v GET", "DUMP k",
-                           "DIGEST k", "GETRANGE k 0 33554432", "SORT names BY nosort GET * STORE l"})
+  for (const char* line : {"GET k", "MGET none k", "GETDEL k", "GETSET k v", "GETEX k EX 5", "SET k v GET", "DIGEST k",
+                           "GETRANGE k 0 267386880"})
     CHECK(run_line(h, line) == fmt::format("-{}\r\n", kTooLongToRead));
-  for (const char* line :
-       {"APPEND k v", "SETRANGE k 536870912 v", "INCR k", "INCRBYFLOAT k 1", "PFADD k v", "LCS k l", "BITOP NOT l k"})
+  for (const char* line : {"APPEND k v", "SETRANGE k 536870912 v", "INCR k", "INCRBYFLOAT k 1", "PFADD k v", "LCS k l",
+                           "SORT names BY nosort GET * STORE l"})
     CHECK(run_line(h, line).starts_with('-'));
   std::string scattered = "BITFIELD k";
   for (uint64_t patch = 0; patch < 21'000; ++patch) scattered += fmt::format(" SET u8 #{} 1", 2048 * patch);
   CHECK(run_line(h, scattered) == fmt::format("-{}\r\n", kTooManyPatches));
   CHECK(h.sink.rows.rows() == before);
+}
+
+TEST_CASE("a packed patch has the documented bytes, and reads back as it was") {
+  using namespace std::string_literals;
+  CHECK(pack_patch("\0\0\0\0\0ab\0c\0\0\0\0d\0\0"s) == "\5\4ab\0c\4\1d\0"s);
+  CHECK(pack_patch("a\0b\0"s) == "a\0b"s);
+  std::string plain;
+  for (const std::string& malformed : {"\5\11ab\0"s, "\77\2ab\0"s, "\5\0"s}) CHECK(!unpack_patch(malformed, 64, plain));
+  SeededRandom random(3);
+  for (int i = 0; i < 2000; ++i) {
+    std::string bytes(random.below(300), '\0');
+    const double density = static_cast<double>(random.below(100)) / 100;
+    for (char& byte : bytes) byte = random.chance(density) ? static_cast<char>(random.next()) : '\0';
+    REQUIRE(unpack_patch(pack_patch(bytes), bytes.size(), plain));
+    REQUIRE(plain == without_trailing_zeros(bytes));
+  }
+}
+
+TEST_CASE("BITOP of long bitmaps sets the bits that it sets in short ones") {
+  constexpr uint64_t kSpread = 40'009;  // Bit N of a short bitmap is bit N times this of its long twin.
+  SessionHarness h;
+  use_product_sizes(h);
+  h.sink.rows.level = GENERATE(kPackedPatchesLevel - 1, kPackedPatchesLevel);
+  SeededRandom random(4);
+  std::string long_fields, short_fields;
+  for (uint64_t bit = 0; bit < 8000; bit += 20) {
+    for (const char key : {'a', 'b', 'c'}) {
+      const uint64_t value = random.below(2);
+      run_line(h, fmt::format("SETBIT long{} {} {}", key, bit * kSpread, value));
+      run_line(h, fmt::format("SETBIT short{} {} {}", key, bit, value));
+    }
+    long_fields += fmt::format(" GET u1 {}", bit * kSpread);
+    short_fields += fmt::format(" GET u1 {}", bit);
+  }
+  for (const char* operation : {"AND", "OR", "XOR", "ONE", "DIFF", "DIFF1", "ANDOR"}) {
+    for (const char* keys : {"{0}a {0}b {0}c", "{0}a {0}b {0}b", "{0}a none"}) {
+      INFO(operation << " " << keys);
+      CHECK(run_line(h, fmt::format("BITOP {} long {}", operation, fmt::format(fmt::runtime(keys), "long"))) ==
+            run_line(h, "STRLEN longa"));
+      run_line(h, fmt::format("BITOP {} short {}", operation, fmt::format(fmt::runtime(keys), "short")));
+      CHECK(run_line(h, "BITFIELD_RO long" + long_fields) == run_line(h, "BITFIELD_RO short" + short_fields));
+      CHECK(run_line(h, "BITCOUNT long") == run_line(h, "BITCOUNT short"));
+    }
+  }
+  audited_layouts(h);
+}
+
+TEST_CASE("scattered bits take a few bytes each, and none when they are cleared") {
+  SessionHarness h;
+  use_product_sizes(h);
+  const auto set_all = [&h](int bit) {
+    std::string line = "BITFIELD k";
+    for (uint64_t patch = 0; patch < 21'000; ++patch)
+      line += fmt::format(" SET u1 {} {}", (16'384 * patch) + 16'000, bit);
+    CHECK(run_line(h, line).starts_with("*21000\r\n"));
+  };
+  set_all(1);
+  CHECK(audited_layouts(h).at(0).tail_bytes == 5 * 21'000);
+  CHECK(run_line(h, "BITCOUNT k") == ":21000\r\n");
+  set_all(0);
+  CHECK(h.sink.rows.rows().size() == 1);
+  CHECK(audited_layouts(h).at(0).tail_bytes == 0);
+  CHECK(run_line(h, "BITOP OR l k") == run_line(h, "STRLEN k"));
+}
+
+TEST_CASE("RESTORE takes the DUMP of a long bitmap, and rejects one that is cut short or too long") {
+  SessionHarness h;
+  use_product_sizes(h);
+  h({"SET", "k", std::string(20'000, 'x') + "abcabc"});
+  run_line(h, "SETBIT k 300000000 1");
+  const std::string reply = run_line(h, "DUMP k");
+  const std::string dump = reply.substr(reply.find('\n') + 1, reply.size() - reply.find('\n') - 3);
+  CHECK(dump.size() < 500'000);
+  CHECK(h({"RESTORE", "l", "0", dump}) == "+OK\r\n");
+  CHECK((run_line(h, "GET l") == run_line(h, "GET k")));
+  const auto restore_with_length = [&](uint64_t length, std::string_view compressed) {
+    std::string payload("\0\xc3", 2);
+    rdb::put_length(payload, compressed.size());
+    rdb::put_length(payload, length);
+    rdb::append_version_and_crc_footer(payload += compressed, 9);
+    return h({"RESTORE", "m", "0", payload});
+  };
+  const std::string_view compressed = std::string_view(dump).substr(12, dump.size() - 22);
+  for (const uint64_t length : {37'500'000U, 37'500'002U, 536'870'913U})
+    CHECK(restore_with_length(length, compressed).starts_with("-ERR Bad data format"));
+  CHECK(restore_with_length(37'500'001, "\xe0\xff\x05").starts_with("-ERR Bad data format"));
+  CHECK(restore_with_length(37'500'001, compressed) == "+OK\r\n");
 }
 
 TEST_CASE("a lost chunk or patch is an error, and does not read as zeros") {
