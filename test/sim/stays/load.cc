@@ -17,6 +17,13 @@ constexpr char kPadding = '_';
 constexpr Duration kPushAfter = 20 * kMillisecond;
 
 std::string without_padding(std::string_view value) { return std::string(value.substr(0, value.find(kPadding))); }
+
+// Returns the first line of a reply that reports a failure, or nothing. EXEC reports refused writes inside its array.
+std::string_view error_in(std::string_view reply) {
+  if (const size_t inner = reply.find("\r\n-"); reply.starts_with('*') && inner != std::string_view::npos)
+    reply.remove_prefix(inner + 2);
+  return reply.starts_with('-') || reply.starts_with("*-1") ? reply.substr(0, reply.find('\r')) : std::string_view();
+}
 }  // namespace
 
 std::string Exchange::text() const {
@@ -136,8 +143,7 @@ void Load::end(Exchange& exchange, std::string_view reply) {
   exchange.ended = world_.now();
   exchange.cut_off = process_ends_;
   if (reply.empty() && !process_ends_) exchange.failure = "no reply";
-  if (reply.starts_with('-') || reply.starts_with("*-1"))
-    exchange.failure = fmt::format("\"{}\"", reply.substr(0, reply.find('\r')));
+  if (const std::string_view error = error_in(reply); !error.empty()) exchange.failure = fmt::format("\"{}\"", error);
   if (exchange.failed())
     world_.trace(fmt::format("client of {} fails: {}", cluster_.machine(exchange.node).name(), exchange.text()));
 }
@@ -177,7 +183,7 @@ void Load::use_keys(Worker& worker, OpKind kind, const Words& keys) {
 void Load::settle(Operation& operation, std::string_view reply) {
   if (reply.empty() || reply.starts_with("-INDETERMINATE")) return;
   operation.returned = world_.now();
-  operation.outcome = reply.starts_with('-') || reply.starts_with("*-1") ? Outcome::kNotApplied : Outcome::kOk;
+  operation.outcome = error_in(reply).empty() ? Outcome::kOk : Outcome::kNotApplied;
   if (operation.kind != OpKind::kRead || operation.outcome != Outcome::kOk) return;
   server::ReplyHead head;
   (void)server::read_reply_head(reply, head);
