@@ -26,6 +26,8 @@ enum class Outcome : uint8_t {
 inline constexpr std::string_view kShortOfDurability = "-INDETERMINATE the durability ";
 inline constexpr std::string_view kNobodyTells =
     "-INDETERMINATE the request may have been applied: its leader was lost, and no other one can tell\r\n";
+inline constexpr std::string_view kLoginUnconfirmed =
+    "INDETERMINATE the change is stored, and the cluster now requires a login";
 inline constexpr std::string_view kShuttingDown =
     "-CLUSTERDOWN the node is shutting down; the command was not applied\r\n";
 

@@ -670,7 +670,7 @@ class Restoration {
       CAIRN_TRY(const std::string reply,
                 backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
       if (reply.starts_with('+')) return {};
-      if (!is_passing(reply) || tries == kGrantTries)
+      if (!is_passing(reply) || reply.contains(kLoginUnconfirmed) || tries == kGrantTries)
         return restore_rejected_error("{}: {}", what, first_line_of(reply));
       CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
     }

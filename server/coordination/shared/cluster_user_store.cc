@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/key_access.h"
@@ -46,8 +47,27 @@ void ClusterUserStore::reload_users_from_directory() {
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
   if (table.revoke_deleted_databases(by_number_)) revoke_deleted_database_rules();
+  if (hub_.users.loaded()) note_if_cluster_closes(table);
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
   loop_.run_later([this] { hub_.follow_users(); });
+}
+
+void ClusterUserStore::note_if_cluster_closes(const acl::UserTable& next) {
+  const acl::AccessSettings before{*hub_.users.table(), hub_.users.locks}, after{next, hub_.users.locks};
+  if (acl::begins_to_require_login(after, before)) closing_ = {};
+  if (!acl::begins_to_require_login(before, after)) return;
+  closing_ = {.version = next.version(), .peers = {}};
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (id != node_.identity.node) closing_.peers.push_back(id);
+  }
+}
+
+bool ClusterUserStore::may_have_open_peer() const {
+  return std::ranges::any_of(closing_.peers, [this](NodeId peer) {
+    const auto reported = node_.users_versions.find(peer);
+    return node_.directory.nodes().contains(peer) &&
+           (reported == node_.users_versions.end() || reported->second < closing_.version);
+  });
 }
 
 // Every node attempts this update, and only one of them changes the row.
@@ -78,8 +98,10 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
     const acl::NodeLocks& locks = hub_.users.locks;
     if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
       return Error{judged.error().code, "ERR " + judged.error().message};
-    *closes = *closes || acl::begins_to_require_login({before, locks}, {table, locks});
     std::string next = table.encode();
+    // A client repeats the closing change after an error. That changes nothing, and must not get a better reply.
+    *closes = *closes || acl::begins_to_require_login({before, locks}, {table, locks}) ||
+              (next == unchanged && may_have_open_peer());
     if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {
       return Error{ErrorCode::kInvalidArgument, "ERR all users together may have " +
                                                     std::to_string(acl::UserTable::kBytesMax) +
@@ -104,12 +126,13 @@ void ClusterUserStore::reply_when_all_nodes_require_login(std::set<NodeId> confi
     for (const auto& [id, record] : node_.directory.nodes()) {
       if (!confirmed.contains(id) && record.membership != Membership::kLost) open.push_back(id.value);
     }
+    std::erase_if(closing_.peers, [&](NodeId peer) { return confirmed.contains(peer); });
     if (open.empty()) return done("+OK\r\n");
     if (loop_.now() < deadline) return reply_when_all_nodes_require_login(confirmed, deadline, done);
     done(error_reply(fmt::format(
-        "INDETERMINATE the change is stored, and the cluster now requires a login, but node {} has not confirmed it. "
-        "If such a node is running, it still admits everybody: restore its link, or stop it",
-        fmt::join(open, ", "))));
+        "{}, but node {} has not confirmed it. If such a node is running, it still admits everybody: restore its link, "
+        "or stop it",
+        kLoginUnconfirmed, fmt::join(open, ", "))));
   });
 }
 

@@ -3,6 +3,7 @@
 
 #include <map>
 #include <set>
+#include <vector>
 
 #include "server/cluster/wire/node_facts.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -28,6 +29,8 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
 
  private:
   void reload_users_from_directory();
+  void note_if_cluster_closes(const acl::UserTable& next);
+  bool may_have_open_peer() const;
   void revoke_deleted_database_rules();
   void reply_when_all_nodes_require_login(std::set<NodeId> confirmed, Instant deadline, ReplyDone done);
   bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
@@ -45,6 +48,12 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   // For how long the system range has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;
   Instant used_at_ = 0;
+  // The change that made the cluster require a login, if this process has seen it.
+  struct Closing {
+    uint64_t version = 0;
+    std::vector<NodeId> peers;  // The other members at that time.
+  };
+  Closing closing_;
 };
 
 }  // namespace cairn::server

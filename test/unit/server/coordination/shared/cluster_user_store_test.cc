@@ -91,6 +91,7 @@ TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster mea
   SECTION("with all nodes") {
     CHECK(ask(first, close) == "+OK\r\n");
     isolate_third_node();
+    CHECK(ask(first, close) == "+OK\r\n");
     CHECK_FALSE(server::acl::lets_anybody_in(*third->admin().users().table(), false));
   }
   SECTION("with an isolated node, also if it has the users from before") {
@@ -101,6 +102,7 @@ TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster mea
                Catch::StartsWith("-INDETERMINATE the change is stored") &&
                    Catch::Contains("node " + std::to_string(third->identity().node.value) + " has not"));
     CHECK_FALSE(server::acl::lets_anybody_in(*nodes[1]->admin().users().table(), false));
+    CHECK_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
     create_user("bob");  // Later changes do not wait for that node.
   }
 }
