@@ -16,8 +16,8 @@ function hotKeyRow(hot) {
     make("td", "", hot.keyspace),
     make("td", "num", short(hot.commands_per_second) + "/s"),
     holding("td", "wide", holding("div", "time-share", meter(hot.share), percent + " %")),
-    holding("td", "num", linkTo("#range/" + hot.range, hot.range)),
-    holding("td", "", nodeName(hot.node)),
+    holding("td", "num", hot.range === null ? "–" : linkTo("#range/" + hot.range, hot.range)),
+    holding("td", "", hot.node === null ? "–" : nodeName(hot.node)),
   );
 }
 

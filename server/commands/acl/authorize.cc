@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <tuple>
 
 #include "server/commands/acl/required_permissions.h"
@@ -172,8 +173,15 @@ std::string sort_option_denied_error(std::string_view option) {
 }  // namespace
 
 bool may_read_key(Selectors selectors, uint32_t database, std::string_view key) {
-  return std::ranges::any_of(
-      selectors, [&](const Selector& one) { return one.allows_database(database) && one.allows_key(key, kReads); });
+  constexpr std::array<std::string_view, 2> kListing{"HOTKEYS", "GET"};
+  const auto allows_reading = [&](const CommandRules& rules) {
+    return rules.allows(look_up(kListing)) || std::ranges::any_of(command_table(), [&](const CommandSpec& spec) {
+             return (spec.categories & kAclRead) != 0 && spec.first_key != 0 && rules.allows({&spec, nullptr, {}});
+           });
+  };
+  return std::ranges::any_of(selectors, [&](const Selector& one) {
+    return one.allows_database(database) && one.allows_key(key, kReads) && allows_reading(one.commands());
+  });
 }
 
 std::string_view search_index_name_argument(std::string_view command, Argv argv) {

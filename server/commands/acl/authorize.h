@@ -55,7 +55,7 @@ class AccessContext {
 std::optional<Denial> find_command_acl_denial(Selectors selectors, const Invocation& command,
                                               const AccessContext& context);
 
-// Whether a user may read the key with some command, and so may be shown its name.
+// Whether a user may be shown the name of a key: one selector allows reading it, with HOTKEYS or with a read command.
 bool may_read_key(Selectors selectors, uint32_t database, std::string_view key);
 
 // Returns the name or alias of the index that an FT command works on. `command` is the name in its CommandSpec.

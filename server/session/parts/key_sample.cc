@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <tuple>
 
 #include "base/codec.h"
@@ -21,6 +20,7 @@ struct SampledKey {
   uint64_t keyspace = 0, database = 0;
   std::string name;
   uint64_t samples = 0;
+  uint64_t weight = 0;  // The number of sampled commands that the samples stand for.
 };
 struct KeySampleReport {
   uint64_t window_us = 0, commands = 0;
@@ -28,28 +28,48 @@ struct KeySampleReport {
 };
 template <class Io>
 void fields(Io& io, SampledKey& key) {
-  io(key.keyspace, key.database, key.name, key.samples);
+  io(key.keyspace, key.database, key.name, key.samples, key.weight);
 }
 template <class Io>
 void fields(Io& io, KeySampleReport& report) {
   io(report.window_us, report.commands, report.keys);
 }
 
+// Among very many equally cold keys, some are sampled several times by chance. Their counts have a Poisson
+// distribution, whose mean follows from the keys with one and with two samples. Returns the lowest count that chance
+// rarely reaches.
+uint64_t lowest_count_above_chance(std::span<const SampledKey> keys) {
+  constexpr double kChanceKeysAccepted = 0.1, kMeanMax = 4;
+  auto expected = static_cast<double>(std::ranges::count(keys, 1U, &SampledKey::samples));
+  const auto twice = static_cast<double>(std::ranges::count(keys, 2U, &SampledKey::samples));
+  // A few keys with one sample are no crowd, and the other nodes may have more samples of them.
+  if (expected < static_cast<double>(kSampledKeysReported)) return 1;
+  const double mean = std::min(2 * twice / expected, kMeanMax);
+  uint64_t count = 1;
+  while (expected > kChanceKeysAccepted) expected *= mean / static_cast<double>(++count);
+  return count;
+}
+
 }  // namespace
 
-// A sample is its time, its place and its keys. A 1 precedes each key, and a 0 ends the list.
+// A sample is its time, its place, the weight of its keys, their number and the keys.
 void KeySample::record(const CommandSpec& spec, Argv argv, KeyPlace place, Instant now) {
   countdown_ = kEvery;
   put_u64(newer_, now);
   put_u32(newer_, place.keyspace.value);
   put_u8(newer_, place.database);
-  size_t keys = 0;
-  for_each_key(spec, argv, [&](std::string_view key) {
-    if (key.size() > kKeyBytesMax || ++keys > kKeysOfCommandMax) return;
-    put_u8(newer_, 1);
-    put_bytes(newer_, key);
+  keys_.clear();
+  for_each_key(spec, argv, [this](std::string_view key) {
+    if (key.size() <= kKeyBytesMax) keys_.push_back(key);
   });
-  put_u8(newer_, 0);
+  std::ranges::sort(keys_);
+  keys_.erase(std::ranges::unique(keys_).begin(), keys_.end());  // A transaction may name a key several times.
+  const size_t stride = std::max<size_t>((keys_.size() + kKeysOfCommandMax - 1) / kKeysOfCommandMax, 1);
+  const size_t first = stride > 1 ? wide_commands_++ % stride : 0;
+  put_varint(newer_, stride);
+  put_varint(newer_, (keys_.size() - first + stride - 1) / stride);
+  for (size_t i = first; i < keys_.size(); i += stride) put_bytes(newer_, keys_[i]);
+  if (keys_.size() > kSampledKeysReported) keys_ = decltype(keys_)();
   if (newer_.size() < kSampleGenerationBytes) return;
   dropped_until_ = std::exchange(older_until_, now);
   older_.swap(newer_);
@@ -59,22 +79,28 @@ void KeySample::record(const CommandSpec& spec, Argv argv, KeyPlace place, Insta
 std::string KeySample::report(Instant now) const {
   const Instant since = std::max(dropped_until_, now - std::min(now, kWindow));
   KeySampleReport report{.window_us = std::max<uint64_t>((now - since) / kMicrosecond, 1), .keys = {}};
-  std::map<std::tuple<uint32_t, uint8_t, std::string_view>, uint64_t> samples;
+  std::map<std::tuple<uint32_t, uint8_t, std::string_view>, SampledKey> samples;
   for (const std::string* generation : {&older_, &newer_}) {
     for (Decoder in(*generation); !in.at_end();) {
       const Instant at = in.u64();
       const uint32_t keyspace = in.u32();
       const uint8_t database = in.u8();
-      std::set<std::string_view> keys;  // A transaction may name a key several times.
-      while (in.u8() != 0) keys.insert(in.bytes());
-      if (at < since) continue;
-      ++report.commands;
-      for (const std::string_view key : keys) ++samples[{keyspace, database, key}];
+      const uint64_t weight = in.varint();
+      report.commands += at < since ? 0 : 1;
+      for (uint64_t left = in.varint(); left > 0; --left) {
+        const std::string_view name = in.bytes();
+        if (at < since) continue;
+        SampledKey& key = samples[{keyspace, database, name}];
+        ++key.samples;
+        key.weight += weight;
+      }
     }
   }
-  for (const auto& [key, count] : samples)
-    report.keys.push_back({std::get<0>(key), std::get<1>(key), std::string(std::get<2>(key)), count});
-  std::ranges::stable_sort(report.keys, std::greater(), &SampledKey::samples);
+  for (const auto& [key, sum] : samples)
+    report.keys.push_back({std::get<0>(key), std::get<1>(key), std::string(std::get<2>(key)), sum.samples, sum.weight});
+  std::erase_if(report.keys,
+                [min = lowest_count_above_chance(report.keys)](const SampledKey& key) { return key.samples < min; });
+  std::ranges::stable_sort(report.keys, std::greater(), &SampledKey::weight);
   report.keys.resize(std::min(report.keys.size(), kSampledKeysReported));
   return encode_fields(kKeySampleFormat, report);
 }
@@ -90,7 +116,7 @@ BusyKeys KeySample::merge_reports(std::span<const std::string> reports) {
     for (SampledKey& key : report->keys) {
       auto& [samples, rate] = sums[{key.keyspace, key.database, std::move(key.name)}];
       samples += key.samples;
-      rate += rate_of_sample * static_cast<double>(key.samples);
+      rate += rate_of_sample * static_cast<double>(key.weight);
     }
   }
   for (const auto& [key, sum] : sums) {

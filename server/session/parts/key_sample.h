@@ -6,6 +6,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/key_place.h"
 #include "server/call/busy_keys.h"
@@ -18,8 +19,10 @@ class KeySample {
   static constexpr Duration kWindow = 10 * kSecond;
   // A prime does not fall in step with the pattern of a pipeline.
   static constexpr uint32_t kEvery = 61;
-  // A longer key is left out, and so are the later keys of a command.
-  static constexpr size_t kKeyBytesMax = 1024, kKeysOfCommandMax = 128;
+  static constexpr size_t kKeyBytesMax = 1024;  // A longer key is left out.
+  // Of a command with more keys, the sample has every n-th one, with the weight n. Otherwise a few wide commands would
+  // fill the sample.
+  static constexpr size_t kKeysOfCommandMax = 8;
 
   // Counts a command. True: it is taken as a sample, and the caller then calls record().
   bool count() { return --countdown_ == 0; }
@@ -34,6 +37,8 @@ class KeySample {
 
  private:
   uint32_t countdown_ = kEvery;
+  uint32_t wide_commands_ = 0;          // It chooses which keys of the next wide command are taken.
+  std::vector<std::string_view> keys_;  // Scratch memory of record().
   // The encoded samples. When `newer_` is full it replaces `older_`, so recording soon needs no allocation.
   std::string older_, newer_;
   Instant dropped_until_ = 0;  // The samples up to this time are no longer kept.

@@ -139,8 +139,11 @@ def hot_keys(workspace):
     expect(0.01 < hot["share"] < 0.15 and hot["range"] == site.range_of("shop:hot")["id"] and hot["node"], str(hot))
     site.run("hot-keys", 0, "shop:hot")
     expect(site.call("HOTKEYS", "GET")[0][:4] == [b"key", b"shop:hot", b"db", 0], "HOTKEYS GET")
-    expect(call(site.asked, {}, "PUT", "/v1/users/ada", {"role": "admin", "password": SECRET, "rules": "~other:*"}).status == 201, "a user")
-    expect(call(site.asked, basic("ada"), "GET", "/v1/hot-keys").json()["keys"] == [], "a key that the user may not read is named")
+    expect(call(site.asked, {}, "PUT", "/v1/users/ada", {"role": "admin", "password": SECRET, "rules": "~* +get"}).status == 201, "a user")
+    for rules, is_shown in (("~* +get", True), ("~other:* +@all", False), ("~* +info +ping +set", False)):
+        expect(site.call("ACL", "SETUSER", "ada", "resetkeys", "-@all", *rules.split()) == b"OK", rules)
+        keys = call(site.asked, basic("ada"), "GET", "/v1/hot-keys").json()["keys"]
+        expect(bool(keys) == is_shown, "with %s, the user sees %s" % (rules, keys))
 
 
 def slips(workspace):
@@ -150,6 +153,7 @@ def slips(workspace):
                              ("keyspace create timed --durability all --durability-limit-ms 2s --json", 0, '"durability_limit_ms": 2000'),
                              ("node remove 2", 2, "`cairnd node decommission`"), ("keyspace lsit", 2, "`cairnd keyspace list`"),
                              ("node reboot 2", 2, "`cairnd node reboot`. `cairnd node --help`"),
+                             ("node add", 2, "`cairnd node add`. `cairnd node --help`"), ("user create ada", 2, "`cairnd user set`"),
                              ("keyspace create a --replicas 3", 2, "is --replication-factor"),
                              ("keyspace create a --colour red", 2, "--help lists"),
                              ("keyspace show default --json", 0, '"durability": "always"')):

@@ -35,6 +35,25 @@ TEST_CASE_METHOD(SampledClients, "a key with 5 % of the commands stands out amon
   CHECK(busiest().keys.empty());
 }
 
+TEST_CASE_METHOD(SampledClients, "wide commands neither hide a hot key nor make cold keys look hot") {
+  const bool is_in_wide_commands = GENERATE(false, true);
+  SeededRandom random(1);
+  for (int i = 0; i < 50'000; ++i, now += kSecond / 5'000) {
+    if (!sample.count()) continue;
+    std::vector<std::string> words{"MGET", "hot"};
+    if (is_in_wide_commands || !random.chance(0.05)) {
+      if (!is_in_wide_commands) words.pop_back();
+      while (words.size() <= 100) words.push_back("key:" + std::to_string(random.below(100'000)));
+    }
+    sample.record(*server::find_command("MGET"), std::vector<std::string_view>(words.begin(), words.end()), {}, now);
+  }
+  const server::BusyKeys busy = busiest();
+  REQUIRE(!busy.keys.empty());
+  CHECK(busy.keys.size() <= 2);
+  CHECK(busy.keys.front().name == "hot");
+  CHECK(busy.keys.front().commands_per_second == Approx(is_in_wide_commands ? 5'000 : 250).epsilon(0.4));
+}
+
 TEST_CASE_METHOD(SampledClients, "each key of a sampled command counts once, unless it is too long") {
   const std::string too_long(server::KeySample::kKeyBytesMax + 1, 'k');
   for (int i = 0; i < 1000; ++i) send({"MGET", "a", too_long, "", "a"});
@@ -56,7 +75,8 @@ TEST_CASE("HOTKEYS adds up the clients of all nodes, and names only the keys tha
   CHECK_THAT(c.ask(first, {"HOTKEYS", "GET"}),
              Catch::StartsWith("*2\r\n") && Catch::Contains(entry) && Catch::Contains("secret"));
 
-  REQUIRE(c.ask(first, {"ACL", "SETUSER", "shop", "on", "nopass", "+hotkeys", "~shop:*", "%W~secret"}) == "+OK\r\n");
+  REQUIRE(c.ask(first, {"ACL", "SETUSER", "shop", "on", "nopass", "+hotkeys", "~shop:*", "%W~secret",
+                        "(~secret +set)"}) == "+OK\r\n");
   REQUIRE(c.ask(first, {"AUTH", "shop", "any"}) == "+OK\r\n");
   CHECK_THAT(c.ask(first, {"HOTKEYS", "GET"}), Catch::StartsWith("*1\r\n" + entry));
 
