@@ -5,6 +5,7 @@ with huge values, and only as far as the user's rules go. run_console.py uses th
 import collections
 import fnmatch
 import json
+import pathlib
 import random
 from urllib.parse import quote, unquote_to_bytes
 
@@ -211,7 +212,7 @@ def counts_and_groups(workspace):
 
 
 def deletes_and_expires(workspace):
-    browser = KeyBrowser(workspace)
+    browser = KeyBrowser(workspace, {"audit.file": "audit.log"})
 
     def changed(what, key, **body):
         answer = browser.ask(what, key=quote(key), **body)
@@ -243,6 +244,7 @@ def deletes_and_expires(workspace):
         expect(statuses == [403] * 3, "%s with %s gets %s" % (role, rules, statuses))
     set_user(browser.node, "ada", rules="~* +@all")
     expect(all(changed("delete", key) for key in (b"log:1", b"bank:1", b"shop:1")), "a refused request has deleted a key")
+    wait_for(lambda: "DEL default shop%3A1" in pathlib.Path(browser.node.directory, "audit.log").read_text(), "the key in the audit log")
 
 
 def needs_a_token_beside_a_password(workspace):

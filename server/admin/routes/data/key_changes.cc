@@ -1,6 +1,7 @@
 // Deletes a key or changes its expiry, for the key browser.
 #include "server/admin/routes/data/key_changes.h"
 
+#include "server/admin/admin_logins.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/routes/data/key_reader.h"
 
@@ -25,7 +26,9 @@ void change_one_key(const AdminSources& sources, const CallPointer& call, const 
   if (!reader) return done(reader.error().reply());
   const KeyReader::Command command = change(call->body, *key);
   if (!(*reader)->check_acl_or_reply_forbidden(command)) return;
-  (*reader)->run_commands({command}, [reader = *reader](const KeyReader::Replies& replies) {
+  (*reader)->run_commands({command}, [&sources, call, command, reader = *reader](const KeyReader::Replies& replies) {
+    const std::string keyspace = call->body.at("keyspace");
+    audit(sources, call->request, "keys", command[0] + " " + keyspace + " " + call->body.at("key").get<std::string>());
     reader->send_json_reply({{"changed", replies[0].number > 0}});
   });
 }
