@@ -27,6 +27,7 @@ constexpr auto kSynonyms = std::to_array<std::string_view>({
     "list ls",
     "show status get describe info inspect",
     "create add new make",
+    "set create add",
     "set change update edit alter modify",
     "cancel abort stop kill",
     "resume undrain uncordon",
@@ -67,7 +68,7 @@ Error unknown_cli_command_error(const CliTable& table, std::string_view group, c
   std::string nearest = intended_word(word, names);
   if (!nearest.empty()) nearest = fmt::format("{} {}", program, nearest);
   const auto is_word = [&](const CliCommand& command) { return last_word(command.name) == word; };
-  if ((group.empty() || nearest.empty()) && std::ranges::count_if(table, is_word) == 1)
+  if (group.empty() && std::ranges::count_if(table, is_word) == 1)
     nearest = command_with_program_name(std::ranges::find_if(table, is_word)->name);
   return {ErrorCode::kInvalidArgument,
           fmt::format("there is no command `{} {}`{}. `{} --help` lists them", program, word,

@@ -38,7 +38,7 @@ struct PeerTransport::Call {
     call->deadline.async_wait([call](const ErrorCodeT& error) {
       if (error) return;
       // A peer port speaks first, while client and admin ports wait for a request.
-      const char* doubt = call->awaits_greeting
+      const char* doubt = call->awaits_greeting && call->member.value == 0
                               ? ", although it accepts connections. Is it a client or admin port? Nodes "
                                 "must be named by their peer port (peer.listen, 7379 by default)"
                               : "";

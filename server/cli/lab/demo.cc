@@ -59,7 +59,7 @@ bool wait_for_writes(LabCluster& rig) {
   Instant tell_at = rig.now() + kDemoPatience;
   while (rig.first_dead() == nullptr) {
     std::erase_if(waiting, [&](const RigNode* node) {
-      return rig.ask(*node, {.address = {}, .method = "POST", .path = "/v1/probe"}).status == 200;
+      return rig.ask(*node, {.address = {}, .method = "POST", .path = "/v1/probe?only_ranges"}).status == 200;
     });
     if (waiting.empty()) return true;
     if (rig.now() > tell_at) {

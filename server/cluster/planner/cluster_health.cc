@@ -405,7 +405,8 @@ class Summary {
           "copies_missing",
           fmt::format("{} fewer replicas than the {} configured", of_ranges(never_made_), most_wanted_),
           lacks_nodes_
-              ? "Add nodes, or choose fewer replicas with `cairnd keyspace set NAME --replication-factor N`."
+              ? "Add nodes, or choose fewer replicas with `cairnd keyspace set NAME --replication-factor N`. `cairnd "
+                "keyspace list` shows the factor of each keyspace."
               : "Until they are created, the loss of one node can stop these ranges, and the loss of its disk can lose "
                 "their data.");
     }

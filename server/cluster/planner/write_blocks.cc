@@ -43,7 +43,7 @@ class WriteBlockFinder {
       add(Reason::kImport, imported, "import_blocks_writes",
           fmt::format("an import is unfinished, so writes to {} get READONLY", names_of(imported)),
           "Complete it with `cairnd import --switch`, or run `cairnd import` again if it was interrupted. `cairnd "
-          "import --abort` ends it and keeps the keys.");
+          "import --abort --to HOST:PORT`, with a client address of this cluster, ends it and keeps the keys.");
     }
     if (restored.empty()) return;
     const BackupCatalog catalog = BackupCatalog::of(directory_);

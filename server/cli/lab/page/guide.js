@@ -125,7 +125,7 @@ async function mendAll(guide) {
     await until(`a healthy node ${node}`, async () =>
       (await call(node, "GET", "/v1/nodes")).every(({ state }) => state === "reachable"),
     );
-    await until(`a write through node ${node}`, () => call(node, "POST", "/v1/probe"));
+    await until(`a write through node ${node}`, () => call(node, "POST", "/v1/probe?only_ranges"));
   }
 }
 
