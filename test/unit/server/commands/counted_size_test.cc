@@ -83,9 +83,10 @@ TEST_CASE("a key with a long history counts like a fresh copy of it") {
     h.repeat("JSON.ARRAPPEND k $ \"" + value + '"', 800);
     h.repeat("JSON.ARRPOP k $ 20", 600);
   } else if (type == "series") {
-    h.repeat("TS.ADD k {0} {0}.37 ON_DUPLICATE LAST", 5000);
-    h.repeat("TS.ADD k {0} 1.{0} ON_DUPLICATE LAST", 5000, 7);
-    h.repeat("TS.DEL k 100 2000", 1);
+    h.repeat("TS.ADD k {0} {0}.37 ON_DUPLICATE LAST", 20'000);
+    h.repeat("TS.ADD k {0} 1.{0} ON_DUPLICATE LAST", 20'000, 97);
+    h.repeat("TS.DEL k 100 5000", 1);
+    ratio_max += 4096 / h.counted_bytes();  // The open block takes up to 4 KiB until it is sealed.
   } else {
     h.repeat("BF.ADD k {0}", 3000);
   }

@@ -119,7 +119,8 @@ TEST_CASE("a node that is cut off names the likeliest master, and flags it as do
 TEST_CASE("a question right after the master has died is answered with its successor", "[sentinel]") {
   Sentinels c;
   c.h.stop("one:7379");
-  c.nodes[2]->node->data_plane().on_disconnected(NodeId{1}, Channel::kData, false);
+  TransportEvents& events = c.nodes[2]->node->data_plane();
+  events.on_disconnected(NodeId{1}, Channel::kData, false);
   REQUIRE(c.nodes[2]->node->data_plane().router().hub().sentinel_view({}).advertised_master()->serves());
   CHECK(c.master_of(2) == c.address(c.successor()));
 }
