@@ -9,7 +9,7 @@ UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL"}
 ALONE = {"SPOP", "SRANDMEMBER", "ZRANDMEMBER", "SSCAN", "ZSCAN", "DUMP"}  # their check takes more commands
 # Each server has its own clock, and Cairn has no radix tree.
 OWN_FIELDS = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
-# Redis 7.0 lacks the first two, and miscounts the others after a trim. Later servers have their own clocks for the first two.
+# Redis 7.0 lacks the first two, and Redis 7 can miscount the others. run_later_servers.py compares them.
 LATER_FIELDS = {b"inactive", b"active-time", b"entries-read", b"lag"}
 CONTENT = {b"list": ["LRANGE", "0", "-1"], b"set": ["SMEMBERS"], b"zset": ["ZRANGE", "0", "-1", "WITHSCORES"],
            b"stream": ["XRANGE", "-", "+"], b"hash": ["HGETALL"]}
@@ -95,7 +95,7 @@ def whole_scan(client, argv, step):
 
 
 class Comparison:
-    unequal_fields = {b"inactive", b"active-time"} if is_after_7_0() else LATER_FIELDS
+    unequal_fields = LATER_FIELDS
     follows_7_0 = True  # The other server is the redis-server on the PATH.
 
     def __init__(self, our_port, their_port, proto):
