@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "server/node/data_plane/data_plane_facts.h"
+#include "server/node/duties/scrub_scheduler.h"
 
 namespace cairn::server {
 namespace {
@@ -183,7 +184,7 @@ void add_storage_metrics(MetricsText& page, const NodeAdmin& node, const Footpri
              number(pending_depth));
   page.gauge("cairn_lsm_scrub_end_timestamp_seconds",
              "When the newest complete scrub ended; 0: none was since the start.",
-             number(node.scrub_status().ended_ms) / 1000);
+             number(node.scrubs().status().ended_ms) / 1000);
   page.gauge("cairn_disk_has_room", "0 while writes are refused for lack of space.", node.has_room() ? 1 : 0);
   page.gauge("cairn_disk_reserve_bytes", "Disk space reserved for starts, flushes, deletions and compactions.",
              number(used.reserve));

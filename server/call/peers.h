@@ -9,7 +9,6 @@
 
 #include "base/executor.h"
 #include "base/result.h"
-#include "server/call/busy_keys.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/size_limit.h"
@@ -28,6 +27,19 @@ constexpr uint64_t own_part_of(uint64_t session) { return session % (uint64_t{1}
 constexpr uint64_t full_session_id(NodeId node, uint64_t session) {
   return session == 0 || session != own_part_of(session) ? session : node.value << kSessionBits | session;
 }
+
+// The keys that the cluster's clients use most, as HOTKEYS and the admin API show them.
+struct BusyKeys {
+  struct Key {
+    KeyspaceId keyspace;
+    uint32_t database = 0;  // The number that SELECT takes. UINT32_MAX: the keyspace has none.
+    std::string name;
+    double commands_per_second = 0;
+  };
+  std::vector<Key> keys;           // The busiest one comes first.
+  double commands_per_second = 0;  // All commands that go to ranges, on the nodes that have answered.
+  std::vector<NodeId> missing;     // The commands of these members' clients are not counted.
+};
 
 struct KeyCount {
   uint64_t keys = 0, expiring = 0;

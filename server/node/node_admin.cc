@@ -140,7 +140,6 @@ DataPlaneFacts NodeAdmin::data_plane_facts() const {
 
 std::vector<SnapshotTransfer> NodeAdmin::snapshot_transfers() const { return data_plane_.snapshots().transfers(); }
 
-storage::ScrubStatus NodeAdmin::scrub_status() const { return scrubs_.status(); }
 Footprint NodeAdmin::footprint() const { return server::footprint(node_); }
 uint64_t NodeAdmin::used_disk_bytes() const { return disk_footprint(node_).disk(); }
 bool NodeAdmin::has_room() const { return data_plane_.admission().has_room(); }
@@ -278,8 +277,5 @@ void NodeAdmin::flush(RangeId range) { data_plane_.replicas().at(range)->tablet(
 void NodeAdmin::compact(RangeId range, std::move_only_function<void(Result<void>)> done) {
   data_plane_.replicas().at(range)->tablet().compact(std::move(done));
 }
-
-bool NodeAdmin::start_scrub(const std::vector<RangeId>& ranges) { return scrubs_.try_start_scrub(ranges); }
-bool NodeAdmin::cancel_scrub() { return scrubs_.cancel(); }
 
 }  // namespace cairn::server

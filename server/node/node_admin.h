@@ -39,7 +39,6 @@ struct BusyKeys;
 struct DirectoryChange;
 struct HealthSummary;
 struct KeyspaceChoices;
-struct PlannerFacts;
 struct RangeFacts;
 struct RangeReport;
 struct ReplicaReport;
@@ -129,7 +128,7 @@ class NodeAdmin : NodePart {
   std::optional<ReplicaReport> local_replica_report(RangeId range) const;  // See ReplicaReports::own().
   void gather_replica_reports(RangeId range, std::function<void(RangeReport)> done);
   std::vector<SnapshotTransfer> snapshot_transfers() const;
-  storage::ScrubStatus scrub_status() const;
+  ScrubScheduler& scrubs() const { return scrubs_; }
   Footprint footprint() const;
   uint64_t used_disk_bytes() const;  // The same figure as footprint().disk(), but cheaper.
   DiskFacts disk_facts() const;
@@ -181,12 +180,8 @@ class NodeAdmin : NodePart {
   // flush() and compact() require a replica of the range on this node.
   void flush(RangeId range);
   void compact(RangeId range, std::move_only_function<void(Result<void>)> done);
-  bool start_scrub(const std::vector<RangeId>& ranges);  // false: a scrub is in progress
-  bool cancel_scrub();                                   // false: none is in progress
 
  private:
-  std::vector<Job> jobs(const PlannerFacts& facts) const;
-
   const Node& node_;
   NodeHealthMonitor& health_;
   const RangeStatsReporter& reports_;

@@ -75,14 +75,10 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
   });
 }
 
-}  // namespace
-
-std::vector<Job> NodeAdmin::jobs() const { return jobs(planner_.build_planner_input()); }
-
-std::vector<Job> NodeAdmin::jobs(const PlannerFacts& facts) const {
-  std::vector<Job> all = cluster_jobs(facts, recovery_.is_recovery_pending());
-  for (const SnapshotTransfer& transfer : snapshot_transfers()) all.push_back(job_of_snapshot(transfer));
-  const BackupCatalog backups = BackupCatalog::of(directory());
+std::vector<Job> all_jobs_of(const NodeAdmin& node, const PlannerFacts& facts, bool is_recovery_pending) {
+  std::vector<Job> all = cluster_jobs(facts, is_recovery_pending);
+  for (const SnapshotTransfer& transfer : node.snapshot_transfers()) all.push_back(job_of_snapshot(transfer));
+  const BackupCatalog backups = BackupCatalog::of(node.directory());
   if (const std::optional<BackupJob>& job = backups.job) {
     const auto [moved, bytes] = job->moved_and_total_bytes();
     const std::vector<std::string> reasons = job->blocking_reasons();
@@ -104,6 +100,12 @@ std::vector<Job> NodeAdmin::jobs(const PlannerFacts& facts) const {
                    .total = 0});
   }
   return all;
+}
+
+}  // namespace
+
+std::vector<Job> NodeAdmin::jobs() const {
+  return all_jobs_of(*this, planner_.build_planner_input(), recovery_.is_recovery_pending());
 }
 
 void NodeAdmin::cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done) {
@@ -158,7 +160,7 @@ Advice NodeAdmin::advice() const {
     }
   }
   const PlannerFacts planned = planner_.build_planner_input();
-  facts.jobs = jobs(planned);
+  facts.jobs = all_jobs_of(*this, planned, recovery_.is_recovery_pending());
   collect_keyspace_advice_inputs(planned, facts);
   facts.given_up = identity().given_up;
   node_.joining().add_peer_address_problems(facts);

@@ -79,6 +79,12 @@ struct ClientLimitMetrics {
   Counter query_buffer, output_buffer, idle, login, killed;
 };
 
+// The memory of large commands that arrive slowly.
+struct SlowUploads {
+  size_t bytes = 0;
+  size_t bytes_max = kSlowUploadBytesMax;  // A small memory budget lowers it.
+};
+
 // Thread safety: on the range loop. Ownership: of none of the sessions; they outlive their registration.
 class SessionHub {
  public:
@@ -96,9 +102,8 @@ class SessionHub {
   CrossSlotScripts cross_slot_scripts;
   KeyspaceChoices keyspaces;  // as the directory has them
   KeyspaceTimes keyspace_times;
-  std::shared_ptr<LongCommand> long_command;           // that a session runs just now; null: another one, or none
-  size_t slow_upload_bytes = 0;                        // of large commands that come slowly, see kSlowUploadBytesMax
-  size_t slow_upload_bytes_max = kSlowUploadBytesMax;  // A small memory budget lowers it.
+  std::shared_ptr<LongCommand> long_command;  // that a session runs just now; null: another one, or none
+  SlowUploads slow_uploads;
   Counter failures;               // The replies that tell of a failure of the cluster, and not of the command.
   CommandStats* stats = nullptr;  // for the commands of scripts; null: nobody counts
   Peers* peers = nullptr;         // the node sets these three when it has loaded

@@ -20,7 +20,7 @@ Session::Session(uint64_t id, CommandSink& sink, SessionOptions options)
       sender_(*this, client_, sink, replies_, accounts_),
       scatter_(sender_, sink, replies_, accounts_),
       transactions_(client_, sink, sender_, replies_, accounts_, options_.limits.parser.command_bytes_max),
-      upload_(id, sink, parser_, input_, hub_.slow_upload_bytes, hub_.slow_upload_bytes_max),
+      upload_(id, sink, parser_, input_, hub_.slow_uploads.bytes, hub_.slow_uploads.bytes_max),
       admission_(client_, sink, input_, replies_, sender_, transactions_, login_),
       dispatcher_(client_, sink, options_.stats, parser_, input_, accounts_, replies_, sender_, scatter_, transactions_,
                   admission_),

@@ -486,7 +486,7 @@ class Life {
       m->run_on_loop([machine = m.get()] {
         std::vector<RangeId> ranges;
         for (const auto& [id, replica] : machine->node()->replicas()) ranges.push_back(id);
-        (void)machine->node()->admin().start_scrub(ranges);
+        (void)machine->node()->admin().scrubs().try_start_scrub(ranges);
       });
     }
     std::string left;
@@ -494,7 +494,7 @@ class Life {
       left.clear();
       for (const auto& m : machines_) {
         if (!m->running()) continue;
-        if (m->node()->admin().scrub_status().state != storage::ScrubStatus::State::kDone)
+        if (m->node()->admin().scrubs().status().state != storage::ScrubStatus::State::kDone)
           left += " scrub of " + m->address();
         for (const auto& [id, replica] : m->node()->replicas()) {
           if (replica->core().suspect() || replica->core().damaged() || replica->tablet().stats().corrupt) {

@@ -9,6 +9,7 @@
 #include "server/admin/jobs/granted_jobs.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/node_names.h"
+#include "server/node/duties/scrub_scheduler.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
 
@@ -203,9 +204,9 @@ void answer_cancellation(const AdminSources& s, std::string_view reply, bool dry
 }
 
 void cancel_scrub_job(const AdminSources& s, const Job& job, bool dry_run, const AdminDone& done) {
-  const bool runs = s.node->scrub_status().state == storage::ScrubStatus::State::kRunning;
+  const bool runs = s.node->scrubs().status().state == storage::ScrubStatus::State::kRunning;
   if (!runs) return done(Problem{.status = 409, .detail = "it is too late: the scrub has ended"}.reply());
-  if (!dry_run && s.node->cancel_scrub()) s.jobs->end(job.id, Job::State::kCancelled, std::string(kCancelledReason));
+  if (!dry_run && s.node->scrubs().cancel()) s.jobs->end(job.id, Job::State::kCancelled, std::string(kCancelledReason));
   answer_cancellation(s, "+the scrub ends\r\n", dry_run, done);
 }
 

@@ -4,6 +4,7 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/replica_calls.h"
+#include "server/node/duties/scrub_scheduler.h"
 #include "server/node/node_admin.h"
 
 namespace cairn::server {
@@ -34,7 +35,7 @@ bool update_scrub_job(const AdminSources& s, const std::string& id) {
   using State = storage::ScrubStatus::State;
   Job* job = s.jobs->running(id);
   if (job == nullptr) return false;
-  const storage::ScrubStatus status = s.node->scrub_status();
+  const storage::ScrubStatus status = s.node->scrubs().status();
   job->done = status.bytes_done;
   job->total = status.bytes;
   if (status.state == State::kRunning) return true;
@@ -57,7 +58,7 @@ void watch_scrub_job(const AdminSources& s, const std::string& id) {
 // `job` is the id of the newest scrub's job, which must get its result before the next scrub replaces the status.
 void start(const AdminSources& s, std::string& job, const std::vector<RangeId>& ranges, const AdminDone& done) {
   update_scrub_job(s, job);
-  if (!s.node->start_scrub(ranges)) {
+  if (!s.node->scrubs().try_start_scrub(ranges)) {
     return done(Problem{.status = 409,
                         .detail = "a scrub is under way on this node",
                         .hint = "GET /v1/storage/scrub shows how far it is; DELETE ends it."}
@@ -68,17 +69,17 @@ void start(const AdminSources& s, std::string& job, const std::vector<RangeId>& 
                        .text = fmt::format("a scrub of {} ranges", ranges.size()),
                        .node = s.node->identity().node});
   watch_scrub_job(s, job);
-  done(accepted_reply(scrub_json(s.node->scrub_status()), job));
+  done(accepted_reply(scrub_json(s.node->scrubs().status()), job));
 }
 
 void cancel(const AdminSources& s, const AdminDone& done) {
-  if (!s.node->cancel_scrub()) {
+  if (!s.node->scrubs().cancel()) {
     return done(Problem{.status = 409,
                         .detail = "no scrub is under way on this node",
                         .hint = "GET /v1/storage/scrub shows the newest one."}
                     .reply());
   }
-  done(json_reply(scrub_json(s.node->scrub_status())));
+  done(json_reply(scrub_json(s.node->scrubs().status())));
 }
 
 }  // namespace
@@ -109,7 +110,7 @@ void add_scrub_routes(RouteTable& table, const AdminSources& s) {
                    .body = {},
                    .answers = {{200, kJson, "Scrub", "The newest one"}},
                    .run = [&s](const CallPointer&, const AdminDone& done) {
-                     done(json_reply(scrub_json(s.node->scrub_status())));
+                     done(json_reply(scrub_json(s.node->scrubs().status())));
                    }});
   table.push_back(
       {.method = "DELETE",

@@ -63,7 +63,7 @@ CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ran
   hub_.unblock = [this](uint64_t session, Unblock reason) { return blocked_.unblock(session, reason); };
   const uint64_t sixteenth = std::max(node_.memory->total() / 16, MemoryBudget::kSmallBytes);
   hub_.listeners.tracking.set_bytes_max(sixteenth);
-  hub_.slow_upload_bytes_max = std::min<uint64_t>(kSlowUploadBytesMax, 2 * sixteenth);
+  hub_.slow_uploads.bytes_max = std::min<uint64_t>(kSlowUploadBytesMax, 2 * sixteenth);
   hub_.cluster_client_met = [this](std::string_view client, std::string_view library) {
     for (const auto& [id, record] : node_.directory.nodes()) {
       if (id != node_.identity.node && record.guesses_cluster_clients() && node_.peer(id).reachable)

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/key_place.h"
-#include "server/call/busy_keys.h"
+#include "server/call/peers.h"
 #include "server/commands/command.h"
 
 namespace cairn::server {

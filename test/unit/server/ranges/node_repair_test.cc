@@ -109,7 +109,7 @@ TEST_CASE("a damaged replica hands leadership over and is mended by a snapshot, 
     throw std::runtime_error("no follower");
   }();
   t.flip_bits(damaged, range);
-  SECTION("found by a scrub") { REQUIRE(damaged.node->admin().start_scrub({range})); }
+  SECTION("found by a scrub") { REQUIRE(damaged.node->admin().scrubs().try_start_scrub({range})); }
   SECTION("found by reads") { t.h.fs.set_cold(true); }
   for (int round = 0; round < 3; ++round) {
     for (const std::string& key : keys) {
@@ -117,7 +117,7 @@ TEST_CASE("a damaged replica hands leadership over and is mended by a snapshot, 
     }
     CHECK(t.ask(*t.nodes[1], {"SET", "more" + std::to_string(round), "x"}) == "+OK\r\n");
   }
-  REQUIRE(damaged.node->admin().start_scrub({range}));  // of a follower nobody reads
+  REQUIRE(damaged.node->admin().scrubs().try_start_scrub({range}));  // of a follower nobody reads
   CHECK(t.h.run_until([&] { return damaged.node->data_plane().counters().repairs.get() == 1 && t.whole(range); }));
   // It has all rows, and may lead.
   REQUIRE(t.h.run_until([&] { return t.caught_up(range); }));
@@ -144,7 +144,7 @@ TEST_CASE("a damaged replica acknowledges: with another node down the range goes
   const std::string gone = others[1]->options.addresses.peer;
   std::erase(t.nodes, others[1]);
   t.h.stop(gone);
-  REQUIRE(others[0]->node->admin().start_scrub({range}));
+  REQUIRE(others[0]->node->admin().scrubs().try_start_scrub({range}));
   CHECK(t.h.run_until([&] { return t.replica(*others[0], range).core().damaged(); }));
   CHECK(t.ask(leader, {"SET", "k0", "new"}) == "+OK\r\n");
   CHECK(t.h.run_until([&] { return t.whole(range); }));
@@ -206,8 +206,8 @@ TEST_CASE(
   n = &h.start(options);
   REQUIRE(next_after(0, 45 * kSecond));  // counted from the end of the one before, not from the start
   CHECK_FALSE(next_after(1, 70 * kSecond));
-  REQUIRE(n->node->admin().start_scrub({kSystemRange}));
-  CHECK(n->node->admin().cancel_scrub());
+  REQUIRE(n->node->admin().scrubs().try_start_scrub({kSystemRange}));
+  CHECK(n->node->admin().scrubs().cancel());
   CHECK_FALSE(next_after(1, 70 * kSecond));
   n->options.scrub_interval = 0;
   n->node->reconfigure(n->options);
@@ -235,7 +235,7 @@ TEST_CASE("a node whose received snapshot is damaged before it was installed sta
   };
   // The mark is in the log, and the manifest has not followed.
   t.flip_bits(*follower, range);
-  REQUIRE(follower->node->admin().start_scrub({range}));
+  REQUIRE(follower->node->admin().scrubs().try_start_scrub({range}));
   REQUIRE(t.h.run_until([&] { return t.replica(*follower, range).core().damaged(); }));
   CHECK(t.ask(leader, {"SET", "k0", value + "2"}) == "+OK\r\n");
   REQUIRE(t.h.run_until(received));
@@ -283,7 +283,7 @@ struct Transfer : Trio {
     sender = &leader(range);
     receiver = *std::ranges::find_if(nodes, [&](HarnessNode* n) { return n != sender; });
     flip_bits(*receiver, range);
-    REQUIRE(receiver->node->admin().start_scrub({range}));
+    REQUIRE(receiver->node->admin().scrubs().try_start_scrub({range}));
     REQUIRE(h.run_until([&] { return replica(*receiver, range).core().damaged(); }));
     // A damaged replica that has every entry can be sent a snapshot as new as the commit index.
     CHECK(ask(*sender, {"SET", keys[0], value(keys[0])}) == "+OK\r\n");

@@ -728,35 +728,35 @@ TEST_CASE("a large command that comes slowly gives its room to others, and goes 
   h.session->on_input(set.substr(100'000 + kUploadPaceBytes, 1000));
   h.session->watch_upload();
   CHECK(h.sink.room_left == 1);
-  CHECK(h.sink.shared.slow_upload_bytes == 101'000 + kUploadPaceBytes);
+  CHECK(h.sink.shared.slow_uploads.bytes == 101'000 + kUploadPaceBytes);
   CHECK(!h.session->paused());
   CHECK(h.bytes(set.substr(101'000 + kUploadPaceBytes)) == kOk);
-  CHECK(h.sink.shared.slow_upload_bytes == 0);
+  CHECK(h.sink.shared.slow_uploads.bytes == 0);
 
   // Such clients hold too much: this one needs room like everybody else, and who was silent for long has to go.
   h.session->on_input(set.substr(0, 100'000));
   h.session->watch_upload();
   h.session->watch_upload();
-  CHECK(h.sink.shared.slow_upload_bytes == 100'000);
+  CHECK(h.sink.shared.slow_uploads.bytes == 100'000);
   Session other(7, h.sink, h.options);
   h.sink.shared.add(other);
   other.on_input(set.substr(0, 200'000));
   other.watch_upload();
-  h.sink.shared.slow_upload_bytes += kSlowUploadBytesMax;
+  h.sink.shared.slow_uploads.bytes += kSlowUploadBytesMax;
   h.sink.clock += kSilentUpload - 1;
   other.watch_upload();
   CHECK(!h.session->killed());
   h.sink.clock += 1;
   other.watch_upload();
   CHECK(h.session->killed());
-  CHECK(h.sink.shared.slow_upload_bytes == kSlowUploadBytesMax);
-  h.sink.shared.slow_upload_bytes = 0;
+  CHECK(h.sink.shared.slow_uploads.bytes == kSlowUploadBytesMax);
+  h.sink.shared.slow_uploads.bytes = 0;
   other.watch_upload();
-  h.sink.shared.slow_upload_bytes += kSlowUploadBytesMax;
+  h.sink.shared.slow_uploads.bytes += kSlowUploadBytesMax;
   h.sink.room = false;
   other.on_input(set.substr(200'000, 10));
   CHECK(other.paused());
-  CHECK(h.sink.shared.slow_upload_bytes == kSlowUploadBytesMax);
+  CHECK(h.sink.shared.slow_uploads.bytes == kSlowUploadBytesMax);
   h.sink.shared.remove(7);
 }
 
