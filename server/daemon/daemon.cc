@@ -534,6 +534,7 @@ class Daemon {
     s.tls_findings = [this] { return credentials_.watch().findings(); };
     s.started = clock_.now();
     s.stopping = [this] { return ending_.has_begun; };
+    s.server = &data_plane_.router().hub().server;
     s.audit_lines_lost = &records_.audit_log.lost();
     if (!config_.audit_file.empty())
       s.audit = [this](const AuditEvent& event, bool often) { records_.audit_log.note(event, often); };

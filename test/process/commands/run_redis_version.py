@@ -7,7 +7,7 @@ import re
 import subprocess
 
 from harness.backup_place import Place
-from harness.cluster import BINARY, Cluster, expect, info, wait_for
+from harness.cluster import BINARY, Cluster, expect, http_get, info, wait_for
 from harness.redis_server import RedisServer
 from harness.resp import Client
 from harness.runner import Runner
@@ -38,6 +38,7 @@ def setting(workspace):
     select(cluster, "7.0")
     expect_version(cluster, b"7.0.15", b"19.989999999999998")
     alone = cluster.nodes[1]
+    expect("7.0.15" in http_get(alone.admin, "/v1/version"), "the admin API reports another version")
     wait_for(lambda: "redis_version 7.0" in pathlib.Path(alone.directory, "data", "IDENTITY").read_text(), "the node stores the new version")
     cluster.kill()
     alone.start()
