@@ -63,7 +63,8 @@ class Comparison::Reply {
 
 namespace {
 constexpr uint64_t kNoExpiry = UINT64_MAX;  // The reply -1, as an unsigned number.
-constexpr uint64_t kSkewMs = 1000;          // the cluster's clock may be so far ahead
+constexpr size_t kScoreReplyBytes = 32;
+constexpr uint64_t kSkewMs = 1000;  // the cluster's clock may be so far ahead
 
 // Two HyperLogLogs are equal if their registers are. The encoding and the cached count depend on who has read them.
 std::optional<hll::Registers> decode_hll_registers(std::string_view value) {
@@ -82,6 +83,15 @@ bool are_equal_documents(std::string_view one, std::string_view other) {
   json::Source source(unlimited);
   source.raise_step_limit_for(left->bytes.size() + right->bytes.size());
   return json::are_equal(source, left->value(), right->value()) && source.complete();
+}
+
+// The text of a score depends on the cluster's Redis version, so the numbers are compared.
+bool reply_matches_scores(std::string_view reply, std::span<const double> scores) {
+  const std::vector<std::string> words = flatten_reply(reply).value_or(std::vector<std::string>());
+  return std::ranges::equal(words, scores, [](const std::string& word, double wanted) {
+    double score = 0;
+    return parse_score(word, score) && score == wanted;
+  });
 }
 
 bool reply_matches_samples(std::string_view reply, const series::Samples& samples) {
@@ -203,9 +213,10 @@ void Comparison::compare_elements(const Piece& piece) {
       send_and_compare_reply(each, "other members", {"SMISMEMBER", key}, items);
       return expect_length("SCARD");
     case ValueType::kSortedSet:
-      each.array(items.size());
-      for (const double score : piece.value.scores) each.text(score_text(score == 0 ? 0 : score));  // Cairn has no -0
-      send_and_compare_reply(each, "other members or scores", {"ZMSCORE", key}, items);
+      send_and_check_reply(
+          [scores = piece.value.scores](std::string_view reply) { return reply_matches_scores(reply, scores); },
+          kScoreReplyBytes * items.size(), "other members or scores",
+          std::move(Request().add_command({"ZMSCORE", key}, items)));
       return expect_length("ZCARD");
     case ValueType::kHash: compare_hash_fields(piece); return expect_length("HLEN");
     case ValueType::kStream:

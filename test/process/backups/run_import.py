@@ -46,6 +46,18 @@ def recipe(workspace):
         expect(content(new) == content(old), "the data differ")
 
 
+def scores_in_both_versions(workspace):
+    """The cluster prints 19.99 in one way as Redis 7.4, and in another as Redis 7.0."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    with saved(workspace, [("ZADD", "prices", 19.99, "book", "1e23", "planet", "-inf", "debt")]) as (_, file), node.client_connection() as new:
+        cairnd("import", to(node), file)
+        for version in "7.4", "7.0":
+            expect(new("CONFIG", "SET", "redis-version", version) == b"OK", version)
+            cairnd("verify", to(node), file, says="all equal")
+        new("ZREM", "prices", "book")
+        cairnd("verify", to(node), file, code=1, says="other members or scores")
+
+
 CHANGES = [("APPEND string x", "another value"), ("LSET list -1 x", "other elements"), ("SADD numbers 1", "another length"),
            ("PERSIST set", "another expiry"), ("ZINCRBY zset 0.001 m3", "other members or scores"),
            ("HEXPIRE hash 999 FIELDS 1 f1", "other expiries of fields"), ("XCLAIM stream g a 0 2-1", "other pending entries"),
@@ -258,6 +270,7 @@ def main():
     runner = Runner(__doc__)
     runner.check("import_recipe", recipe)
     runner.check("import_types_and_differences", types_and_differences)
+    runner.check("import_scores_in_both_versions", scores_in_both_versions)
     runner.check("import_prefix_rules", prefix_rules)
     runner.check("import_bad_input", lambda workspace: bad_input(workspace, runner.rounds(23, 1)))
     runner.check("import_user_and_tls", user_and_tls)
