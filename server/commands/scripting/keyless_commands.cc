@@ -146,8 +146,12 @@ EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_info(EvalContext& ctx, Argv argv, bool is_standalone) {
   const RowView& rows = ctx.rows;
   InfoReport report = rows.captured_info;
-  if (!report && rows.server != nullptr && rows.server->capture_info)
-    report = rows.server->capture_info(rows.range != nullptr ? rows.range->keyspace_id : ctx.keyspace, 0);
+  // Collecting the figures visits every connection, and some scripts ask INFO for the version in each call.
+  const bool counts_keys = argv.size() > 1 && equals_ignoring_case(argv[1], "KEYSPACE");
+  if (!report && rows.server != nullptr && rows.server->capture_info) {
+    report = rows.server->capture_info(rows.range != nullptr ? rows.range->keyspace_id : ctx.keyspace,
+                                       counts_keys ? 0 : 100 * kMillisecond);
+  }
   if (!report) return fail(ctx, "ERR INFO cannot run in a script here: send it as a command of its own");
   ctx.reply.verbatim(report(argv.subspan(1), is_standalone));
   return EvalStatus::kDone;

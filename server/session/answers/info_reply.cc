@@ -161,13 +161,16 @@ void offer_info_to_scripts(CommandSink& sink) {
   struct Captured {
     InfoReport report;
     Instant at = 0;
+    RedisVersion version = kRedisVersionOfNewCluster;
   };
   sink.hub().server.capture_info = [&sink, recent = std::map<KeyspaceId, Captured>()](KeyspaceId keyspace,
                                                                                       Duration age_max) mutable {
     if (age_max == 0) return capture_info_report(sink, keyspace);
     const Instant now = sink.now();
-    std::erase_if(recent, [&](const auto& one) { return now - one.second.at >= age_max; });
-    if (!recent.contains(keyspace)) recent[keyspace] = {capture_info_report(sink, keyspace), now};
+    const RedisVersion version = sink.hub().server.redis_version();
+    std::erase_if(recent,
+                  [&](const auto& one) { return now - one.second.at >= age_max || one.second.version != version; });
+    if (!recent.contains(keyspace)) recent[keyspace] = {capture_info_report(sink, keyspace), now, version};
     return recent[keyspace].report;
   };
 }
