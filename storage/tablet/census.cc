@@ -373,7 +373,8 @@ void TabletCensus::apply_scan_result(RowScan& scan) {
   // Heavy writes can invalidate every scan. Its sum was correct at its start, so it still answers callers from before
   // then.
   for (size_t number = 0; auto& done : std::exchange(uncounted_, {})) {
-    if (counts_.known() || number++ >= scan.waiters) {
+    const bool came_during_scan = number++ >= scan.waiters;
+    if (counts_.known() || came_during_scan) {
       count(std::move(done));
     } else {
       answer_later<RowSum>(*reads_.store().env().loop, std::move(done), scan.sum);

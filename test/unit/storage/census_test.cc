@@ -319,6 +319,32 @@ TEST_CASE("a count stays exact when lookups are given up during a scan") {
   CHECK(f.count() == RowSum{1, 0});
 }
 
+TEST_CASE("no count is answered from a scan that began before it was asked for") {
+  const uint64_t seed = GENERATE(range(1, 21));
+  Counted f(seed);
+  SeededRandom random(seed);
+  int64_t rows = 0, unanswered = 0;
+  for (int turn = 0; turn < 600; ++turn) {
+    const uint64_t dice = random.below(10);
+    if (dice < 4) {
+      ++rows;
+      put(f.tablet(), static_cast<uint64_t>(rows), "k" + std::to_string(rows), "v");
+      if (dice < 2) f.tablet()->flush();
+    } else if (dice < 7) {
+      ++unanswered;
+      f.tablet()->count([&unanswered, least = rows](Result<RowSum> sum) {
+        --unanswered;
+        CHECK(sum->rows >= least);
+      });
+    } else {
+      for (uint64_t steps = random.below(6); steps > 0; --steps) f.machine.step();
+    }
+  }
+  CHECK(f.count().rows == rows);
+  f.machine.settle();
+  CHECK(unanswered == 0);
+}
+
 TEST_CASE("the next start knows the number of rows without reading them") {
   Counted f(1);
   for (uint64_t i = 1; i <= 500; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e900000000");
