@@ -622,6 +622,20 @@ TEST_CASE("a command that no frame can carry is answered, and the next one goes"
   CHECK(forwarding.waiting() == 1);
 }
 
+TEST_CASE("a read whose reply is lost does not run again if a later read of its key has been answered") {
+  Host host;
+  host.leader = {2};
+  Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
+  add(forwarding, "k", 1);
+  add(forwarding, "other", 2);
+  add(forwarding, "k", 3);
+  answer(forwarding, host.frames.at(2), kOkFrame);
+  host.here = true;
+  forwarding.peer_lost({2});
+  forwarding.pump_all();
+  CHECK(host.delivered == std::vector<std::string>{"3 +ok", "1 -CLUSTERDOWN", "2 +OK"});
+}
+
 TEST_CASE("a read whose answer takes the connection along every time is given up") {
   Host host;
   host.leader = {2};
