@@ -47,7 +47,8 @@ const SentinelNode* SentinelView::likeliest_master() const {
   const auto best = std::ranges::min_element(nodes, {}, [this](const SentinelNode& node) {
     return std::tuple(node.id == self, node.state, shared_master.value == 0 && node.id < self, node.id);
   });
-  return best != nodes.end() && self.value != 0 ? &*best : nullptr;
+  // A node that does not know the other members yet would name itself, and it fails all commands.
+  return best != nodes.end() && best->id != self ? &*best : nullptr;
 }
 
 std::vector<std::string_view> parse_sentinel_master_names(std::string_view configured) {

@@ -60,7 +60,7 @@ void Watch::look_at(size_t index) {
   sample.notes = node.health().summary().notes;
   if (std::string why; !node.ready(&why)) sample.not_ready = why.empty() ? "it gives no reason" : why;
   sample.master = master_of(node);
-  sample.withholds_master = node.identity().node.value != 0 &&
+  sample.withholds_master = node.directory().nodes().size() > 1 &&
                             node.data_plane().router().hub().sentinel_view({}).likeliest_master() == nullptr;
   sample.ranges = ranges_of(node);
   for (const server::PeerView& peer : node.peers()) {
