@@ -125,9 +125,9 @@ std::string status_page(const ClusterAnswers& answers) {
   text += format_node_status_table(answers) + format_job_status_table(answers.jobs);
   for (const json& list : {cluster.at("messages"), cluster.value("notes", json::array())}) {
     for (const json& message : list) {
-      text += fmt::format("\n{}: {} [{}]\n  {}\n", terminal_safe_string(message.at("severity")),
-                          terminal_safe_string(message.at("text")), terminal_safe_string(message.at("name")),
-                          terminal_safe_string(message.at("hint")));
+      const std::string name = message.contains("name") ? " [" + terminal_safe_string(message.at("name")) + "]" : "";
+      text += fmt::format("\n{}: {}{}\n  {}\n", terminal_safe_string(message.at("severity")),
+                          terminal_safe_string(message.at("text")), name, terminal_safe_string(message.at("hint")));
       text += blamed_nodes_line(message);
     }
   }

@@ -39,7 +39,7 @@ void fields(Io& io, KeySampleReport& report) {
 // distribution, whose mean follows from the keys with one and with two samples. Returns the lowest count that chance
 // rarely reaches.
 uint64_t lowest_count_above_chance(std::span<const SampledKey> keys) {
-  constexpr double kChanceKeysAccepted = 0.1, kMeanMax = 4;
+  constexpr double kChanceKeysAccepted = 0.002, kMeanMax = 4;
   auto expected = static_cast<double>(std::ranges::count(keys, 1U, &SampledKey::samples));
   const auto twice = static_cast<double>(std::ranges::count(keys, 2U, &SampledKey::samples));
   // A few keys with one sample are no crowd, and the other nodes may have more samples of them.
