@@ -358,7 +358,9 @@ class Cluster:
         end = time.monotonic() + limit
         for node in self.nodes:
             node.wait_ready(end - time.monotonic())
-            wait_for(lambda: http_request(node.admin, "POST", "/v1/probe")[0] == 200, "a probe through node %d" % node.number,
+            # The plain probe fails during an import, and released builds know only the plain one.
+            wait_for(lambda: any(http_request(node.admin, "POST", "/v1/probe" + query)[0] == 200 for query in ("", "?only_ranges")),
+                     "a probe through node %d" % node.number,
                      end - time.monotonic())
         return self
 

@@ -139,10 +139,11 @@ def hot_keys(workspace):
     expect(0.01 < hot["share"] < 0.15 and hot["range"] == site.range_of("shop:hot")["id"] and hot["node"], str(hot))
     site.run("hot-keys", 0, "shop:hot")
     expect(site.call("HOTKEYS", "GET")[0][:4] == [b"key", b"shop:hot", b"db", 0], "HOTKEYS GET")
-    expect(call(site.asked, {}, "PUT", "/v1/users/ada", {"role": "admin", "password": SECRET, "rules": "~* +get"}).status == 201, "a user")
+    expect(call(site.asked, {}, "PUT", "/v1/users/ada", {"role": "admin", "password": SECRET, "rules": "~* +@all"}).status == 201, "a user")
     for rules, is_shown in (("~* +get", True), ("~other:* +@all", False), ("~* +info +ping +set", False)):
-        expect(site.call("ACL", "SETUSER", "ada", "resetkeys", "-@all", *rules.split()) == b"OK", rules)
-        keys = call(site.asked, basic("ada"), "GET", "/v1/hot-keys").json()["keys"]
+        user = {"role": "viewer", "password": SECRET, "rules": "resetkeys -@all " + rules}
+        expect(call(site.asked, basic("ada"), "PUT", "/v1/users/bob", user).status in (200, 201), rules)
+        keys = call(site.asked, basic("bob"), "GET", "/v1/hot-keys").json()["keys"]
         expect(bool(keys) == is_shown, "with %s, the user sees %s" % (rules, keys))
 
 
