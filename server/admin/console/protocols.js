@@ -12,7 +12,7 @@ const TABLES = [
       "if they enclose 1, the difference may be noise. p50 and p99 are the latencies of a SET. Messages, round trips and syncs are those of all nodes, per SET. " +
       "“Effect on Raft's p99” is the factor by which this keyspace slows a Raft keyspace on the same nodes.",
     caveat: "Compare these rates only with each other. Clients and leaders are spread over the three nodes, so with a single-leader protocol, two thirds of the SETs " +
-      "are forwarded and every node syncs its own small batches. The README's rate is several times higher. It comes from another run, in which one node has all clients and all leaders.",
+      "are forwarded and every node syncs its own small batches. The README's rate is nearly twice as high. It comes from the optimized package in another run, in which one node has all clients and all leaders.",
     figures: [
       ["sets_per_s", "SET/s", 0], ["to_raft", "To Raft", 2], ["to_raft_lowest", "Lowest", 2], ["to_raft_highest", "Highest", 2],
       ["p50_ms", "p50 ms", 2], ["p99_ms", "p99 ms", 2],
