@@ -89,7 +89,7 @@ constexpr KeySpec kKeys[] = {
     {"backup.bytes_per_second", KeyKind::kBytes, "[0, 64GiB]",
      "highest rate at which this node writes to a backup store; 0: no limit", NUMBER(backup.bytes_per_second), 0,
      64ull << 30, kReload},
-    {"backup.ca_file", KeyKind::kText, "a file", "CA certificates to trust for S3, instead of the system's",
+    {"backup.ca_file", KeyKind::kText, "a file", "CA certificates to trust for S3, besides the system's",
      PATH(backup.ca_file)},
     {"backup.credentials_file", KeyKind::kText, "a file", "file with the access keys and regions for S3",
      PATH(backup.credentials_file)},

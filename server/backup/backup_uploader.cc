@@ -1,5 +1,7 @@
 #include "server/backup/backup_uploader.h"
 
+#include <fmt/format.h>
+
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "storage/io/file_hash.h"
@@ -8,7 +10,40 @@
 
 namespace cairn::server::backup {
 namespace {
+
 Error as_unavailable_error(const Error& error) { return {ErrorCode::kUnavailable, error.message}; }
+
+// A chunk is stored as NAME, or as NAME-1, NAME-2 and so on if a pending deletion or a lock has ruled out that name.
+std::vector<std::string> stored_copies_of_chunk(const std::string& chunk, const DetailedListing& present) {
+  std::vector<std::string> copies;
+  for (auto at = present.lower_bound(chunk); at != present.end() && at->first.starts_with(chunk); ++at) {
+    const std::string_view suffix = std::string_view(at->first).substr(chunk.size());
+    if (suffix.empty() || (suffix.starts_with('-') && suffix.find_first_not_of("0123456789", 1) == std::string::npos))
+      copies.push_back(at->first);
+  }
+  return copies;
+}
+
+// Returns the name of a copy of the chunk that a new backup can rely on, and calls `upload` if there is none.
+Result<std::string> reuse_or_upload_chunk(const std::string& chunk, uint64_t bytes, DetailedListing& present,
+                                          const std::set<std::string>& pending_deletion,
+                                          const std::function<Result<void>(const std::string& name)>& upload) {
+  constexpr int kRefusalsMax = 16;
+  for (const std::string& copy : stored_copies_of_chunk(chunk, present)) {
+    if (present.at(copy).bytes == bytes && !pending_deletion.contains(copy)) return copy;
+  }
+  int refusals = 0;
+  for (uint64_t number = 0;; ++number) {
+    std::string name = number == 0 ? chunk : fmt::format("{}-{}", chunk, number);
+    if (pending_deletion.contains(name) || (refusals != 0 && present.contains(name))) continue;
+    const Result<void> sent = upload(name);
+    if (is_locked(sent) && ++refusals < kRefusalsMax) continue;
+    CAIRN_TRY_VOID(sent);
+    present[name] = {.bytes = bytes};
+    return name;
+  }
+}
+
 }  // namespace
 
 BackupUploader::BackupUploader() : fs_(storage::make_real_file_system()) {}
@@ -63,7 +98,7 @@ Result<BackupUploader::Known> BackupUploader::verify_file_and_hash_chunks(const 
 }
 
 Result<SavedRange> BackupUploader::for_each_missing_chunk(const Store& store, RangeId range,
-                                                          const storage::TabletImage& image, Listing& present,
+                                                          const storage::TabletImage& image, DetailedListing& present,
                                                           const std::set<std::string>& pending_deletion,
                                                           const Lacking& on_missing_chunk) {
   SavedRange saved{range, {}, {}};
@@ -75,21 +110,32 @@ Result<SavedRange> BackupUploader::for_each_missing_chunk(const Store& store, Ra
                 verify_file_and_hash_chunks(store, image, hashes.size(), file.path, {file.name, file.bytes}));
       known_.emplace(key, std::move(learnt));
     }
-    const Known& known = known_.at(key);
-    std::vector<std::string>& names = saved.files.emplace_back(known.file).chunks;
-    for (size_t chunk = 0; chunk < known.file.chunks.size(); ++chunk) {
+    saved.files.push_back(known_.at(key).file);
+    hashes.push_back(known_.at(key).hash);
+  }
+  saved.tablet = image.encode_manifest(hashes);
+
+  std::vector<std::string> copies;
+  for (const std::string& chunk : saved.chunk_names())
+    std::ranges::move(stored_copies_of_chunk(chunk, present), std::back_inserter(copies));
+  CAIRN_TRY_VOID(store.detect_archived_chunks(present, copies));
+
+  auto saved_file = saved.files.begin();
+  for (const storage::TabletImage::File& file : image.sstable_files()) {
+    const Known& known = known_.at({file.path, store.id()});
+    std::vector<std::string>& names = (saved_file++)->chunks;
+    for (size_t chunk = 0; chunk < names.size(); ++chunk) {
       const uint64_t bytes = store.size_with_cipher_overhead(known.file.chunk_bytes(chunk));
-      names[chunk] = chunk_name_safe_from_deletion(names[chunk], pending_deletion);
-      if (std::exchange(present[names[chunk]], bytes) == bytes) continue;
-      CAIRN_TRY_VOID(on_missing_chunk(names[chunk], bytes, [&]() -> Result<std::string> {
+      const auto read_unchanged = [&]() -> Result<std::string> {
         Result<std::string> read = read_chunk(file.path, known.file, chunk);
         if (!read || hash64(*read) == known.chunk_hashes[chunk]) return read;
         return Error{ErrorCode::kUnavailable, file.path + " has changed on the disk"};
-      }));
+      };
+      const auto upload = [&](const std::string& name) { return on_missing_chunk(name, bytes, read_unchanged); };
+      CAIRN_TRY(names[chunk],
+                reuse_or_upload_chunk(known.file.chunks[chunk], bytes, present, pending_deletion, upload));
     }
-    hashes.push_back(known.hash);
   }
-  saved.tablet = image.encode_manifest(hashes);
   return saved;
 }
 

@@ -20,11 +20,12 @@ class BackupUploader {
   void forget_deleted_files();
 
   // for_each_missing_chunk() calls `on_missing_chunk` for each chunk of the image that is not in `present`, with a
-  // function that reads the chunk. It adds the chunk to `present`.
+  // function that reads the chunk. It adds the chunk to `present`. If the call fails with kObjectLocked, it is repeated
+  // with another name.
   using Lacking = std::function<Result<void>(const std::string& name, uint64_t bytes,
                                              const std::function<Result<std::string>()>& read)>;
   Result<SavedRange> for_each_missing_chunk(const Store& store, RangeId range, const storage::TabletImage& image,
-                                            Listing& present, const std::set<std::string>& pending_deletion,
+                                            DetailedListing& present, const std::set<std::string>& pending_deletion,
                                             const Lacking& on_missing_chunk);
 
   // Returns the census (key count and digest) of a range. It calls `compute` only if the range's files or descriptor

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/fields.h"
+#include "server/backup/object_removal.h"
 #include "server/cluster/state/directory.h"
 
 namespace cairn::server::backup {
@@ -98,10 +99,8 @@ Result<std::vector<std::string>> find_unneeded_objects(const Store& store, const
 Result<void> remove_unneeded_objects(const Store& store, const std::string& folder, const std::set<std::string>& needed,
                                      uint64_t& bytes) {
   CAIRN_TRY(const std::vector<std::string> garbage, find_unneeded_objects(store, folder, needed, bytes));
-  for (const std::string& name : garbage) {
-    CAIRN_TRY_VOID(store.go_on()());
-    CAIRN_TRY_VOID(store.objects().remove(fmt::format("{}/{}", folder, name)));
-  }
+  CAIRN_TRY(const DetailedListing locked, remove_unless_locked(store.objects(), folder, garbage, store.go_on()));
+  for (const auto& [name, object] : locked) bytes -= std::min(bytes, object.bytes);
   return {};
 }
 
@@ -189,8 +188,8 @@ Result<uint64_t> remove_unreferenced_objects(const Store& store) {
   for (const auto& [id, bytes] : backups) ids.insert(id);
   CAIRN_TRY_VOID(remove_unneeded_objects(store, "labels", ids, freed));
   CAIRN_TRY(const std::vector<std::string> chunks, find_unneeded_objects(store, "chunks", needed, freed));
-  CAIRN_TRY_VOID(store.remove_chunks(chunks));
-  return freed;
+  CAIRN_TRY(const uint64_t locked, store.remove_chunks(chunks));
+  return freed - std::min(freed, locked);
 }
 
 }  // namespace cairn::server::backup

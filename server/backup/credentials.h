@@ -10,6 +10,7 @@ namespace cairn::server::backup {
 
 struct BucketLogin {
   std::string key_id, secret, token, region = "us-east-1", addressing_style = "path";
+  friend bool operator==(const BucketLogin&, const BucketLogin&) = default;
 };
 
 // Returns the section that has the name of the store, or else [default]. A line that is not understood is an error,

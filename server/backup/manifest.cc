@@ -127,12 +127,13 @@ std::string only_skipped_backups_text(std::string_view newest_id) {
 
 // A listing does not show whether an archived chunk is readable, so such chunks are read.
 Result<void> Manifest::check_chunks_present(const Store& store) const {
-  CAIRN_TRY(const Listing present, store.list_intact_chunks());
+  CAIRN_TRY(DetailedListing present, store.list_intact_chunks());
   for (const SavedRange& saved : ranges) {
+    CAIRN_TRY_VOID(store.detect_archived_chunks(present, saved.chunk_names()));
     for (const SavedFile& file : saved.files) {
       for (size_t at = 0; at < file.chunks.size(); ++at) {
         const auto found = present.find(file.chunks[at]);
-        const uint64_t bytes = found != present.end() ? found->second : 0;
+        const uint64_t bytes = found != present.end() ? found->second.bytes : 0;
         if (bytes == store.size_with_cipher_overhead(file.chunk_bytes(at))) continue;
         if (bytes == kArchivedObject) {
           const Result<std::string> thawed = store.get_chunk(file.chunks[at]);

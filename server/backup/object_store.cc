@@ -35,16 +35,16 @@ class DirectoryObjects final : public ObjectStore {
     return storage::read_file(*fs_, path);
   }
 
-  Result<Listing> list_written_since(const std::string& folder, uint64_t wall_ms) override {
+  Result<DetailedListing> list_details(const std::string& folder) override {
     const std::string dir = join_path(root_, folder);
-    Listing found;
+    DetailedListing found;
     CAIRN_TRY(const bool exists, fs_->exists(dir));
     if (!exists) return found;
     CAIRN_TRY(const std::vector<std::string> names, fs_->list(dir));
     for (const std::string& name : names) {
       const auto status = fs_->status(join_path(dir, name));
       if (!status && status.error().code != ErrorCode::kNotFound) return status.error();
-      if (status && (wall_ms == 0 || modified_ms(join_path(dir, name)) >= wall_ms)) found[name] = status->bytes;
+      if (status) found[name] = {.bytes = status->bytes, .written_ms = modified_ms(join_path(dir, name))};
     }
     return found;
   }
@@ -103,6 +103,17 @@ std::vector<Result<std::string>> ObjectStore::get_batch(std::span<const std::str
   std::vector<Result<std::string>> all;
   for (const std::string& name : names) all.push_back(get(name));
   return all;
+}
+
+Result<Listing> ObjectStore::list(const std::string& folder) {
+  CAIRN_TRY(const DetailedListing objects, list_details(folder));
+  Listing sizes;
+  for (const auto& [name, object] : objects) sizes.emplace_hint(sizes.end(), name, object.bytes);
+  return sizes;
+}
+
+Result<std::vector<std::string>> ObjectStore::find_archived(std::span<const std::string> /*names*/) {
+  return std::vector<std::string>();
 }
 
 Result<std::optional<uint64_t>> ObjectStore::reported_lifetime_ms(const std::string& /*name*/) {

@@ -31,6 +31,18 @@ inline constexpr size_t kReadsAtOnce = 16;
 
 // The names in a folder, each with the size of its object.
 using Listing = std::map<std::string, uint64_t, std::less<>>;
+
+struct ListedObject {
+  uint64_t bytes = 0;
+  uint64_t written_ms = 0;       // 0 if the time is not known.
+  bool may_be_archived = false;  // Only ObjectStore::find_archived() can tell whether the object is readable.
+};
+using DetailedListing = std::map<std::string, ListedObject, std::less<>>;
+
+// The error of put() and remove() if the storage service forbids changing an existing object, usually up to some age.
+inline constexpr ErrorCode kObjectLocked = ErrorCode::kAlreadyExists;
+inline bool is_locked(const Result<void>& result) { return !result && result.error().code == kObjectLocked; }
+
 // A cancellation check. Long operations call it regularly, and stop if it returns an error.
 using GoOn = std::function<Result<void>()>;
 
@@ -44,9 +56,10 @@ class ObjectStore {
   // Reads at most kReadsAtOnce objects, in parallel where that is faster. Several threads may then call the store's
   // GoOn.
   virtual std::vector<Result<std::string>> get_batch(std::span<const std::string> names);
-  Result<Listing> list(const std::string& folder) { return list_written_since(folder, 0); }
-  // Lists the objects that were last written at `wall_ms` or later. An object of unknown age counts as written at 0.
-  virtual Result<Listing> list_written_since(const std::string& folder, uint64_t wall_ms) = 0;
+  Result<Listing> list(const std::string& folder);
+  virtual Result<DetailedListing> list_details(const std::string& folder) = 0;
+  // Returns those of the objects that have moved to an archive tier or have vanished. It costs one request for each.
+  virtual Result<std::vector<std::string>> find_archived(std::span<const std::string> names);
   // The age at which a lifecycle rule will delete the object, if the storage service reports such a rule.
   virtual Result<std::optional<uint64_t>> reported_lifetime_ms(const std::string& name);
   virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.

@@ -32,6 +32,11 @@ struct SavedRange {
     for (const SavedFile& file : files) sum += file.bytes;
     return sum;
   }
+  std::vector<std::string> chunk_names() const {
+    std::vector<std::string> names;
+    for (const SavedFile& file : files) names.insert(names.end(), file.chunks.begin(), file.chunks.end());
+    return names;
+  }
 };
 
 }  // namespace cairn::server::backup

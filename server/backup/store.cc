@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "config/node_config.h"
 #include "server/backup/cipher.h"
+#include "server/backup/object_removal.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -38,6 +39,12 @@ bool is_missing_or_corrupt(const Error& error) {
   return error.code == ErrorCode::kNotFound || error.code == ErrorCode::kCorruption;
 }
 
+// A lock may keep a copy of the label as it is. That does no harm, because each backup has a copy of its own.
+Result<void> put_label_unless_locked(ObjectStore& objects, std::string_view name, std::string_view label) {
+  const Result<void> written = objects.put(std::string(name), label, true);
+  return is_locked(written) ? Result<void>() : written;
+}
+
 // All copies of the label have the same bytes.
 Result<std::string> load_store_label_object(ObjectStore& objects, std::string_view name) {
   CAIRN_TRY(std::string stored, objects.get(std::string(name)));
@@ -55,6 +62,22 @@ Result<std::string> load_label_of_newest_backup(ObjectStore& objects) {
     if (label || !is_missing_or_corrupt(label.error())) return label;
   }
   return Error{ErrorCode::kNotFound, "no backup has a copy of the label"};
+}
+
+// Returns the size of unneeded chunks that a lock protects. Those of a recent job that failed are no problem. But it is
+// an error if a chunk is older than every backup, because the lock then outlasts the retention.
+Result<uint64_t> measure_locked_chunks(ObjectStore& objects, const DetailedListing& locked) {
+  if (locked.empty()) return 0;
+  CAIRN_TRY(const DetailedListing backups, objects.list_details("backups"));
+  uint64_t oldest_backup_ms = UINT64_MAX, bytes = 0;
+  for (const auto& [id, manifest] : backups) oldest_backup_ms = std::min(oldest_backup_ms, manifest.written_ms);
+  for (const auto& [name, chunk] : locked) {
+    if (chunk.written_ms < oldest_backup_ms)
+      return Error{kObjectLocked,
+                   fmt::format("a lock protects chunks that no backup needs ({} in all)", locked.size())};
+    bytes += chunk.bytes != kArchivedObject ? chunk.bytes : 0;
+  }
+  return bytes;
 }
 
 Result<std::vector<std::string>> read_key_file(const std::string& path) {
@@ -105,6 +128,7 @@ Result<Store> Store::open(const config::NamedStore& named, const config::BackupS
 Result<void> Store::read_or_create_label(const std::vector<std::string>& keys, std::string_view writer,
                                          IfEmpty if_empty) {
   const Result<void> read = read_and_repair_label(keys, writer);
+  if (!read && read.error().code == ErrorCode::kInvalidArgument && open_label_of_newest_backup(keys, writer)) return {};
   if (read || !is_missing_or_corrupt(read.error())) return read;
   CAIRN_TRY(const Listing backups, objects_->list("backups"));
   if (!backups.empty()) {
@@ -124,6 +148,15 @@ Result<void> Store::read_or_create_label(const std::vector<std::string>& keys, s
   return read_and_repair_label(keys, writer);  // Another node may have been first.
 }
 
+// If a lock has kept the shared labels from a key rotation, only the labels of later backups have the new key.
+Result<void> Store::open_label_of_newest_backup(const std::vector<std::string>& keys, std::string_view writer) {
+  const std::string id = id_;
+  CAIRN_TRY(const std::string label, load_label_of_newest_backup(*objects_));
+  CAIRN_TRY_VOID(decode_and_check_label(label, keys, ""));
+  if (id_ != id) return store_settings_error("the newest backup belongs to another store");
+  return decode_and_check_label(label, keys, writer);
+}
+
 Result<void> Store::write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace) {
   std::string label(kLabelMagic), wrapped;
   if (!keys.empty()) {
@@ -132,8 +165,9 @@ Result<void> Store::write_label(const std::vector<std::string>& keys, std::strin
   put_u8(label, kStoreFormat);
   for (const std::string& field : {id_, cluster_, wrapped}) put_bytes(label, field);
   label_ = with_hmac_appended(kLabelName, label);
-  CAIRN_TRY_VOID(objects_->put(std::string(kLabelName), label_, replace));
-  return replace ? objects_->put(std::string(kLabelCopyName), label_, true) : Result<void>();
+  if (!replace) return objects_->put(std::string(kLabelName), label_, false);
+  CAIRN_TRY_VOID(put_label_unless_locked(*objects_, kLabelName, label_));
+  return put_label_unless_locked(*objects_, kLabelCopyName, label_);
 }
 
 // After a key rotation the copies of the older backups are replaced too, so that the old key opens none of them. The
@@ -154,12 +188,14 @@ Result<void> Store::renew_label_for_backup(const std::string& backup_id) const {
       for (const auto& [id, bytes] : labels) names.push_back("labels/" + id);
     }
   }
-  names.push_back("labels/" + backup_id);
   for (const std::string& name : names) {
     CAIRN_TRY_VOID(go_on_());
-    CAIRN_TRY_VOID(objects_->put(name, label_, true));
+    const Result<void> written = objects_->put(name, label_, true);
+    if (is_locked(written)) break;  // The younger ones are locked too.
+    CAIRN_TRY_VOID(written);
   }
-  return {};
+  CAIRN_TRY_VOID(go_on_());
+  return put_label_unless_locked(*objects_, "labels/" + backup_id, label_);
 }
 
 // The store's label file exists twice, and each backup has a copy too. Any of them suffices. A writer repairs the first
@@ -174,7 +210,7 @@ Result<void> Store::read_and_repair_label(const std::vector<std::string>& keys, 
     const Result<std::string> carried = load_label_of_newest_backup(*objects_);
     if (!carried) return is_missing_or_corrupt(carried.error()) ? first.error() : carried.error();
     CAIRN_TRY_VOID(decode_and_check_label(*carried, keys, writer));
-    return writer.empty() ? Result<void>() : objects_->put(std::string(kLabelName), label_, true);
+    return writer.empty() ? Result<void>() : put_label_unless_locked(*objects_, kLabelName, label_);
   }
   const std::string& label = first ? *first : *copy;
   CAIRN_TRY_VOID(decode_and_check_label(label, keys, writer));
@@ -182,7 +218,7 @@ Result<void> Store::read_and_repair_label(const std::vector<std::string>& keys, 
   // decode_and_check_label() writes both copies anew when it changes the key.
   const Result<std::string> present = load_store_label_object(*objects_, kLabelName);
   if (present && *present != label) return {};
-  return objects_->put(std::string(first ? kLabelCopyName : kLabelName), with_hmac_appended(kLabelName, label), true);
+  return put_label_unless_locked(*objects_, first ? kLabelCopyName : kLabelName, label_);
 }
 
 Result<void> Store::decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
@@ -216,7 +252,11 @@ Result<void> Store::put(const std::string& name, std::string_view document) cons
   CAIRN_TRY(const std::string sealed,
             encrypted() ? encrypt(cipher_key_, name, document) : with_hmac_appended(name, document));
   CAIRN_TRY_VOID(go_on_());
-  return objects_->put(name, sealed, true);
+  Result<void> written = objects_->put(name, sealed, true);
+  if (!is_locked(written)) return written;
+  // An earlier try, whose answer was lost, may have written the object.
+  const Result<std::string> present = get(name);
+  return present && *present == document ? Result<void>() : written;
 }
 
 Result<std::string> Store::get(const std::string& name) const { return decrypt_or_verify(name, objects_->get(name)); }
@@ -247,7 +287,11 @@ uint64_t Store::size_with_cipher_overhead(uint64_t chunk_bytes) const {
 }
 
 Result<void> Store::put_chunk(const std::string& name, std::string_view bytes) const {
-  return encrypted() ? put("chunks/" + name, bytes) : objects_->put("chunks/" + name, bytes, true);
+  const std::string object = "chunks/" + name;
+  if (!encrypted()) return objects_->put(object, bytes, true);
+  CAIRN_TRY(const std::string sealed, encrypt(cipher_key_, object, bytes));
+  CAIRN_TRY_VOID(go_on_());
+  return objects_->put(object, sealed, true);
 }
 
 Result<std::string> Store::get_chunk(const std::string& name) const {
@@ -263,27 +307,42 @@ Result<std::string> Store::get_chunk(const std::string& name) const {
 void Store::mark_chunk_as_corrupt(const std::string& name) const { (void)objects_->put("damaged/" + name, "!", true); }
 
 // A corruption mark is removed if its chunk is readable again. Garbage collection removes the marks of unused chunks.
-Result<Listing> Store::list_intact_chunks() const {
-  CAIRN_TRY(Listing chunks, objects_->list("chunks"));
+Result<DetailedListing> Store::list_intact_chunks() const {
+  CAIRN_TRY(DetailedListing chunks, objects_->list_details("chunks"));
   CAIRN_TRY(const Listing damaged, objects_->list("damaged"));
   for (const auto& [name, bytes] : damaged) {
     const auto chunk = chunks.find(name);
     if (chunk == chunks.end()) continue;
     if (get_chunk(name)) {
       (void)objects_->remove("damaged/" + name);
-    } else if (chunk->second != kArchivedObject) {
-      chunks.erase(chunk);
+      continue;
     }
+    CAIRN_TRY_VOID(detect_archived_chunks(chunks, std::span(&name, 1)));
+    if (chunk->second.bytes != kArchivedObject) chunks.erase(chunk);
   }
   return chunks;
 }
 
+Result<void> Store::detect_archived_chunks(DetailedListing& chunks, std::span<const std::string> names) const {
+  constexpr std::string_view kFolder = "chunks/";
+  std::vector<std::string> doubtful;
+  for (const std::string& name : names) {
+    const auto chunk = chunks.find(name);
+    if (chunk != chunks.end() && std::exchange(chunk->second.may_be_archived, false))
+      doubtful.push_back(std::string(kFolder) + name);
+  }
+  CAIRN_TRY(const std::vector<std::string> archived, objects_->find_archived(doubtful));
+  for (const std::string& object : archived) chunks.at(object.substr(kFolder.size())).bytes = kArchivedObject;
+  return {};
+}
+
 // A rule may be limited to objects above or below some size, so this asks about the smallest and the largest chunk.
-Result<std::optional<uint64_t>> Store::shortest_lifetime_ms(const Listing& chunks) const {
+Result<std::optional<uint64_t>> Store::shortest_lifetime_ms(const DetailedListing& chunks) const {
   std::optional<uint64_t> shortest = expire_after_ms_ != 0 ? std::optional(expire_after_ms_) : std::nullopt;
-  auto readable = chunks | std::views::filter([](const auto& chunk) { return chunk.second != kArchivedObject; });
+  const auto size_of = [](const DetailedListing::value_type& chunk) { return chunk.second.bytes; };
+  auto readable = chunks | std::views::filter([&](const auto& chunk) { return size_of(chunk) != kArchivedObject; });
   if (readable.empty()) return shortest;
-  const auto [smallest, largest] = std::ranges::minmax_element(readable, {}, &Listing::value_type::second);
+  const auto [smallest, largest] = std::ranges::minmax_element(readable, {}, size_of);
   for (const std::string& name : std::set{smallest->first, largest->first}) {
     CAIRN_TRY(const std::optional<uint64_t> reported, objects_->reported_lifetime_ms("chunks/" + name));
     if (reported) shortest = std::min(*reported, shortest.value_or(UINT64_MAX));
@@ -291,31 +350,42 @@ Result<std::optional<uint64_t>> Store::shortest_lifetime_ms(const Listing& chunk
   return shortest;
 }
 
-Result<Listing> Store::list_reusable_chunks() const {
-  CAIRN_TRY(Listing chunks, list_intact_chunks());
+Result<DetailedListing> Store::list_reusable_chunks() const {
+  CAIRN_TRY(DetailedListing chunks, list_intact_chunks());
   CAIRN_TRY(const std::optional<uint64_t> lifetime_ms, shortest_lifetime_ms(chunks));
   if (!lifetime_ms) return chunks;
   const uint64_t now_ms = clock_->wall_ms();
-  CAIRN_TRY(const Listing recent,
-            objects_->list_written_since("chunks", now_ms - std::min(*lifetime_ms / 2, now_ms - 1)));
-  std::erase_if(chunks, [&](const auto& chunk) { return !recent.contains(chunk.first); });
+  std::erase_if(chunks, [&](const auto& chunk) {
+    return chunk.second.written_ms == 0 || chunk.second.written_ms + *lifetime_ms / 2 < now_ms;
+  });
   return chunks;
 }
 
 // The lease is checked after writing the list of chunks and before each deletion. So any later job is sure to see the
 // list.
-Result<void> Store::remove_chunks(const std::vector<std::string>& names) const {
-  if (names.empty()) return {};
+Result<uint64_t> Store::remove_chunks(const std::vector<std::string>& names) const {
+  CAIRN_TRY_VOID(remove_old_condemned_lists());
+  if (names.empty()) return 0;
   CAIRN_TRY(const std::string mark, random_bytes(8));
   const std::string list = "condemned/" + to_hex(mark);
   CAIRN_TRY_VOID(put(list, cairn::encode_fields(kCondemnedFormat, names)));
-  Result<void> removed;
-  for (size_t at = 0; removed && at < names.size(); ++at) {
-    removed = go_on_();
-    if (removed) removed = objects_->remove("chunks/" + names[at]);
-  }
+  const Result<DetailedListing> locked = remove_unless_locked(*objects_, "chunks", names, go_on_);
   if (!objects_->has_unanswered_removal()) (void)objects_->remove(list);
-  return removed;
+  if (!locked) return locked.error();
+  return measure_locked_chunks(*objects_, *locked);
+}
+
+// A list stays if a deletion got no answer, or if a lock protects the list. S3 rejects a request 15 minutes after it
+// was signed, so no deletion is pending a day later.
+Result<void> Store::remove_old_condemned_lists() const {
+  constexpr uint64_t kDeletionDelayMaxMs = uint64_t{24} * 3600 * 1000;
+  CAIRN_TRY(const DetailedListing lists, objects_->list_details("condemned"));
+  std::vector<std::string> old;
+  for (const auto& [name, list] : lists) {
+    if (list.written_ms != 0 && list.written_ms + kDeletionDelayMaxMs < clock_->wall_ms()) old.push_back(name);
+  }
+  CAIRN_TRY_VOID(remove_unless_locked(*objects_, "condemned", old, go_on_));
+  return {};
 }
 
 Result<std::set<std::string>> Store::chunks_pending_deletion() const {
@@ -332,12 +402,6 @@ Result<std::set<std::string>> Store::chunks_pending_deletion() const {
   };
   CAIRN_TRY_VOID(get_each(lists, add));
   return condemned;
-}
-
-std::string chunk_name_safe_from_deletion(const std::string& chunk, const std::set<std::string>& condemned) {
-  std::string name = chunk;
-  for (uint64_t number = 1; condemned.contains(name); ++number) name = fmt::format("{}-{}", chunk, number);
-  return name;
 }
 
 }  // namespace cairn::server::backup

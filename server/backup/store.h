@@ -38,6 +38,7 @@ class Store {
   // backup `backup_id` a copy of its own. Requires: the store is open for writing.
   Result<void> renew_label_for_backup(const std::string& backup_id) const;
 
+  // Fails with kObjectLocked only if the locked object has another content.
   Result<void> put(const std::string& name, std::string_view document) const;
   Result<std::string> get(const std::string& name) const;
   // Reads many documents, several at once. An error of `visit` ends the reading.
@@ -49,26 +50,32 @@ class Store {
   Result<void> put_chunk(const std::string& name, std::string_view bytes) const;
   // Reads and checks a chunk. If it is damaged, that is noted in the store.
   Result<std::string> get_chunk(const std::string& name) const;
-  Result<Listing> list_intact_chunks() const;  // Lists the chunks, without those that are known to be damaged.
+  // Lists the chunks, without those that are known to be damaged.
+  Result<DetailedListing> list_intact_chunks() const;
   // Lists the intact chunks that a new backup may rely on. If a lifecycle rule deletes old objects, these are the
   // chunks that have at least half of their lifetime left. The backup uploads the others again.
-  Result<Listing> list_reusable_chunks() const;
+  Result<DetailedListing> list_reusable_chunks() const;
+  // Finds out which of the named chunks are in an archive tier that a listing does not show, and gives them the size
+  // kArchivedObject. Whoever relies on a listed chunk must call this first.
+  Result<void> detect_archived_chunks(DetailedListing& chunks, std::span<const std::string> names) const;
   // Marks a chunk or a backup as damaged in the store. A reader may lack the right to write that mark.
   void mark_chunk_as_corrupt(const std::string& name) const;
 
   // Deletes chunks. The storage service may carry out a deletion long after another node has taken over the job. So the
   // names are first recorded as condemned, and stay so unless every deletion was answered. No new backup may rely on a
-  // condemned name.
-  Result<void> remove_chunks(const std::vector<std::string>& names) const;
+  // condemned name. Returns the bytes that a lock protects for now.
+  Result<uint64_t> remove_chunks(const std::vector<std::string>& names) const;
   Result<std::set<std::string>> chunks_pending_deletion() const;
 
  private:
   Result<std::string> decrypt_or_verify(const std::string& name, Result<std::string> sealed) const;
-  Result<std::optional<uint64_t>> shortest_lifetime_ms(const Listing& chunks) const;
+  Result<std::optional<uint64_t>> shortest_lifetime_ms(const DetailedListing& chunks) const;
+  Result<void> remove_old_condemned_lists() const;
   Result<void> read_or_create_label(const std::vector<std::string>& keys, std::string_view writer, IfEmpty if_empty);
   Result<void> read_and_repair_label(const std::vector<std::string>& keys, std::string_view writer);
   Result<void> decode_and_check_label(std::string_view label, const std::vector<std::string>& keys,
                                       std::string_view writer);
+  Result<void> open_label_of_newest_backup(const std::vector<std::string>& keys, std::string_view writer);
   Result<void> write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace);
 
   std::unique_ptr<ObjectStore> objects_;
@@ -78,10 +85,6 @@ class Store {
   std::string label_;             // The bytes of the label, as they are stored.
   std::string name_, place_, id_, cluster_, cipher_key_, naming_key_;
 };
-
-// The name under which a new backup keeps a chunk: its own, or else the first of NAME-1, NAME-2, ... that is not
-// condemned. A name is condemned if a delayed deletion may still remove it.
-std::string chunk_name_safe_from_deletion(const std::string& chunk, const std::set<std::string>& condemned);
 
 // Returns the store called `name`, or the first store if `name` is empty.
 Result<config::NamedStore> find_store(const config::BackupSettings& settings, std::string_view name);

@@ -1,8 +1,12 @@
 #include "server/backup/job/retention_steps.h"
 
+#include <fmt/format.h>
+
 #include "base/text.h"
 #include "server/backup/catalog.h"
 #include "server/backup/job/restore_client.h"
+#include "server/backup/object_removal.h"
+#include "server/cluster/backups/retention_failure.h"
 #include "server/commands/databases.h"
 #include "server/node/node_admin.h"
 
@@ -38,6 +42,39 @@ Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, co
   return keys_lost_in_mass_deletion(previous.key_counts_by_database(), keys, caches);
 }
 
+// Records its progress in `cleared`, because it can fail half way.
+Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& store, const std::string& newest,
+                                    Cleared& cleared) {
+  CAIRN_TRY(BackupCatalog catalog,
+            backup_task.on_loop<BackupCatalog>([](const NodeParts& node, auto done) { done(node.catalog()); }));
+  const BackupCatalog::Store& known = catalog.stores[store.name()];
+  CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
+  (void)write_cached_backup_summaries(store, all);  // It is only a cache, and a lock may protect the old one.
+  std::vector<RetainedBackup> readable;
+  for (const Summary& one : all) {
+    if (one.manifest_damage.empty())
+      readable.insert(one.id == newest ? readable.begin() : readable.end(), one.retained());
+  }
+  if (readable.empty() || readable.front().id != newest)
+    return Error{ErrorCode::kIoError, "the store does not list the new backup"};
+  // The backup that a paused restore is going to read must stay.
+  const bool deletes = !backup_task.job.replacement.paused;
+  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
+                                                           backups_held_after_restores(catalog, store.name()));
+  CAIRN_TRY(const DetailedListing locked, remove_unless_locked(store.objects(), "backups", expired, store.go_on()));
+  cleared.deleted = expired.size() - locked.size();
+  if (backup_task.level >= kKeptBackupsLevel &&
+      !known.needs_chunk_garbage_collection(cleared.deleted, all.size() - cleared.deleted)) {
+    CAIRN_TRY_VOID(remove_partial_manifests(store));
+  } else {
+    CAIRN_TRY_VOID(remove_unreferenced_objects(store));
+    cleared.swept = true;
+  }
+  if (locked.empty()) return {};
+  return Error{kObjectLocked, fmt::format("a lock protects the expired backup {}{}", locked.begin()->first,
+                                          locked.size() > 1 ? fmt::format(" and {} more", locked.size() - 1) : "")};
+}
+
 }  // namespace
 
 // Key counts are read after the snapshot, so a backup never appears to have keys that were deleted before it. If the
@@ -70,31 +107,16 @@ Result<void> remove_backup_manifest(const Store& store, const std::string& id) {
   return store.objects().remove("backups/" + id);
 }
 
-Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest) {
-  CAIRN_TRY(BackupCatalog catalog,
-            backup_task.on_loop<BackupCatalog>([](const NodeParts& node, auto done) { done(node.catalog()); }));
-  const BackupCatalog::Store& known = catalog.stores[store.name()];
-  CAIRN_TRY(const std::vector<Summary> all, list_backups(store));
-  CAIRN_TRY_VOID(write_cached_backup_summaries(store, all));
-  std::vector<RetainedBackup> readable;
-  for (const Summary& one : all) {
-    if (one.manifest_damage.empty())
-      readable.insert(one.id == newest ? readable.begin() : readable.end(), one.retained());
-  }
-  if (readable.empty() || readable.front().id != newest)
-    return Error{ErrorCode::kIoError, "the store does not list the new backup"};
-  // The backup that a paused restore is going to read must stay.
-  const bool deletes = !backup_task.job.replacement.paused;
-  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
-                                                           backups_held_after_restores(catalog, store.name()));
-  for (const std::string& id : expired) CAIRN_TRY_VOID(remove_backup_manifest(store, id));
-  if (backup_task.level >= kKeptBackupsLevel &&
-      !known.needs_chunk_garbage_collection(expired.size(), all.size() - expired.size())) {
-    CAIRN_TRY_VOID(remove_partial_manifests(store));
-    return Cleared{expired.size(), false};
-  }
-  CAIRN_TRY_VOID(remove_unreferenced_objects(store));
-  return Cleared{expired.size(), true};
+Cleared apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest) {
+  Cleared cleared;
+  if (const Result<void> done = delete_expired_backups(backup_task, store, newest, cleared); !done)
+    cleared.failure = done.error().message;
+  return cleared;
+}
+
+std::string describe_retention(const Cleared& cleared) {
+  return (cleared.deleted != 0 ? fmt::format("; {} older ones are deleted", cleared.deleted) : "") +
+         (cleared.failure.empty() ? "" : std::string(kRetentionFailureText) + cleared.failure);
 }
 
 }  // namespace cairn::server::backup

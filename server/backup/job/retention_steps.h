@@ -14,9 +14,12 @@ Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& 
 struct Cleared {
   uint64_t deleted = 0;  // The number of older backups that were deleted.
   bool swept = false;
+  std::string failure = {};  // Why something stays that should have been deleted, or empty.
 };
 // Deletes the backups that no retention rule keeps, and from time to time removes unreferenced chunks.
-Result<Cleared> apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest);
+Cleared apply_retention(const BackupTask& backup_task, const Store& store, const std::string& newest);
+// Returns what the result of a backup job says about the retention. It is empty or begins with a semicolon.
+std::string describe_retention(const Cleared& cleared);
 Result<void> remove_backup_manifest(const Store& store, const std::string& id);
 
 }  // namespace cairn::server::backup

@@ -47,7 +47,13 @@ Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& 
   }
   std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
   const Manifest begun{backup_task.job.order.backup, *cut, {}, initial_retention_notes(backup_task, store, *cut)};
-  CAIRN_TRY_VOID(begun.write(store, snapshot_manifest_name(backup_task.job)));
+  const Result<void> written = begun.write(store, snapshot_manifest_name(backup_task.job));
+  if (is_locked(written)) {  // An earlier leader has used the name of this attempt.
+    return CatalogEdit([why = written.error().message](BackupCatalog& catalog) {
+      if (catalog.job) catalog.job->start_next_attempt(why);
+    });
+  }
+  CAIRN_TRY_VOID(written);
   std::vector<BackupJob::Part> parts;
   for (const CutPart& part : cut->parts)
     parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
@@ -108,7 +114,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
   if (backup_task.level >= kFencedRestoresLevel) {
     CAIRN_TRY(condemned, store.chunks_pending_deletion());
   }
-  CAIRN_TRY(Listing present, store.list_reusable_chunks());
+  CAIRN_TRY(DetailedListing present, store.list_reusable_chunks());
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
@@ -174,16 +180,14 @@ Result<Manifest> assemble_and_write_manifest(const BackupTask& backup_task, cons
 
 Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& store) {
   CAIRN_TRY(const Manifest manifest, assemble_and_write_manifest(backup_task, store));
-  const Result<Cleared> gone = apply_retention(backup_task, store, manifest.id);
+  const Cleared gone = apply_retention(backup_task, store, manifest.id);
   const Census census = manifest.total_key_counts_and_digests();
   const std::string verdict = census.unreadable == 0
                                   ? "is complete"
                                   : fmt::format("lacks {}. It has all other keys", census.describe_unreadable_keys());
-  std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
-                                 manifest.total_bytes(), backup_task.job.moved_and_total_bytes().first,
-                                 !gone                ? "; but old ones were not cleared: " + gone.error().message
-                                 : gone->deleted != 0 ? fmt::format("; {} older ones are deleted", gone->deleted)
-                                                      : "");
+  std::string text =
+      fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict, manifest.total_bytes(),
+                  backup_task.job.moved_and_total_bytes().first, describe_retention(gone));
   if (const std::string absent = manifest.cut.describe_absent_replicas(); !absent.empty()) text += "; " + absent;
   // A restore may replace keys that cannot be read: nobody could get their values anyway.
   const bool is_good = census.unreadable == 0 || backup_task.job.replacement.paused;
@@ -192,7 +196,7 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
   const bool is_skipped = is_skipped_by_latest(manifest.notes, census.total_keys());
   const uint64_t counted_ms = manifest.notes.skipped_census || is_skipped ? 0 : manifest.cut.wall_ms;
   const auto note_upkeep =
-      [end, name = store.name(), counted_ms, cleared = gone.value_or(Cleared{1, false}),
+      [end, name = store.name(), counted_ms, cleared = gone,
        absent = manifest.cut.describe_absent_replicas(backup_task.job.restored.fenced)](BackupCatalog& catalog) {
         if (catalog.job && catalog.job->replacement.paused) catalog.job->replacement.absent = absent;
         BackupCatalog::Store& known = catalog.stores[name];

@@ -6,6 +6,8 @@
 #include <ranges>
 #include <utility>
 
+#include "server/cluster/backups/retention_failure.h"
+
 namespace cairn::server {
 namespace {
 
@@ -64,6 +66,9 @@ void forget_old_jobs(BackupCatalog& catalog, uint64_t now_ms) {
   for (const BackupCatalog::Ended& job :
        catalog.ended | std::views::reverse | std::views::take(BackupCatalog::kEndedKept))
     kept.insert(job.serial);
+  for (const auto& [name, store] : catalog.stores) {
+    if (const BackupCatalog::Ended* job = job_with_failed_retention(catalog, name)) kept.insert(job->serial);
+  }
   std::erase_if(catalog.ended, [&](const BackupCatalog::Ended& job) { return !kept.contains(job.serial); });
 }
 

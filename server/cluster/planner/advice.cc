@@ -7,6 +7,7 @@
 #include <array>
 #include <map>
 
+#include "server/cluster/backups/retention_failure.h"
 #include "server/cluster/planner/network_messages.h"
 #include "server/cluster/planner/planner_facts.h"
 
@@ -362,6 +363,12 @@ class Adviser {
         warn("backup_failing",
              fmt::format("flushes need a backup to the store {}, and the last one has failed: {}", name, store.failure),
              kLookAndTry);
+      }
+      if (const BackupCatalog::Ended* job = job_with_failed_retention(facts_.backups, name)) {
+        warn("backup_retention_failing",
+             fmt::format("old backups stay in the store {}: {}", name, retention_failure_of(*job)),
+             "Let Cairn delete objects there. If the bucket has a lock, keep backups for longer than the lock lasts, "
+             "with `cairnd backup schedule --keep-for`. The next backup tries again.");
       }
       if (!store.overdue(facts_.wall_ms)) continue;
       const uint64_t age_s = (facts_.wall_ms - std::max(store.good_ms, store.scheduled_ms)) / 1000;

@@ -224,7 +224,7 @@ def botocore_agrees(workspace):
         for method, target, headers, body in seen:
             path, _, query = target.partition("?")
             # botocore escapes the parameters, and hashes the body, by itself.
-            given = {name: value for name, value in headers.items() if name.startswith(("x-amz-", "content-md5", "if-"))}
+            given = {name: value for name, value in headers.items() if name.startswith(("x-amz-", "content-md5", "content-type", "if-"))}
             request = AWSRequest(method, "http://" + headers["host"] + path, given, body, dict(urllib.parse.parse_qsl(query)))
             request.context["timestamp"] = headers["x-amz-date"]
             signer = S3SigV4Auth(Credentials(s3_mock.KEY_ID, SECRET, "a/b+c="), "s3", s3_mock.REGION)

@@ -12,6 +12,11 @@ import urllib.parse
 
 KEY_ID, REGION, BUCKET = "tester", "test-1", "bucket"
 DAY = 24 * 3600
+GOOGLE_LOCK, R2_LOCK = (403, "RetentionPolicyNotMet"), (409, "ObjectLockedByBucketPolicy")
+
+
+def error(status, code):
+    return status, ("<Error><Code>%s</Code></Error>" % code).encode()
 
 
 def signature(secret, method, target, headers, names):
@@ -39,6 +44,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if (self.headers["authorization"] != signature(self.server.secret, self.command, self.path, self.headers, signed)
                 or self.headers["x-amz-content-sha256"] != hashlib.sha256(body).hexdigest()):
             return 403, b"<Error><Code>SignatureDoesNotMatch</Code></Error>"
+        if any(name not in signed for name in map(str.lower, self.headers) if name.startswith(("host", "content-type", "content-md5", "x-amz-"))):
+            return error(403, "AccessDenied")  # as Ceph does
+        if self.headers["x-amz-security-token"] in self.server.expired_tokens:
+            return error(400, "ExpiredToken")
         if self.command == "PUT" and self.headers["content-md5"] != base64.b64encode(hashlib.md5(body).digest()).decode():
             return 400, b"<Error><Code>InvalidRequest</Code><Message>Object Lock needs a checksum</Message></Error>"
         virtual, archived = self.headers["host"].startswith(BUCKET + "."), self.server.archived
@@ -47,16 +56,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
             keys = [k for k in sorted(objects) if k.startswith(query["prefix"]) and "+&=" + k > query.get("continuation-token", "")]
             page = "".join("<Contents><Key>%s</Key><LastModified>%s</LastModified><Size>%d</Size><StorageClass>%s</StorageClass></Contents>" % (
                 k, time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(self.server.written.get(k))), len(objects[k]),
-                "DEEP_ARCHIVE" if k in archived else "STANDARD") for k in keys[:3])
+                self.server.storage_class(k)) for k in keys[:3])
             more = "true</IsTruncated><NextContinuationToken>+&amp;=%s</NextContinuationToken>" % keys[2] if keys[3:] else "false</IsTruncated>"
             return 200, ("<ListBucketResult><IsTruncated>%s%s</ListBucketResult>" % (more, page)).encode()
         if self.command == "HEAD":
             self.more_headers = self.server.headers_of(key)
             return 200 if key in objects else 404, b""
-        if self.command == "GET" and archived.get(key) == "frozen":
+        if self.command == "GET" and archived.get(key) in ("frozen", "tiered"):
             return 403, b"<Error><Code>InvalidObjectState</Code></Error>"
         if self.command == "GET":
             return (200, objects[key]) if key in objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")
+        if self.server.is_locked(key):
+            return error(*self.server.lock_answer)
         if self.command == "DELETE":
             objects.pop(key, None)
             return 204, b""
@@ -92,7 +103,9 @@ class Bucket(http.server.ThreadingHTTPServer):
     """`fault(method, target)` may wait, and gives None, a status, or what becomes of the answer: "lost" or "cut".
 
     It has Object Lock, so it wants a checksum of each object. `archived` maps keys to "frozen" or "thawed". If `expiry_days` is set,
-    a lifecycle rule deletes objects of that age in `pass_days`."""
+    a lifecycle rule deletes objects of that age in `pass_days`. If `tiering_days` is set, all objects are in Intelligent-Tiering, and
+    `pass_days` moves the chunks of that age to an archive tier. If `lock_days` is set, an object below `lock_prefix` can be neither replaced
+    nor deleted before that age."""
     request_queue_size = 64
 
     def __init__(self, secret, pair=None):
@@ -100,6 +113,8 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.secret, self.objects, self.requests, self.lock, self.fault = secret, {}, [], threading.Lock(), lambda *_: None
         self.archived, self.observe = {}, lambda method, target, headers, body: None
         self.written, self.expiry_days, self.reports_expiry = {}, None, True
+        self.expired_tokens, self.tiering_days = set(), None
+        self.lock_days, self.lock_prefix, self.lock_answer = 0, "", GOOGLE_LOCK
         self.url = "%s://127.0.0.1:%d/%s" % ("https" if pair else "http", self.server_port, BUCKET)
         if pair:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -107,12 +122,20 @@ class Bucket(http.server.ThreadingHTTPServer):
             self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
+    def storage_class(self, key):
+        return "INTELLIGENT_TIERING" if self.tiering_days else "DEEP_ARCHIVE" if key in self.archived else "STANDARD"
+
+    def is_locked(self, key):
+        return bool(self.lock_days) and key in self.objects and key.startswith(self.lock_prefix) and time.time() < self.written[key] + self.lock_days * DAY
+
     def headers_of(self, key):
         written = self.written.get(key, time.time())
         headers = {"Last-Modified": email.utils.formatdate(written, usegmt=True)}
         if self.expiry_days and self.reports_expiry:
             midnight = (written // DAY + self.expiry_days + 1) * DAY
             headers["X-Amz-Expiration"] = 'expiry-date="%s", rule-id="old"' % email.utils.formatdate(midnight, usegmt=True)
+        if self.archived.get(key) == "tiered":
+            headers["X-Amz-Archive-Status"] = "ARCHIVE_ACCESS"
         return headers
 
     def pass_days(self, days):
@@ -120,6 +143,8 @@ class Bucket(http.server.ThreadingHTTPServer):
         with self.lock:
             for key in list(self.objects):
                 self.written[key] -= days * DAY
+                if self.tiering_days and key.startswith("chunks/") and self.written[key] + self.tiering_days * DAY <= time.time():
+                    self.archived[key] = "tiered"
                 if self.expiry_days and self.written[key] + self.expiry_days * DAY <= time.time():
                     del self.objects[key]
 
