@@ -153,7 +153,7 @@ cairn_process_test(start_stop CI 9)
 
 # console
 cairn_process_test(bench CI 5 ONLY console KIND browser)
-cairn_process_test(bench DEEP 12 ONLY faults)
+cairn_process_test(bench DEEP 30 ONLY faults)
 cairn_process_test(bench CI 6)
 cairn_process_test(console CI 140 KIND browser)
 cairn_process_test(console_pages DEEP 25 ONLY manual under_load KIND browser)

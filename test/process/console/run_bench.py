@@ -63,6 +63,12 @@ def faults(workspace):
     expect(sum(row["lost"] + row["cut_lost"] for row in early) > 0, "asynchronous replication has kept its tail: %s" % early)
 
 
+def repeated_faults(workspace):
+    """A node that is cut off twice is put on probation, and would own no range in the third round."""
+    row = protocols_by_name(workspace, "--only cuts --faults 3 --keyspaces raft")["raft"]
+    expect(row["cut_writes"] > 0 and row["cut_lost"] == 0, "the figures: %s" % row)
+
+
 def speed(workspace):
     run = json.loads(bench(workspace, "protocols --json --only speed,neighbours --keyspaces raft,sites --rounds 3 --seconds 0.1 --delay 10"))
     rows = {row["name"]: row for row in run["protocols"]}
@@ -147,7 +153,7 @@ def console(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (faults, speed, interrupted, slips, compaction, console):
+    for check in (faults, repeated_faults, speed, interrupted, slips, compaction, console):
         runner.check("bench_" + check.__name__, check)
     runner.finish()
 

@@ -126,11 +126,13 @@ class FaultRound {
 Result<void> measure_faults(const BenchPlan& plan, BenchFault fault, BenchScores& scores) {
   const bool cuts = fault == BenchFault::kCut;
   const std::string prefix = cuts ? "cut_" : "";
-  BenchCluster cluster;
-  CAIRN_TRY_VOID(
-      cluster.start({.nodes = cuts ? 4U : 3U, .cuts = cuts, .delay_ms = plan.delay_ms, .keyspaces = plan.keyspaces}));
   std::map<std::string_view, std::vector<double>> first_writes;
   for (unsigned number = 0; number < plan.faults; ++number) {
+    // Each fault gets a new cluster, because a cluster remembers faults. A node that was cut off twice leads no range
+    // for a time that doubles with each further cut, and a restarted node takes its ranges back during the next round.
+    BenchCluster cluster;
+    CAIRN_TRY_VOID(
+        cluster.start({.nodes = cuts ? 4U : 3U, .cuts = cuts, .delay_ms = plan.delay_ms, .keyspaces = plan.keyspaces}));
     FaultRound round(cluster, plan, fault, number);
     CAIRN_TRY_VOID(round.run());
     for (size_t i = 0; i < plan.keyspaces.size(); ++i) {
