@@ -19,6 +19,7 @@ from harness.small_disk import start
 from harness.stopwatch import Stopwatch
 
 VALUE = 16000
+REGROWTH_PAUSE_S = 5  # kRegrowthPause in disk_keeper.cc
 
 
 def said(node):
@@ -74,21 +75,37 @@ def full_disk(workspace):
             disk.close()
 
 
+def reserve_file(disk):
+    return os.path.join(os.path.dirname(disk.filler), "data", "RESERVE")
+
+
 def full_disk_and_a_node_down(workspace):
+    """Another program takes all free space and half of the reserve, so the node stays full and can still log.
+
+    Filling the disk again and again would take a random amount. Too little lets writes resume. Too much leaves the node no space
+    for the first entry of a new leader, and then one working replica of three cannot serve reads."""
     cluster, disks = start(workspace)
     full, other, third = cluster.nodes
     try:
+        disks[0].fill()
+        os.truncate(reserve_file(disks[0]), os.path.getsize(reserve_file(disks[0])) // 2)
+        disks[0].fill()
         with other.client_connection(30) as client:
             def unwell():
-                expect(all(r == b"OK" or r.startswith("MISCONF") for r in write_all(client, b"x" * 3000)), "replies")
-                disks[0].fill()
+                if metrics(full.admin)["cairn_disk_has_room"] == 1:
+                    expect(all(r == b"OK" or r.startswith("MISCONF") for r in write_all(client, b"x" * 3000)), "replies")
                 return metrics(full.admin)["cairn_disk_has_room"] == 0 and not cluster.ranges_led_by(full)
             wait_for(unwell, "a full disk, and its node to lead nothing", 90)
             expect(all(r == b"OK" for r in write_all(client, b"kept")), "writes with one full disk")
             third.kill()
             wait_for(lambda: "writes_refused" in names(other) and "writes_refused" in names(full), "the message")
             expect(said(other)["status"] == "failing", "the state: %s" % said(other))
-            wait_for(lambda: all(r == b"kept" for r in client.pipeline([("GET", "k%d" % i) for i in range(64)])), "reads to go on")
+
+            def reads_go_on():
+                replies = set(client.pipeline([("GET", "k%d" % i) for i in range(64)]))
+                expect(all(isinstance(r, Error) for r in replies - {b"kept"}), "a stale read or a lost write: %.300s" % replies)
+                return replies == {b"kept"}
+            wait_for(reads_go_on, "reads to go on")
             with Stopwatch() as watch:
                 replies = write_all(client, b"lost")
             expect(all(isinstance(r, Error) and r.startswith("MISCONF the disk") for r in replies), "writes: %s" % replies[:3])
@@ -130,8 +147,13 @@ def wait_for_reserve(disk):
 
     A program that takes the space of each flush that a kill interrupts can use up the reserve. Writes then resume only when
     that program frees space (docs/operating/hardware.md). quick_restarts checks that the node still starts in that case."""
-    reserve = os.path.join(os.path.dirname(disk.filler), "data", "RESERVE")
-    wait_for(lambda: shutil.disk_usage(reserve).free < 256 << 10 or os.path.getsize(reserve) >= 8 << 20, "the reserve to grow again")
+    reserve, first_seen = reserve_file(disk), {}
+
+    # The node's target for the reserve depends on its tables. A size that outlasts the pause in its growth is that target.
+    def is_restored():
+        size, now = os.path.getsize(reserve), time.monotonic()
+        return shutil.disk_usage(reserve).free < 256 << 10 or size >= 7 << 20 or now > first_seen.setdefault(size, now) + REGROWTH_PAUSE_S + 1
+    wait_for(is_restored, "the reserve to grow again")
 
 
 def quick_restarts(workspace):
