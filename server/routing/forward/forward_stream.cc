@@ -32,11 +32,15 @@ bool ForwardStream::precedes_write(ForwardedCommand& read) {
   return false;
 }
 
+// A leader runs the commands of a stream in order, but one reply can be lost or travel on another connection while the
+// next one arrives.
 void ForwardStream::note_overtaking(ForwardedCommand& item) {
-  if (!item.is_write() && (!item.asking || CAIRN_PLANTED("receipt-passes-doubt"))) return;
+  if (!item.is_write() && item.asking && CAIRN_PLANTED("receipt-passes-doubt")) return;
+  const bool is_logged = item.is_write() || item.asking;
   for (const auto& earlier : items) {
     if (earlier.get() == &item) return;
-    if (!earlier->overtaken && (earlier->log || earlier->doubted))
+    const bool both_read = !item.is_write() && !earlier->is_write();
+    if (!earlier->overtaken && (both_read || (is_logged && (earlier->log || earlier->doubted))))
       earlier->overtaken = earlier->key_hashes().may_share(item.key_hashes());
   }
 }

@@ -79,16 +79,6 @@ Duration longest_work(const CommandSpec& spec) {
   const bool on_collections = spec.level >= kCollectionsLevel && (spec.flags & kFast) == 0;
   return on_collections || (spec.flags & kWorksLong) != 0 ? kLargeAnswerMax : 0;
 }
-
-// The reply to a read can arrive before that to an earlier read of its connection. If the earlier reply is then lost,
-// that read must not run again, because it could show a newer state than the later one has shown.
-void mark_reads_overtaken_by(ForwardStream& stream, ForwardedCommand& read) {
-  for (const auto& earlier : stream.items) {
-    if (earlier.get() == &read) return;
-    if (!earlier->is_write() && !earlier->overtaken)
-      earlier->overtaken = earlier->key_hashes().may_share(read.key_hashes());
-  }
-}
 }  // namespace
 
 std::string sent_back_reply(const CommandCall& call) {
@@ -511,7 +501,6 @@ void Forwarding::answered(Request request, std::string_view reply) {
     stream.items.pop_front();
   } else {
     stream.note_overtaking(item);
-    if (!item.is_write() && outcome_of(reply) == Outcome::kDone) mark_reads_overtaken_by(stream, item);
     stream.items.erase(std::ranges::find(stream.items, &item, &std::unique_ptr<Item>::get));
   }
   const uint64_t ended = streams_ended_;
