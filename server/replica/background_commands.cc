@@ -39,9 +39,19 @@ bool must_rerun_to_block_client(const WaitingCommand& waiting) {
   return !attempt || !attempt->wait.recheck_interval();
 }
 
+bool may_use_unnamed_keys(const CommandSpec& spec, Argv argv) {
+  if (reads_by_pattern(spec) || (spec.flags & kRunsScripts) != 0) return true;
+  if (!is_exec(spec)) return false;
+  return argv.size() < 2 || std::ranges::any_of(argv.subspan(2), [](std::string_view command) {
+           const CommandSpec* queued = find_queued_command(Decoder(command).bytes());
+           return queued == nullptr || queued->first_key == 0 || reads_by_pattern(*queued) ||
+                  (queued->flags & (kRunsScripts | kMovesToDatabase | kCopiesToDatabase)) != 0;
+         });
+}
+
+// Pinning the whole tablet usually flushes its memtable.
 std::vector<std::string> prefixes_to_pin(const CommandCall& call, const KeyNames& held_keys) {
-  const bool unnamed_keys =
-      is_exec(*call.spec) || reads_by_pattern(*call.spec) || (call.spec->flags & kRunsScripts) != 0;
+  const bool unnamed_keys = may_use_unnamed_keys(*call.spec, call.argv);
   std::vector<std::string> prefixes;
   const auto add = [&](std::string_view key) {
     if (prefixes.size() <= kPinnedKeysMax)

@@ -3,7 +3,7 @@ from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
-                       placement, regions, scripts, security, series, sharding, socket_threads, transfer, two_builds)
+                       placement, regions, restores, scripts, security, series, sharding, socket_threads, transfer, two_builds)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -64,6 +64,7 @@ FEATURES = {
     "undo": Section(backups.undo, rounds=3, keys=1 << 20, bytes=1024),
     "backup-series": Section(backups.backup_series, rounds=7, keys=20_000, bytes=1024),
     "backup-times": Section(backups.backup_times, rounds=3, keys=500_000, bytes=1024, before=None),
+    "restore-cpu": Section(restores.restore_cpu, rounds=3, mib=1024, nodes=1, before=None),
     "rank": Section(collections.rank, rounds=7, keys=1_000_000),
     "trim": Section(collections.trim, rounds=3, keys=1_000_000),
     "drain": Section(collections.drain, rounds=5, keys=1_000_000),
