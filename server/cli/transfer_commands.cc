@@ -34,6 +34,9 @@ constexpr std::string_view kGoOnAsBefore = "The import is incomplete. To finish 
 
 constexpr std::string_view kGoOnFollowing =
     "Keyspaces that follow the import stay read-only. The same command resumes it; `cairnd import --abort` cancels it";
+constexpr std::string_view kGoOnIfFollowing =
+    "If keyspaces follow the import already, they stay read-only. The same command resumes it; `cairnd import --abort` "
+    "cancels it";
 
 Error transfer_usage_error(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
@@ -69,7 +72,7 @@ Result<transfer::Choices> import_choices_from_options(const CliInput& input, con
 // The state of one import or verification: its source, its target cluster and its plan.
 class Transfer {
  public:
-  explicit Transfer(ClientAccess access) : target(std::move(access), clock) {}
+  explicit Transfer(const ClientAccess& access) : target(access, clock), access_(access) {}
 
   Result<void> connect(const CliInput& input) {
     CAIRN_TRY_VOID(target.connect_to_any_address());
@@ -120,6 +123,19 @@ class Transfer {
     return {target, facts, choices_, clock, source, input.text("--spool", "cairn-spool"), tell};
   }
 
+  // Tells what a failed import leaves behind, if anything. Its id begins with `id_prefix`. The question has its own
+  // connection and little patience, because the cluster may be what has failed.
+  std::string_view advice_after_failed_import(std::string_view id_prefix) const {
+    ClientAccess access = access_;
+    access.patience_s = std::min<uint64_t>(access.patience_s, 2);
+    ClientPipeline cluster(std::move(access), clock);
+    if (!cluster.connect_to_any_address()) return kGoOnIfFollowing;
+    const auto all = transfer::ImportProgress::fetch_database_imports(cluster);
+    if (!all) return kGoOnIfFollowing;
+    const auto follows = [&](const auto& database) { return database.second.import.starts_with(id_prefix); };
+    return std::ranges::any_of(*all, follows) ? kGoOnFollowing : "";
+  }
+
   RealClock clock;
   ClientPipeline target;
   transfer::TargetFacts facts;
@@ -128,13 +144,14 @@ class Transfer {
   transfer::Plan plan;
 
  private:
+  const ClientAccess access_;
   transfer::Choices choices_;
   std::string list_path_;  // --left-out names it.
   std::ofstream list_;
 };
 
 Error error_with_advice(Error error, std::string_view advice) {
-  error.message += fmt::format("{} {}", error.message.ends_with('.') ? "" : ".", advice);
+  if (!advice.empty()) error.message += fmt::format("{} {}", error.message.ends_with('.') ? "" : ".", advice);
   return error;
 }
 
@@ -166,9 +183,9 @@ Result<int> import_aof_commands(const CliInput& input, Transfer& job) {
   if (!following) return error_with_advice(following.error(), "Nothing was written");
   transfer::LeftOutKeys left_out = job.plan.left_out_keys;
   if (!input.has("--dry-run")) {
-    const SigintMessage notice(kGoOnFollowing);
+    const SigintMessage notice(kGoOnIfFollowing);
     if (const Result<void> done = replay_file_into_cluster(job, *following, left_out); !done)
-      return error_with_advice(done.error(), kGoOnFollowing);
+      return error_with_advice(done.error(), job.advice_after_failed_import(following->run()));
   }
   const uint64_t keys = job.plan.keys + job.plan.due;
   fmt::print("{} {}{}{}\n", input.has("--dry-run") ? "dry run: would import" : "imported",
@@ -190,11 +207,11 @@ Result<int> replicate_from_live_redis(const CliInput& input, Transfer& job) {
                terminal ? "" : "\n");
   };
   transfer::SourcePause pause(job.source);
-  const SigintMessage notice(kGoOnFollowing, [&pause] { return pause.unpause_and_forbid_pausing(); });
+  const SigintMessage notice(kGoOnIfFollowing, [&pause] { return pause.unpause_and_forbid_pausing(); });
   const auto done = transfer::copy_and_follow_running_source(
       job.live(input), input.has("--switch") ? pause_s : std::nullopt, pause, show);
   ProgressBar::erase();
-  if (!done) return error_with_advice(done.error(), kGoOnFollowing);
+  if (!done) return error_with_advice(done.error(), job.advice_after_failed_import(transfer::kLiveImportPrefix));
   fmt::print("switched: the cluster has all writes of the source, and takes those of your applications{}\n",
              job.report_left_out(*done));
   return kExitClean;

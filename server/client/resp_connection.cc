@@ -15,8 +15,9 @@ ReplyState take_first_error_or_last_reply(std::string_view& bytes, size_t count,
   return ReplyState::kComplete;
 }
 
-Result<void> RespConnection::dial(const std::string& address, const ServerAccess& access) {
-  auto stream = BlockingStream::dial(address, options_.timeout_s, access.tls);
+Result<void> RespConnection::dial(const std::string& address, const ServerAccess& access,
+                                  std::vector<std::string> more_names) {
+  auto stream = BlockingStream::dial(address, options_.timeout_s, access.tls, std::move(more_names));
   if (!stream)
     return failure(ErrorCode::kUnavailable,
                    stream.error() == NoConnection::kUnknownHost ? "the host is not known" : "no answer");

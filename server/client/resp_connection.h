@@ -35,7 +35,8 @@ class RespConnection {
 
   explicit RespConnection(Options options) : options_(std::move(options)) {}
 
-  Result<void> dial(const std::string& address, const ServerAccess& access);  // All other calls require its success.
+  // All other calls require its success. With TLS, the certificate must name the host or one of `more_names`.
+  Result<void> dial(const std::string& address, const ServerAccess& access, std::vector<std::string> more_names = {});
   // Sends AUTH if there is a password, and then the `count` commands in `extra_commands`. Returns the first error or
   // else the last reply, which is empty if nothing was sent. A server that refuses and hangs up gets its refusal
   // reported, not the hang-up.

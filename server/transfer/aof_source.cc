@@ -4,6 +4,7 @@
 
 #include "server/commands/command.h"
 #include "server/resp/number.h"
+#include "server/transfer/large_commands.h"
 #include "server/transfer/propagated_forms.h"
 
 namespace cairn::server::transfer {
@@ -28,6 +29,14 @@ std::vector<std::string> read_command_words(rdb::Input& in) {
     if (in.ok()) in.fail_unless(in.read_bytes(2) == "\r\n");
   }
   return words;
+}
+
+// A command has more bytes than parts, so the offsets of the parts stay below that of the next command.
+void append_whole_or_in_parts(std::vector<Command>& commands, Command command, size_t bytes_max) {
+  std::vector<std::vector<std::string>> parts = split_large_command(command.words, bytes_max);
+  for (size_t i = 0; i < parts.size(); ++i)
+    commands.push_back({command.database, std::move(parts[i]), command.offset + i});
+  if (parts.empty()) commands.push_back(std::move(command));
 }
 }  // namespace
 
@@ -55,7 +64,7 @@ Result<void> read_aof_commands_into_sink(rdb::Input& in, CommandsRead& at, uint6
     } else if (!remark) {
       if (const std::string_view warning = rewrite_replicated_command(command.words); !warning.empty())
         sink.warn(warning);
-      if (!command.words.empty()) held.push_back(std::move(command));
+      if (!command.words.empty()) append_whole_or_in_parts(held, std::move(command), sink.command_bytes_max());
     }
     if (in_transaction) continue;
     for (const Command& whole : held) CAIRN_TRY_VOID(sink.take_command(whole));

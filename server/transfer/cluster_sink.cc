@@ -13,7 +13,7 @@ bool is_sent_with_rpush(const Piece& piece) {
   return piece.value.type == ValueType::kList || piece.value.type == ValueType::kJson;
 }
 
-// SETBIT gives the bitmap its length, for SETRANGE cannot make a string so long.
+// SETBIT gives the bitmap its length without storing its zeros. SETRANGE could not make it longer than 32 MiB.
 std::vector<Request> commands_for_bitmap(const Piece& piece) {
   const rdb::Value& value = piece.value;
   std::vector<Request> out;

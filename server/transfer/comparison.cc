@@ -7,6 +7,7 @@
 
 #include "base/ascii.h"
 #include "base/checksum.h"
+#include "server/commands/bitmap/bit_count.h"
 #include "server/commands/bloom/filter.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/hyperloglog/sketch.h"
@@ -201,7 +202,8 @@ void Comparison::compare_elements(const Piece& piece) {
   };
   Reply each;
   switch (piece.value.type) {
-    case ValueType::kString: return compare_string(key, items[0]);
+    case ValueType::kString:
+      return piece.value.bitmap_bytes != 0 ? compare_bitmap(piece) : compare_string(key, items[0]);
     case ValueType::kList:
       send_and_compare_reply(
           Reply().texts(items), "other elements",
@@ -288,6 +290,23 @@ void Comparison::compare_string(const std::string& key, const std::string& value
   };
   send_and_check_reply(has_its_registers, hll::kDenseBytes, "another value",
                        std::move(Request().add_command({"GET", key})));
+}
+
+// If all items are equal and no further bit is set, the bytes between the items are zero in the cluster too.
+void Comparison::compare_bitmap(const Piece& piece) {
+  const rdb::Value& value = piece.value;
+  const std::string& key = piece.key.name;
+  for (size_t i = 0; i < value.items.size(); ++i) {
+    const std::string& item = value.items[i];
+    if (item.empty()) continue;
+    subject_->set_bits += count_set_bits(item);
+    send_and_compare_reply(
+        Reply().text(item), "another value",
+        {"GETRANGE", key, std::to_string(value.offsets[i]), std::to_string(value.offsets[i] + item.size() - 1)});
+  }
+  if (!piece.last) return;
+  send_and_compare_reply(Reply().number(value.bitmap_bytes), "another value", {"STRLEN", key});
+  send_and_compare_reply(Reply().number(subject_->set_bits), "another value", {"BITCOUNT", key});
 }
 
 void Comparison::compare_hash_fields(const Piece& piece) {

@@ -34,6 +34,7 @@ class Comparison final : public Sink {
   using ReplyCheck = std::function<bool(std::string_view reply)>;
   void send_and_check_reply(ReplyCheck is_right, size_t reply_bytes, std::string_view what, Request request);
   void compare_string(const std::string& key, const std::string& value);
+  void compare_bitmap(const Piece& piece);
   void send_and_compare_reply(const Reply& wanted, std::string_view what, std::initializer_list<std::string_view> words,
                               std::span<const std::string> more = {});
   void report_difference(uint64_t database, const std::string& key, std::string_view what);
@@ -57,6 +58,7 @@ class Comparison final : public Sink {
     bool reported = false;
     uint64_t elements = 0;  // The number of elements in the pieces so far, without expired fields.
     uint64_t samples = 0;   // The number of samples in the pieces of a time series so far.
+    uint64_t set_bits = 0;  // The number of bits that are set in the pieces of a bitmap so far.
     std::string text = {};  // The parts of a JSON document so far.
   };
 

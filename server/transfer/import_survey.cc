@@ -8,11 +8,14 @@
 #include "server/commands/dump/module_parts.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/json/text_parser.h"
+#include "server/commands/keys.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/series/access.h"
 #include "server/lua/vm/engine.h"
+#include "server/resp/parser.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/definitions.h"
+#include "server/transfer/large_commands.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {
@@ -68,12 +71,9 @@ const uint64_t* Plan::target_database_for(const Key& key) const {
 }
 
 std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const std::string> words) const {
-  size_t longest = 0, all = 4 * kItemBytes;
-  for (const std::string& word : words) {
-    longest = std::max(longest, word.size());
-    all += word.size() + kItemBytes / 4;
-  }
-  if (longest > argument_bytes || all > command_bytes)
+  if (has_too_many_arguments(words)) return fmt::format("more than a million arguments of {}", spec.name);
+  const auto is_too_long = [&](const std::string& word) { return word.size() > argument_bytes; };
+  if (std::ranges::any_of(words, is_too_long) || has_too_many_bytes(words, command_bytes))
     return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
   if (!takes_modules && (spec.categories & kAclJson) != 0) return module_cluster_level_error("a JSON document");
   if ((spec.categories & kAclJson) != 0 && std::ranges::any_of(words.subspan(2), is_json_nested_too_deeply))
@@ -87,6 +87,9 @@ std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const st
     const std::string unreadable = rdb::describe_module_if_unsupported(in.length());
     return unreadable.empty() && !takes_modules ? module_cluster_level_error("data of a module") : unreadable;
   }
+  const std::string_view payload = words[3];
+  const uint16_t version = Decoder(payload.substr(payload.size() - std::min(payload.size(), rdb::kFooterBytes))).u16();
+  if (type < rdb::Type::kSeries && !rdb::is_known_type(type, version)) return rdb::describe_unknown_type(type, version);
   return type == rdb::Type::kArray ? std::string(kRedisArray) : "";
 }
 
@@ -157,6 +160,15 @@ Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
   if (!facts_.takes_modules && (type == ValueType::kJson || type == ValueType::kBloom || type == ValueType::kSeries))
     return skip_or_reject_unsupported(&key,
                                       module_cluster_level_error(fmt::format("data of the type {}", to_string(type))));
+  if (piece.value.bitmap_bytes > kStringBytesMax && !facts_.takes_long_bitmaps) {
+    return skip_or_reject_unsupported(
+        &key, fmt::format("a string of more than 32 MiB for a cluster below level {}", kSparseStringsLevel));
+  }
+  // No piece has so many items, unless they belong to one entry of a stream. XADD has three more words.
+  if (std::cmp_greater(piece.value.items.size() + 3, ParserLimits().arguments_max))
+    return skip_or_reject_unsupported(&key, "a stream entry with more than a million fields and values");
+  // The id of a resumable import must differ from that of a release that wrote such a string with one command.
+  if (piece.value.bitmap_bytes != 0 && piece.whole.empty()) plan_.digest = hash64(key.name, plan_.digest);
   if (!fits_target_size_limits(piece, facts_)) {
     return skip_or_reject_unsupported(
         &key,
@@ -209,8 +221,11 @@ Result<void> ImportSurvey::check_command_and_extend_plan(const Command& command,
   const std::string objection =
       replay_action.spec != nullptr ? plan_.unsupported_reason(*replay_action.spec, command.words) : "";
   if (!objection.empty() && !(has_keys && choices_.skip_unsupported)) {
-    return unsupported_import_error(fmt::format("{} has {}, which Cairn cannot take{}",
-                                                command.describe_with_location(), objection,
+    const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
+    const std::string key =
+        has_keys ? " for the key " + quote_and_truncate_name(first_key(*replay_action.spec, argv)) : "";
+    return unsupported_import_error(fmt::format("{}{} has {}, which Cairn cannot take{}",
+                                                command.describe_with_location(), key, objection,
                                                 has_keys ? ". --skip-unsupported leaves its keys out" : ""));
   }
   if (replay_action.kind < ReplayAction::Kind::kFlush) return {};

@@ -46,7 +46,7 @@ struct Plan {
   std::vector<std::string> scripts;
   // The numbers of keys that are to be written, and of keys that have expired already.
   uint64_t keys = 0, due = 0;
-  uint64_t commands = 0, digest = 0;  // The number of commands in the source, and a hash of them all.
+  uint64_t commands = 0, digest = 0;  // The number of commands in the source, and a hash of them and of its bitmaps.
   uint64_t selected = 0;              // The database in which the commands that follow the source's keys begin.
   // A comparison checks expiries only with `exact_expiries`, and the number of entries that a consumer group has read
   // only with `exact_reads`.
@@ -107,6 +107,7 @@ class ImportSurvey final : public Sink {
 
   Result<void> take_key_piece(const Piece& piece) override;
   Result<void> take_command(const Command& command) override;
+  size_t command_bytes_max() const override { return plan_.command_bytes; }
   Result<void> take_definition(const Command& definition) override;
   void take_selected(uint64_t database) override { plan_.selected = database; }
   void take_version(std::string_view version) override {

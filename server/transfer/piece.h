@@ -60,6 +60,8 @@ class Sink {
   virtual ~Sink() = default;
   virtual Result<void> take_key_piece(const Piece& piece) = 0;
   virtual Result<void> take_command(const Command& /*command*/) { return {}; }
+  // A larger command comes in parts if it can be divided. Part N has the command's offset plus N.
+  virtual size_t command_bytes_max() const { return SIZE_MAX; }
   // Gets an index, an alias or a rule of a time series that an RDB file defines, as the command that makes it. Indexes
   // come before the keys, and rules behind them.
   virtual Result<void> take_definition(const Command& /*definition*/) { return {}; }

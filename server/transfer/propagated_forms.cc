@@ -4,6 +4,7 @@
 #include <array>
 
 #include "server/commands/command.h"
+#include "server/commands/hash/hash_view.h"
 #include "server/resp/number.h"
 
 namespace cairn::server::transfer {
@@ -18,7 +19,10 @@ class PropagatedCommand {
     if (is(0, "JSON.SET") || is(0, "JSON.MERGE")) return drop_json_formats();
     if (is(0, "TS.CREATERULE")) words_[0] = "TS.CREATERULE";  // An RDB file yields its rules under this spelling.
     rewrite_index_command();
-    if (is(0, "HSETEX") || is(0, "HPEXPIREAT")) put_fields_last();
+    if (is(0, "HSETEX") || is(0, "HPEXPIREAT")) {
+      put_fields_last();
+      return shorten_field_expiry();
+    }
     const bool of_producers = is(0, "XCFGSET") || is(0, "XIDMPRECORD");
     if (of_producers || is(0, "PFDEBUG")) words_.clear();  // PFDEBUG changes the encoding, and no register.
     return of_producers ? kLosesProducers : "";
@@ -96,6 +100,19 @@ class PropagatedCommand {
     if (at + 1 >= words_.size() || !parse_integer(words_[at + 1], count) || count < 0 || count > std::ssize(words_))
       return;
     std::rotate(place(at), place(at + 2 + static_cast<size_t>(count) * (is(0, "HSETEX") ? 2 : 1)), words_.end());
+  }
+
+  // Valkey takes any time that fits into 63 bits, and passes it on in milliseconds.
+  std::string_view shorten_field_expiry() {
+    size_t at = 2;
+    if (is(0, "HSETEX")) {
+      while (at < words_.size() && !is(at, "FIELDS") && !is(at, "PXAT")) ++at;
+      if (!is(at++, "PXAT")) return {};
+    }
+    int64_t ms = 0;
+    if (at >= words_.size() || !parse_integer(words_[at], ms) || std::cmp_less_equal(ms, kFieldExpiryMax)) return {};
+    words_[at] = std::to_string(kFieldExpiryMax);
+    return kShortensFieldExpiry;
   }
 
   std::vector<std::string>& words_;

@@ -134,7 +134,14 @@ class RdbReader {
       case rdb::kEarlyLibrary: return pass_code(Code::kLibrary, rdb::read_pre_ga_function_library(in_));
       case kModuleNotes: return read_module_notes();
       case kKeyNotes: return skip_key_notes();
-      default: return read_key(static_cast<rdb::Type>(first));
+      default: break;
+    }
+    // Redis numbers its types upwards from 0, and its other records downwards from 255.
+    if (first > rdb::kDocumentEnd) {
+      in_.fail_unless(false, fmt::format("Cairn does not know the record type {} of RDB version {} at byte {}", first,
+                                         version_, key_.offset));
+    } else {
+      read_key(static_cast<rdb::Type>(first));
     }
   }
 
@@ -149,6 +156,7 @@ class RdbReader {
   void read_note() {
     const std::string name = in_.read_string(), text = in_.read_string();
     if (name == "lua") pass_code(Code::kScript, text);
+    if (name == kUnknownKeyNote) report_unknown_key(text);
     if (name == "redis-ver") sink_.take_version(text);
     if (name == "valkey-ver") sink_.take_version(kRedisVersionOfValkey);
     is_base_ = is_base_ || (name == "aof-base" && text == "1");
@@ -156,11 +164,24 @@ class RdbReader {
       sink_.take_selected(std::strtoull(text.c_str(), nullptr, 10));
   }
 
+  void report_unknown_key(std::string_view note) {
+    rdb::Input in(note);
+    const auto type = static_cast<rdb::Type>(in.u8());
+    const auto version = static_cast<uint16_t>(in.length());
+    key_.name = in.read_string();
+    if (in_.fail_unless(in.ok())) report_unsupported(&key_, rdb::describe_unknown_type(type, version));
+  }
+
   void read_key(rdb::Type type) {
     const uint64_t long_texts = in_.long_texts();
     key_.name = in_.read_string();
     in_key_ = in_.ok();
-    if (type == rdb::Type::kArray && version_ < rdb::kValkeyVersions) {
+    if (!rdb::is_known_type(type, version_)) {
+      in_.fail_unless(false,
+                      fmt::format("Cairn does not know {}, so it cannot find the keys behind it. Delete the key in "
+                                  "the source, or import with --from, --scan and --skip-unsupported",
+                                  rdb::describe_unknown_type(type, version_)));
+    } else if (type == rdb::Type::kArray) {
       skip_array();
       report_unsupported(&key_, std::string(kRedisArray));
     } else {
@@ -196,8 +217,9 @@ class RdbReader {
     }
     if (last.miscounted) sink_.warn("a stream states another length than it has; its entries were counted");
     if (last.had_producers) sink_.warn(kLosesProducers);
-    record_sink_result(
-        sink_.take_key_piece({key_, last, before, true, before == 0 && !last.miscounted ? whole : "", version_}));
+    if (last.has_shortened_expiries) sink_.warn(kShortensFieldExpiry);
+    const bool is_small = before == 0 && !last.miscounted && last.bitmap_bytes <= kStringBytesMax;
+    record_sink_result(sink_.take_key_piece({key_, last, before, true, is_small ? whole : "", version_}));
   }
 
   void note_rules(const series::Settings& settings) {

@@ -76,6 +76,7 @@ Result<TargetFacts> TargetFacts::fetch_from_target(Target& target) {
       facts.keyspaces[number] = {name.data(), line.contains("consensus=quorum") || line.contains("consensus=sites")};
     if (std::sscanf(line.c_str(), "cluster_level:%5u", &number) == 1) {
       facts.takes_modules = number >= kModuleImportsLevel;
+      facts.takes_long_bitmaps = number >= kSparseStringsLevel;
       facts.is_upgraded = number >= kBuildLevel;
     }
     if (!line.starts_with("whole_keyspaces:")) continue;

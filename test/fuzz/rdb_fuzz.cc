@@ -38,6 +38,7 @@ struct Collector final : transfer::Sink {
     // The pieces of a document end anywhere in its text.
     if (piece.first()) key_seen.clear();
     key_seen += piece.value.series.blocks;
+    if (type == ValueType::kString) return take_string_piece(piece);
     for (const std::string& item : piece.value.items)
       key_seen += type == ValueType::kJson ? item : fmt::format("{}:{}", item.size(), item);
     if (!piece.last) return {};
@@ -45,6 +46,21 @@ struct Collector final : transfer::Sink {
           "the parts of a document are no JSON");
     seen += fmt::format("{} has {} {}\n", piece.key.describe_with_location(),
                         type == ValueType::kJson ? 1 : piece.elements_so_far(), key_seen);
+    return {};
+  }
+  // A sparse string comes whole or in blocks, so only its length and the bytes that are not zero count.
+  Result<void> take_string_piece(const transfer::Piece& piece) {
+    const rdb::Value& value = piece.value;
+    for (size_t i = 0; i < value.items.size(); ++i) {
+      uint64_t offset = value.bitmap_bytes != 0 ? value.offsets[i] : 0;
+      for (const char byte : value.items[i]) {
+        if (byte != '\0') key_seen += fmt::format("{}:{}", offset, byte);
+        ++offset;
+      }
+    }
+    if (piece.last)
+      seen += fmt::format("{} has {} {}\n", piece.key.describe_with_location(),
+                          value.bitmap_bytes != 0 ? value.bitmap_bytes : value.items[0].size(), key_seen);
     return {};
   }
   Result<void> take_command(const transfer::Command& command) override {

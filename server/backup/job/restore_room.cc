@@ -4,8 +4,10 @@
 
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/coordination/clients/command_router.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
+#include "server/session/hub.h"
 #include "storage/io/real_file_system.h"
 
 namespace cairn::server::backup {
@@ -27,7 +29,47 @@ Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const Res
   });
 }
 
+using KeyspaceSizes = std::map<KeyspaceId, uint64_t>;
+
+// The leaders report their sizes once a second, so this waits until the sizes have stopped changing.
+Result<KeyspaceSizes> await_settled_sizes(const BackupTask& backup_task, KeyspaceSizes sizes) {
+  constexpr uint64_t kLookMs = 1100, kLooksMax = 10;
+  for (uint64_t looks = 0; !sizes.empty() && looks < kLooksMax; ++looks) {
+    if (looks != 0) CAIRN_TRY_VOID(sleep_unless_cancelled(kLookMs, [&] { return backup_task.go_on(); }));
+    const auto look = [sizes](const NodeParts& node, auto done) {
+      const KeyspaceLimits* limits = node.router.hub().size_limits;
+      KeyspaceSizes now = sizes;
+      for (auto& [id, bytes] : now) bytes = limits != nullptr ? limits->size_of(id).value_or(0) : 0;
+      done(std::move(now));
+    };
+    CAIRN_TRY(const KeyspaceSizes now, backup_task.on_loop<KeyspaceSizes>(look));
+    if (std::exchange(sizes, now) == now && looks != 0) break;
+  }
+  return sizes;
+}
+
 }  // namespace
+
+Result<std::string> describe_exceeded_size_limits(const BackupTask& backup_task, const Directory& directory) {
+  KeyspaceSizes limited;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (record.limit.max_bytes != 0 && std::ranges::count(backup_task.job.restored.fenced, record.number) != 0)
+      limited[id] = 0;
+  }
+  CAIRN_TRY(const KeyspaceSizes sizes, await_settled_sizes(backup_task, limited));
+  std::string text;
+  for (const auto& [id, bytes] : sizes) {
+    const SizeLimit limit = directory.keyspace(id).limit;
+    if (bytes <= limit.max_bytes) continue;
+    text += fmt::format("{}{} has {} and a maxmemory of {}, so it {}", text.empty() ? kExceedsSizeLimit : ", and ",
+                        is_default(id) ? "default" : directory.keyspace(id).name, human_bytes(bytes),
+                        human_bytes(limit.max_bytes),
+                        limit.policy == EvictionPolicy::kNoEviction
+                            ? "refuses writes that add data"
+                            : fmt::format("evicts restored keys by the policy {}", to_string(limit.policy)));
+  }
+  return text;
+}
 
 Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& space_needed) {
   // The files of emptied keyspaces leave the disk only after a while.

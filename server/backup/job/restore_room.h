@@ -1,7 +1,8 @@
-// Checks that a node has enough disk space for its part of a restore.
+// Checks that a node has enough disk space for its part of a restore, and that the keyspaces fit their size limits.
 #pragma once
 
 #include "server/backup/job/backup_task.h"
+#include "server/cluster/state/directory.h"
 
 namespace cairn::server::backup {
 
@@ -16,5 +17,10 @@ struct RestoreLoad {
 // would leave keyspaces empty or partial. So the node then waits a while for space, and finally returns kUnavailable,
 // which passes its work to another node or attempt.
 Result<void> check_free_space_for_restore(BackupTask& backup_task, const RestoreLoad& space_needed);
+
+inline constexpr std::string_view kExceedsSizeLimit = "a size limit is exceeded: ";
+// Names the keyspaces that are larger than their size limits, and what follows from that. The text begins with
+// kExceedsSizeLimit, or is empty. Requires: the restore still fences the keyspaces, so that nothing is evicted yet.
+Result<std::string> describe_exceeded_size_limits(const BackupTask& backup_task, const Directory& directory);
 
 }  // namespace cairn::server::backup

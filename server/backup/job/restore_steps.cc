@@ -612,8 +612,12 @@ class Restoration {
       CAIRN_TRY_VOID(backup_task_.go_on());
       return finish({proved.error().message});
     }
-    return CatalogEdit([](BackupCatalog& catalog) {
-      if (catalog.job) catalog.job->unfence_and_enter_finish_stage();
+    CAIRN_TRY_VOID(look());
+    CAIRN_TRY(const std::string exceeded, describe_exceeded_size_limits(backup_task_, live_));
+    return CatalogEdit([exceeded](BackupCatalog& catalog) {
+      if (!catalog.job) return;
+      catalog.job->unfence_and_enter_finish_stage();
+      if (!exceeded.empty()) catalog.job->trouble = exceeded;  // finish() may run on another node.
     });
   }
 
@@ -784,6 +788,7 @@ class Restoration {
         }
       }
     }
+    if (backup_task_.job.trouble.starts_with(kExceedsSizeLimit)) remarks += "; " + backup_task_.job.trouble;
     const uint64_t keys = backup_task_.job.restored.census.total_keys();
     const std::string text = fmt::format("backup {} is restored: {}, with {} key{}{}", manifest_.id,
                                          fmt::join(names, ", "), keys, keys == 1 ? "" : "s", remarks);

@@ -206,7 +206,9 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
     target.erase();
     return answer(ctx, 0);
   }
-  target.put_string(result, {}, 0);
+  Call call(ctx, argv);
+  put_string_keeping_sparse(call, target, result, 0);
+  if (!call.ok()) return call.finish();
   notify(ctx, kStringEvent, "set", argv[2]);
   return answer(ctx, static_cast<int64_t>(longest));
 }

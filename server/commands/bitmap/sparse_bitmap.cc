@@ -9,6 +9,31 @@
 
 namespace cairn::server {
 
+bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch_bytes) {
+  constexpr uint64_t kSavedShareMin = 16;  // Chunks are faster to read.
+  const uint64_t bytes_max = text.size() - (text.size() / kSavedShareMin);
+  uint64_t bytes = 0;
+  for (size_t at = 0; at < text.size() && bytes < bytes_max; at += patch_bytes) {
+    const size_t row_bytes = without_trailing_zeros(text.substr(at, patch_bytes)).size();
+    if (row_bytes != 0) bytes += row_bytes + row_overhead;
+  }
+  return bytes < bytes_max;
+}
+
+void put_string_keeping_sparse(Call& call, KeyAccess& key, std::string_view text, uint64_t expire_ms) {
+  constexpr uint64_t kRowOverheadBytes = 32;
+  const StringSizes sizes(call.ctx.rows);
+  if (!sizes.enabled || text.size() <= sizes.changed_inline_max() ||
+      !is_sparse_text(text, key.meta_key().size() + kRowOverheadBytes, StringSizes::patch_bytes(sizes.chunk_bytes())))
+    return key.put_string(text, {}, expire_ms);
+  if (!call.spend(WorkBudget::of_scanned(text.size()))) return;
+  SparseBitmap bitmap(call);
+  bitmap.add(0, text);
+  bitmap.finish();
+  if (key.found()) key.drop();
+  bitmap.store(key, text.size(), expire_ms);
+}
+
 SparseBitmap::SparseBitmap(Call& call)
     : call_(&call), patch_bytes_(StringSizes::patch_bytes(StringSizes(call.ctx.rows).chunk_bytes())) {}
 
@@ -39,7 +64,7 @@ void SparseBitmap::add(uint64_t offset, std::string_view bytes) {
     open_number_ = offset / patch_bytes_;
     open_bytes_.resize(offset % patch_bytes_);
     const std::string_view part = bytes.substr(0, patch_bytes_ - open_bytes_.size());
-    open_bytes_ += part;
+    open_bytes_ += without_trailing_zeros(part);
     bytes.remove_prefix(part.size());
     offset += part.size();
   }
@@ -111,7 +136,7 @@ void SparseBitmap::store(KeyAccess& key, uint64_t length, uint64_t expire_ms) co
   std::string plain;
   for (auto patch = patches_.begin(); patch != patches_.end() && call_->ok(); ++patch) {
     std::string_view row = patch->row;
-    if (rows.level < kPackedPatchesLevel) {
+    if (rows.level < kPackedPatchesLevel || length <= kStringBytesMax) {
       unpack_to_whole_words(*patch, plain);
       row = without_trailing_zeros(plain);
     }

@@ -1,4 +1,4 @@
-// A bitmap above kStringBytesMax in memory. It has only the patches that are not all zero, each as its row.
+// A long bitmap in memory. It has only the patches that are not all zero, each as its row.
 #pragma once
 
 #include <cstdint>
@@ -9,6 +9,13 @@
 #include "server/commands/collection/call.h"
 
 namespace cairn::server {
+
+// Whether a string takes clearly less space in the patches that SETBIT would have made than in chunks. Each patch costs
+// `row_overhead` bytes besides its own.
+bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch_bytes = 2048);
+
+// Replaces the value of a loaded key like KeyAccess::put_string(), but stores a sparse text in patches.
+void put_string_keeping_sparse(Call& call, KeyAccess& key, std::string_view text, uint64_t expire_ms);
 
 // Its memory and work count for the command. Once the Call has failed, the contents mean nothing.
 class SparseBitmap {

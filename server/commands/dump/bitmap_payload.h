@@ -1,5 +1,5 @@
-// A bitmap above kStringBytesMax in the payload of DUMP and RESTORE. Its runs of equal bytes are compressed with LZF,
-// so that the payload of a sparse bitmap fits into an argument. Neither direction holds the whole string in memory.
+// A bitmap in an export, or one above kStringBytesMax in the payload of DUMP and RESTORE. Its runs of equal bytes are
+// compressed with LZF, so that a sparse bitmap stays small. Neither direction holds the whole string in memory.
 #pragma once
 
 #include <cstdint>

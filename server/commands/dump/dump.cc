@@ -24,9 +24,11 @@ using Stage = DumpPlace::Stage;
 
 constexpr Dialect kDialects[] = {{.documents = true},
                                  {"redis-7.0", Expiries::kNone},
+                                 {"redis-7.2", Expiries::kNone, true},
                                  {"redis-7.4", Expiries::kRedis, true},
                                  {"redis-8.0", Expiries::kRedis, true, false, true},
                                  {"redis-8", Expiries::kRedis, true, true, true},
+                                 {"valkey-8", Expiries::kNone, true},
                                  {"valkey-9", Expiries::kValkey, true, true},
                                  {"valkey-9-json", Expiries::kValkey, true, true, true}};
 
@@ -114,11 +116,19 @@ class Dump {
   StreamId next_id() const { return {place_.ms, place_.sequence}; }
   void set_resume_id(StreamId id) { std::tie(place_.ms, place_.sequence) = std::pair(id.ms, id.sequence); }
 
+  // A compressed string is written in one part, so its stored bytes must be few.
+  static bool is_worth_compressing(const KeyAccess& key) {
+    if (!key.chunked()) return false;
+    const StringLayout layout = key.layout();
+    return layout.counted_bytes() < std::min<uint64_t>(layout.length / 4 * 3, kStringBytesMax / 2);
+  }
+
   // Only a bitmap above kStringBytesMax comes in parts, for an older node could not continue within a string.
   void text(KeyAccess& key) {
     constexpr size_t kPartBytes = 1U << 20U;
     const size_t length = key.text_size();
-    if (length > kStringBytesMax && !form_.record) return append_compressed_bitmap(call_, key, begin(Type::kString));
+    if (form_.record ? form_.compresses && !begun() && is_worth_compressing(key) : length > kStringBytesMax)
+      return append_compressed_bitmap(call_, key, begin(Type::kString));
     if (place_.number > length) return call_.refuse(kCorruptRow);
     if (!begun()) put_length(begin(Type::kString), length);
     const size_t size = std::min(length - place_.number, length > kStringBytesMax ? kPartBytes : length);

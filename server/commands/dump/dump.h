@@ -30,6 +30,8 @@ struct DumpForm {
   const Dialect& dialect;
   size_t bytes_max = 0;  // The output stops at the first item beyond this many bytes.
   bool record = false;   // The value is written as in an RDB file, with its expiry and its key.
+  // Sparse strings are compressed. The bytes of a record then depend on how its value is stored.
+  bool compresses = false;
 };
 
 struct DumpPlace {

@@ -103,22 +103,4 @@ bool read_intset(std::string_view bytes, const ItemSink& add) {
   return in.ok();
 }
 
-// A control byte announces up to 32 literal bytes, or repeats earlier output.
-bool expand_lzf(std::string_view bytes, size_t length, std::string& out) {
-  Decoder in(bytes);
-  while (!in.at_end() && out.size() <= length) {
-    const size_t control = in.u8();
-    size_t repeated = control / 32;
-    if (repeated == 0) {
-      out += in.raw(control + 1);
-      continue;
-    }
-    if (repeated == 7) repeated += in.u8();
-    const size_t distance = (control % 32 << 8 | in.u8()) + 1;
-    if (distance > out.size()) return false;
-    for (repeated += 2; repeated > 0; --repeated) out += out[out.size() - distance];
-  }
-  return in.ok() && out.size() == length;
-}
-
 }  // namespace cairn::server::rdb

@@ -16,7 +16,6 @@ bool read_ziplist(std::string_view bytes, const ItemSink& add);
 bool read_zipmap(std::string_view bytes, const ItemSink& add);
 bool read_intset(std::string_view bytes, const ItemSink& add);
 
-bool expand_lzf(std::string_view bytes, size_t length, std::string& out);
 // Returns the decimal text of a signed integer that has at most 8 bytes.
 std::string signed_integer_as_text(std::string_view little_endian);
 

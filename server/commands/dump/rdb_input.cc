@@ -5,12 +5,14 @@
 #include <bit>
 #include <utility>
 
+#include "server/commands/dump/lzf.h"
 #include "server/commands/dump/packed.h"
 #include "server/commands/dump/rdb.h"
 
 namespace cairn::server::rdb {
 namespace {
-constexpr unsigned kIntegerText = 0xc0, kCompressedText = 0xc3;
+constexpr unsigned kIntegerText = 0xc0;
+constexpr uint64_t kVisitedPartBytes = 256U << 10U;
 }  // namespace
 
 bool Input::fail_unless(bool condition, std::string_view fault) {
@@ -59,27 +61,56 @@ uint64_t Input::read_length_after_first_byte(uint64_t first) {
   return first == 0x80 ? std::byteswap(u32()) : std::byteswap(u64());
 }
 
-std::optional<uint64_t> Input::read_length_if_plain_string() {
-  return static_cast<uint8_t>(peek()) < kIntegerText ? std::optional(length()) : std::nullopt;
+std::optional<StringHeader> Input::read_string_header() {
+  const auto first = static_cast<uint8_t>(peek());
+  if (first >= kIntegerText && first < kLzfStringMark) return std::nullopt;
+  if (first == kLzfStringMark) return StringHeader{u8() != 0, length(), length()};
+  const uint64_t bytes = length();
+  return StringHeader{false, bytes, bytes};
 }
 
 std::string Input::read_string(const Admit& can_allocate) {
-  const unsigned first = u8();
-  if (first >= kIntegerText && first < kCompressedText)
-    return signed_integer_as_text(read_bytes(1u << (first - kIntegerText)));
-  const uint64_t stored = first == kCompressedText ? length() : read_length_after_first_byte(first);
-  const uint64_t size = first == kCompressedText ? length() : stored;
+  if (const std::optional<StringHeader> header = read_string_header()) return read_string(*header, can_allocate);
+  return signed_integer_as_text(read_bytes(1U << (u8() - kIntegerText)));
+}
+
+std::string Input::read_string(const StringHeader& header, const Admit& can_allocate) {
   std::string out;
-  if (size > text_bytes_max) {
+  if (header.length > text_bytes_max) {
     ++long_texts_;
-    skip(stored);
-  } else if (first == kCompressedText) {
-    fail_unless(stored <= 2 * size && (!can_allocate || can_allocate(size)) &&
-                expand_lzf(read_bytes(stored), size, out));
-  } else {
-    out = read_bytes(size);
+    skip(header.stored_bytes);
+  } else if (!header.is_compressed) {
+    out = read_bytes(header.length);
+  } else if (fail_unless(header.stored_bytes <= 2 * header.length && (!can_allocate || can_allocate(header.length)))) {
+    std::string_view compressed = read_bytes(header.stored_bytes);
+    while (!compressed.empty() && fail_unless(expand_lzf_token(compressed, out) && out.size() <= header.length))
+      continue;
+    fail_unless(out.size() == header.length);
   }
   return out;
+}
+
+void Input::visit_string(const StringHeader& header, const PieceVisit& part) {
+  std::string compressed, window;  // `window` has the latest expanded bytes, from `offset` on.
+  uint64_t offset = 0;
+  for (uint64_t left = header.stored_bytes; left > 0 && ok_;) {
+    const std::string_view stored = read_bytes(std::min(left, kVisitedPartBytes));
+    left -= stored.size();
+    if (!header.is_compressed) {
+      part(std::exchange(offset, offset + stored.size()), stored);
+      continue;
+    }
+    std::string_view tokens = compressed += stored;
+    // The last token may continue in the bytes that are not read yet.
+    while (tokens.size() > (left > 0 ? kLzfTokenBytesMax : 0) &&
+           fail_unless(expand_lzf_token(tokens, window) && offset + window.size() <= header.length)) {
+      if (window.size() < kVisitedPartBytes + kLzfDistanceMax) continue;
+      part(std::exchange(offset, offset + kVisitedPartBytes), std::string_view(window).substr(0, kVisitedPartBytes));
+      window.erase(0, kVisitedPartBytes);
+    }
+    compressed.erase(0, compressed.size() - tokens.size());
+  }
+  if (fail_unless(offset + window.size() == header.length)) part(offset, window);
 }
 
 uint64_t Input::checksum_of_bytes_read() {

@@ -7,11 +7,17 @@
 #include <string>
 #include <string_view>
 
+#include "server/commands/rows/key_state.h"
 #include "server/commands/rows/row_format.h"
 
 namespace cairn::server::rdb {
 
 using Admit = std::function<bool(size_t bytes)>;  // This callback is asked before this many bytes of memory are taken.
+
+struct StringHeader {
+  bool is_compressed = false;
+  uint64_t stored_bytes = 0, length = 0;
+};
 
 // The reader accepts any bytes. After the first fault every read gives zero or nothing, which ends every loop.
 class Input {
@@ -38,8 +44,11 @@ class Input {
   // Reads a string. One longer than `text_bytes_max` is skipped, counted in long_texts(), and returned empty.
   // `can_allocate` is asked before a compressed one is expanded.
   std::string read_string(const Admit& can_allocate = {});
-  // Reads the length of the next string, if that is stored as it is. Its bytes follow. Otherwise it reads nothing.
-  std::optional<uint64_t> read_length_if_plain_string();
+  // Reads what precedes the bytes of a string. For a string that is stored as an integer, it reads nothing.
+  std::optional<StringHeader> read_string_header();
+  // These two read the bytes that follow a header. visit_string() holds only a part of them in memory at a time.
+  std::string read_string(const StringHeader& header, const Admit& can_allocate);
+  void visit_string(const StringHeader& header, const PieceVisit& part);
   uint64_t long_texts() const { return long_texts_; }
   size_t text_bytes_max = kStringBytesMax;
 

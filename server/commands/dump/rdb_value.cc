@@ -7,6 +7,7 @@
 #include <cmath>
 #include <unordered_set>
 
+#include "server/commands/bitmap/sparse_bitmap.h"
 #include "server/commands/bloom/filter.h"
 #include "server/commands/dump/cbor.h"
 #include "server/commands/dump/module_series.h"
@@ -69,6 +70,7 @@ class ValueReader {
     Value next;
     next.type = value_.type;
     next.shape = value_.shape;
+    next.has_shortened_expiries = value_.has_shortened_expiries;
     next.bitmap_bytes = value_.bitmap_bytes;
     move_last(value_.offsets, next.offsets, 1);
     move_last(value_.items, next.items, items);
@@ -118,23 +120,38 @@ class ValueReader {
   }
 
   void read_string() {
-    const bool takes_bitmaps = cutting_.take && in_.text_bytes_max >= kBitmapBytesMax;
-    const std::optional<uint64_t> size = takes_bitmaps ? in_.read_length_if_plain_string() : std::nullopt;
-    if (!size) return void(add(text()));
-    if (*size <= kStringBytesMax) return void(add(in_.read_bytes(*size)));
-    constexpr uint64_t kBlockBytes = 16U << 10U;
-    value_.bitmap_bytes = *size;
-    for (uint64_t offset = 0; offset < *size && in_.ok(); offset += kBlockBytes) {
-      const std::string_view block = without_trailing_zeros(in_.read_bytes(std::min(kBlockBytes, *size - offset)));
-      if (block.empty() && offset != 0) continue;  // Even a bitmap of zeros has an item.
-      value_.offsets.push_back(offset);
-      if (add(block)) end_element(1);
+    const std::optional<StringHeader> header = cutting_.take ? in_.read_string_header() : std::nullopt;
+    if (!header) return void(add(text()));
+    if (header->length > kBitmapBytesMax) {
+      value_.unsupported = "a string of more than 512 MiB";
+      return in_.skip(header->stored_bytes);
+    }
+    if (header->length > kStringBytesMax) {
+      value_.bitmap_bytes = header->length;
+      return in_.visit_string(*header, [&](uint64_t offset, std::string_view part) { add_bitmap_part(offset, part); });
+    }
+    std::string whole = in_.read_string(*header, admit_);
+    if (whole.size() <= std::max(cutting_.piece_bytes, kBitmapBlockBytes) ||
+        !is_sparse_text(whole, cutting_.item_bytes))
+      return void(value_.items.push_back(std::move(whole)));
+    value_.bitmap_bytes = whole.size();
+    add_bitmap_part(0, whole);
+  }
+
+  // Adds each block as an item, without the zeros at its ends. Even a bitmap of zeros has one item.
+  void add_bitmap_part(uint64_t offset, std::string_view part) {
+    const size_t block_bytes = std::min(kBitmapBlockBytes, cutting_.piece_bytes);
+    for (size_t at = 0; at < part.size() && in_.ok(); at += block_bytes) {
+      const std::string_view block = without_trailing_zeros(part.substr(at, block_bytes));
+      if (block.empty() && offset + at != 0) continue;
+      const size_t zeros = block.empty() ? 0 : block.find_first_not_of('\0');
+      value_.offsets.push_back(offset + at + zeros);
+      if (add(block.substr(zeros))) end_element(1);
     }
   }
 
   void read_typed(Type type) {
-    const bool valkeys_own = version_ >= kValkeyVersions && type > Type::kExpiringHashEarly;
-    switch (valkeys_own ? Type::kSeries : type) {
+    switch (is_known_type(type, version_) ? type : Type::kSeries) {
       case Type::kString: return read_string();
       case Type::kList: return as(ValueType::kList).repeat([&] { read_element(); });
       case Type::kListZiplist: return as(ValueType::kList).unpack(read_ziplist);
@@ -166,8 +183,7 @@ class ValueReader {
       case Type::kArray:
       case Type::kSeries: break;
     }
-    need(false,
-         fmt::format("Cairn does not know the value type {} of RDB version {}", static_cast<int>(type), version_));
+    need(false, "Cairn does not know " + describe_unknown_type(type, version_));
   }
 
   void read_element(size_t items = 1) {
@@ -289,7 +305,9 @@ class ValueReader {
       add(text());
       add(text());
       const uint64_t ms = version_ >= kValkeyVersions ? in_.u64() : later == 0 ? 0 : earliest + later - 1;
-      value_.expiries.push_back(ms == UINT64_MAX ? 0 : ms);
+      const bool is_too_late = version_ >= kValkeyVersions && ms > kFieldExpiryMax && ms <= INT64_MAX;
+      value_.has_shortened_expiries = value_.has_shortened_expiries || is_too_late;
+      value_.expiries.push_back(ms == UINT64_MAX ? 0 : is_too_late ? kFieldExpiryMax : ms);
       end_element(2);
     });
   }
@@ -426,6 +444,16 @@ class ValueReader {
   StreamId oldest_, newest_;
 };
 }  // namespace
+
+bool is_known_type(Type type, uint16_t version) {
+  constexpr auto kUnused = static_cast<Type>(8);
+  if (version >= kValkeyVersions) return type <= Type::kExpiringHashEarly && type != kUnused;
+  return (type <= Type::kArray && type != kUnused) || type == Type::kBloom;
+}
+
+std::string describe_unknown_type(Type type, uint16_t version) {
+  return fmt::format("the value type {} of RDB version {}", static_cast<int>(type), version);
+}
 
 std::expected<Value, std::string> parse_dump_payload_value(std::string_view bytes, uint16_t version,
                                                            const Admit& can_allocate) {

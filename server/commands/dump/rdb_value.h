@@ -22,6 +22,8 @@ struct StreamGroup {
   std::map<std::string, Consumer> consumers;  // The consumers, with their times.
 };
 
+inline constexpr size_t kBitmapBlockBytes = 16U << 10U;  // No item of a string that comes in pieces is longer.
+
 struct Value {
   ValueType type = ValueType::kString;
   // For hashes and streams, fields and values alternate here, and for a Bloom filter the names and values of its
@@ -46,7 +48,10 @@ struct Value {
   // What the value is, if it is well-formed RDB that Cairn cannot hold. Only the last piece tells that.
   std::string unsupported;
 
-  // For a piece of a bitmap above kStringBytesMax: its whole length, and the offset of each item. The rest is zero.
+  bool has_shortened_expiries = false;  // Valkey has let a field expire later than kFieldExpiryMax.
+
+  // A string comes in pieces if it is longer than kStringBytesMax, or sparse and longer than a piece. These are its
+  // whole length, and the offset of each item. The rest is zero.
   uint64_t bitmap_bytes = 0;
   std::vector<uint64_t> offsets;
 
@@ -56,6 +61,10 @@ struct Value {
            type != ValueType::kJson;
   }
 };
+
+// Whether a value of this type can be read, or at least be skipped. Only Cairn's own DUMP writes Type::kSeries.
+bool is_known_type(Type type, uint16_t version);
+std::string describe_unknown_type(Type type, uint16_t version);
 
 // `bytes`: the type and the value, in any encoding of Redis 2.6 to 8.8. The error tells users what is wrong with them,
 // unless `can_allocate` has said no.

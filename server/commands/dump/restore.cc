@@ -231,9 +231,11 @@ void restore_bitmap(Call& call, const rdb::RestoredBitmap& bitmap, uint64_t expi
 void restore_value(Call& call, const rdb::Value& value, uint64_t expire_ms) {
   const std::string_view key = call.argv[1];
   switch (value.type) {
-    case ValueType::kString:
+    case ValueType::kString: {
       notify(call.ctx, kNewKeyEvent, "new", key);
-      return KeyAccess(call.ctx, key).put_string(value.items[0], {}, expire_ms);
+      KeyAccess string(call.ctx, key);
+      return put_string_keeping_sparse(call, string, value.items[0], expire_ms);
+    }
     case ValueType::kHash: return restore_hash(call, value, expire_ms);
     case ValueType::kStream: return restore_stream(call, value, expire_ms);
     case ValueType::kSeries: return series::restore_series(call, key, value.series, expire_ms);

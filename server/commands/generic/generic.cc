@@ -63,7 +63,10 @@ struct Pair {
 
 // A sparse string would be filled up if it were copied as text, and a HyperLogLog would lose its small chunks.
 bool is_copied_by_rows(const StringLayout& layout) {
-  return layout.length > std::min<uint64_t>(kStringBytesMax, layout.stored_bytes_max()) || !layout.histogram.empty();
+  // The base counts twice, because patches may overlay all of it. Text is preferred unless the rows save 1/16.
+  const bool has_short_patches = layout.base_length + layout.counted_bytes() < layout.length - (layout.length / 16);
+  return layout.length > std::min<uint64_t>(kStringBytesMax, layout.stored_bytes_max()) || has_short_patches ||
+         !layout.histogram.empty();
 }
 
 // Goes on with two keys that are found or absent; both are asked for together. `there`: the database of the second.

@@ -82,7 +82,7 @@ class PageReader {
       : rows_(rows),
         range_(range),
         page_request_(page_request),
-        form_{dialect, page_request.bytes, true},
+        form_{dialect, page_request.bytes, true, !page_request.counts},
         view_(rows, range, {page_request.retention_ms}, page_request.now_ms) {
     Decoder in(page_request.place);
     if (page_request.place.empty()) return;

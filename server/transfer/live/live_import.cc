@@ -111,6 +111,7 @@ class ShardFeed final : private Sink {
   }
 
   Result<void> take_key_piece(const Piece& /*piece*/) override { return {}; }  // only commands come here
+  size_t command_bytes_max() const override { return survey_.command_bytes_max(); }
   void warn(std::string_view text) override {
     if (warned_.emplace(text).second) job_.tell(fmt::format("warning: {}", text));
   }
@@ -177,7 +178,7 @@ class LiveImport {
     CAIRN_TRY_VOID(following.flush_databases_at_position({}, 1));  // Completes a restart that was interrupted.
     CAIRN_TRY_VOID(check_databases(following));
     bool fits = true;
-    for (size_t i = 0; i < shards_.size(); ++i) fits = fits && spools_[i]->state().run == spool_run_id(following, i);
+    for (size_t i = 0; i < shards_.size(); ++i) fits = fits && can_resume_spool(following, i);
     std::string why = fits || !following.resumes() ? "" : "the spool does not fit the source's slots or the options";
     for (;; fits = false) {
       if (!why.empty()) {
@@ -205,7 +206,8 @@ class LiveImport {
   std::string name() const {
     const std::string run = spools_[0]->state().run;
     std::random_device chance;
-    return run.starts_with("live") ? run.substr(0, run.find('-')) : fmt::format("live{:08x}{:08x}", chance(), chance());
+    return run.starts_with(kLiveImportPrefix) ? run.substr(0, run.find('-'))
+                                              : fmt::format("{}{:08x}{:08x}", kLiveImportPrefix, chance(), chance());
   }
 
   // Returns the major version of Redis that the source states, or an empty text.
@@ -234,13 +236,21 @@ class LiveImport {
     return {};
   }
 
+  // Earlier releases wrote no bitmap in pieces, so they numbered the writes of the full copy differently.
+  bool can_resume_spool(const ImportProgress& following, size_t shard) const {
+    const ReplicationSpool::State state = spools_[shard]->state();
+    return state.run == spool_run_id(following, shard) ||
+           (state.applied.offset != 0 && state.run == spool_run_id(following, shard, /*has_bitmap_pieces=*/false));
+  }
+
   // The id includes every setting on which the numbering of the writes depends.
-  std::string spool_run_id(const ImportProgress& following, size_t shard) const {
+  std::string spool_run_id(const ImportProgress& following, size_t shard, bool has_bitmap_pieces = true) const {
     std::string facts = shards_[shard].slots.to_string() + std::to_string(job_.facts.max_piece_bytes());
     const TargetFacts &limits = job_.facts, usual;
     if (limits.argument_bytes != usual.argument_bytes || limits.command_bytes != usual.command_bytes)
       facts += fmt::format(" {} {}", limits.argument_bytes, limits.command_bytes);  // They decide what is left out.
     if (limits.takes_modules) facts += " modules";  // Their keys and definitions take positions too.
+    if (has_bitmap_pieces) facts += " bitmaps";
     for (const auto& [from, to] : job_.choices.databases) facts += fmt::format(" {}={}", from, to);
     return fmt::format("{}-{:x}", following.run(), hash64(facts));
   }

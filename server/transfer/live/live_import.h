@@ -5,6 +5,8 @@
 
 namespace cairn::server::transfer {
 
+inline constexpr std::string_view kLiveImportPrefix = "live";  // The id of every live import begins so.
+
 // What imports and comparisons of a running source work with.
 struct LiveJob {
   Target& target;

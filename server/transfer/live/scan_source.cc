@@ -9,11 +9,12 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
-#include "server/commands/dump/rdb.h"
+#include "server/commands/dump/rdb_value.h"
 #include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
 #include "server/transfer/live/replication_spool.h"
 #include "server/transfer/live/source_sentinels.h"
+#include "server/transfer/rdb_source.h"
 
 namespace cairn::server::transfer {
 namespace {
@@ -133,6 +134,23 @@ class SourceScan {
     return seen.size();
   }
 
+  // No reader could find the end of a value of an unknown type, so a note takes its place.
+  void write_key(const std::string& key, uint64_t expire_ms, std::string_view body) {
+    const auto type = static_cast<rdb::Type>(Decoder(body).u8());
+    std::string record;
+    if (rdb::is_known_type(type, version_)) {
+      rdb::put_expiry_type_and_key(record, type, key, expire_ms);
+      out_ << record << body.substr(std::min<size_t>(body.size(), 1));
+      return;
+    }
+    std::string note(1, static_cast<char>(type));
+    rdb::put_length(note, version_);
+    rdb::put_string(note, key);
+    rdb::put_string(record += static_cast<char>(rdb::kNoteRecord), kUnknownKeyNote);
+    rdb::put_string(record, note);
+    out_ << record;
+  }
+
   Result<void> take_keys(SourceClient& client, std::span<const std::string> keys) {
     Request request;
     for (const std::string& key : keys)
@@ -152,10 +170,7 @@ class SourceScan {
       CAIRN_TRY(const std::string_view body, body_of(value.text));
       const uint64_t ms =
           expiry.number < 0 ? 0 : static_cast<uint64_t>(expiry.number) + (exact_ ? 0 : clock_.wall_ms());
-      std::string record = ms != 0 ? "\xfc" : "";
-      if (ms != 0) put_u64(record, ms);
-      rdb::put_string(record += body.substr(0, 1), key);
-      out_ << record << body.substr(std::min<size_t>(body.size(), 1));
+      write_key(key, ms, body);
       if (only_ != nullptr) scanned.prints[{selected_, key}] = hash64(body, exact_ ? ms : 0);
     }
     return {};

@@ -7,17 +7,35 @@
 #include <charconv>
 #include <ranges>
 
+#include "server/cluster/wire/address.h"
 #include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server::transfer {
+namespace {
+std::string without_announced_name(const std::string& address) { return address.substr(address.rfind('@') + 1); }
+
+// `node` is an entry of CLUSTER SLOTS: host, port, id, and pairs of further facts. `asked` is the node that has sent
+// it.
+std::string address_of_cluster_node(const std::vector<std::string>& node, const std::string& asked, bool uses_tls) {
+  const std::string host = node[0].empty() ? split_address(without_announced_name(asked)).first : node[0];
+  std::string name;
+  for (size_t at = 3; uses_tls && at + 1 < node.size(); at += 2) {
+    if (node[at] == "hostname" && !node[at + 1].empty()) name = node[at + 1] + "@";
+  }
+  return fmt::format(fmt::runtime(host.contains(':') ? "{}[{}]:{}" : "{}{}:{}"), name, host, node[1]);
+}
+}  // namespace
 
 Result<SourceClient> SourceClient::connect_and_log_in(const SourceAccess& access, const std::string& address,
                                                       std::stop_token stop) {
   constexpr int kDialS = 5;
   SourceClient client(
       Options{"the source " + address, "it does not speak as Redis does", kDialS, kPollMs, std::move(stop)});
-  CAIRN_TRY_VOID(client.dial(address, access));
+  std::vector<std::string> more_names;
+  if (address.contains('@')) more_names.push_back(address.substr(0, address.rfind('@')));
+  if (address != access.address) more_names.push_back(split_address(access.address).first);
+  CAIRN_TRY_VOID(client.dial(without_announced_name(address), access, std::move(more_names)));
   CAIRN_TRY(const std::string_view reply, client.log_in(access));
   if (reply.starts_with('-')) return client.unexpected_reply_error("AUTH", reply);
   return client;
@@ -133,10 +151,8 @@ Result<std::vector<SourceShard>> discover_source_shards(const SourceAccess& acce
       run.slots.set(static_cast<size_t>(slot));
     for (size_t length = 0, i = 2; i < parts && reply_length(rest, length) == ReplyState::kComplete; ++i) {
       const auto node = flatten_reply(std::exchange(rest, rest.substr(length)).substr(0, length));
-      if (!node || node->size() < 2) continue;
-      const std::string& host = node->front();  // An empty host means that of the node that was asked.
-      run.addresses.push_back(fmt::format(fmt::runtime(host.contains(':') ? "[{}]:{}" : "{}:{}"),
-                                          host.empty() ? address.substr(0, address.rfind(':')) : host, (*node)[1]));
+      if (node && node->size() >= 2)
+        run.addresses.push_back(address_of_cluster_node(*node, address, access.tls != nullptr));
     }
   }
   std::vector<SourceShard> shards;

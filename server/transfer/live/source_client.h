@@ -16,7 +16,8 @@ class SourceClient : public RespConnection {
  public:
   static constexpr uint64_t kPollMs = 100;  // read_more_into_buffer() waits at most so long.
   using RespConnection::RespConnection;
-  // Dials `address` and logs in.
+  // Dials `address`, which is HOST:PORT or NAME@HOST:PORT, and logs in. A cluster names its nodes by IP address, while
+  // their certificates often have only host names. So a certificate may name HOST, NAME, or the host of `access`.
   static Result<SourceClient> connect_and_log_in(const SourceAccess& access, const std::string& address,
                                                  std::stop_token stop = {});
 

@@ -7,6 +7,7 @@
 #include "server/resp/error_texts.h"
 #include "server/transfer/cluster_sink.h"
 #include "server/transfer/definitions.h"
+#include "server/transfer/large_commands.h"
 
 namespace cairn::server::transfer {
 
@@ -18,6 +19,9 @@ Result<void> Replay::send_write_at_position(uint64_t database, std::string_view 
                                             std::span<const std::string> words, What what) {
   const uint16_t slot = sharding::key_slot(key);
   if (!slots_[slot]) return Error{ErrorCode::kInUse, std::string(kSlotHasMoved)};
+  // The node would close the connection at every try.
+  if (has_too_many_arguments(words))
+    return Error{ErrorCode::kUnsupported, what() + " needs more than a million arguments"};
   return following_.send_write_at_position(target_database_of(database), {position, slot}, words, std::move(what));
 }
 

@@ -35,6 +35,7 @@ class Replay final : public Sink {
   Result<void> take_definition(const Command& definition) override;
   // Ignores commands beyond the number that the first pass over the source has seen.
   Result<void> take_command(const Command& command) override;
+  size_t command_bytes_max() const override { return plan_.command_bytes; }
   Result<void> replay_command(const Command& command, const ReplayAction& replay_action, uint64_t position);
 
  private:

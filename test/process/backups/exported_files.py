@@ -34,3 +34,12 @@ def large_values(count):
     return commands + [("XGROUP", "CREATE", "stream", "g", 0), ("XGROUP", "CREATE", "stream", "h", 0),
                        *(("XREADGROUP", "GROUP", group, name, "COUNT", size, "STREAMS", "stream", ">")
                          for group in "gh" for name, size in (("b", 1), ("", 1), ("c", count - 4), ("a", 1)))]
+
+
+def with_footer(body):
+    payload, crc = body + b"\x0b\0", 0
+    for byte in payload:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ crc % 2 * 0x95ac9329ac4bc9b5
+    return payload + crc.to_bytes(8, "little")

@@ -1,5 +1,8 @@
 """Starts an import that follows a running Redis, and waits until it has caught up."""
+import contextlib
+import socket
 import subprocess
+import threading
 import time
 from pathlib import Path
 
@@ -31,3 +34,26 @@ def caught_up(workspace, old):
     """The importer acknowledges what the cluster has. A source without replicas counts no offset."""
     wait_for(lambda: b"state=online" in old("INFO", "replication"), "a replica", 60)
     expect(old.pipeline([("INCR", "{3}marks"), ("WAIT", 1, 90_000)])[1] >= 1, "it has not caught up: " + said(workspace))
+
+
+@contextlib.contextmanager
+def rewritten(port, replies, pad=True):
+    """Yields --from for a proxy that replaces texts in the server's replies with others, padded to the same length."""
+    def pump(one, other, changes):
+        with contextlib.suppress(OSError):
+            while data := one.recv(65536):
+                for text, replacement in changes.items():
+                    data = data.replace(text, replacement.ljust(len(text) if pad else 0))
+                other.sendall(data)
+            other.shutdown(socket.SHUT_RDWR)
+
+    def accept(door):
+        with contextlib.suppress(OSError):
+            while True:
+                near, far = door.accept()[0], socket.create_connection(("127.0.0.1", port))
+                for arguments in (near, far, {}), (far, near, replies):
+                    threading.Thread(target=pump, args=arguments, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as door:
+        threading.Thread(target=accept, args=(door,), daemon=True).start()
+        yield "--from=redis://127.0.0.1:%d" % door.getsockname()[1]

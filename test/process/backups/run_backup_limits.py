@@ -5,7 +5,7 @@ The limits of the configuration are set low. With --full they have their default
 import random
 from pathlib import Path
 
-from exported_files import source
+from exported_files import source, with_footer
 from harness.backup_place import Place
 from harness.cluster import expect
 from harness.resp import Error, encode
@@ -138,15 +138,6 @@ def long_stream_elsewhere(workspace):
         site.send([("FLUSHALL",)])
         site.run(way)
         expect_same(saved, site, 3, way)
-
-
-def with_footer(body):
-    payload, crc = body + b"\x0b\0", 0
-    for byte in payload:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ crc % 2 * 0x95ac9329ac4bc9b5
-    return payload + crc.to_bytes(8, "little")
 
 
 def end_of_a_stream(workspace):

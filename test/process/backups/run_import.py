@@ -140,7 +140,7 @@ def bad_input(workspace, step):
         cairnd("import", "--to=127.0.0.1:%d" % free_base(), file, code=1, says="no answer")
 
         # In database 20: a key that has expired, one of a module, one that is too long for this node, and a good one.
-        odd = b"REDIS0004\xfe\x14\xfd\1\0\0\0\0\1e\1v\7\1m\0\0\0\1l\x80\0\2\0\0" + bytes(1 << 17) + b"\0\1k\1v\xff"
+        odd = b"REDIS0004\xfe\x14\xfd\1\0\0\0\0\1e\1v\7\1m\0\0\0\1l\x80\0\2\0\0" + b"x" * (1 << 17) + b"\0\1k\1v\xff"
         cairnd("keyspace", "create", "events", "--number=30", "--ranges=1", "--config", node.file)
         refused(odd, "which the cluster lacks")
         refused(odd, "key 'm' of database 20 at byte 21 holds data of the module", "--db=20=events")

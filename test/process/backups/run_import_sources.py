@@ -3,11 +3,9 @@
 
 VALKEY_9 may name a further source."""
 import contextlib
-import socket
-import threading
 from pathlib import Path
 
-from following_import import caught_up, following, of, redis
+from following_import import caught_up, following, of, redis, rewritten
 from harness.cluster import Cluster, expect, free_base, wait_for
 from harness.command_line import cairnd
 from harness.redis_server import RedisServer
@@ -25,29 +23,6 @@ class Sentinel(RedisServer):
         file.write_text("port %d\nbind 127.0.0.1\ndir %s\nsentinel monitor old 127.0.0.1 %d 1\n" % (self.port, file.parent, master.port))
         self.words = [program, str(file), "--sentinel"]
         self.start()
-
-
-@contextlib.contextmanager
-def rewritten(port, replies, pad=True):
-    """Yields --from for a proxy that replaces texts in the server's replies with others, padded to the same length."""
-    def pump(one, other, changes):
-        with contextlib.suppress(OSError):
-            while data := one.recv(65536):
-                for text, replacement in changes.items():
-                    data = data.replace(text, replacement.ljust(len(text) if pad else 0))
-                other.sendall(data)
-            other.shutdown(socket.SHUT_RDWR)
-
-    def accept(door):
-        with contextlib.suppress(OSError):
-            while True:
-                near, far = door.accept()[0], socket.create_connection(("127.0.0.1", port))
-                for arguments in (near, far, {}), (far, near, replies):
-                    threading.Thread(target=pump, args=arguments, daemon=True).start()
-
-    with socket.create_server(("127.0.0.1", 0)) as door:
-        threading.Thread(target=accept, args=(door,), daemon=True).start()
-        yield "--from=redis://127.0.0.1:%d" % door.getsockname()[1]
 
 
 def sentinels_of(server):

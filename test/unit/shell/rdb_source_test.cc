@@ -39,7 +39,8 @@ TEST_CASE("a fault of an RDB file names its key and offset") {
   CHECK(pieces_of("REDIS0004\xfe\3\2\1s\2\1a\1a\xff") ==
         "key 's' of database 3 at byte 11: a member or field occurs twice");
   CHECK(pieces_of("REDIS0004\0\1k\5ab"s) == "key 'k' of database 0 at byte 9: the file is truncated at byte 15");
-  CHECK(pieces_of("VALKEY081\x17\1k").ends_with("does not know the value type 23 of RDB version 81"));
+  CHECK(pieces_of("VALKEY081\x17\1k")
+            .starts_with("key 'k' of database 0 at byte 9: Cairn does not know the value type 23 of RDB version 81"));
   CHECK(pieces_of("REDIS0009\xff"
                   "12345678") == "the file is corrupt: its checksum at byte 10 does not match");
 }
@@ -51,10 +52,10 @@ TEST_CASE("the reader of RDB passes over what Cairn cannot hold") {
   const std::string array =
                         "\x1c\1a\2\0\0\0\1x\1\1"
                         "12345678"s,
-                    huge = "\0\1s\xc3\1\x80\2\0\0\1x"s;
+                    huge = "\0\1s\xc3\1\x80\x20\0\0\1x"s;
   CHECK(pieces_of("REDIS0014" + notes + module + array + huge + "\0\1k\1v\xff"s + std::string(8, '\0')) ==
         "(a module's notes on a key) m(data of the module type AAAAAAAAA) a(an array of Redis 8.8) "
-        "s(a string of more than 32 MiB) k:1w ");
+        "s(a string of more than 512 MiB) k:1w ");
 }
 
 }  // namespace
