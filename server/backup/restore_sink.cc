@@ -43,7 +43,9 @@ Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
   if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take_key_piece(piece) : Result<void>();
-  if (convergent_) return restore_with_plain_writes(*database, piece);
+  // SET stores all zeros, where RESTORE would make a string sparse.
+  const bool is_dense_string = value.type == ValueType::kString && large && value.bitmap_bytes == 0;
+  if (convergent_ || is_dense_string) return restore_with_plain_writes(*database, piece);
   if (value.type == ValueType::kStream && large && needs_groups_first_) {
     if (piece.last) plan_.groups[piece.key.offset] = rdb::empty_stream_with_groups_payload(value.groups);
     return {};
@@ -73,19 +75,12 @@ Result<void> RestoreSink::send_and_check_replies(uint64_t database, const transf
 Result<void> RestoreSink::restore_with_plain_writes(uint64_t database, const Piece& piece) {
   const ValueType type = piece.value.type;
   const std::string& key = piece.key.name;
-  const bool is_bitmap = piece.value.bitmap_bytes != 0;  // A convergent keyspace has no SETRANGE.
-  if (is_bitmap) {
-    if (piece.first()) joined_string_.assign(1, std::string(piece.value.bitmap_bytes, '\0'));
-    for (size_t i = 0; i < piece.value.items.size(); ++i)
-      joined_string_[0].replace(piece.value.offsets[i], piece.value.items[i].size(), piece.value.items[i]);
-    if (!piece.last) return {};
-  }
   transfer::Request request;
   request.add_command({type == ValueType::kHash  ? "HSET"
                        : type == ValueType::kSet ? "SADD"
                                                  : "SET",
                        key},
-                      is_bitmap ? joined_string_ : piece.value.items);
+                      piece.value.items);
   if (piece.key.expire_ms != 0) request.add_command({"PEXPIREAT", key, std::to_string(piece.key.expire_ms)});
   return send_and_check_replies(database, piece.key, std::move(request));
 }

@@ -37,7 +37,6 @@ class RestoreSink final : public transfer::Sink {
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
   bool second_pass_ = false;
-  std::vector<std::string> joined_string_;  // One word: the pieces so far of a string for a convergent keyspace.
   std::map<Name, std::vector<series::Rule>> rules_;  // The compaction rules of each source series.
   std::map<Name, std::string> sources_;              // Maps the destination of a rule to its source series.
 };

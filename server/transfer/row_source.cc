@@ -3,6 +3,8 @@
 
 #include <fmt/format.h>
 
+#include "consensus/protocol.h"
+#include "server/commands/bitmap/sparse_bitmap.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb_value.h"
@@ -44,7 +46,37 @@ class RowReader final : Sink {
       return Error{ErrorCode::kCorruption,
                    fmt::format("range {} has yielded {}", range_.id.value, piece.key.describe_with_location())};
     if (piece.first()) key_ = {piece.key.database, piece.key.name, piece.key.expire_ms, offset_++};
+    if (piece.first()) joins_string_ = looks_sparse(piece.value) && !is_stored_sparse(key_);
+    if (joins_string_) return join_string_piece(piece);
     return sink_.take_key_piece({key_, piece.value, piece.before, piece.last, piece.whole, piece.version});
+  }
+
+  static bool looks_sparse(const rdb::Value& value) {
+    constexpr size_t kNeverSparseBytes = 4096;
+    if (value.type != ValueType::kString || value.bitmap_bytes > kStringBytesMax) return false;
+    return value.bitmap_bytes != 0 || (value.items[0].size() > kNeverSparseBytes && is_sparse_text(value.items[0], 0));
+  }
+
+  bool is_stored_sparse(const Key& key) {
+    if (consensus::is_convergent(range_.keyspace_id)) return false;
+    PinnedView view(*copies_.front(), range_, {reading_.retention_ms}, reading_.now_ms);
+    std::string unused;
+    RespWriter reply(unused, 2);
+    EvalContext ctx{view, reply, range_.keyspace_id};
+    if (has_databases(range_)) (void)enter_database(ctx, static_cast<uint8_t>(key.database));
+    KeyAccess access(ctx, key.name);
+    if (access.peek() != KeyState::kFound) return true;  // The sparse form is never much larger.
+    return access.chunked() && access.layout().counted_bytes() < access.text_size() - (access.text_size() / 16);
+  }
+
+  // A string that was stored with its zeros keeps that form, in which they compress better than patches do.
+  Result<void> join_string_piece(const Piece& piece) {
+    const rdb::Value& value = piece.value;
+    if (value.bitmap_bytes == 0) return sink_.take_key_piece({key_, value});
+    if (piece.first()) joined_.items.assign(1, std::string(value.bitmap_bytes, '\0'));
+    for (size_t i = 0; i < value.items.size(); ++i)
+      joined_.items[0].replace(value.offsets[i], value.items[i].size(), value.items[i]);
+    return piece.last ? sink_.take_key_piece({key_, std::exchange(joined_, {})}) : Result<void>();
   }
 
   Result<void> skip_or_reject_unsupported(const Key* key, const std::string& what) override {
@@ -115,6 +147,8 @@ class RowReader final : Sink {
   Census census_;
   std::vector<KeyPage::Odd> odd_;
   Key key_;
+  bool joins_string_ = false;  // The pieces of the current key are collected in `joined_`.
+  rdb::Value joined_;
   uint64_t offset_ = 0;  // the number of keys that were begun
 };
 }  // namespace

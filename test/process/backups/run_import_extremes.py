@@ -94,7 +94,8 @@ def a_million_arguments(workspace):
     node, count = one_node(workspace), 1_100_000
     indivisible = encode("XADD", "wide", "1-1", *[1] * count)
     bitmap = b"a" + bytes(33 << 20) + b"z"
-    file = written(workspace, "large.aof", encode("PFADD", "sketch", *range(count)) + encode("SET", "bits", bitmap) + indivisible + encode("SET", "later", 1))
+    file = written(workspace, "large.aof", encode("PFADD", "sketch", *range(count)) + encode("SET", "bits", bitmap) + indivisible
+                   + encode("SET", "later", 1))
     cairnd("import", to(node), file, code=1, says="for the key 'wide' has more than a million arguments of XADD")
     cairnd("import", to(node), file, "--skip-unsupported", says="1 key left out")
     with node.client_connection(60) as new:

@@ -38,6 +38,13 @@ def padded_string(chance, length):
     return [("SET", chance.randbytes(100).center(length, b"\0"))]
 
 
+def uploaded_bitmap(chance, length, bits):
+    bitmap = bytearray(length)
+    for _ in range(bits):
+        bitmap[chance.randrange(length)] |= 1 << chance.randrange(8)
+    return [("SET", bytes(bitmap))]
+
+
 def expiring_hash(chance, count, size):
     times = LATER, LATER + chance.randrange(10**9), FIELD_EXPIRY_MAX
     return [*sized.hash_value(chance, count, size)[:1], *(("HPEXPIREAT", chance.choice(times), "FIELDS", 1, i) for i in range(0, count, 2))]
@@ -143,6 +150,7 @@ STORED_FORMS = {
     "padded-string": (padded_string, (200_000,), 20), "short-bitmap": (scattered_bits, (10_000, 1), 100),
     "bitmap": (scattered_bits, (1_000_000, 3), 40), "crowded-bitmap": (scattered_bits, (500_000, 1000), 2),
     "bitmap-in-pieces": (scattered_bits, (8 * MIB, 1000), 1), "packed-bitmap": (scattered_bits, (40 * MIB, 10_000), 1),
+    "uploaded-bitmap": (uploaded_bitmap, (500_000, 500), 4), "long-uploaded-bitmap": (uploaded_bitmap, (3 * MIB, 3000), 1),
     "bitmap-with-base": (dense_islands, (8 * MIB, 500_000), 1), "sparse-hll": (sized.hyperloglog, (100,), 100),
     "dense-hll": (sized.hyperloglog, (5000,), 5), "expiring-hash": (expiring_hash, (200, 30), 10), "series": (series, (3000,), 3),
     "empty-bloom": (bloom_filter, (10**6, 100), 5), "full-bloom": (bloom_filter, (1000, 3000), 5),
