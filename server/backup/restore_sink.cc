@@ -43,7 +43,9 @@ Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
   if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take_key_piece(piece) : Result<void>();
-  if (convergent_) return restore_with_plain_writes(*database, piece);
+  // SET stores all zeros, where RESTORE would make a string sparse.
+  const bool is_dense_string = value.type == ValueType::kString && large && value.bitmap_bytes == 0;
+  if (convergent_ || is_dense_string) return restore_with_plain_writes(*database, piece);
   if (value.type == ValueType::kStream && large && needs_groups_first_) {
     if (piece.last) plan_.groups[piece.key.offset] = rdb::empty_stream_with_groups_payload(value.groups);
     return {};
