@@ -214,6 +214,13 @@ groups:
         annotations:
           summary: "A scheduled backup has failed, and no further attempt has succeeded"
           action: "`cairnd backup status` says why, and `cairnd backup create` tries now."
+      - alert: CairnBackupIncomplete
+        expr: max by (job) (cairn_status_messages{name="backup_incomplete"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest backup lacks keys, or may lack recent writes"
+          action: "`cairnd status` says what is missing. Bring the nodes back or repair the keys, and run `cairnd backup create`."
       - alert: CairnBackupTooOld
         expr: max by (job) (cairn_backup_stores_overdue) > 0
         for: 5m

@@ -94,10 +94,26 @@ void add_cluster(MetricsText& page, const NodeAdmin& node) {
 // The names that the alert rules use are always there, so that a rule can ask for how much of the time one was present.
 void add_status_messages(MetricsText& page, const NodeAdmin& node) {
   std::map<std::string, bool> present;
-  for (const char* name :
-       {"node_slow", "link_slow", "link_broken", "node_cut_off", "node_rejects", "node_restarts", "commands_fail",
-        "range_stuck", "connection_blocked", "keyspace_full", "backup_failing", "disk_low", "feed_lags", "feed_gap",
-        "import_blocks_writes", "restore_blocks_writes", "prefix_rule_pending", "clients_paused", "flushes_lag"})
+  for (const char* name : {"node_slow",
+                           "link_slow",
+                           "link_broken",
+                           "node_cut_off",
+                           "node_rejects",
+                           "node_restarts",
+                           "commands_fail",
+                           "range_stuck",
+                           "connection_blocked",
+                           "keyspace_full",
+                           "backup_failing",
+                           "backup_incomplete",
+                           "disk_low",
+                           "feed_lags",
+                           "feed_gap",
+                           "import_blocks_writes",
+                           "restore_blocks_writes",
+                           "prefix_rule_pending",
+                           "clients_paused",
+                           "flushes_lag"})
     present[name] = false;
   for (const HealthMessage& message : node.health().messages) present[message.name] = true;
   for (const HealthMessage& message : node.advice().warnings) present[message.name] = true;

@@ -23,6 +23,7 @@ template <class Io>
 void fields(Io& io, StoredCatalog& catalog) {
   io(catalog.backups);
   for (Summary& backup : catalog.backups) io.added_later(backup.notes);
+  for (Summary& backup : catalog.backups) io.added_later(backup.gaps);
 }
 
 namespace {
@@ -47,6 +48,10 @@ Summary summarize_backup_manifest(const Manifest& manifest) {
     if (std::ranges::count(summary.keyspaces, part.range.keyspace) != 0) continue;
     summary.keyspaces.push_back(part.range.keyspace);
     if (part.convergent()) summary.convergent.push_back(part.range.keyspace);
+  }
+  summary.gaps = manifest.cut.gaps;
+  for (const KeyspaceGap& gap : summary.gaps) {
+    if (std::ranges::count(summary.keyspaces, gap.name) == 0) summary.keyspaces.push_back(gap.name);
   }
   return summary;
 }

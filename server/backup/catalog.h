@@ -16,6 +16,7 @@ struct Summary {
   std::optional<uint64_t> keys = {};
   Census lacking = {};  // The keys that could not be read when the backup was made.
   RetentionNotes notes = {};
+  std::vector<KeyspaceGap> gaps = {};
 
   // The store's catalog does not save the two descriptions of damage.
   std::string manifest_damage = {};  // Why the manifest cannot be read, or empty. If it cannot, only the id is known.
@@ -25,7 +26,7 @@ struct Summary {
   std::string describe_corruption() const;
   bool is_skipped() const { return is_skipped_by_latest(notes, keys.value_or(1)); }
   RetainedBackup retained() const {
-    return {id, wall_ms, describe_corruption().empty() && !notes.skipped_census && !is_skipped(), notes};
+    return {id, wall_ms, describe_corruption().empty() && !notes.skipped_census && !is_skipped(), notes, !gaps.empty()};
   }
 };
 

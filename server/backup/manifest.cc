@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <ranges>
+#include <set>
 
 #include "base/fields.h"
 
@@ -17,12 +18,14 @@ struct StoredManifest {
   std::vector<SavedRange> ranges;
   std::vector<std::optional<SavedCensus>> censuses = {};  // one for each range, or none
   RetentionNotes notes = {};
+  std::vector<KeyspaceGap> gaps = {};
 };
 template <class Io>
 void fields(Io& io, StoredManifest& m) {
   io(m.id, m.cut, m.ranges);
   io.added_later(m.censuses);
   io.added_later(m.notes);
+  io.added_later(m.gaps);
 }
 
 // Validates a manifest entry, because its names are used as file paths and object keys.
@@ -77,8 +80,21 @@ KeysByDatabase Manifest::key_counts_by_database() const {
   return counts;
 }
 
+std::vector<KeyspaceId> Manifest::flawed_keyspaces() const {
+  std::set<RangeId> unreadable;
+  for (const SavedRange& saved : ranges) {
+    if (saved.counted && saved.counted->census.unreadable != 0) unreadable.insert(saved.range);
+  }
+  std::set<KeyspaceId> flawed;
+  for (const KeyspaceGap& gap : cut.gaps) flawed.insert(gap.keyspace);
+  for (const CutPart& part : cut.parts) {
+    if (unreadable.contains(part.range.id)) flawed.insert(part.range.keyspace_id);
+  }
+  return {flawed.begin(), flawed.end()};
+}
+
 Result<void> Manifest::write(const Store& store, const std::string& name) const {
-  StoredManifest stored{id, cut.encode(), ranges, {}, notes};
+  StoredManifest stored{id, cut.encode(), ranges, {}, notes, cut.gaps};
   for (const SavedRange& saved : ranges) stored.censuses.push_back(saved.counted);
   return store.put(name, cairn::encode_fields(kManifestFormat, stored));
 }
@@ -94,6 +110,7 @@ Result<Manifest> Manifest::decode(const std::string& name, const Result<std::str
     return Error{ErrorCode::kUnsupported, name + " is malformed, or of a later version of Cairn"};
   for (size_t at = 0; at < std::min(stored->ranges.size(), stored->censuses.size()); ++at)
     stored->ranges[at].counted = std::move(stored->censuses[at]);
+  cut->gaps = std::move(stored->gaps);
   return Manifest{std::move(stored->id), std::move(*cut), std::move(stored->ranges), std::move(stored->notes)};
 }
 
@@ -116,13 +133,6 @@ Result<Manifest> Manifest::read_by_id_or_latest(const Store& store, const std::s
   Result<Manifest> found = is_backup_id(id) ? read(store, "backups/" + id) : none;
   if (!found && found.error().code == ErrorCode::kCorruption) store.mark_chunk_as_corrupt(id);
   return !found && found.error().code == ErrorCode::kNotFound ? none : std::move(found);
-}
-
-std::string only_skipped_backups_text(std::string_view newest_id) {
-  return fmt::format(
-      "`latest` and --at skip safety backups and empty backups before a flush, and find no other one. To use such a "
-      "backup, give its id, such as {}",
-      newest_id);
 }
 
 // A listing does not show whether an archived chunk is readable, so such chunks are read.

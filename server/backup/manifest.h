@@ -19,7 +19,8 @@ struct Manifest {
   // Returns the sum of the censuses (key counts and digests) of all ranges. For a convergent range it takes the copy
   // with the most unreadable keys, and among equals the one with the most keys.
   Census total_key_counts_and_digests() const;
-  KeysByDatabase key_counts_by_database() const;  // Returns the counts of the census, or else those of the notes.
+  KeysByDatabase key_counts_by_database() const;     // Returns the counts of the census, or else those of the notes.
+  std::vector<KeyspaceId> flawed_keyspaces() const;  // Returns those with gaps or unreadable keys.
   Result<void> write(const Store& store, const std::string& name) const;
   static Result<Manifest> decode(const std::string& name, const Result<std::string>& document);
   static Result<Manifest> read(const Store& store, const std::string& name) { return decode(name, store.get(name)); }
@@ -30,7 +31,6 @@ struct Manifest {
   Result<void> check_chunks_present(const Store& store) const;
 };
 
-std::string only_skipped_backups_text(std::string_view newest_id);  // The error if `latest` finds nothing else.
 bool is_backup_id(std::string_view text);
 bool is_older_backup(std::string_view id, std::string_view other_id);
 // Whether Cairn may have made an object of this name. Cairn leaves all other objects in a store's folders alone.

@@ -38,8 +38,12 @@ class CheckedSink final : public transfer::Sink {
   const GoOn& go_on_;
 };
 
-Result<std::string> verification_result(const Manifest& manifest, const Census& census, const std::string& summary) {
-  if (census.unreadable == 0) return fmt::format("backup {} is intact: {}", manifest.id, summary);
+Result<std::string> verification_result(const Manifest& manifest, const Census& census, std::string summary) {
+  if (!manifest.cut.gaps.empty()) summary += ". But it " + describe_completeness(manifest.cut.gaps);
+  if (census.unreadable == 0) {
+    const std::string text = fmt::format("backup {} is intact: {}", manifest.id, summary);
+    return lacks_ranges(manifest.cut.gaps) ? Error{ErrorCode::kCorruption, text} : Result<std::string>(text);
+  }
   return Error{ErrorCode::kCorruption, fmt::format("backup {} lacks {}. Everything else is intact: {}", manifest.id,
                                                    census.describe_unreadable_keys(), summary)};
 }

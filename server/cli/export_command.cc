@@ -90,6 +90,7 @@ class NewFile {
 
 struct ExportedKeys {
   uint64_t written = 0, unreadable = 0;
+  bool lacks_ranges = false;
 };
 
 // The frames are in docs/internals/formats/cuts.md.
@@ -110,7 +111,8 @@ Result<ExportedKeys> download_rdb_via_sync(ClientPipeline& cluster, NewFile& fil
           return false;
         }
         ProgressBar::erase();
-        if (head.text.starts_with("missing ")) ++keys.unreadable;
+        if (head.text.starts_with("missing the key ")) ++keys.unreadable;
+        if (head.text.starts_with("missing the file ")) keys.lacks_ranges = true;
         fmt::print(stderr, "warning: {}\n", terminal_text(text));
         return true;
       }));
@@ -132,6 +134,7 @@ Result<void> export_cluster_to_rdb_file(const CliInput& input) {
   CAIRN_TRY(const ExportedKeys keys, download_rdb_via_sync(cluster, file));
   CAIRN_TRY_VOID(file.finish());
   fmt::print("exported {} to {} ({})\n", count_text(keys.written, "key"), terminal_text(path), size_text(file.bytes()));
+  if (keys.lacks_ranges) return Error{ErrorCode::kCorruption, "the file lacks the keys of unavailable ranges"};
   if (keys.unreadable == 0) return {};
   return Error{ErrorCode::kCorruption, "the file lacks " + count_text(keys.unreadable, "unreadable key")};
 }

@@ -59,6 +59,7 @@ backup:
   caSecret: ""           # A Secret with the key ca.crt, for a store with a private authority.
   schedule:              # Of the first store. A Job sets it after each install and upgrade.
     every: ""            # Such as 6h. "off" ends the schedule, and "" leaves it as it is.
+    at: ""               # A time of day with its zone, such as "02:30Z".
     keepLast: 0
     keepFor: ""          # Such as 30d.
     beforeFlush: false   # true: FLUSHALL, FLUSHDB and the deletion of a keyspace wait for a backup.

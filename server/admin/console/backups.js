@@ -20,7 +20,9 @@ async function order(method, path, query = {}, question = "") {
 function offerRestore(backup) {
   $("restore-form").hidden = false;
   $("restore-form").dataset.backup = backup.id;
+  $("restore-form").dataset.gaps = JSON.stringify(backup.gaps ?? []);
   $("restore-which").textContent = "From " + backup.id + (backup.keys === null ? "" : `, with ${count(backup.keys, "key")} in all`);
+  if (backup.incomplete) $("restore-which").textContent += ` (incomplete: ${backup.incomplete})`;
   $("restore-keyspace").replaceChildren(new Option("everything", ""), ...backup.keyspaces.map((name) => new Option(name)));
   $("restore-replace").checked = false;
   $("restore-keyspace").focus();
@@ -34,6 +36,7 @@ function backupRow(backup) {
       action("Delete…", "Delete " + id, () => order("DELETE", "/" + id, {}, `Delete backup ${id} permanently?`), "admin"),
     ],
     whyKept = backup.before ? "Before " + backup.before : "For a restore",
+    flaws = [backup.damage, backup.incomplete && "Incomplete: " + backup.incomplete].filter(Boolean),
     names = backup.keyspaces.map((name) => name + (backup.convergent.includes(name) ? " (not a point-in-time snapshot)" : ""));
   return holding(
     "tr",
@@ -43,7 +46,7 @@ function backupRow(backup) {
     make("td", "wide", backup.kept_until_ms ? `${whyKept}, until ${moment(backup.kept_until_ms)}` : "–"),
     make("td", "num", backup.keys?.toLocaleString() ?? "–"),
     make("td", "num", sizeText(backup.bytes)),
-    make("td", "wide", backup.damage || names.join(", ")),
+    make("td", "wide", flaws.join(". ") || names.join(", ")),
     holding("td", "", holding("div", "acts", ...actions)),
   );
 }
@@ -52,7 +55,8 @@ function scheduleText(store) {
   const kept = [store.keep_last && "the last " + store.keep_last, store.keep_for && "those younger than " + store.keep_for].filter(Boolean);
   return (
     (store.overdue ? "The last good backup is too old. " : "") +
-    (store.every ? `Every ${store.every}, next at ${moment(store.next_ms)}.` : "No schedule: backups run only on request.") +
+    (store.incomplete ? `In the newest backup, ${store.incomplete}. ` : "") +
+    (store.every ? `Every ${store.every}${store.at ? " from " + store.at : ""}, next at ${moment(store.next_ms)}.` : "No schedule: backups run only on request.") +
     ` The store keeps ${kept.join(" and ") || "all backups"}.` +
     (store.before_flush ? " Flushes wait for a backup." : "")
   );
@@ -83,7 +87,7 @@ export async function showBackups() {
     jobs = (await askJson("/v1/backup-jobs")).filter((job) => job.state !== "queued"),
     version = store.store + " " + jobs.find((job) => job.state !== "running")?.id;
   $("backup-schedule").textContent = scheduleText(store);
-  $("backup-schedule").className = store.overdue ? "count wrong" : "count";
+  $("backup-schedule").className = store.overdue || store.incomplete ? "count wrong" : "count";
   showJob(jobs[0]);
   if (listed === version) return;
   const backups = await askJson("/v1/backups?store=" + store.store);
@@ -108,7 +112,9 @@ $("restore-form").addEventListener("submit", (event) => {
     keepsStrays = chosen.as || chosen.keyspace === "default",
     strays = keepsStrays ? "" : " A deleted keyspace displaces keys with its prefixes, and a keyspace such as db2 with its number.",
     names = chosen.as || chosen.keyspace || "all keyspaces of the backup",
-    question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${shared}${strays}`;
+    gaps = JSON.parse($("restore-form").dataset.gaps).filter((gap) => !chosen.keyspace || gap.keyspace === chosen.keyspace),
+    lacking = gaps.map((gap) => ` In this backup, ${gap.text}.`).join(""),
+    question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${lacking}${shared}${strays}`;
   $("restore-form").hidden = true;
   order("POST", `/${backup}/restore`, Object.fromEntries(Object.entries(chosen).filter(([, value]) => value)), chosen.replace && question);
 });

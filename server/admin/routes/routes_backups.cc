@@ -71,17 +71,20 @@ json backup_jobs_json(const BackupCatalog& catalog) {
   return list;
 }
 
-json schedule_json(const std::string& name, const BackupCatalog::Store& store, uint64_t now_ms) {
+json schedule_json(const std::string& name, BackupCatalog& catalog, uint64_t now_ms) {
+  const BackupCatalog::Store& store = catalog.stores[name];
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
   const auto time = [](uint64_t ms) { return ms != 0 ? json(long_duration_text(ms)) : json(nullptr); };
   return {{"store", name},
           {"every", time(store.schedule.every_ms)},
+          {"at", store.schedule.at_ms ? json(time_of_day_text(*store.schedule.at_ms)) : json(nullptr)},
           {"keep_last", chosen(store.schedule.keep_last)},
           {"keep_for", time(store.schedule.keep_for_ms)},
           {"before_flush", store.schedule.before_flush},
           {"last_good_ms", chosen(store.good_ms)},
           {"next_ms", chosen(store.next_backup_due_ms())},
           {"overdue", store.overdue(now_ms)},
+          {"incomplete", catalog.notes[name].gaps},
           {"failure", store.failure}};
 }
 
@@ -90,39 +93,65 @@ void list_schedules(const AdminSources& s, const CallPointer&, const AdminDone& 
   json list = json::array();
   for (const config::NamedStore& named :
        config::parse_stores(s.config->backup.stores).value_or(std::vector<config::NamedStore>())) {
-    list.push_back(schedule_json(named.name, catalog.stores[named.name], s.node->wall_ms()));
+    list.push_back(schedule_json(named.name, catalog, s.node->wall_ms()));
     catalog.stores.erase(named.name);
   }
   for (const auto& [name, store] : catalog.stores) {
     if (store.next_backup_due_ms() != 0 || store.schedule.before_flush)
-      list.push_back(schedule_json(name, store, s.node->wall_ms()));
+      list.push_back(schedule_json(name, catalog, s.node->wall_ms()));
   }
   done(json_reply(list));
 }
 
-void put_schedule(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
-  constexpr uint64_t kMsMin = 1000, kMsMax = uint64_t{100} * 365 * 86'400'000;
-  BackupSchedule schedule{.keep_last = call->body.value("keep_last", uint64_t{0}),
-                          .before_flush = call->body.value("before_flush", false)};
+// Sets the fields that `body` names. A null turns its setting off.
+std::optional<Problem> apply_schedule_json(const json& body, BackupSchedule& schedule) {
+  constexpr uint64_t kMsMin = 1000, kMsMax = uint64_t{100} * 365 * BackupSchedule::kDayMs;
   for (const auto& [field, ms] :
        {std::pair("every", &schedule.every_ms), std::pair("keep_for", &schedule.keep_for_ms)}) {
-    if (!call->body.contains(field)) continue;
-    *ms = parse_duration_with_unit_ms(call->body.at(field).get<std::string>()).value_or(0);
-    if (*ms >= kMsMin && *ms <= kMsMax) continue;
-    return done(Problem{.status = 400,
-                        .detail = fmt::format("{} is no length of time from 1s to 100y", field),
-                        .hint = "Write a whole number and one of the units s, m, h, d, w and y, such as 6h.",
-                        .field = field}
-                    .reply());
+    if (!body.contains(field)) continue;
+    const json& value = body.at(field);
+    *ms = value.is_null() ? 0 : parse_duration_with_unit_ms(value.get<std::string>()).value_or(0);
+    if (value.is_null() || (*ms >= kMsMin && *ms <= kMsMax)) continue;
+    return Problem{.status = 400,
+                   .detail = fmt::format("{} is no length of time from 1s to 100y", field),
+                   .hint = "Write a whole number and one of the units s, m, h, d, w and y, such as 6h.",
+                   .field = field};
   }
+  if (body.contains("keep_last"))
+    schedule.keep_last = body.at("keep_last").is_null() ? 0 : body.at("keep_last").get<uint64_t>();
+  schedule.before_flush = body.value("before_flush", schedule.before_flush);
+  const json at = body.value("at", json());
+  if (at.is_null()) {
+    if (body.contains("at") || schedule.every_ms == 0) schedule.at_ms.reset();
+    return std::nullopt;
+  }
+  if (schedule.every_ms == 0 && !body.contains("every")) schedule.every_ms = BackupSchedule::kDayMs;
+  schedule.at_ms = parse_time_of_day(at.get<std::string>());
+  if (schedule.at_ms) return std::nullopt;
+  return Problem{.status = 400,
+                 .detail = "at is no time of day with its zone",
+                 .hint = "Write it as 02:30Z or 03:30+01:00.",
+                 .field = "at"};
+}
+
+// If `replaces` is false, the settings that the request omits keep their values.
+void change_schedule(const AdminSources& s, const RouteCall& call, bool replaces, const AdminDone& done) {
+  const std::string& store = *call.text("store");
+  BackupCatalog catalog = BackupCatalog::of(s.node->directory());
+  const bool is_known = catalog.stores.contains(store);
+  BackupSchedule wanted = replaces ? BackupSchedule() : catalog.stores[store].schedule;
+  if (const auto mistake = apply_schedule_json(call.body, wanted)) return done(mistake->reply());
   // A schedule can be turned off even if its store is no longer in the configuration.
-  const std::string& store = *call->text("store");
-  const bool ends =
-      schedule.every_ms == 0 && !schedule.before_flush && BackupCatalog::of(s.node->directory()).stores.contains(store);
+  const bool ends = is_known && wanted.every_ms == 0 && !wanted.before_flush;
   if (auto unknown = reply_if_unknown_store(s, store); unknown && !ends) return done(std::move(*unknown));
-  s.backups->set_schedule(store, schedule, [&s, store, done](const Result<void>& set) {
+  const auto change = [body = call.body, replaces](BackupSchedule& schedule) {
+    if (replaces) schedule = {};
+    (void)apply_schedule_json(body, schedule);  // Its mistakes do not depend on the schedule, and were checked above.
+  };
+  s.backups->change_schedule(store, change, [&s, store, done](const Result<void>& set) {
     if (!set) return done(backup_error_reply(set.error()));
-    done(json_reply(schedule_json(store, BackupCatalog::of(s.node->directory()).stores[store], s.node->wall_ms())));
+    BackupCatalog changed = BackupCatalog::of(s.node->directory());
+    done(json_reply(schedule_json(store, changed, s.node->wall_ms())));
   });
 }
 
@@ -183,6 +212,12 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
   const RetainedBackup judge = newest != backups.end() ? newest->retained() : RetainedBackup();
   for (const backup::Summary& one : backups) {
     const std::optional<BackupHold> hold = retention_hold_for(one.retained(), judge, sources);
+    json gaps = json::array();
+    for (const KeyspaceGap& gap : one.gaps) {
+      gaps.push_back({{"keyspace", gap.name},
+                      {"lacks_ranges", !gap.missing_ranges.empty()},
+                      {"text", describe_gaps(std::span(&gap, 1))}});
+    }
     list.push_back({{"id", one.id},
                     {"at_ms", one.wall_ms},
                     {"bytes", one.bytes},
@@ -195,6 +230,8 @@ json backups_json(std::span<const backup::Summary> backups, const RestoreSources
                     {"before", hold && !hold->before.empty() ? json(hold->before) : json(nullptr)},
                     {"skipped_by_latest", one.is_skipped()},
                     {"kept_until_ms", hold ? json(hold->until_ms) : json(nullptr)},
+                    {"incomplete", describe_gaps(one.gaps)},
+                    {"gaps", gaps},
                     {"damage", one.describe_corruption()}});
   }
   return list;
@@ -277,15 +314,26 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/BackupStore"}})",
                     "As backup.stores has them"}},
        .run = [&s](const CallPointer& call, const AdminDone& done) { list_schedules(s, call, done); }});
-  table.push_back({.method = "PUT",
-                   .path = "/v1/backup-schedules/{store}",
-                   .id = "putBackupSchedule",
-                   .summary = "Sets a store's backup schedule and retention",
-                   .access = Access::kAdmin,
-                   .parameters = {{.name = "store", .help = "of backup.stores", .example = "main"}},
-                   .body = "BackupSchedule",
-                   .answers = {{200, kJson, "BackupStore", "The store"}, unknown, refused},
-                   .run = [&s](const CallPointer& call, const AdminDone& done) { put_schedule(s, call, done); }});
+  table.push_back(
+      {.method = "PUT",
+       .path = "/v1/backup-schedules/{store}",
+       .id = "putBackupSchedule",
+       .summary = "Replaces a store's backup schedule and retention",
+       .access = Access::kAdmin,
+       .parameters = {{.name = "store", .help = "of backup.stores", .example = "main"}},
+       .body = "BackupSchedule",
+       .answers = {{200, kJson, "BackupStore", "The store"}, unknown, refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { change_schedule(s, *call, true, done); }});
+  table.push_back(
+      {.method = "PATCH",
+       .path = "/v1/backup-schedules/{store}",
+       .id = "changeBackupSchedule",
+       .summary = "Changes some settings of a store's backup schedule and retention",
+       .access = Access::kAdmin,
+       .parameters = {{.name = "store", .help = "of backup.stores", .example = "main"}},
+       .body = "BackupScheduleChange",
+       .answers = {{200, kJson, "BackupStore", "The store"}, unknown, refused},
+       .run = [&s](const CallPointer& call, const AdminDone& done) { change_schedule(s, *call, false, done); }});
 }
 
 }  // namespace cairn::server

@@ -406,6 +406,7 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     s_.backups->flush_guard().back_up_before_flush_if_needed(
         {.what = "the deletion of " + record_.name,
          .needs_backup = [self](const auto& tell) { tell(self->needs_backup()); },
+         .keyspaces = [self] { return self->id_ ? std::vector{*self->id_} : std::vector<KeyspaceId>(); },
          .is_wanted = [self] { return !self->is_given_up_; },
          .waits_for = [self](uint64_t serial) { self->serial_ = serial; }},
         [self](std::string_view reply) { self->delete_after_backup(reply); });

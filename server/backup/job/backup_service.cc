@@ -104,11 +104,15 @@ void BackupService::start_job(BackupOrder order, std::function<void(Result<uint6
       edit, [serial, done = std::move(done)](Result<void> begun) { begun ? done(*serial) : done(begun.error()); });
 }
 
-void BackupService::set_schedule(const std::string& store, const BackupSchedule& schedule,
-                                 std::function<void(Result<void>)> done) {
-  if (schedule.before_flush && node_.admin.cluster_level() < kUndoLevel)
-    return done(cluster_level_too_low_error("--before-flush", kUndoLevel));
-  const auto edit = [this, store, schedule](BackupCatalog& catalog) {
+void BackupService::change_schedule(const std::string& store, std::function<void(BackupSchedule&)> change,
+                                    std::function<void(Result<void>)> done) {
+  const auto edit = [this, store, change = std::move(change)](BackupCatalog& catalog) -> Result<void> {
+    BackupSchedule schedule = catalog.stores[store].schedule;
+    change(schedule);
+    if (schedule.before_flush && node_.admin.cluster_level() < kUndoLevel)
+      return cluster_level_too_low_error("--before-flush", kUndoLevel);
+    if (schedule.at_ms && node_.admin.cluster_level() < kIncompleteBackupsLevel)
+      return cluster_level_too_low_error("a schedule with a time of day", kIncompleteBackupsLevel);
     return catalog.set_schedule(store, schedule, node_.clock.wall_ms());
   };
   commit_catalog_change(edit, std::move(done));
@@ -196,13 +200,15 @@ void BackupService::coordinate_job_as_leader() {
     node_.cuts.keep(cut);
   }
   if (writing_) return;
+  const std::vector<PeerView> peers = node_.admin.peers();
   if (!catalog_.job) {
     silent_since_.clear();
-    if (catalog_.most_overdue_store(node_.clock.wall_ms()) == nullptr) return;
+    const bool all_answer = std::ranges::all_of(peers, &PeerView::reachable);
+    if (catalog_.most_overdue_store(node_.clock.wall_ms(), all_answer) == nullptr) return;
     writing_ = true;
-    const auto edit = [this](BackupCatalog& catalog) {
+    const auto edit = [this, all_answer](BackupCatalog& catalog) {
       const uint64_t now_ms = node_.clock.wall_ms();
-      const std::string* store = catalog.most_overdue_store(now_ms);
+      const std::string* store = catalog.most_overdue_store(now_ms, all_answer);
       if (store == nullptr) return Result<void>();
       const bool skips_census =
           node_.admin.cluster_level() >= kKeptBackupsLevel && catalog.can_skip_key_counting(*store, now_ms);
@@ -211,7 +217,6 @@ void BackupService::coordinate_job_as_leader() {
     return commit_catalog_change(edit, [this](const Result<void>&) { writing_ = false; });
   }
   std::map<NodeId, Instant> silent;
-  const std::vector<PeerView> peers = node_.admin.peers();
   for (const BackupJob::Share& share : catalog_.job->shares) {
     const auto answers = [&](const PeerView& peer) { return peer.record.id == share.node && peer.reachable; };
     if (share.done || share.ranges.empty() || std::ranges::any_of(peers, answers)) continue;

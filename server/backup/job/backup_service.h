@@ -28,7 +28,9 @@ class BackupService final : public SaveCommands {
   // Begins a job. Errors: kInUse if another job runs, kInvalidArgument if there is no such store, kUnsupported if the
   // cluster's format level is too low, and otherwise kUnavailable.
   void start_job(BackupOrder order, std::function<void(Result<uint64_t> serial)> done);
-  void set_schedule(const std::string& store, const BackupSchedule& schedule, std::function<void(Result<void>)> done);
+  // Applies `change` to the store's current schedule, atomically. It may be called more than once.
+  void change_schedule(const std::string& store, std::function<void(BackupSchedule&)> change,
+                       std::function<void(Result<void>)> done);
   // Lists the backups of a store. `done` may run on any thread.
   void list_backups_in_store(const std::string& store, std::function<void(Result<std::vector<Summary>>)> done);
   FlushGuard& flush_guard() const;

@@ -25,11 +25,13 @@ void exclude_expiring_keys(Census& census, const CutPart& part, const Directory&
 
 Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint64_t now_ms) {
   const BackupJob::Restored& restored = backup_task.job.restored;
-  CAIRN_TRY(Cut cut, backup_task.on_loop<Cut>(
-                         [](const NodeParts& node, auto done) { node.cuts.take_cluster_snapshot(std::move(done)); }));
+  // If the replicas that answer have the right keys, the restore has written them, whatever the others have.
+  const CutScope scope{.allowed_gaps = CutScope::Gaps::kAbsentReplicas, .only = restored.fenced};
+  CAIRN_TRY(Cut cut, backup_task.on_loop<Cut>([scope](const NodeParts& node, auto done) {
+    node.cuts.take_cluster_snapshot(std::move(done), scope);
+  }));
   std::erase_if(cut.parts, [&](const CutPart& part) {
-    return part.range.id == kSystemRange || part.range.keyspace_id == kCursorKeyspace ||
-           std::ranges::count(restored.fenced, part.range.number) == 0;
+    return part.range.id == kSystemRange || part.range.keyspace_id == kCursorKeyspace;
   });
   const auto count = [cut, now_ms](const NodeParts& node, auto done) {
     const auto release = [&node, id = cut.id, done](Result<Census> census) {
@@ -53,10 +55,11 @@ Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint
 
 }  // namespace
 
-Result<void> verify_restored_keys(const BackupTask& backup_task, uint64_t now_ms) {
+Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms) {
   constexpr uint64_t kPauseMs = 1000, kFailuresMax = 40, kHealingTriesMax = 15;
   for (uint64_t failures = 0, healing_tries = 0;;) {
     const Result<Proof> proof = compare_cluster_keys_to_backup(backup_task, now_ms);
+    backup_task.news.set_stall_reason(proof ? "" : "the restored keys cannot be counted: " + proof.error().message);
     if (proof && proof->difference.empty()) return {};
     if (proof && (!proof->may_heal || ++healing_tries == kHealingTriesMax))
       return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof->difference};

@@ -8,6 +8,6 @@ namespace cairn::server::backup {
 // Takes a snapshot of the cluster, and compares its key counts and digests at `now_ms` with those that the restore has
 // read. Fails with kCorruption if they differ. Requires: the restored databases are still closed to other writers and
 // to expiry.
-Result<void> verify_restored_keys(const BackupTask& backup_task, uint64_t now_ms);
+Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms);
 
 }  // namespace cairn::server::backup

@@ -25,7 +25,7 @@
 #include "server/commands/rows/feed.h"
 #include "server/commands/rows/level_message.h"
 #include "server/commands/scripting/function_libraries.h"
-#include "server/coordination/cut/consistent_cut_coordinator.h"
+#include "server/coordination/cut/replica_coverage.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
@@ -56,6 +56,22 @@ Error explain_missing_backup_object(const Store& store, const std::string& id, E
   return restore_rejected_error(
       "backup {} was deleted from the store {} meanwhile, perhaps by the schedule of another cluster", id,
       store.name());
+}
+
+using RestoredNames = std::map<KeyspaceId, std::string>;  // Maps each restored keyspace of a backup to its new name.
+
+std::vector<uint64_t> numbers_of_existing_keyspaces(const RestoredNames& names, const Directory& live) {
+  std::vector<uint64_t> numbers;
+  for (const auto& [saved, name] : names) {
+    if (const auto id = live.keyspace_named(name)) numbers.push_back(live.keyspace(*id).number);
+  }
+  return numbers;
+}
+
+std::vector<KeyspaceGap> gaps_of_keyspaces(const RestoredNames& names, const Manifest& manifest) {
+  std::vector<KeyspaceGap> gaps = manifest.cut.gaps;
+  std::erase_if(gaps, [&](const KeyspaceGap& gap) { return !names.contains(gap.keyspace); });
+  return gaps;
 }
 
 class Restoration {
@@ -278,12 +294,14 @@ class Restoration {
   }
 
   // The safety backup would fail without a replica too, but only after the keyspaces have been read-only for a minute.
-  Result<void> check_replicas_for_safety_backup(const std::set<uint64_t>& databases) const {
+  Result<void> check_replicas_for_safety_backup(const std::vector<uint64_t>& databases) const {
     CAIRN_TRY(const std::vector<NodeId> nodes, reachable_nodes());
     for (const auto& [id, range] : live_.ranges()) {
-      if (!consensus::is_convergent(range.keyspace_id) || !databases.contains(range.number)) continue;
-      if (const Result<void> enough = check_replicas_for_replacement(range, nodes, live_); !enough)
-        return restore_rejected_error("nothing was replaced, because {}", enough.error().message);
+      if (id == kSystemRange || std::ranges::count(databases, range.number) == 0) continue;
+      if (const Result<void> enough = check_replicas_for_replacement(range, nodes, live_); !enough) {
+        return restore_rejected_error("nothing was replaced, because {}{}", enough.error().message,
+                                      names_.size() > 1 ? ". With --keyspace you can replace the other keyspaces" : "");
+      }
     }
     return {};
   }
@@ -293,7 +311,8 @@ class Restoration {
   // old values, and those writes could vanish when it catches up.
   Consistency consistency_of_writes(KeyspaceId keyspace) const {
     if (!consensus::is_convergent(keyspace)) return Consistency::kQuorum;
-    return order_.replace && takes_minority_writes(live_, keyspace) ? Consistency::kAll : Consistency::kDefault;
+    const bool had_keys = order_.replace && !backup_task_.job.has_created(live_.keyspace(keyspace).name);
+    return had_keys && takes_minority_writes(live_, keyspace) ? Consistency::kAll : Consistency::kDefault;
   }
 
   Result<void> check_grant(const Request& request) const {
@@ -322,7 +341,11 @@ class Restoration {
       return restore_rejected_error(
           "{}", level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
     }
+    if (!is_whole_backup() && chosen_parts().empty())
+      return restore_rejected_error("backup {} has nothing of that keyspace: {}", manifest_.id,
+                                    describe_gaps(gaps_of_keyspaces(names_, manifest_)));
     CAIRN_TRY_VOID(manifest_.check_chunks_present(store_));
+    if (order_.replace) CAIRN_TRY_VOID(check_replicas_for_safety_backup(numbers_of_existing_keyspaces(names_, live_)));
     for (const auto& [id, name] : names_) {
       // The record of `default` is written directly and not through the planner, so check the format level here.
       if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
@@ -529,7 +552,12 @@ class Restoration {
   // This stage runs again after fencing, and then creates what it cannot create yet. Until then the fence also covers
   // keyspaces that may hold conflicting keys.
   Result<CatalogEdit> make_keyspaces() {
-    for (const auto& [id, name] : names_) CAIRN_TRY_VOID(make_keyspace(id));
+    std::vector<std::string> created;
+    for (const auto& [id, name] : names_) {
+      const bool existed = live_.keyspace_named(name).has_value();
+      CAIRN_TRY_VOID(make_keyspace(id));
+      if (order_.replace && !existed && live_.keyspace_named(name)) created.push_back(name);
+    }
     if (is_whole_backup()) CAIRN_TRY_VOID(restore_default_settings());
     CAIRN_TRY_VOID(create_missing_prefix_rules());
     std::set<uint64_t> fenced;
@@ -542,11 +570,16 @@ class Restoration {
     for (const auto& [prefix, id] : missing_rules())
       fenced.insert(live_.keyspace(keyspace_of_prefix(live_, prefix)).number);
     if (backup_task_.level < kFencedRestoresLevel) fenced.clear();
-    if (backup_task_.job.must_save_first()) CAIRN_TRY_VOID(check_replicas_for_safety_backup(fenced));
+    if (BackupJob job = backup_task_.job; job.must_save_first()) {
+      job.record_created_keyspaces(created);
+      CAIRN_TRY_VOID(
+          check_replicas_for_safety_backup(databases_to_save_in_full(job, {fenced.begin(), fenced.end()}, live_)));
+    }
     CAIRN_TRY(const config::NamedStore first, find_store(backup_task_.settings, ""));
-    return CatalogEdit([fenced, has_stand_ins, first = first.name,
+    return CatalogEdit([fenced, created, has_stand_ins, first = first.name,
                         now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
       if (!catalog.job) return;
+      catalog.job->record_created_keyspaces(created);
       catalog.job->fence_databases_and_begin_copy({fenced.begin(), fenced.end()});
       const std::string* flush_store = catalog.store_for_pre_flush_backup();
       if (catalog.job->must_save_first()) {
@@ -759,6 +792,11 @@ class Restoration {
     };
     if (const std::string lacks = backup_task_.job.restored.census.describe_unreadable_keys(); !lacks.empty())
       flaws.push_back("it lacks " + lacks);
+    if (const std::vector<KeyspaceGap> gaps = gaps_of_keyspaces(names_, manifest_); lacks_ranges(gaps)) {
+      flaws.push_back("it " + describe_completeness(gaps));
+    } else if (!gaps.empty()) {
+      remarks += "; it " + describe_completeness(gaps);
+    }
     if (is_whole_backup()) {
       note(load_libraries());
       using enum ClusterWideValues::Name;
@@ -798,7 +836,7 @@ class Restoration {
   BackupReader reader_;
   RestoreClient client_{backup_task_};
   Directory saved_, live_;
-  std::map<KeyspaceId, std::string> names_;  // Maps each saved keyspace that is restored to its name in the cluster.
+  RestoredNames names_;
 };
 
 }  // namespace

@@ -24,21 +24,41 @@ std::string partial_manifest_name(const BackupJob& job, size_t share) {
 }
 
 // Records the store's newest backup in the catalog. One that `latest` skips (`is_skipped`) must not postpone the
-// schedule or hide an overdue backup, so its time counts only if the store has no other.
+// schedule, or hide an overdue or incomplete backup, so its time and its gaps count only if the store has no other.
 CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census,
-                                         bool is_skipped) {
-  const BackupCatalog::StoreNotes notes{census.describe_unreadable_keys(), store.place()};
+                                         std::span<const KeyspaceGap> gaps, bool is_skipped) {
+  const BackupCatalog::StoreNotes notes{census.describe_unreadable_keys(), store.place(), describe_gaps(gaps),
+                                        std::ranges::any_of(gaps, &KeyspaceGap::awaits_node)};
   return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
-    if (!is_skipped || catalog.stores[name].good_ms == 0) catalog.stores[name].good_ms = good_ms;
-    catalog.notes[name] = notes;
+    BackupCatalog::StoreNotes& known = catalog.notes[name];
+    if (!is_skipped || catalog.stores[name].good_ms == 0) {
+      catalog.stores[name].good_ms = good_ms;
+      known = notes;
+    } else {
+      known.lacks = notes.lacks;
+      known.place = notes.place;
+    }
     edit(catalog);
   };
 }
 
+// A dead node would hold up the job until its ranges are reassigned. The leader comes first, and has just answered.
+std::vector<NodeId> holders_worth_asking(const CutPart& part, const std::vector<PeerView>& peers) {
+  std::vector<NodeId> holders = part.holders;
+  for (const PeerView& peer : peers) {
+    if (!peer.reachable && peer.record.id != part.holders.front()) std::erase(holders, peer.record.id);
+  }
+  return holders;
+}
+
 Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
   backup_task.news.set_stall_reason(backup_task.job.trouble);  // What has ended the last attempt may hold up this one.
-  Result<Cut> cut = backup_task.on_loop<Cut>(
-      [](const NodeParts& node, auto done) { node.cuts.take_cluster_snapshot(std::move(done)); });
+  const auto gaps = backup_task.level >= kIncompleteBackupsLevel ? CutScope::Gaps::kAny : CutScope::Gaps::kNone;
+  Result<Cut> cut = backup_task.on_loop<Cut>([gaps, job = backup_task.job](const NodeParts& node, auto done) {
+    node.cuts.take_cluster_snapshot(
+        std::move(done), {.allowed_gaps = gaps,
+                          .replaced = databases_to_save_in_full(job, job.restored.fenced, node.admin.directory())});
+  });
   backup_task.news.set_stall_reason({});
   if (!cut) {
     return CatalogEdit([why = cut.error().message](BackupCatalog& catalog) {
@@ -48,9 +68,13 @@ Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& 
   std::erase_if(cut->parts, [](const CutPart& part) { return part.range.keyspace_id == kCursorKeyspace; });
   const Manifest begun{backup_task.job.order.backup, *cut, {}, initial_retention_notes(backup_task, store, *cut)};
   CAIRN_TRY_VOID(begun.write(store, snapshot_manifest_name(backup_task.job)));
+  CAIRN_TRY(const auto peers, backup_task.on_loop<std::vector<PeerView>>(
+                                  [](const NodeParts& node, auto done) { done(node.admin.peers()); }));
   std::vector<BackupJob::Part> parts;
-  for (const CutPart& part : cut->parts)
-    parts.push_back({part.range.id, part.holders, part.convergent() ? part.holders.size() : 1});
+  for (const CutPart& part : cut->parts) {
+    parts.push_back({part.range.id, part.convergent() ? part.holders : holders_worth_asking(part, peers),
+                     part.convergent() ? part.holders.size() : 1});
+  }
   return CatalogEdit([id = cut->id, parts](BackupCatalog& catalog) {
     if (catalog.job) catalog.job->start_measuring_parts(id, parts);
   });
@@ -176,19 +200,23 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
   CAIRN_TRY(const Manifest manifest, assemble_and_write_manifest(backup_task, store));
   const Result<Cleared> gone = apply_retention(backup_task, store, manifest.id);
   const Census census = manifest.total_key_counts_and_digests();
-  const std::string verdict = census.unreadable == 0
-                                  ? "is complete"
-                                  : fmt::format("lacks {}. It has all other keys", census.describe_unreadable_keys());
+  const std::vector<KeyspaceGap>& gaps = manifest.cut.gaps;
+  const std::string verdict =
+      census.unreadable == 0 ? describe_completeness(gaps)
+      : gaps.empty()         ? fmt::format("lacks {}. It has all other keys", census.describe_unreadable_keys())
+                     : fmt::format("lacks {}, and {}", census.describe_unreadable_keys(), describe_completeness(gaps));
   std::string text = fmt::format("backup {} {}: {} bytes, of which {} were sent{}", manifest.id, verdict,
                                  manifest.total_bytes(), backup_task.job.moved_and_total_bytes().first,
                                  !gone                ? "; but old ones were not cleared: " + gone.error().message
                                  : gone->deleted != 0 ? fmt::format("; {} older ones are deleted", gone->deleted)
                                                       : "");
   if (const std::string absent = manifest.cut.describe_absent_replicas(); !absent.empty()) text += "; " + absent;
-  // A restore may replace keys that cannot be read: nobody could get their values anyway.
-  const bool is_good = census.unreadable == 0 || backup_task.job.replacement.paused;
-  const CatalogEdit end =
-      end_of_job(backup_task, is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text});
+  // A restore may replace keys that cannot be read: nobody could get their values anyway. The gaps of its safety backup
+  // are in other keyspaces.
+  const bool is_good = (census.unreadable == 0 && !lacks_ranges(gaps)) || backup_task.job.replacement.paused;
+  const CatalogEdit end = [outcome = is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text},
+                           now_ms = backup_task.node.clock.wall_ms(), flawed = manifest.flawed_keyspaces()](
+                              BackupCatalog& catalog) { catalog.finish_job_and_start_next(outcome, now_ms, flawed); };
   const bool is_skipped = is_skipped_by_latest(manifest.notes, census.total_keys());
   const uint64_t counted_ms = manifest.notes.skipped_census || is_skipped ? 0 : manifest.cut.wall_ms;
   const auto note_upkeep =
@@ -200,7 +228,7 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
         known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
         end(catalog);
       };
-  return edit_recording_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, is_skipped);
+  return edit_recording_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, gaps, is_skipped);
 }
 
 }  // namespace
@@ -232,7 +260,8 @@ Result<CatalogEdit> run_backup_deletion_step(BackupTask& backup_task) {
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
   const auto rank = [](const Summary& one) { return std::pair(one.wall_ms != 0 && !one.is_skipped(), one.wall_ms); };
   const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, rank);
-  return edit_recording_newest_backup(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, false);
+  return edit_recording_newest_backup(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, newest.gaps,
+                                      false);
 }
 
 Result<CatalogEdit> run_backup_verification_step(BackupTask& backup_task) {

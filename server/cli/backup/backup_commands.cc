@@ -7,8 +7,10 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "base/text.h"
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/reading.h"
+#include "server/cli/backup/backup_choice.h"
 #include "server/cli/backup/moment.h"
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
@@ -19,8 +21,16 @@ namespace {
 
 using nlohmann::json;
 
-std::string timestamp_ms_cell(const json& ms) {
-  return ms.is_null() || ms == 0 ? "-" : seconds_cell(ms.get<uint64_t>() / 1000);
+// Older nodes do not report gaps.
+std::string backup_flaws_cell(const json& backup) {
+  std::string text = backup.value("damage", "");
+  if (const std::string gaps = backup.value("incomplete", ""); !gaps.empty())
+    text += fmt::format("{}incomplete: {}", text.empty() ? "" : "; ", gaps);
+  return value_cell(text);
+}
+
+std::string last_good_backup_cell(const json& store) {
+  return timestamp_ms_cell(store.at("last_good_ms")) + (store.value("incomplete", "").empty() ? "" : " (incomplete)");
 }
 
 std::string retention_hold_cell(const json& backup) {
@@ -39,7 +49,7 @@ JsonView backups_view() {
                      {"KEYSPACES", "/keyspaces"},
                      {"EVENTUALLY CONSISTENT", "/convergent"},
                      {"KEPT", "", retention_hold_cell},
-                     {"DAMAGE", "/damage"}},
+                     {"DAMAGE", "", backup_flaws_cell}},
                     "no backups");
 }
 
@@ -49,7 +59,8 @@ JsonView stores_view() {
                      {"KEEP LAST", "/keep_last"},
                      {"KEEP FOR", "/keep_for"},
                      {"BEFORE FLUSH", "/before_flush"},
-                     {"LAST GOOD", "/last_good_ms", timestamp_ms_cell},
+                     {"AT", "/at"},
+                     {"LAST GOOD", "", last_good_backup_cell},
                      {"NEXT", "/next_ms", timestamp_ms_cell},
                      {"OVERDUE", "/overdue"}},
                     "backup.stores names no store");
@@ -141,37 +152,26 @@ Result<void> run_backup_delete(const OperatorCall& call) {
   return run_backup_job(call, "DELETE", backup_api_path(call));
 }
 
-// Older nodes do not report that a backup was skipped. For them, it is inferred from what has followed the backup.
-bool is_skipped_when_choosing_latest(const json& backup) {
-  const json before = backup.value("before", json()), keys = backup.value("keys", json());
-  const RetentionNotes notes{.before = before.is_string() ? before.get<std::string>() : ""};
-  return backup.value("skipped_by_latest", is_skipped_by_latest(notes, keys.is_number() ? keys.get<uint64_t>() : 1));
-}
+struct ChosenBackup {
+  json backup;                        // The entry of the list of backups.
+  std::vector<std::string> warnings;  // Why it may not be the one that the operator wants.
+};
 
-// Returns the backup that the command line names, as the list has it.
-Result<json> find_backup_by_id_or_time(const OperatorCall& call) {
-  const std::string id = call.input.text("backup", "latest");
-  const std::optional<uint64_t> until_ms =
-      call.input.has("--at") ? parse_iso8601_to_unix_ms(call.input.text("--at")) : UINT64_MAX;
-  if (!until_ms)
+Result<ChosenBackup> find_backup_by_id_or_time(const OperatorCall& call) {
+  const bool has_time = call.input.has("--at");
+  const std::optional<uint64_t> until_ms = has_time ? parse_iso8601_to_unix_ms(call.input.text("--at")) : std::nullopt;
+  if (has_time && !until_ms)
     return Error{ErrorCode::kInvalidArgument,
                  "--at takes a time with its zone, such as 2026-12-30T14:05Z or 2026-12-30T15:05:30+01:00"};
-  if (call.input.has("--at") && call.input.has("backup"))
+  if (has_time && call.input.has("backup"))
     return Error{ErrorCode::kInvalidArgument, "give a backup or --at, not both"};
   CAIRN_TRY(const json all, call.client.get(call.with_query("/v1/backups", {"--store"})));
-  std::string skipped;
-  for (const json& one : all) {
-    if (one.at("id") == id) return one;
-    const auto at_ms = one.at("at_ms").get<uint64_t>();  // It is 0 if the manifest is corrupt.
-    if (id != "latest" || (call.input.has("--at") && (at_ms == 0 || at_ms > *until_ms))) continue;
-    if (!is_skipped_when_choosing_latest(one)) return one;
-    if (skipped.empty()) skipped = one.at("id").get<std::string>();
-  }
-  if (!skipped.empty()) return Error{ErrorCode::kNotFound, backup::only_skipped_backups_text(skipped)};
-  if (all.empty() || !call.input.has("--at"))
-    return Error{ErrorCode::kNotFound, "the store has no backup " + (all.empty() ? "yet" : id)};
-  return Error{ErrorCode::kNotFound, "the store has no backup up to that time. The oldest is of " +
-                                         timestamp_ms_cell(all.back().at("at_ms"))};
+  const std::string later = until_ms ? describe_later_backup_in_minute(all, *until_ms) : "";
+  const Result<json> backup = choose_backup(all, call.input.text("backup", "latest"), until_ms);
+  if (!backup) return Error{backup.error().code, backup.error().message + (later.empty() ? "" : ". " + later)};
+  ChosenBackup chosen{*backup, {later, describe_incomplete_choice(all, *backup, call.input.text("--keyspace"))}};
+  std::erase(chosen.warnings, "");
+  return chosen;
 }
 
 // Says what a restore clears away to bring back the keyspaces of `restored` that the cluster lacks. `saved` has the
@@ -239,12 +239,14 @@ Result<std::string> describe_what_restore_replaces(const OperatorCall& call, con
 }
 
 Result<void> run_backup_restore(const OperatorCall& call) {
-  const Result<json> chosen = find_backup_by_id_or_time(call);
+  const Result<ChosenBackup> chosen = find_backup_by_id_or_time(call);
   // Start the job even if the backup could not be looked up. The job waits for an unreachable store, gives the better
   // error message, and names the backup in its result.
   if (!chosen && !call.input.has("--at") && !call.input.has("--replace"))
     return run_backup_job(call, "POST", backup_api_path(call) + "/restore");
-  CAIRN_TRY(const json backup, chosen);
+  if (!chosen) return chosen.error();
+  const json& backup = chosen->backup;
+  for (const std::string& warning : chosen->warnings) fmt::print(stderr, "warning: {}\n", terminal_text(warning));
   const auto id = backup.at("id").get<std::string>();
   const std::string keys = backup.at("keys").is_null() ? "an unknown number of" : value_cell(backup.at("keys"));
   const std::string which = fmt::format("backup {} of {}, with {} {} in all", id, timestamp_ms_cell(backup.at("at_ms")),
@@ -257,18 +259,54 @@ Result<void> run_backup_restore(const OperatorCall& call) {
   return run_backup_job(call, "POST", "/v1/backups/" + url_text(id) + "/restore");
 }
 
+// Returns the settings that the command line names, with null for those that it turns off.
+Result<json> schedule_changes_from_options(const CliInput& input) {
+  json changes = json::object();
+  for (const auto& [option, field] : {std::pair("--every", "every"), std::pair("--at", "at"),
+                                      std::pair("--keep-last", "keep_last"), std::pair("--keep-for", "keep_for")}) {
+    if (input.has(option)) changes[field] = input.text(option) == "off" ? json() : json(input.text(option));
+  }
+  if (changes.value("keep_last", json()).is_string()) {
+    uint64_t count = 0;
+    if (!parse_whole_text(input.text("--keep-last"), count))
+      return Error{ErrorCode::kInvalidArgument, "--keep-last takes a number, or off"};
+    changes["keep_last"] = count;
+  }
+  if (input.has("--before-flush") && input.has("--no-before-flush"))
+    return Error{ErrorCode::kInvalidArgument, "give --before-flush or --no-before-flush, not both"};
+  if (input.has("--before-flush") || input.has("--no-before-flush"))
+    changes["before_flush"] = input.has("--before-flush");
+  if (changes.empty() == input.has("--off")) return changes;
+  return Error{ErrorCode::kInvalidArgument,
+               "give --every, --at, --keep-last, --keep-for, --before-flush or --no-before-flush; or else --off"};
+}
+
+// An older node can only replace a schedule, so it gets the present settings with the changes.
+Result<json> schedule_for_older_node(const json& stores, const std::string& store, const json& changes) {
+  if (!changes.value("at", json()).is_null())
+    return Error{ErrorCode::kUnsupported, "this node is of an older version, whose schedules have no time of day"};
+  json schedule = json::object();
+  for (const json& present : stores) {
+    for (const char* field : {"every", "keep_last", "keep_for", "before_flush"}) {
+      if (present.at("store") == store && !present.value(field, json()).is_null()) schedule[field] = present.at(field);
+    }
+  }
+  schedule.merge_patch(changes);
+  if (!schedule.value("before_flush", false)) schedule.erase("before_flush");  // The oldest nodes do not know it.
+  return schedule;
+}
+
 Result<void> schedule_backups(const OperatorCall& call) {
-  json body = json::object();
-  if (call.input.has("--every")) body["every"] = call.input.text("--every");
-  if (call.input.has("--keep-for")) body["keep_for"] = call.input.text("--keep-for");
-  if (call.input.has("--keep-last")) body["keep_last"] = call.number("--keep-last");
-  if (call.input.has("--before-flush")) body["before_flush"] = true;
-  if (body.empty() != call.input.has("--off"))
-    return Error{ErrorCode::kInvalidArgument, "give --every, --keep-last, --keep-for or --before-flush; or else --off"};
+  CAIRN_TRY(json body, schedule_changes_from_options(call.input));
   CAIRN_TRY(const json stores, call.client.get("/v1/backup-schedules"));
   if (stores.empty()) return Error{ErrorCode::kNotFound, "backup.stores names no store"};
   const std::string store = call.input.text("--store", stores.front().at("store").get<std::string>());
-  CAIRN_TRY(const json set, call.client.call("PUT", "/v1/backup-schedules/" + url_text(store), body));
+  const bool is_off = call.input.has("--off"), is_older_node = !stores.front().contains("at");
+  if (is_older_node && !is_off) {
+    CAIRN_TRY(body, schedule_for_older_node(stores, store, body));
+  }
+  CAIRN_TRY(const json set, call.client.call(is_off || is_older_node ? "PUT" : "PATCH",
+                                             "/v1/backup-schedules/" + url_text(store), body));
   call.print_response(set, [](const json& one) { return stores_view()(json::array({one})); });
   return {};
 }
@@ -329,12 +367,15 @@ void add_backup_commands(CliTable& table) {
                          kNoWaitOption,
                          kTimeoutOption},
                         run_backup_restore),
-       operator_command("backup schedule", "set a store's backup schedule and retention",
+       operator_command("backup schedule",
+                        "change a store's backup schedule and retention; omitted options keep their values",
                         {store,
-                         {"--every", "TIME", "interval between backups, such as 6h"},
-                         {"--keep-last", "N", "keep this many of the newest backups"},
-                         {"--keep-for", "TIME", "keep backups for this long, such as 30d"},
+                         {"--every", "TIME|off", "interval between backups, such as 6h"},
+                         {"--at", "HH:MMZ|off", "time of day of the backups, such as 02:30Z or 03:30+01:00"},
+                         {"--keep-last", "N|off", "keep this many of the newest backups"},
+                         {"--keep-for", "TIME|off", "keep backups for this long, such as 30d"},
                          {"--before-flush", "", "FLUSHALL, FLUSHDB and the deletion of a keyspace wait for a backup"},
+                         {"--no-before-flush", "", "flushes and deletions do not wait for a backup"},
                          {"--off", "", "back up only on request, and keep all backups"}},
                         schedule_backups),
        operator_command("backup status", "show the stores with their schedules, and the last jobs", {},

@@ -266,7 +266,14 @@ Result<void> delete_a_keyspace(const OperatorCall& call) {
   constexpr uint64_t kLimitSeconds = 30;
   CAIRN_TRY(const json answer, call.order("DELETE", keyspace_api_path(call), true));
   if (!answer.contains("job")) return {};
-  CAIRN_TRY_VOID(wait_for_backup_job(call, call.client, answer.at("job").get<std::string>()));
+  const Result<void> saved = wait_for_backup_job(call, call.client, answer.at("job").get<std::string>());
+  // The backup's result does not tell whether it has all of this keyspace. Only the deletion's own job does, unless the
+  // node is older or has restarted.
+  if (answer.contains("deletion_job")) {
+    Result<void> deleted = wait_for_job_result(call, call.client, answer.at("deletion_job").get<std::string>());
+    if (deleted || deleted.error().code != ErrorCode::kNotFound) return deleted;
+  }
+  CAIRN_TRY_VOID(saved);
   const auto look = [&]() -> Result<std::optional<WorkLeft>> {
     const Result<json> keyspace = call.client.get(keyspace_api_path(call));
     if (keyspace) return std::optional(WorkLeft{0, 1, "keyspaces"});

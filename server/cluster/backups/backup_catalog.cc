@@ -75,16 +75,25 @@ void fields(Io& io, BackupCatalog& b) {
     io.added_later(b.job->order.replace, b.job->order.skips_census, b.job->order.before, b.job->replacement, b.queued);
   if (b.job) io.added_later(b.job->replacement.absent, b.job->waits_for);
   for (size_t i = 0; b.job && i < b.job->shares.size(); ++i) io.added_later(b.job->shares[i].waits_for);
-}
-
-bool BackupSchedule::should_retain_backup(uint64_t newer_ones, uint64_t age_ms) const {
-  return (keep_last == 0 && keep_for_ms == 0) || newer_ones < keep_last || age_ms < keep_for_ms;
+  for (auto& [name, store] : b.stores) io.added_later(store.schedule.at_ms);
+  for (auto& [name, notes] : b.notes) io.added_later(notes.gaps, notes.awaits_node);
+  for (BackupCatalog::Ended& ended : b.ended) io.added_later(ended.flawed_keyspaces);
+  if (b.job) io.added_later(b.job->replacement.created);
 }
 
 uint64_t BackupCatalog::Store::next_backup_due_ms() const {
   if (schedule.every_ms == 0) return 0;
-  const uint64_t retry_ms = failure.empty() ? 0 : tried_ms + std::min(schedule.every_ms, kRetryMs);
-  return std::max({good_ms == 0 ? 0 : good_ms + schedule.every_ms, scheduled_ms, retry_ms});
+  return std::max(schedule.due_ms(good_ms, scheduled_ms), failure.empty() ? 0 : retry_ms());
+}
+
+uint64_t BackupCatalog::Store::retry_ms() const { return tried_ms + std::min(schedule.every_ms, kRetryMs); }
+
+bool BackupCatalog::Store::has_failed_when_due() const {
+  return schedule.every_ms != 0 && !failure.empty() && tried_ms >= schedule.due_ms(good_ms, scheduled_ms);
+}
+
+bool BackupCatalog::Ended::has_saved_all_of(KeyspaceId keyspace) const {
+  return flawed_keyspaces ? std::ranges::count(*flawed_keyspaces, keyspace) == 0 : good;
 }
 
 bool BackupCatalog::Store::overdue(uint64_t now_ms) const {
@@ -107,7 +116,8 @@ Result<void> BackupCatalog::start_job(BackupOrder order, uint64_t now_ms) {
   return {};
 }
 
-void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms) {
+void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms,
+                                              std::optional<std::vector<KeyspaceId>> flawed_keyspaces) {
   if (!job) return;
   std::string& text = outcome ? *outcome : outcome.error().message;
   if (job->order.kind == BackupOrder::Kind::kCreate) {
@@ -120,7 +130,8 @@ void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint6
   if (replacement.paused) text = "nothing was replaced, because the backup of the present keys has failed: " + text;
   if (!replacement.saved_as.empty()) text += fmt::format(". Backup {} has what was there before", replacement.saved_as);
   if (!replacement.absent.empty()) text += ", but " + replacement.absent;
-  ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->moved_and_total_bytes().first});
+  ended.push_back({job->serial, job->ordered(), now_ms, outcome.has_value(), text, job->moved_and_total_bytes().first,
+                   std::move(flawed_keyspaces)});
   forget_old_jobs(*this, now_ms);
   job.reset();
   if (const std::optional<Queued> next = std::exchange(queued, std::nullopt))
@@ -132,8 +143,9 @@ Result<void> BackupCatalog::set_schedule(const std::string& store, const BackupS
       schedule.before_flush && other != nullptr && *other != store)
     return Error{ErrorCode::kInUse,
                  fmt::format("flushes wait for the store {} already, and for one store at most", *other)};
+  CAIRN_TRY_VOID(schedule.check());
   Store& known = stores[store];
-  if (known.schedule.every_ms == 0) known.scheduled_ms = now_ms;
+  if (known.schedule.every_ms == 0 || known.schedule.at_ms != schedule.at_ms) known.scheduled_ms = now_ms;
   known.schedule = schedule;
   return {};
 }
@@ -159,12 +171,15 @@ bool BackupCatalog::can_skip_key_counting(const std::string& store, uint64_t now
   return counted_ms != 0 && counted_ms <= now_ms && now_ms - counted_ms < kCensusEveryMs;
 }
 
-const std::string* BackupCatalog::most_overdue_store(uint64_t now_ms) const {
+const std::string* BackupCatalog::most_overdue_store(uint64_t now_ms, bool all_nodes_answer) const {
   const std::string* longest = nullptr;
   for (const auto& [name, store] : stores) {
-    if (store.next_backup_due_ms() == 0 || store.next_backup_due_ms() > now_ms) continue;
+    uint64_t due_ms = store.next_backup_due_ms();
+    if (all_nodes_answer && notes.contains(name) && notes.at(name).awaits_node)
+      due_ms = std::min(due_ms, store.retry_ms());
+    if (due_ms == 0 || due_ms > now_ms) continue;
     longest = &name;
-    now_ms = store.next_backup_due_ms();
+    now_ms = due_ms;
   }
   return longest;
 }

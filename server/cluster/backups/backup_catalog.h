@@ -9,29 +9,25 @@
 
 #include "base/result.h"
 #include "server/cluster/backups/backup_job.h"
+#include "server/cluster/backups/backup_schedule.h"
 
 namespace cairn::server {
 
 class Directory;
 
-// How often a store gets a backup, and which backups it keeps. A field of 0 is not set. A backup stays if either rule
-// keeps it, and always if there is no rule.
-struct BackupSchedule {
-  uint64_t every_ms = 0, keep_last = 0, keep_for_ms = 0;
-  bool before_flush = false;  // Flushes and deletions of keyspaces wait for a backup into this store.
-  bool should_retain_backup(uint64_t newer_ones, uint64_t age_ms) const;
-};
-
 struct BackupCatalog {
   struct Store {
     BackupSchedule schedule;
-    uint64_t scheduled_ms = 0;           // When the schedule got its `every_ms`.
+    uint64_t scheduled_ms = 0;           // When the schedule got a period, or another time of day.
     uint64_t good_ms = 0, tried_ms = 0;  // The moment of the newest good backup, and the end of the last attempt.
     std::string failure;                 // Why the last attempt has failed. Empty: it has succeeded.
     uint64_t counted_ms = 0;             // The time of the newest backup that counted and checksummed all keys.
     uint64_t unswept = 0;                // The number of backups deleted since unreferenced chunks were last removed.
 
     uint64_t next_backup_due_ms() const;  // When the next scheduled backup is due. 0: never.
+    uint64_t retry_ms() const;            // When a failed or incomplete backup may be repeated.
+    // Whether a scheduled backup has failed. A manual one between two scheduled ones says nothing about the schedule.
+    bool has_failed_when_due() const;
     bool overdue(uint64_t now_ms) const;
     // Whether a backup job should finish by removing unreferenced chunks, after it has deleted `deleted` old backups
     // and left `kept`.
@@ -41,7 +37,9 @@ struct BackupCatalog {
   struct StoreNotes {
     // The keys that the store's newest backup lacks, as Census::describe_unreadable_keys() names them.
     std::string lacks;
-    std::string place;  // Where the store's newest backup was written.
+    std::string place;         // Where the store's newest backup was written.
+    std::string gaps = {};     // describe_gaps() of the newest backup that `latest` may choose.
+    bool awaits_node = false;  // As in KeyspaceGap, for any of those gaps.
   };
   struct Ended {
     uint64_t serial = 0;
@@ -50,6 +48,10 @@ struct BackupCatalog {
     bool good = false;
     std::string text;
     uint64_t bytes = 0;  // The bytes that the job has moved.
+    // If the job has stored a backup, even without being good: the keyspaces that have gaps or unreadable keys in it.
+    std::optional<std::vector<KeyspaceId>> flawed_keyspaces = {};
+
+    bool has_saved_all_of(KeyspaceId keyspace) const;
   };
   // A backup that a FLUSHDB or FLUSHALL is waiting for, queued behind the running job.
   struct Queued {
@@ -68,9 +70,10 @@ struct BackupCatalog {
 
   Result<void> start_job(BackupOrder order, uint64_t now_ms);  // Starts a job. kInUse: another one runs.
   // Moves the running job, if any, to `ended`. If it was the successful safety backup of a restore, the restore resumes
-  // instead.
-  void finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms);
-  // kInUse: the schedule has `before_flush`, and so has that of another store.
+  // instead. `flawed_keyspaces` is as in Ended.
+  void finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms,
+                                 std::optional<std::vector<KeyspaceId>> flawed_keyspaces = {});
+  // kInUse: the schedule has `before_flush`, and so has that of another store. See also BackupSchedule::check().
   Result<void> set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms);
   const std::string* store_for_pre_flush_backup() const;  // The store with `before_flush`, or null.
   // Returns the serial of a backup that has not begun before this call, or 0 if flushes need none.
@@ -78,8 +81,9 @@ struct BackupCatalog {
   // Whether a scheduled backup may skip counting and checksumming all keys.
   bool can_skip_key_counting(const std::string& store, uint64_t now_ms) const;
   bool has_ended(uint64_t serial) const { return serial <= last_serial && !(job && job->serial == serial); }
-  // The store whose scheduled backup has been due for longest, or null if none is due.
-  const std::string* most_overdue_store(uint64_t now_ms) const;
+  // The store whose scheduled backup has been due for longest, or null if none is due. Once all nodes answer, a backup
+  // that is incomplete because one did not is repeated before its period ends.
+  const std::string* most_overdue_store(uint64_t now_ms, bool all_nodes_answer = false) const;
   const Ended* find_ended_job(uint64_t serial) const;
   uint64_t good_ms() const;  // The moment of the newest good backup in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;

@@ -64,6 +64,16 @@ void BackupJob::fence_databases_and_begin_copy(std::vector<uint64_t> fenced_data
   stage = Stage::kCopy;
 }
 
+void BackupJob::record_created_keyspaces(const std::vector<std::string>& names) {
+  for (const std::string& name : names) {
+    if (!has_created(name)) replacement.created.push_back(name);
+  }
+}
+
+bool BackupJob::has_created(const std::string& keyspace) const {
+  return std::ranges::count(replacement.created, keyspace) != 0;
+}
+
 void BackupJob::pause_restore_for_safety_backup(const std::string& store, uint64_t now_ms) {
   CAIRN_ASSERT(must_save_first() && !restored.fenced.empty());
   replacement.earlier_attempts = attempt;

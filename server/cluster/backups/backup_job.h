@@ -87,6 +87,8 @@ struct BackupJob {
     uint64_t earlier_attempts = 0;           // The number of attempts before the safety backup began.
     std::string saved_as = {};               // The id of the backup, once it is complete.
     std::string absent = {};                 // Cut::describe_absent_replicas() of the replaced keyspaces.
+    // The names of the keyspaces that this restore has created. No absent replica has earlier writes to them.
+    std::vector<std::string> created = {};
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 
@@ -118,6 +120,8 @@ struct BackupJob {
 
   // A later call may close fewer databases.
   void fence_databases_and_begin_copy(std::vector<uint64_t> fenced_databases);
+  void record_created_keyspaces(const std::vector<std::string>& names);
+  bool has_created(const std::string& keyspace) const;
   bool must_save_first() const { return order.replace && replacement.saved_as.empty(); }
   // Starts the safety backup. Requires: must_save_first(), and other writers are blocked.
   void pause_restore_for_safety_backup(const std::string& store, uint64_t now_ms);

@@ -27,6 +27,13 @@ bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys) {
   return notes.before.starts_with(kBeforeRestore) || (notes.before.starts_with("FLUSH") && keys == 0);
 }
 
+std::string only_skipped_backups_text(std::string_view newest_id) {
+  return fmt::format(
+      "`latest` and --at skip safety backups and empty backups before a flush, and find no other one. To use such a "
+      "backup, give its id, such as {}",
+      newest_id);
+}
+
 uint64_t keys_lost_in_mass_deletion(const KeysByDatabase& earlier, const KeysByDatabase& later,
                                     const std::set<uint64_t>& caches) {
   uint64_t lost = 0;
@@ -84,12 +91,17 @@ std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups
                                          const RestoreSources& sources) {
   std::vector<std::string> expired;
   bool has_whole_one = false;
-  for (size_t newer_ones = 0; newer_ones < backups.size(); ++newer_ones) {
-    const RetainedBackup &backup = backups[newer_ones], &newest = backups.front();
-    const bool is_newest_whole_one = backup.is_whole && !std::exchange(has_whole_one, true);
+  size_t newer_complete_ones = 0;
+  // The age of a complete backup counts from the newest complete one, so a long outage expires none of them.
+  const auto newest_complete = std::ranges::find(backups, false, &RetainedBackup::has_gaps);
+  for (size_t at = 0; at < backups.size(); ++at) {
+    const RetainedBackup &backup = backups[at], &newest = backups.front();
+    const size_t newer_ones = backup.has_gaps ? at : newer_complete_ones++;
+    const uint64_t now_ms = backup.has_gaps ? newest.wall_ms : newest_complete->wall_ms;
+    const bool is_newest_whole_one = backup.is_whole && !backup.has_gaps && !std::exchange(has_whole_one, true);
     const std::optional<BackupHold> hold = retention_hold_for(backup, newest, sources);
     if (newer_ones == 0 || is_newest_whole_one || (hold && newest.wall_ms < hold->until_ms)) continue;
-    if (!schedule.should_retain_backup(newer_ones, newest.wall_ms - std::min(newest.wall_ms, backup.wall_ms)))
+    if (!schedule.should_retain_backup(newer_ones, now_ms - std::min(now_ms, backup.wall_ms)))
       expired.push_back(backup.id);
   }
   return expired;

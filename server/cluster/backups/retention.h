@@ -37,6 +37,7 @@ struct RetentionNotes {
 // Whether `latest` and `--at` pass a backup over, which has `keys` in all. A safety backup holds a state that somebody
 // has decided to discard. An empty backup before a flush would hide the one before the flush that emptied the cluster.
 bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys);
+std::string only_skipped_backups_text(std::string_view newest_id);  // The error if `latest` finds nothing else.
 
 // One backup, as the retention sees it.
 struct RetainedBackup {
@@ -44,6 +45,7 @@ struct RetainedBackup {
   uint64_t wall_ms = 0;
   bool is_whole = true;  // No corruption is known, all keys were checksummed, and `latest` may choose this backup.
   RetentionNotes notes = {};
+  bool has_gaps = false;  // Ranges or replicas were unavailable when it was taken.
 };
 
 // Returns how many keys have gone from the databases that have lost more than half of theirs. `caches` do not count.
@@ -71,8 +73,8 @@ struct BackupHold {
 std::optional<BackupHold> retention_hold_for(const RetainedBackup& backup, const RetainedBackup& newest,
                                              const RestoreSources& sources);
 
-// Returns the ids of the backups to delete. `backups` has the newest first. That one stays, and so do the newest whole
-// one and those with a hold.
+// Returns the ids of the backups to delete. `backups` has the newest first. That one stays, and so do those with a hold
+// and the newest whole one without gaps. Backups with gaps never take the place of one without.
 std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule,
                                          const RestoreSources& sources);
 

@@ -349,13 +349,18 @@ class Adviser {
     constexpr const char* kLookAndTry =
         "`cairnd backup status` shows the schedule and the last jobs, and `cairnd backup create` tries now.";
     for (const auto& [name, notes] : facts_.backups.notes) {
+      if (!notes.gaps.empty()) {
+        warn("backup_incomplete", fmt::format("in the newest backup in the store {}, {}", name, notes.gaps),
+             "Bring the missing nodes back or remove them, and then run `cairnd backup create`. Older complete backups "
+             "are kept until then.");
+      }
       if (notes.lacks.empty()) continue;
       warn("backup_incomplete", fmt::format("the newest backup in the store {} lacks {}", name, notes.lacks),
            "Delete or replace these keys, perhaps with their values from an older backup. Then run `cairnd backup "
            "create`.");
     }
     for (const auto& [name, store] : facts_.backups.stores) {
-      if (has_failed_when_due(store)) {
+      if (store.has_failed_when_due()) {
         warn("backup_failing", fmt::format("the scheduled backup to the store {} has failed: {}", name, store.failure),
              kLookAndTry);
       } else if (store.schedule.before_flush && !store.failure.empty() && store.failure != "it was cancelled") {
@@ -370,13 +375,6 @@ class Adviser {
                        store.failure.empty() ? "" : ": ", store.failure),
            kLookAndTry);
     }
-  }
-
-  // A backup by hand that fails or is cancelled between two scheduled ones says nothing about the schedule.
-  static bool has_failed_when_due(const BackupCatalog::Store& store) {
-    const uint64_t every_ms = store.schedule.every_ms;
-    const uint64_t due_ms = std::max(store.good_ms == 0 ? 0 : store.good_ms + every_ms, store.scheduled_ms);
-    return every_ms != 0 && !store.failure.empty() && store.tried_ms >= due_ms;
   }
 
   const AdviceFacts& facts_;

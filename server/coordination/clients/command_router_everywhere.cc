@@ -211,11 +211,12 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
     std::erase_if(guarded, [this](KeyspaceId id) { return !flush_guard_.requires_backup_of(id); });
     probe_if_flush_deletes_data(call, std::move(guarded), std::move(tell));
   };
+  const auto keyspaces_now = [this, call] { return affected_keyspaces(call); };
   const auto is_wanted = [this, id = call.target.id] {
     return hub_.find(id) != nullptr && !range_router_.forwarding().closed(id);
   };
   flush_guard_.back_up_before_flush_if_needed(
-      {std::string(call.spec->name), needs_backup, is_wanted}, [this, call](std::string_view reply) {
+      {std::string(call.spec->name), needs_backup, keyspaces_now, is_wanted}, [this, call](std::string_view reply) {
         if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
         // An import, a restore or a feed may have begun meanwhile.
         const std::vector<KeyspaceId> keyspaces = affected_keyspaces(call);

@@ -29,9 +29,13 @@ bool FlushGuard::may_require_backup() const {
          (has_store && node_.directory.level() >= kUndoLevel);
 }
 
+bool FlushGuard::is_exempt(KeyspaceId keyspace) const {
+  return keyspace == kCursorKeyspace ||
+         (node_.directory.keyspaces().contains(keyspace) && is_cache(node_.directory.keyspace(keyspace).limit));
+}
+
 bool FlushGuard::requires_backup_of(KeyspaceId keyspace) const {
-  if (cached_backup_catalog().store_for_pre_flush_backup() == nullptr || keyspace == kCursorKeyspace) return false;
-  return !node_.directory.keyspaces().contains(keyspace) || !is_cache(node_.directory.keyspace(keyspace).limit);
+  return cached_backup_catalog().store_for_pre_flush_backup() != nullptr && !is_exempt(keyspace);
 }
 
 void FlushGuard::back_up_before_flush_if_needed(Flush flush, ReplyDone done) {
@@ -69,6 +73,12 @@ void FlushGuard::request_and_await_backup(const Flush& flush, const ReplyDone& d
   });
 }
 
+bool FlushGuard::has_saved_keyspaces_of(const Flush& flush, const BackupCatalog::Ended& backup) const {
+  if (!backup.good && !backup.flawed_keyspaces) return false;
+  return std::ranges::all_of(
+      flush.keyspaces(), [&](KeyspaceId keyspace) { return backup.has_saved_all_of(keyspace) || is_exempt(keyspace); });
+}
+
 void FlushGuard::await_backup_end(uint64_t serial, const Flush& flush, const ReplyDone& done) {
   flush.waits_for(serial);
   const auto has_only_cut = [this, serial] {
@@ -91,10 +101,11 @@ void FlushGuard::await_backup_end(uint64_t serial, const Flush& flush, const Rep
   loop_.poll_until(kNever, is_over, [=, this] {
     const BackupCatalog::Ended* ended = cached_backup_catalog().find_ended_job(serial);
     if (!flush.is_wanted()) return done(backup_required_error(flush, kClientHasLeft));
-    if ((ended != nullptr && ended->good) || has_only_cut()) return done(kFlushMayRun);
-    done(backup_required_error(flush, ended != nullptr
-                                          ? fmt::format("the job backup-{} has failed: {}", serial, ended->text)
-                                          : fmt::format("this node cannot tell how the job backup-{} ends", serial)));
+    if ((ended != nullptr && has_saved_keyspaces_of(flush, *ended)) || has_only_cut()) return done(kFlushMayRun);
+    done(backup_required_error(
+        flush, ended == nullptr ? fmt::format("this node cannot tell how the job backup-{} ends", serial)
+               : ended->good    ? ended->text
+                                : fmt::format("the job backup-{} has failed: {}", serial, ended->text)));
   });
 }
 

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/state/data_plane_part.h"
@@ -11,8 +12,8 @@
 namespace cairn::server {
 
 // Invariant: if a store has `before_flush` when a flush arrives, and the flush finds something to remove, it passes
-// only after the good end of a backup that has begun after it arrived. The cut of that backup is not enough: a job that
-// loses its cut takes another. Thread safety: on the range loop.
+// only after the end of a backup that has begun after it arrived, and that has all of the flushed keyspaces. The cut of
+// that backup is not enough: a job that loses its cut takes another. Thread safety: on the range loop.
 class FlushGuard : DataPlanePart {
  public:
   static constexpr size_t kWaitingMax = 1024;  // Further flushes at this node are refused.
@@ -24,7 +25,8 @@ class FlushGuard : DataPlanePart {
     // Finds out whether the flush removes anything that is worth a backup. It runs when the node's directory is
     // current.
     std::function<void(std::function<void(bool)>)> needs_backup;
-    std::function<bool()> is_wanted;                                   // False: the client has left.
+    std::function<std::vector<KeyspaceId>()> keyspaces;  // Returns the keyspaces that the flush would now affect.
+    std::function<bool()> is_wanted;                     // False: the client has left.
     std::function<void(uint64_t serial)> waits_for = [](uint64_t) {};  // Is told the serial number of the backup job.
   };
 
@@ -40,6 +42,8 @@ class FlushGuard : DataPlanePart {
  private:
   const BackupCatalog& cached_backup_catalog() const;
   void request_and_await_backup(const Flush& flush, const ReplyDone& done);
+  bool is_exempt(KeyspaceId keyspace) const;
+  bool has_saved_keyspaces_of(const Flush& flush, const BackupCatalog::Ended& backup) const;
   void await_backup_end(uint64_t serial, const Flush& flush, const ReplyDone& done);
 
   SessionHub& hub_;

@@ -6,10 +6,11 @@
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/call/outcome.h"
-#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/key_access.h"
 #include "server/coordination/cut/key_pages.h"
+#include "server/coordination/cut/replica_coverage.h"
+#include "server/coordination/cut/stalled_ranges.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "server/routing/range_router.h"
@@ -19,6 +20,8 @@ namespace {
 constexpr Duration kCutPatience = 15 * kSecond;
 // How long leaders hold writes in the first attempt. The time doubles whenever it was too short.
 constexpr Duration kFirstHold = 200 * kMillisecond;
+// How long a snapshot waits for an eventually consistent replica on a reachable node before it accepts a gap.
+constexpr Duration kReplicaPatience = 5 * kSecond;
 constexpr Duration kDrainAgainAfter = 2 * kMillisecond;
 constexpr Duration kFirstPause = 10 * kMillisecond, kLongestPause = kSecond;
 
@@ -29,59 +32,7 @@ std::string describe_range_snapshot_failure(RangeId range, std::string_view repl
                                                       : "has no leader";
   return fmt::format("range {} {}", range.value, what);
 }
-
-// Whether a restore is waiting for this snapshot, and will then delete the keys of the range.
-bool is_about_to_be_replaced(const CutPart& part, const Directory& directory) {
-  if (directory.import_of(part.range.keyspace_id) == 0) return false;
-  const BackupCatalog catalog = BackupCatalog::of(directory);
-  return catalog.job && catalog.job->replacement.paused;
-}
-
-// Whether the nodes with a snapshot of an eventually consistent range overlap every write quorum, in every site.
-bool overlaps_every_write_quorum(const sharding::RangeDescriptor& range, const std::vector<NodeId>& holders,
-                                 const Directory& directory, bool and_every_majority) {
-  const Replication& chosen = directory.keyspace(range.keyspace_id).replication;
-  // For each site: the number of replicas, and how many of them have no snapshot.
-  std::map<std::string_view, std::pair<size_t, size_t>> sites;
-  for (const auto& [node, replica] : range.members) {
-    const bool by_site = chosen.protocol == consensus::Protocol::kSites && directory.nodes().contains(node);
-    auto& [members, missing] = sites[by_site ? std::string_view(directory.nodes().at(node).zone) : ""];
-    ++members;
-    missing += std::ranges::count(holders, node) == 0 ? 1 : 0;
-  }
-  return std::ranges::all_of(sites, [&](const auto& site) {
-    const auto [members, missing] = site.second;
-    const size_t majority = members / 2 + 1;
-    const size_t quorum = chosen.write_quorum != 0 ? std::min<size_t>(chosen.write_quorum, members) : majority;
-    return missing < (and_every_majority ? std::min(quorum, majority) : quorum);
-  });
-}
 }  // namespace
-
-bool takes_minority_writes(const Directory& directory, KeyspaceId keyspace) {
-  if (!consensus::is_convergent(keyspace)) return false;
-  const Replication& chosen = directory.keyspace(keyspace).replication;
-  const std::optional<ClusterRecord>& cluster = directory.cluster();
-  return chosen.sloppy || chosen.write_quorum == 1 || (cluster && cluster->minority_writes.contains(keyspace));
-}
-
-Result<void> check_replicas_for_replacement(const sharding::RangeDescriptor& range,
-                                            const std::vector<NodeId>& answering, const Directory& directory) {
-  if (!takes_minority_writes(directory, range.keyspace_id) &&
-      overlaps_every_write_quorum(range, answering, directory, true))
-    return {};
-  for (const auto* members : {&range.members, &range.joining}) {
-    for (const auto& [node, replica] : *members) {
-      if (std::ranges::count(answering, node) != 0) continue;
-      return Error{ErrorCode::kUnavailable,
-                   fmt::format("node {0} does not answer, and its replica of the eventually consistent range {1} may "
-                               "have acknowledged writes that no other replica has. Bring the node back, or give up "
-                               "those writes with `cairnd node decommission {0}`, which may need a new node first",
-                               node.value, range.id.value)};
-    }
-  }
-  return {};
-}
 
 // One attempt at a consistent snapshot: it drains the transactions of all ranges, writes a marker to their logs, and
 // releases them. Its pending callbacks keep it alive.
@@ -89,8 +40,13 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
  public:
   struct Plan {
     std::function<void(Result<Cut>)> done;
-    Instant deadline = 0;
+    CutScope scope;
+    Instant began = 0;
     Duration hold = kFirstHold, pause = kFirstPause;
+    // All attempts share this, because a range's failure counts even if its attempt has already ended.
+    std::shared_ptr<StalledRanges> stalled = std::make_shared<StalledRanges>();
+
+    Instant deadline() const { return began + kCutPatience; }
   };
 
   static void begin_after(Duration delay, ConsistentCutCoordinator& cuts, Plan plan) {
@@ -122,7 +78,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     loop_.cancel(timer_);
     timer_ = loop_.run_after(time, std::move(task));
   }
-  Duration time_left() const { return plan_.deadline - std::min(plan_.deadline, loop_.now()) + plan_.hold; }
+  Duration time_left() const { return plan_.deadline() - std::min(plan_.deadline(), loop_.now()) + plan_.hold; }
 
   bool has_fence(RangeId range) const {
     const Directory& directory = cuts_.node_.directory;
@@ -141,6 +97,47 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
   }
 
+  // Sends a step that has to succeed. It notes a range without a leader even if the attempt is over by then.
+  void send_and_watch(const CommandSpec& spec, RangeId range, std::string_view token, Duration patience,
+                      ReplyDone done) {
+    send(spec, range, token, patience,
+         [&loop = loop_, stalled = plan_.stalled, range, done = std::move(done)](std::string_view reply) {
+           if (reply.starts_with('-') && reply != kKeysTaken && reply != kLocksLost && reply != kReshaped)
+             range == kSystemRange ? stalled->forget_all()
+                                   : stalled->note_failure(range, StalledRanges::Cause::kNoLeader, loop.now());
+           done(reply);
+         });
+  }
+
+  std::vector<NodeId> reachable_members(const sharding::RangeDescriptor& range) const {
+    std::vector<NodeId> nodes;
+    for (const auto& [node, replica] : range.members) {
+      if (cuts_.node_.reaches(node)) nodes.push_back(node);
+    }
+    return nodes;
+  }
+
+  void choose_ranges_with_leaders() {
+    const Directory& directory = cuts_.node_.directory;
+    for (const auto& [keyspace, record] : directory.keyspaces()) {
+      if (consensus::is_convergent(keyspace) || !plan_.scope.includes(record.number)) continue;
+      const bool may_omit = keyspace == kCursorKeyspace ? plan_.scope.allowed_gaps == CutScope::Gaps::kAny
+                                                        : plan_.scope.may_omit_ranges_of(record.number);
+      for (const auto& span : cuts_.ranges_.map().spans(keyspace)) {
+        const sharding::RangeDescriptor* row = directory.find_range(span.range);
+        const std::vector<NodeId> reached = row != nullptr ? reachable_members(*row) : std::vector<NodeId>();
+        if (may_omit &&
+            plan_.stalled->gives_up(span.range, row == nullptr || is_majority_of(*row, reached), loop_.now())) {
+          KeyspaceGap& gap = gaps_[keyspace];
+          gap.missing_ranges.push_back(span.range);
+          gap.awaits_node = gap.awaits_node || (row != nullptr && reached.size() < row->members.size());
+        } else {
+          cut_.parts.emplace_back().range.id = span.range;
+        }
+      }
+    }
+  }
+
   void drain() {
     const NodeState& node = cuts_.node_;
     if (node.level() != 0 && node.level() < kCutsLevel)
@@ -148,10 +145,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     if (node.level() == 0 || !cuts_.router_.has_complete_range_map())
       return fail("this node does not know the ranges yet");
     cut_.parts.emplace_back();
-    for (const auto& [keyspace, record] : node.directory.keyspaces()) {
-      if (consensus::is_convergent(keyspace)) continue;
-      for (const auto& span : cuts_.ranges_.map().spans(keyspace)) cut_.parts.emplace_back().range.id = span.range;
-    }
+    choose_ranges_with_leaders();
     tokens_.resize(cut_.parts.size());
     begin_phase(tokens_.size(), &Attempt::mark);
     give_up_after(time_left(), in_phase([this] { fail("a range has no leader"); }));
@@ -161,11 +155,17 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   }
 
   void drain_range(RangeId range, Instant until) {
-    send(kDrainStep, range, {}, std::min(time_left(), kSecond), in_phase([=, this](std::string_view reply) {
-           if (reply == kStepDone) return answered();
-           if (reply != kKeysTaken || loop_.now() >= until) return fail(describe_range_snapshot_failure(range, reply));
-           loop_.run_after(kDrainAgainAfter, in_phase([=, this] { drain_range(range, until); }));
-         }));
+    send_and_watch(kDrainStep, range, {}, std::min(time_left(), kSecond), in_phase([=, this](std::string_view reply) {
+                     reply == kKeysTaken ? void(held_.insert(range)) : void(held_.erase(range));
+                     if (reply == kStepDone) return answered();
+                     if (reply != kKeysTaken) return fail(describe_range_snapshot_failure(range, reply));
+                     if (loop_.now() >= until) {
+                       for (const RangeId held : held_)
+                         plan_.stalled->note_failure(held, StalledRanges::Cause::kHeldByTransaction, loop_.now());
+                       return fail(describe_range_snapshot_failure(range, reply));
+                     }
+                     loop_.run_after(kDrainAgainAfter, in_phase([=, this] { drain_range(range, until); }));
+                   }));
   }
 
   void mark() {
@@ -176,13 +176,13 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
                   }));
     for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
       CutPart& part = cut_.parts[i];
-      send(kMarkStep, part.range.id, {}, plan_.hold, in_phase([this, i, &part](std::string_view reply) {
-             auto answer = MarkAnswer::decode(reply);
-             if (!answer) return fail(describe_range_snapshot_failure(part.range.id, reply));
-             tokens_[i] = std::move(answer->token);
-             part = {std::move(answer->range), answer->index, std::move(answer->nodes)};
-             answered();
-           }));
+      send_and_watch(kMarkStep, part.range.id, {}, plan_.hold, in_phase([this, i, &part](std::string_view reply) {
+                       auto answer = MarkAnswer::decode(reply);
+                       if (!answer) return fail(describe_range_snapshot_failure(part.range.id, reply));
+                       tokens_[i] = std::move(answer->token);
+                       part = {std::move(answer->range), answer->index, std::move(answer->nodes)};
+                       answered();
+                     }));
     }
     answered();
   }
@@ -195,11 +195,11 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     give_up_after(time_left(), in_phase([this] { fail("the marks were not committed in time"); }));
     for (size_t i = 0; i < tokens_.size() && !failed_; ++i) {
       const RangeId range = cut_.parts[i].range.id;
-      send(kUnmarkStep, range, tokens_[i], plan_.hold, in_phase([this, range](std::string_view reply) {
-             reply == kStepDone || CAIRN_PLANTED("cut-not-confirmed")
-                 ? answered()
-                 : fail(describe_range_snapshot_failure(range, reply));
-           }));
+      send_and_watch(kUnmarkStep, range, tokens_[i], plan_.hold, in_phase([this, range](std::string_view reply) {
+                       reply == kStepDone || CAIRN_PLANTED("cut-not-confirmed")
+                           ? answered()
+                           : fail(describe_range_snapshot_failure(range, reply));
+                     }));
     }
     answered();
   }
@@ -216,7 +216,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   }
 
   // The ranges were chosen from a directory that may have been stale. This checks them against the descriptors that the
-  // leaders and the system range had at their markers.
+  // leaders and the system range had at their markers. A keyspace that is known to lack ranges cannot be checked.
   bool covers_keyspaces() {
     const auto& keyspaces = directory_->keyspaces();
     std::erase_if(cut_.parts, [&](const CutPart& part) { return !keyspaces.contains(part.range.keyspace_id); });
@@ -225,6 +225,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     const sharding::RangeMap map(ranges);
     return std::ranges::all_of(ranges, [&](const auto& range) { return map.has(range.first); }) &&
            std::ranges::all_of(keyspaces, [&](const auto& keyspace) {
+             if (!plan_.scope.includes(keyspace.second.number) || gaps_.contains(keyspace.first)) return true;
              return (consensus::is_convergent(keyspace.first) ? directory_->range_map() : map).covers(keyspace.first);
            });
   }
@@ -232,7 +233,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void copy_convergent() {
     begin_phase(0, &Attempt::finish);
     for (const auto& [keyspace, record] : directory_->keyspaces()) {
-      if (!consensus::is_convergent(keyspace)) continue;
+      if (!consensus::is_convergent(keyspace) || !plan_.scope.includes(record.number)) continue;
       for (const auto& span : directory_->range_map().spans(keyspace)) {
         const CutPart part = cut_.parts.emplace_back(CutPart{*directory_->find_range(span.range), {}, {}});
         for (const auto* members : {&part.range.members, &part.range.joining}) {
@@ -256,15 +257,42 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
                               }));
   }
 
+  // Checks that enough replicas of an eventually consistent range have a snapshot, or else records an allowed gap.
+  Result<void> accept_copies(const CutPart& part) {
+    const sharding::RangeDescriptor& range = part.range;
+    if (plan_.scope.is_replaced(range.number)) return check_replicas_for_replacement(range, part.holders, *directory_);
+    const Error too_few{ErrorCode::kUnavailable, fmt::format("too few replicas of range {} answer", range.id.value)};
+    if (plan_.scope.allowed_gaps == CutScope::Gaps::kNone)
+      return overlaps_every_write_quorum(range, part.holders, *directory_) ? Result<void>() : too_few;
+    const std::vector<NodeId> absent = indispensable_absent_members(range, part.holders, *directory_);
+    if (absent.empty() && !part.holders.empty()) return {};
+    const auto is_reached = [this](NodeId node) { return cuts_.node_.reaches(node); };
+    if ((std::ranges::any_of(absent, is_reached) && loop_.now() < plan_.began + kReplicaPatience) ||
+        (part.holders.empty() && !plan_.scope.may_omit_ranges_of(range.number)))
+      return too_few;
+    KeyspaceGap& gap = gaps_[range.keyspace_id];
+    gap.awaits_node = gap.awaits_node || !std::ranges::all_of(absent, is_reached);
+    if (part.holders.empty()) {
+      gap.missing_ranges.push_back(range.id);
+      return {};
+    }
+    for (const NodeId node : absent) {
+      if (std::ranges::count(gap.absent_nodes, node) == 0) gap.absent_nodes.push_back(node);
+    }
+    return {};
+  }
+
   void finish() {
     for (const CutPart& part : cut_.parts) {
       if (!part.convergent()) continue;
-      if (is_about_to_be_replaced(part, *directory_)) {
-        if (const auto enough = check_replicas_for_replacement(part.range, part.holders, *directory_); !enough)
-          return fail(enough.error().message);
-      }
-      if (!overlaps_every_write_quorum(part.range, part.holders, *directory_, false))
-        return fail(fmt::format("too few replicas of range {} answer", part.range.id.value));
+      if (const Result<void> accepted = accept_copies(part); !accepted) return fail(accepted.error().message);
+    }
+    std::erase_if(cut_.parts, [](const CutPart& part) { return part.convergent() && part.holders.empty(); });
+    for (auto& [keyspace, gap] : gaps_) {
+      if (keyspace == kCursorKeyspace || !directory_->keyspaces().contains(keyspace)) continue;
+      gap.keyspace = keyspace;
+      gap.name = is_default(keyspace) ? "default" : directory_->keyspace(keyspace).name;
+      cut_.gaps.push_back(std::move(gap));
     }
     cuts_.keep(cut_.id);
     plan_.done(std::move(cut_));
@@ -278,7 +306,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     for (size_t i = 0; i < tokens_.size(); ++i)
       send(kUnmarkStep, cut_.parts[i].range.id, {}, plan_.hold, [](std::string_view /*reply*/) {});
     if (!cut_.parts.empty()) cuts_.release(cut_.id);
-    if (loop_.now() >= plan_.deadline)
+    if (loop_.now() >= plan_.deadline())
       return plan_.done(Error{ErrorCode::kUnavailable, "no moment of the whole cluster could be taken: " + why});
     const Duration pause = std::exchange(plan_.pause, std::min(2 * plan_.pause, kLongestPause));
     begin_after(pause + loop_.random() % pause, cuts_, std::move(plan_));
@@ -289,6 +317,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   Plan plan_;
   Cut cut_;
   std::vector<std::string> tokens_;  // The lock token for each range that may be drained or locked.
+  std::set<RangeId> held_;           // The ranges that a transaction has held when they last answered.
+  std::map<KeyspaceId, KeyspaceGap> gaps_;
   std::shared_ptr<const Directory> directory_;
   size_t phase_ = 0, awaited_ = 0;
   Step next_ = nullptr;
@@ -296,8 +326,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   bool failed_ = false;
 };
 
-void ConsistentCutCoordinator::take_cluster_snapshot(std::function<void(Result<Cut>)> done) {
-  Attempt::begin_after(0, *this, {std::move(done), loop_.now() + kCutPatience});
+void ConsistentCutCoordinator::take_cluster_snapshot(std::function<void(Result<Cut>)> done, CutScope scope) {
+  Attempt::begin_after(0, *this, {std::move(done), std::move(scope), loop_.now()});
 }
 
 // Computes the key counts and checksums of a snapshot. Each node reads its own rows and sends only totals, except for

@@ -2,8 +2,10 @@
 // (docs/design/backups.md). The coordinator locks every range against writes for an instant, and each leader
 // puts a mark into its log. Every replica that applies the mark keeps an image of its rows, and is a holder of the cut.
 //
-// Invariant: a cut is reported only if all ranges with a leader were locked at one moment, and none had an intent then.
-// So no transaction is in a cut in part. Convergent ranges have no common log, and are copied just after that moment.
+// Invariant: a cut is reported only if all its ranges with a leader were locked at one moment, and none had an intent
+// then. So these ranges agree on every transaction. Convergent ranges have no common log, and are copied just after
+// that moment.
+// Invariant: a keyspace in the scope that lacks a range has an entry in Cut::gaps.
 //
 // Example: node 1 takes a cut of the system range and of the ranges 4 and 9, while a client runs MSET a 1 b 2 across
 // both.
@@ -25,13 +27,6 @@ namespace cairn::server {
 
 class RangeRouter;
 
-// Whether a minority of an eventually consistent keyspace's replicas may have acknowledged writes: by its settings, or
-// because clients use CAIRN.WITH ONE. A restore may then delete its keys only if every replica is in the safety backup.
-bool takes_minority_writes(const Directory& directory, KeyspaceId keyspace);
-// Checks that these nodes have every acknowledged write of an eventually consistent range. The error names another.
-Result<void> check_replicas_for_replacement(const sharding::RangeDescriptor& range,
-                                            const std::vector<NodeId>& answering, const Directory& directory);
-
 // DataPlane::cuts() returns the coordinator of a node. No `done` runs inside the call that it was given to. Thread
 // safety: on the range loop.
 class ConsistentCutCoordinator : DataPlanePart {
@@ -41,8 +36,8 @@ class ConsistentCutCoordinator : DataPlanePart {
       : DataPlanePart(part), ranges_(ranges), router_(router), cut_images_(cut_images) {}
 
   // Takes a cut, a consistent snapshot of the whole cluster. It tries again for 15 s while ranges split, merge or lack
-  // a leader. Then the error says why.
-  void take_cluster_snapshot(std::function<void(Result<Cut>)> done);
+  // a leader. Then the error says why. If the scope allows gaps, it leaves out what stays unavailable.
+  void take_cluster_snapshot(std::function<void(Result<Cut>)> done, CutScope scope = {});
   // keep() renews the lease of a cut (a cluster-wide snapshot) on all nodes, and release() ends it. Any node may call
   // them. A node drops a cut kCutLease after it has last heard of it, when its disk is full, and when it stops.
   void keep(uint64_t id) { calls_.send_to_all_nodes(CutRequest::Kind::kKeep, id); }

@@ -20,6 +20,7 @@ std::string Cut::describe_absent_replicas(const std::vector<uint64_t>& databases
   std::set<std::string_view> keyspaces;
   for (const CutPart& part : parts) {
     if (!part.convergent() || (!databases.empty() && std::ranges::count(databases, part.range.number) == 0)) continue;
+    if (std::ranges::count(gaps, part.range.keyspace_id, &KeyspaceGap::keyspace) != 0) continue;
     for (const auto& [node, replica] : part.range.members) {
       if (std::ranges::count(part.holders, node) != 0) continue;
       nodes.insert(node.value);

@@ -2,10 +2,12 @@
 // hold the rows (docs/design/backups.md#consistent-snapshots). Pure.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "server/cluster/backups/keyspace_gap.h"
 #include "sharding/range_descriptor.h"
 
 namespace cairn::server {
@@ -23,13 +25,31 @@ struct CutPart {
   bool convergent() const { return mark.value == 0; }
 };
 
+// What a snapshot has to contain. Keyspaces are given by their numbers.
+struct CutScope {
+  enum class Gaps : uint8_t {
+    kNone,            // Every range is needed, and enough eventually consistent replicas to overlap its write quorums.
+    kAbsentReplicas,  // Every range is needed, but one replica of an eventually consistent range is enough.
+    kAny,             // Unavailable ranges are left out too.
+  };
+  Gaps allowed_gaps = Gaps::kNone;
+  // A restore is going to delete the keys of these keyspaces, so they must have no gap, whatever is allowed elsewhere.
+  std::vector<uint64_t> replaced = {};
+  std::vector<uint64_t> only = {};  // If this is not empty, no other keyspace takes part.
+
+  bool includes(uint64_t database) const { return only.empty() || std::ranges::count(only, database) != 0; }
+  bool is_replaced(uint64_t database) const { return std::ranges::count(replaced, database) != 0; }
+  bool may_omit_ranges_of(uint64_t database) const { return allowed_gaps == Gaps::kAny && !is_replaced(database); }
+};
+
 struct Cut {
   uint64_t id = 0;
   uint64_t wall_ms = 0;        // Keys that have expired by this time are not part of the snapshot.
   std::vector<CutPart> parts;  // The system range comes first. The ranges of each keyspace follow in their order.
+  std::vector<KeyspaceGap> gaps = {};  // encode() leaves these out. A manifest stores them separately.
 
-  // Says which replicas of eventually consistent ranges the snapshot lacks, or returns an empty string. If `databases`
-  // is not empty, only their ranges count.
+  // Says which replicas the snapshot lacks in eventually consistent keyspaces without a gap, or returns an empty
+  // string. If `databases` is not empty, only their ranges count.
   std::string describe_absent_replicas(const std::vector<uint64_t>& databases = {}) const;
 
   std::string encode() const;

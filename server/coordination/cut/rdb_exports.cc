@@ -34,7 +34,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
         page_request_{std::string(dialect_.name), true, 0, all.node_.options.export_page_bytes} {}
 
   void begin() {
-    all_.cuts_.take_cluster_snapshot([weak = weak_from_this(), &cuts = all_.cuts_](Result<Cut> cut) {
+    const auto taken = [weak = weak_from_this(), &cuts = all_.cuts_](Result<Cut> cut) {
       const auto self = weak.lock();
       if (!self) return cut ? cuts.release(cut->id) : void();
       if (!cut) return self->fail("CLUSTERDOWN " + cut.error().message);
@@ -43,7 +43,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       self->page_request_.skips_unreadable = self->all_.node_.level() >= kUnreadableKeysLevel;
       self->cut_ = std::move(*cut);
       self->directory_ ? self->advance() : self->fail("ERR this node has dropped the moment, because its disk is full");
-    });
+    };
+    all_.cuts_.take_cluster_snapshot(taken, {.allowed_gaps = CutScope::Gaps::kAny});
   }
 
   void advance() {
@@ -55,9 +56,9 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       session->pushes().send_or_disconnect_on_overflow(bytes.view(), false, &bytes);
       sent_at_ = loop_.now();
     }
-    if (complete_ && unreadable_keys_ != 0 && !framed()) {
+    if (complete_ && (unreadable_keys_ != 0 || lacks_ranges(cut_.gaps)) && !framed()) {
       // The missing end mark is the only way to make redis-cli fail. It has written the whole file by then.
-      if (unsent_.empty() && session->output().empty()) fail("ERR the file lacks the unreadable keys");
+      if (unsent_.empty() && session->output().empty()) fail("ERR the file lacks unreadable or unavailable keys");
       return;
     }
     if (complete_ && unsent_.empty()) return end(framed() ? fmt::format("+done {}\r\n", written_keys()) : end_mark_);
@@ -189,9 +190,15 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     std::vector<std::string> remarks = survey_.notes_for_loading_file(*directory_);
     for (const std::string& loss : unwritten) remarks.push_back("left out: " + loss);
     for (const std::string& loss : unsupported) remarks.push_back("left out: " + loss);
+    if (std::string absent = cut_.describe_absent_replicas(); !absent.empty()) remarks.push_back(std::move(absent));
     for (const std::string& remark : remarks) {
       loop_.note(LogLevel::kInfo, "export: " + remark);
       if (framed()) unsent_ += "+note " + remark + "\r\n";
+    }
+    if (!cut_.gaps.empty()) {
+      const std::string& remark = remarks.emplace_back("the file " + describe_completeness(cut_.gaps));
+      loop_.note(LogLevel::kWarn, "export: " + remark);
+      if (framed()) unsent_ += (lacks_ranges(cut_.gaps) ? "+missing " : "+note ") + remark + "\r\n";
     }
     end_mark_ = fmt::format("{:016x}{:016x}{:08x}", cut_.id, loop_.random(), loop_.random() >> 32);
     if (!framed()) unsent_ += "$EOF:" + end_mark_ + "\r\n";

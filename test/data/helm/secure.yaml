@@ -463,7 +463,7 @@ spec:
               set -- --address cairn.db.svc.cluster.local:8379 --token-file /run/cairn/auth/token --cacert /run/cairn/tls/ca.crt
               until cairnd probe --only-ranges "$@"; do sleep 1; done
               cairnd acl import /run/cairn/users/users.acl "$@"
-              cairnd backup schedule --every 6h --keep-last 4 --keep-for 30d "$@"
+              cairnd backup schedule --every 6h --at off --keep-last 4 --keep-for 30d --no-before-flush "$@"
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 256Mi}

@@ -210,7 +210,7 @@ def schedules_and_routes(workspace):
     site.recipe("Schedules", {})
     site.send([("SAVE",), ("SAVE",)])
     expect(len(site.ids()) == 3, "young backups stay")
-    site.run("backup schedule --every 1s --keep-last 2")
+    site.run("backup schedule --every 1s --keep-last 2 --keep-for off")
     wait_for(lambda: len(site.ids()) == 2 and first["id"] not in site.ids(), "the retention")
     os.rename(store, store + "-away")
     wait_for(lambda: re.search("no good backup .*there is no directory", site.run("status", None)), "the warning", pause=0.2)

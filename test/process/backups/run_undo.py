@@ -77,7 +77,7 @@ def flushall_is_undone(workspace):
         answer = ask(site.asked.admin, "POST", "/v1/backups/latest/restore?replace=true&" + query)
         expect(answer.status == 400, "an empty name: %s" % answer.body)
     site.run("backup restore --at 2001-01-01T00:00Z", 1, "no backup up to that time")
-    site.run("backup schedule --keep-last 1 --before-flush")
+    site.run("backup schedule --keep-last 1 --keep-for off")
     site.run(at + " --replace --yes", says="has what was there before")
     for database, contents in before.items():
         expect_equal(contents, site.contents(database), "database %d" % database)
@@ -425,7 +425,7 @@ def a_schedule_keeps_the_last_good_backup(workspace):
     expect(site.get("backups")[0]["keys"] == 1010, "the keys of a backup without a census")
     site.send([("SELECT", site.number("small")), ("FLUSHDB",)])
     wait_for(lambda: any(backup["before"] for backup in site.get("backups")), "the loss is seen")
-    site.run("backup schedule --keep-last 1")
+    site.run("backup schedule --every off")
     wait_until_idle(site)
     site.send([("SAVE",), ("SAVE",)])
     _, kept = site.get("backups")

@@ -121,6 +121,8 @@ securityContext:
   {{- fail "backup.stores needs backup.credentialsSecret" -}}
 {{- else if and $backup.schedule.every (not $backup.stores) -}}
   {{- fail "backup.schedule needs backup.stores" -}}
+{{- else if and $backup.schedule.at (not $backup.schedule.every) -}}
+  {{- fail "backup.schedule.at needs backup.schedule.every" -}}
 {{- else if and $backup.schedule.beforeFlush (not $backup.schedule.every) -}}
   {{- fail "backup.schedule.beforeFlush needs backup.schedule.every" -}}
 {{- else if and (or $backup.schedule.keepLast $backup.schedule.keepFor) (not $backup.schedule.every) -}}

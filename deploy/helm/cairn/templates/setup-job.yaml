@@ -43,9 +43,10 @@ spec:
               cairnd backup schedule --off "$@"
               {{- else if $schedule.every }}
               cairnd backup schedule --every {{ $schedule.every }}
-              {{- with $schedule.keepLast }} --keep-last {{ int . }}{{ end }}
-              {{- if $schedule.beforeFlush }} --before-flush{{ end }}
-              {{- with $schedule.keepFor }} --keep-for {{ . }}{{ end }} "$@"
+              {{- " " }}--at {{ $schedule.at | default "off" }}
+              {{- " " }}--keep-last {{ int $schedule.keepLast | default "off" }}
+              {{- " " }}--keep-for {{ $schedule.keepFor | default "off" }}
+              {{- if $schedule.beforeFlush }} --before-flush{{ else }} --no-before-flush{{ end }} "$@"
               {{- end }}
           resources:
             requests: {cpu: 50m, memory: 64Mi}

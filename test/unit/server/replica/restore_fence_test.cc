@@ -68,7 +68,9 @@ struct ReplacedKeyspace : UnwellNodes {
     catalog.job->pause_restore_for_safety_backup("main", 0);
     write_catalog(catalog);
     std::optional<Result<server::Cut>> cut;
-    system_leader->data_plane().cuts().take_cluster_snapshot([&](Result<server::Cut> got) { cut = std::move(got); });
+    system_leader->data_plane().cuts().take_cluster_snapshot(
+        [&](Result<server::Cut> got) { cut = std::move(got); },
+        {.allowed_gaps = server::CutScope::Gaps::kAny, .replaced = {kNumber}});
     wait([&] { return cut.has_value(); }, "the snapshot");
     return *cut;
   }

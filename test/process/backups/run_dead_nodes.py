@@ -1,0 +1,186 @@
+#!/usr/bin/env python3
+"""Backups, restores, undo and exports while a node is dead: what can be saved is exact, and what may be incomplete says so."""
+import functools
+from pathlib import Path
+
+from exported_files import loaded, redis_cli, source
+from harness.admin_api import ask, check_against
+from harness.backup_place import Place, expect_equal, strings
+from harness.cluster import expect, wait_for
+from harness.runner import Runner
+from harness.sample_data import every_type
+
+WITH_LEADER = {"default": None, "paxos": "--consensus multipaxos", "zab": "--consensus zab"}
+CONVERGENT = {"majority": "--consensus quorum", "sites": "--consensus sites", "one": "--consensus quorum --write-quorum 1",
+              "sloppy": "--consensus quorum --sloppy-quorum"}
+
+
+class Zones(Place):
+    """Three nodes in three zones."""
+
+    def start(self, limit=30.0):
+        for node in self.nodes:
+            node.flags.append("--cluster.zone=z%d" % node.number)
+        return super().start(limit)
+
+    def id_of(self, node):
+        return ask(node.admin, "GET", "/v1/cluster").json()["node"]
+
+    def kill_node(self, victim):
+        number = self.id_of(victim)
+        victim.kill()
+        self.asked = next(node for node in self.nodes if node is not victim)
+        wait_for(lambda: self.get("nodes/%d" % number)["state"] == "unreachable", "the others miss the node")
+        return number
+
+    def revive(self, victim):
+        victim.start()
+        self.wait_ready()
+        wait_for(lambda: all(peer["state"] == "reachable" for node in self.nodes for peer in ask(node.admin, "GET", "/v1/nodes").json()),
+                 "the return of the node")
+
+    def fill(self, name, commands):
+        level = ("CAIRN.WITH", "ALL") if name in CONVERGENT else ()
+        self.send([("SELECT", self.number(name)), *((*level, *command) for command in commands)])
+        return self.contents_of(name)
+
+    def contents_of(self, name):
+        return self.contents(self.number(name))
+
+    def gaps(self):
+        return {gap["keyspace"]: gap["lacks_ranges"] for gap in self.get("backups")[0]["gaps"]}
+
+
+def zones(workspace, keyspaces):
+    site = Zones(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.ranges": 2})
+    for name, options in keyspaces.items():
+        if options:
+            site.run("keyspace create %s --ranges 2 %s" % (name, options))
+    return site
+
+
+def all_protocols(workspace, index):
+    site = zones(workspace, {**WITH_LEADER, **CONVERGENT})
+    saved = {name: site.fill(name, strings(20, seed=name) + (every_type("", 3) if name in WITH_LEADER else [])) for name in {**WITH_LEADER, **CONVERGENT}}
+    site.run("backup schedule --keep-last 1 --before-flush")
+    site.run("backup create", says="is complete")
+    complete, = site.ids()
+    number = site.kill_node(site.nodes[index])
+    for name in WITH_LEADER:
+        saved[name] = site.fill(name, [("SET", "while dead", name), ("DEL", "key:0")])
+
+    may_lack = "keyspace sites may lack writes that only node %d has" % number
+    expect(may_lack in site.run("backup create", says="may be incomplete"), "the result does not name the keyspace")
+    backup = site.ids()[0]
+    expect(site.gaps() == {"sites": False, "one": False, "sloppy": False}, "the gaps: %s" % site.gaps())
+    expect(site.ids() == [backup, complete], "an incomplete backup has replaced the complete one")
+    for line, code in ("backup list", 0), ("backup verify", 0), ("status", None):
+        site.run(line, code, may_lack)
+    site.run("backup status", says="(incomplete)")
+    document = site.get("openapi.json")
+    for path in "/v1/backups", "/v1/backup-schedules":
+        check_against(document, document["paths"][path]["get"], ask(site.asked.admin, "GET", path), path)
+
+    file = Path(workspace.sub("files"), "dump.rdb")
+    site.run("export %s --for redis-7.0 --lossy %s" % (source(site.asked), file), says=may_lack)
+    with loaded(file) as server:
+        expect(server("GET", "while dead") == b"default", "the export")
+
+    new = Place(workspace, "new", "main=" + workspace.sub("store"))
+    expect("complete one before it is " + complete in new.run("backup restore", says="may be incomplete"), "the complete backup is not named")
+    for name, contents in saved.items():
+        expect_equal(contents, new.contents(new.number(name)), "%s in a new cluster" % name)
+    new.kill()
+
+    for name in WITH_LEADER:
+        expect(site.call("FLUSHDB", database=site.number(name)) == b"OK", "the flush of %s depends on another keyspace" % name)
+        site.fill(name, [("SET", "since", 1)])
+        said = site.run("backup restore latest --keyspace %s --replace --yes" % name, says="is restored")
+        expect("incomplete" not in said, "the undo of %s speaks of other keyspaces: %s" % (name, said))
+        expect_equal(saved[name], site.contents_of(name), "%s after its undo" % name)
+    for command in "FLUSHDB", "FLUSHALL":
+        reply = site.call(command, database=site.number("sites"))
+        expect("nothing was removed" in reply and may_lack in reply, "%s with an incomplete backup: %s" % (command, reply))
+    site.run("keyspace delete sites --yes", 1, "nothing was removed")
+    site.run("backup restore --replace --yes", 1, "With --keyspace")
+    site.run("backup restore --keyspace one --as copy", says="is restored")
+    expect_equal(saved["one"], site.contents_of("copy"), "a copy with a write quorum of 1")
+
+    site.revive(site.nodes[index])
+    site.run("backup create", says="is complete")
+    expect("may lack" not in site.run("status", None), "the warning outlasts a complete backup")
+    for name in WITH_LEADER:
+        expect_equal(saved[name], site.contents_of(name), "%s after the node's return" % name)
+
+
+def unavailable_ranges(workspace):
+    """Keyspaces with one replica lose whole ranges with their node."""
+    site = zones(workspace, {})
+    site.run("keyspace create single --ranges 6 --replication-factor 1")
+    site.run("keyspace create lone --ranges 6 --replication-factor 1 --consensus quorum")
+    saved = {name: site.fill(name, strings(100)) for name in ("default", "single", "lone")}
+    site.run("backup schedule --keep-last 1 --before-flush")
+    site.run("backup create", says="is complete")
+    complete, = site.ids()
+    site.kill_node(site.nodes[2])
+
+    lacks = "keyspace single lacks the keys of the unavailable range"
+    site.run("backup create", 1, lacks)
+    expect(site.gaps() == {"single": True, "lone": True} and complete in site.ids(), "the backups: %s" % site.get("backups"))
+    site.run("backup verify --deep", 1, lacks)
+    file = Path(workspace.sub("files"), "dump.rdb")
+    site.run("export %s --for redis-7.0 %s" % (source(site.asked), file), 1, lacks)
+    with loaded(file) as server:
+        expect(server("DBSIZE") == 100, "the export lacks keys of default")
+    expect(redis_cli(site.asked.client, file.with_name("cli.rdb")).returncode != 0, "redis-cli takes the file for complete")
+
+    expect(site.call("FLUSHDB") == b"OK", "the flush of default depends on another keyspace")
+    site.run("backup restore --keyspace default --replace --yes", says="is restored")
+    expect_equal(saved["default"], site.contents(0), "default after its undo")
+    site.run("keyspace delete single --yes", 1, "nothing was removed")
+    site.run("backup restore %s --keyspace single --replace --yes" % complete, 1, "too few replicas")
+
+    new = Place(workspace, "new", "main=" + workspace.sub("store"))
+    expect(lacks in new.run("backup restore", 1, "is restored"), "the restore does not say what it lacks")
+    expect_equal(saved["default"], new.contents(0), "default in a new cluster")
+    for name in "single", "lone":
+        rest = new.contents(new.number(name))
+        expect(0 < len(rest) < 100 and rest.items() <= saved[name].items(), "%s has %d keys" % (name, len(rest)))
+
+
+def a_deleted_keyspace_returns(workspace):
+    """The dead node has no writes to a keyspace that the restore creates, so it is not needed."""
+    site = zones(workspace, {"sloppy": CONVERGENT["sloppy"]})
+    saved = site.fill("sloppy", strings(20))
+    site.run("backup create")
+    site.run("keyspace delete sloppy --yes")
+    site.kill_node(site.nodes[2])
+    site.run("backup restore --keyspace sloppy --replace --yes", says="is restored")
+    expect_equal(saved, site.contents_of("sloppy"), "the restored keyspace")
+    site.run("backup restore --keyspace sloppy --replace --yes", 1, "cairnd node decommission")
+
+
+def a_schedule_goes_on(workspace):
+    site = zones(workspace, {"sites": CONVERGENT["sites"]})
+    site.fill("sites", strings(5))
+    site.run("backup create", says="is complete")
+    complete, = site.ids()
+    site.kill_node(site.nodes[2])
+    site.run("backup schedule --every 1s --keep-last 1")
+    wait_for(lambda: sum(job["state"] == "done" for job in site.get("backup-jobs")) >= 3, "two scheduled backups", 60, 0.1)
+    expect(complete in site.ids() and "may lack" in site.get("backup-schedules")[0]["incomplete"], "the schedule: %s" % site.get("backups"))
+    site.revive(site.nodes[2])
+    wait_for(lambda: not site.get("backup-schedules")[0]["incomplete"], "a complete backup", 60, 0.1)
+
+
+def main():
+    runner = Runner(__doc__)
+    for index in range(3 if runner.arguments.full else 1):
+        runner.check("dead_node_%d_and_all_protocols" % (index + 1), functools.partial(all_protocols, index=index))
+    for check in [unavailable_ranges, a_deleted_keyspace_returns] + [a_schedule_goes_on] * runner.arguments.full:
+        runner.check("dead_node_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
