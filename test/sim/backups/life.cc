@@ -57,6 +57,7 @@ class BackupLife {
       prove();
     }
     outlast_late_workers();
+    if (setup().chance(0.3)) take_cut_beside_dead_node();
   }
 
  private:
@@ -157,16 +158,21 @@ class BackupLife {
     write(kSourceNumber, commands);
   }
 
-  server::Cut take_cut(uint32_t database) {
+  server::Cut take_whole_cut(const server::CutScope& scope) {
     std::optional<Result<server::Cut>> cut;
     repeat_until("a cut", [&] {
-      cut = answer_of<Result<server::Cut>>(awake_machine(), [](server::DataPlane& data_plane, auto done) {
-        data_plane.cuts().take_cluster_snapshot(done);
+      cut = answer_of<Result<server::Cut>>(awake_machine(), [scope](server::DataPlane& data_plane, auto done) {
+        data_plane.cuts().take_cluster_snapshot(done, scope);
       });
       return cut && *cut;
     });
-    std::erase_if((*cut)->parts, [&](const server::CutPart& part) { return part.range.number != database; });
     return **cut;
+  }
+
+  server::Cut take_cut(uint32_t database) {
+    server::Cut cut = take_whole_cut({});
+    std::erase_if(cut.parts, [&](const server::CutPart& part) { return part.range.number != database; });
+    return cut;
   }
 
   // The pages are small, so they end inside keys.
@@ -553,6 +559,33 @@ class BackupLife {
       if (const Reply reply = client.require(read); reply.text != "new")
         throw Violation(fmt::format("the restore has written after its end: {} is {}", read[1], to_text(reply)));
     }
+  }
+
+  // A keyspace with one replica loses ranges with a node. The cut must name those, and have all keys of the target.
+  void take_cut_beside_dead_node() {
+    constexpr uint32_t kFrailNumber = 3, kFrailRanges = 4;
+    server::KeyspaceRecord frail{.strategy = {}, .name = "frail", .number = kFrailNumber, .ranges = kFrailRanges};
+    frail.replication_factor = 1;
+    if (setup().chance(0.5)) frail.replication.protocol = consensus::Protocol::kQuorum;
+    cluster_.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = frail.encode()});
+    cluster_.settle();
+    const Result<Census> before = count(take_cut(kTargetNumber));
+    SimMachine& dead = awake_machine();
+    ++report_.faults["a node is dead during a cut"];
+    dead.kill(faults().chance(0.5));
+    server::Cut cut = take_whole_cut({.allowed_gaps = server::CutScope::Gaps::kAny});
+    const auto is_frail = [](const server::CutPart& part) { return part.range.number == kFrailNumber; };
+    auto ranges = static_cast<size_t>(std::ranges::count_if(cut.parts, is_frail));
+    for (const server::KeyspaceGap& gap : cut.gaps) {
+      if (gap.name != frail.name) throw Violation("a needless gap: " + server::describe_gaps(cut.gaps));
+      ranges += gap.missing_ranges.size();
+    }
+    if (ranges != kFrailRanges) throw Violation("a cut lacks ranges, and does not say so");
+    std::erase_if(cut.parts, [](const server::CutPart& part) { return part.range.number != kTargetNumber; });
+    const Result<Census> after = count(cut);
+    if (!before || !after || !after->describe_difference_from(*before).empty())
+      throw Violation("the cut beside a dead node lacks keys of another keyspace");
+    cluster_.start(dead);
   }
 
   Cluster& cluster_;
