@@ -212,6 +212,7 @@ class BucketObjects final : public ObjectStore {
                                          Result<T> (BucketObjects::*request)(const std::string&)) {
     while (helpers_.size() < names.size())
       helpers_.push_back(std::make_unique<BucketObjects>(store_, settings_, clock_, go_on_));
+    for (const auto& helper : helpers_) helper->was_accepted_ = helper->was_accepted_ || was_accepted_;
     std::vector<std::future<Result<T>>> pending;
     for (size_t at = 0; at < names.size(); ++at)
       pending.push_back(std::async(std::launch::async, [&, at] { return (*helpers_[at].*request)(names[at]); }));

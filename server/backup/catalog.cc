@@ -78,6 +78,19 @@ std::vector<Summary> read_cached_backup_summaries(const Store& store) {
   return cairn::decode_fields<StoredCatalog>(kCatalogFormat, *document).value_or(StoredCatalog()).backups;
 }
 
+// A lock can keep a mark after its chunk was uploaded again. Such a mark is left out.
+Result<Listing> list_current_damage_marks(const Store& store) {
+  CAIRN_TRY(const DetailedListing marks, store.objects().list_details("damaged"));
+  CAIRN_TRY(const DetailedListing chunks, marks.empty() ? DetailedListing() : store.objects().list_details("chunks"));
+  Listing current;
+  for (const auto& [name, mark] : marks) {
+    const auto chunk = chunks.find(name);
+    if (chunk == chunks.end() || mark.written_ms == 0 || chunk->second.written_ms <= mark.written_ms)
+      current[name] = mark.bytes;
+  }
+  return current;
+}
+
 // The names of the manifests of these backups.
 std::vector<std::string> manifest_object_names(const Listing& backups) {
   std::vector<std::string> names;
@@ -120,7 +133,7 @@ std::string Summary::describe_corruption() const {
 
 Result<std::vector<Summary>> list_backups(const Store& store) {
   CAIRN_TRY(Listing unknown, store.objects().list("backups"));
-  CAIRN_TRY(const Listing notes, store.objects().list("damaged"));
+  CAIRN_TRY(const Listing notes, list_current_damage_marks(store));
   std::vector<Summary> all;
   for (Summary& known : notes.empty() ? read_cached_backup_summaries(store) : std::vector<Summary>()) {
     const auto listed = unknown.find(known.id);

@@ -154,7 +154,11 @@ Result<void> Store::open_label_of_newest_backup(const std::vector<std::string>& 
   CAIRN_TRY(const std::string label, load_label_of_newest_backup(*objects_));
   CAIRN_TRY_VOID(decode_and_check_label(label, keys, ""));
   if (id_ != id) return store_settings_error("the newest backup belongs to another store");
-  return decode_and_check_label(label, keys, writer);
+  CAIRN_TRY_VOID(decode_and_check_label(label, keys, writer));
+  if (writer.empty()) return {};
+  // The writer may be about to delete the only backup whose label has the new key.
+  CAIRN_TRY_VOID(put_label_unless_locked(*objects_, kLabelName, label_));
+  return put_label_unless_locked(*objects_, kLabelCopyName, label_);
 }
 
 Result<void> Store::write_label(const std::vector<std::string>& keys, std::string_view secret, bool replace) {

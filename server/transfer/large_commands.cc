@@ -7,6 +7,7 @@
 #include "server/commands/command.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/rows/string_layout.h"
+#include "server/resp/number.h"
 #include "server/resp/parser.h"
 #include "server/transfer/piece.h"
 
@@ -96,13 +97,32 @@ CommandParts split_item_list(const ItemListShape& shape, std::span<const std::st
 }
 
 // An append-only file without an RDB part has each bitmap as one SET.
-CommandParts split_set_of_bitmap(const std::string& key, std::string_view bitmap, size_t part_bytes) {
+CommandParts split_set_of_bitmap(std::span<const std::string> words, size_t part_bytes) {
+  const std::string& key = words[1];
+  const std::string_view bitmap = words[2];
   const size_t block_bytes = std::min(rdb::kBitmapBlockBytes, part_bytes);
   CommandParts parts{{"DEL", key}, {"SETBIT", key, std::to_string((8 * bitmap.size()) - 1), "0"}};
+  if (words.size() > 3) {  // A source passes on only a SET whose condition has held. The other parts keep the expiry.
+    parts[0] = {"SET", key, ""};
+    parts[0].insert(parts[0].end(), words.begin() + 3, words.end());
+  }
   for (size_t at = 0; at < bitmap.size(); at += block_bytes) {
     const std::string_view block = without_trailing_zeros(bitmap.substr(at, block_bytes));
     if (!block.empty()) parts.push_back({"SETRANGE", key, std::to_string(at), std::string(block)});
   }
+  return parts;
+}
+
+// Only SETBIT can make a string longer than kStringBytesMax. The last part overwrites the bit that it clears.
+CommandParts split_setrange_of_bitmap(std::span<const std::string> words, size_t part_bytes) {
+  int64_t offset = 0;
+  if (!parse_integer(words[2], offset) || offset < 0 || words[3].empty()) return {};
+  const uint64_t start = static_cast<uint64_t>(offset), end = start + words[3].size();
+  if (end <= kStringBytesMax || end > kBitmapBytesMax) return {};
+  const size_t block_bytes = std::min(rdb::kBitmapBlockBytes, part_bytes);
+  CommandParts parts{{"SETBIT", words[1], std::to_string((8 * end) - 1), "0"}};
+  for (size_t at = 0; at < words[3].size(); at += block_bytes)
+    parts.push_back({"SETRANGE", words[1], std::to_string(start + at), words[3].substr(at, block_bytes)});
   return parts;
 }
 }  // namespace
@@ -120,9 +140,11 @@ bool has_too_many_bytes(std::span<const std::string> words, size_t command_bytes
 
 CommandParts split_large_command(std::span<const std::string> words, size_t command_bytes_max) {
   const size_t part_bytes = std::min(kPieceBytesMax, command_bytes_max / 4);
-  if (words.size() == 3 && words[2].size() > kStringBytesMax && words[2].size() <= kBitmapBytesMax &&
+  if (words.size() >= 3 && words[2].size() > kStringBytesMax && words[2].size() <= kBitmapBytesMax &&
       equals_ignoring_case(words[0], "SET"))
-    return split_set_of_bitmap(words[1], words[2], part_bytes);
+    return split_set_of_bitmap(words, part_bytes);
+  if (words.size() == 4 && equals_ignoring_case(words[0], "SETRANGE"))
+    return split_setrange_of_bitmap(words, part_bytes);
   if (!has_too_many_arguments(words) && !has_too_many_bytes(words, command_bytes_max)) return {};
   const auto* shape = std::ranges::find_if(
       kItemListShapes, [&](const ItemListShape& one) { return equals_ignoring_case(words[0], one.name); });

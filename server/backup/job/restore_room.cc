@@ -29,7 +29,7 @@ Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const Res
   });
 }
 
-using KeyspaceSizes = std::map<KeyspaceId, uint64_t>;
+using KeyspaceSizes = std::map<KeyspaceId, std::optional<uint64_t>>;  // None: a leader has not reported yet.
 
 // The leaders report their sizes once a second, so this waits until the sizes have stopped changing.
 Result<KeyspaceSizes> await_settled_sizes(const BackupTask& backup_task, KeyspaceSizes sizes) {
@@ -39,11 +39,12 @@ Result<KeyspaceSizes> await_settled_sizes(const BackupTask& backup_task, Keyspac
     const auto look = [sizes](const NodeParts& node, auto done) {
       const KeyspaceLimits* limits = node.router.hub().size_limits;
       KeyspaceSizes now = sizes;
-      for (auto& [id, bytes] : now) bytes = limits != nullptr ? limits->size_of(id).value_or(0) : 0;
+      for (auto& [id, bytes] : now) bytes = limits != nullptr ? limits->size_of(id) : std::nullopt;
       done(std::move(now));
     };
     CAIRN_TRY(const KeyspaceSizes now, backup_task.on_loop<KeyspaceSizes>(look));
-    if (std::exchange(sizes, now) == now && looks != 0) break;
+    const bool are_known = std::ranges::all_of(now, [](const auto& size) { return size.second.has_value(); });
+    if (std::exchange(sizes, now) == now && are_known) break;
   }
   return sizes;
 }
@@ -54,16 +55,17 @@ Result<std::string> describe_exceeded_size_limits(const BackupTask& backup_task,
   KeyspaceSizes limited;
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.limit.max_bytes != 0 && std::ranges::count(backup_task.job.restored.fenced, record.number) != 0)
-      limited[id] = 0;
+      limited[id] = std::nullopt;
   }
   CAIRN_TRY(const KeyspaceSizes sizes, await_settled_sizes(backup_task, limited));
   std::string text;
   for (const auto& [id, bytes] : sizes) {
     const SizeLimit limit = directory.keyspace(id).limit;
-    if (bytes <= limit.max_bytes) continue;
-    text += fmt::format("{}{} has {} and a maxmemory of {}, so it {}", text.empty() ? kExceedsSizeLimit : ", and ",
-                        is_default(id) ? "default" : directory.keyspace(id).name, human_bytes(bytes),
-                        human_bytes(limit.max_bytes),
+    if (bytes && *bytes <= limit.max_bytes) continue;
+    text += fmt::format("{}{} has {} and a maxmemory of {}, so it {}{}", text.empty() ? kExceedsSizeLimit : ", and ",
+                        is_default(id) ? "default" : directory.keyspace(id).name,
+                        bytes ? human_bytes(*bytes) : "an unknown size", human_bytes(limit.max_bytes),
+                        bytes ? "" : "perhaps ",
                         limit.policy == EvictionPolicy::kNoEviction
                             ? "refuses writes that add data"
                             : fmt::format("evicts restored keys by the policy {}", to_string(limit.policy)));

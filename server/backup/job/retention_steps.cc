@@ -67,7 +67,9 @@ Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& 
       !known.needs_chunk_garbage_collection(cleared.deleted, all.size() - cleared.deleted)) {
     CAIRN_TRY_VOID(remove_partial_manifests(store));
   } else {
-    CAIRN_TRY_VOID(remove_unreferenced_objects(store));
+    // Unless a backup was deleted, locked chunks are those of a failed job, and say nothing about the retention.
+    const Result<uint64_t> freed = remove_unreferenced_objects(store);
+    if (!freed && (freed.error().code != kObjectLocked || known.unswept + cleared.deleted != 0)) return freed.error();
     cleared.swept = true;
   }
   if (locked.empty()) return {};

@@ -207,7 +207,7 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
     return answer(ctx, 0);
   }
   Call call(ctx, argv);
-  put_string_keeping_sparse(call, target, result, 0);
+  put_string_keeping_sparse(call, target, result, 0, /*saved_share=*/2);
   if (!call.ok()) return call.finish();
   notify(ctx, kStringEvent, "set", argv[2]);
   return answer(ctx, static_cast<int64_t>(longest));

@@ -9,9 +9,8 @@
 
 namespace cairn::server {
 
-bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch_bytes) {
-  constexpr uint64_t kSavedShareMin = 16;  // Chunks are faster to read.
-  const uint64_t bytes_max = text.size() - (text.size() / kSavedShareMin);
+bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch_bytes, uint64_t saved_share) {
+  const uint64_t bytes_max = text.size() - (text.size() / saved_share);  // Chunks are faster to read.
   uint64_t bytes = 0;
   for (size_t at = 0; at < text.size() && bytes < bytes_max; at += patch_bytes) {
     const size_t row_bytes = without_trailing_zeros(text.substr(at, patch_bytes)).size();
@@ -20,11 +19,13 @@ bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch
   return bytes < bytes_max;
 }
 
-void put_string_keeping_sparse(Call& call, KeyAccess& key, std::string_view text, uint64_t expire_ms) {
+void put_string_keeping_sparse(Call& call, KeyAccess& key, std::string_view text, uint64_t expire_ms,
+                               uint64_t saved_share) {
   constexpr uint64_t kRowOverheadBytes = 32;
   const StringSizes sizes(call.ctx.rows);
   if (!sizes.enabled || text.size() <= sizes.changed_inline_max() ||
-      !is_sparse_text(text, key.meta_key().size() + kRowOverheadBytes, StringSizes::patch_bytes(sizes.chunk_bytes())))
+      !is_sparse_text(text, key.meta_key().size() + kRowOverheadBytes, StringSizes::patch_bytes(sizes.chunk_bytes()),
+                      saved_share))
     return key.put_string(text, {}, expire_ms);
   if (!call.spend(WorkBudget::of_scanned(text.size()))) return;
   SparseBitmap bitmap(call);

@@ -12,10 +12,13 @@ namespace cairn::server {
 
 // Whether a string takes clearly less space in the patches that SETBIT would have made than in chunks. Each patch costs
 // `row_overhead` bytes besides its own.
-bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch_bytes = 2048);
+bool is_sparse_text(std::string_view text, uint64_t row_overhead, uint64_t patch_bytes = 2048,
+                    uint64_t saved_share = 16);
 
-// Replaces the value of a loaded key like KeyAccess::put_string(), but stores a sparse text in patches.
-void put_string_keeping_sparse(Call& call, KeyAccess& key, std::string_view text, uint64_t expire_ms);
+// Replaces the value of a loaded key like KeyAccess::put_string(), but stores a sparse text in patches, if they
+// save 1/`saved_share` of its length.
+void put_string_keeping_sparse(Call& call, KeyAccess& key, std::string_view text, uint64_t expire_ms,
+                               uint64_t saved_share = 16);
 
 // Its memory and work count for the command. Once the Call has failed, the contents mean nothing.
 class SparseBitmap {

@@ -76,7 +76,7 @@ struct ForwardStream : ForwardStreamState {
   // Whether a write to one of the keys of `read`, which is the next command to be sent, is queued closely behind it.
   bool precedes_write(ForwardedCommand& read);
   // Marks the earlier commands that share a key with `item`, which is a write that may have been applied, or a read
-  // that was answered from a receipt. If they ran again, they would undo that write or see more than that read.
+  // that has been answered. If they ran again, they would undo that write or see more than that read.
   void note_overtaking(ForwardedCommand& item);
   // Whether the unsent commands wait for other commands, which have their own time limits. A leader may work on one
   // command and refuse the next, so a refusal alone does not show that the stream lacks a leader.

@@ -248,6 +248,49 @@ def key_rotation_under_lock(workspace):
     site.run("backup verify", 1, "wrong key")
 
 
+def rotation_under_a_lock(workspace):
+    """The lock keeps the shared labels from the rotation, and then the only backup with the new key is deleted."""
+    key = Path(workspace.path, "key")
+    site, bucket = site_with_bucket(workspace, key=key)
+    bucket.lock_days = 30
+    site.run("backup create")
+    key.write_text("34" * 32 + "\n" + "12" * 32)
+    site.run("backup create")
+    key.write_text("34" * 32)
+    newer, older = site.ids()
+    bucket.pass_days(31)
+    site.run("backup delete %s --yes" % newer)
+    site.run("backup verify " + older, says="intact")
+    site.run("backup create")
+
+
+def a_locked_damage_mark(workspace):
+    """The mark of an archived chunk cannot be deleted, although the chunk has been uploaded again."""
+    site, bucket = site_with_bucket(workspace)
+    bucket.lock_days = 30
+    site.run("backup create")
+    bucket.pass_days(100)
+    bucket.archived[largest_chunk(bucket)] = "frozen"
+    site.run("backup verify", 1)
+    bucket.pass_days(1)
+    site.run("backup create")
+    expect(in_folder(bucket, "damaged") and not site.get("backups")[0]["damage"], "the new backup: %s" % site.get("backups")[0])
+
+
+def chunks_of_a_failed_backup(workspace):
+    """They are locked and older than every backup, but no backup has expired."""
+    site, bucket = site_with_bucket(workspace)
+    bucket.lock_days = 30
+    bucket.fault = lambda method, target: 403 if method == "PUT" and "/backups/" in target else None
+    site.run("backup create", 1)
+    bucket.fault = lambda *_: None
+    bucket.pass_days(1)
+    site.send([("FLUSHALL",)] + strings(100, seed=2))
+    for _ in range(2):
+        expect("not cleared" not in site.run("backup create"), "the result blames the retention")
+        bucket.pass_days(1)
+
+
 def main():
     runner = Runner(__doc__)
     for check in (expired_tokens, replaced_keys, private_and_system_authorities, intelligent_tiering, retention_under_lock, lock_outlasts_retention,
