@@ -165,6 +165,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kPackedPatchesLevel,
      "a [bitmap](../using/data-types.md#bitmaps) above 32 MiB stores scattered bits in a few bytes each, and RESTORE "
      "accepts it"},
+    {kIncompleteBackupsLevel,
+     "backups [save what is available](../operating/backups.md#while-a-node-is-down) while a node is down, and a "
+     "schedule can have a time of day"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -29,7 +29,7 @@ Result<uint64_t> free_bytes_for_restore(const BackupTask& backup_task, const Res
   });
 }
 
-using KeyspaceSizes = std::map<KeyspaceId, std::optional<uint64_t>>;  // None: a leader has not reported yet.
+using KeyspaceSizes = std::map<KeyspaceId, std::optional<uint64_t>>;  // None: the size is not known yet.
 
 // The leaders report their sizes once a second, so this waits until the sizes have stopped changing.
 Result<KeyspaceSizes> await_settled_sizes(const BackupTask& backup_task, KeyspaceSizes sizes) {

@@ -17,10 +17,6 @@ void fields(Io& io, KeyspaceId& id) {
 
 namespace cairn::server {
 
-// From this level on, backups may have gaps and schedules a time of day. An earlier build would drop both from the
-// catalog, and would take an incomplete backup for a complete one.
-inline constexpr uint32_t kIncompleteBackupsLevel = 30;
-
 // What is missing of one keyspace. At least one of the two lists is not empty.
 struct KeyspaceGap {
   KeyspaceId keyspace;

@@ -100,7 +100,8 @@ inline constexpr uint32_t kRedisVersionLevel = 30;
 inline constexpr uint32_t kSubexpiryCountsLevel = 30;
 inline constexpr uint32_t kOverlayPatchesLevel = 30;
 inline constexpr uint32_t kPackedPatchesLevel = 30;
+inline constexpr uint32_t kIncompleteBackupsLevel = 31;
 
-inline constexpr uint32_t kBuildLevel = 30;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 31;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server

@@ -248,7 +248,7 @@ def key_rotation_under_lock(workspace):
     site.run("backup verify", 1, "wrong key")
 
 
-def rotation_under_a_lock(workspace):
+def deletion_after_rotation(workspace):
     """The lock keeps the shared labels from the rotation, and then the only backup with the new key is deleted."""
     key = Path(workspace.path, "key")
     site, bucket = site_with_bucket(workspace, key=key)
@@ -294,7 +294,8 @@ def chunks_of_a_failed_backup(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (expired_tokens, replaced_keys, private_and_system_authorities, intelligent_tiering, retention_under_lock, lock_outlasts_retention,
-                  other_failures_of_retention, locked_chunks_are_replaced, repeated_writes_under_lock, key_rotation_under_lock):
+                  other_failures_of_retention, locked_chunks_are_replaced, repeated_writes_under_lock, key_rotation_under_lock,
+                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup):
         runner.check("bucket_" + check.__name__, check)
     runner.finish()
 

@@ -95,11 +95,13 @@ def a_million_arguments(workspace):
     indivisible = encode("XADD", "wide", "1-1", *[1] * count)
     bitmap = b"a" + bytes(33 << 20) + b"z"
     file = written(workspace, "large.aof", encode("PFADD", "sketch", *range(count)) + encode("SET", "bits", bitmap) + indivisible
-                   + encode("SET", "later", 1))
+                   + encode("SET", "later", 1) + encode("SET", "expiring", bitmap, "PXAT", 4102444800000) + encode("SETRANGE", "far", 40 << 20, "x"))
     cairnd("import", to(node), file, code=1, says="for the key 'wide' has more than a million arguments of XADD")
     cairnd("import", to(node), file, "--skip-unsupported", says="1 key left out")
     with node.client_connection(60) as new:
         expect(abs(new("PFCOUNT", "sketch") / count - 1) < 0.03 and new("MGET", "later", "bits") == [b"1", bitmap], "the keys")
+        expect(new("GET", "expiring") == bitmap and new("PEXPIRETIME", "expiring") == 4102444800000, "the bitmap with an expiry")
+        expect(new("GETRANGE", "far", (40 << 20) - 1, -1) == b"\0x", "the bitmap of SETRANGE")
     with redis(workspace) as old:
         old.socket.sendall(indivisible)
         expect(old.read() == b"1-1", "Redis refuses the entry")
