@@ -59,6 +59,12 @@ class NewFile {
     return {};
   }
 
+  // Makes finish() choose another name if the file exists. Returns the name.
+  const std::string& spare_existing_file() {
+    if (::access(path_.c_str(), F_OK) == 0) path_ += ".incomplete";
+    return path_;
+  }
+
   Result<void> finish() {
     if (::fsync(fd_) != 0 || ::rename(partial_file_path().c_str(), path_.c_str()) != 0) return failure();
     ::close(std::exchange(fd_, -1));
@@ -83,7 +89,7 @@ class NewFile {
   }
   Error failure() const { return {ErrorCode::kIoError, fmt::format("{}: {}", path_, std::strerror(errno))}; }
 
-  const std::string path_;
+  std::string path_;
   int fd_ = -1;
   uint64_t bytes_ = 0;
 };
@@ -121,7 +127,7 @@ Result<ExportedKeys> download_rdb_via_sync(ClientPipeline& cluster, NewFile& fil
 
 Result<void> export_cluster_to_rdb_file(const CliInput& input) {
   CAIRN_TRY(ClientAccess access, client_access_from_options(input, "--from"));
-  const std::string path = input.text("file");
+  std::string path = input.text("file");
   NewFile file(path);
   CAIRN_TRY_VOID(file.open());
   const RealClock clock;
@@ -132,6 +138,7 @@ Result<void> export_cluster_to_rdb_file(const CliInput& input) {
                                              "cairn-lossy", input.has("--lossy") ? "1" : "0"}));
   if (chosen.starts_with('-')) return error_in(chosen);
   CAIRN_TRY(const ExportedKeys keys, download_rdb_via_sync(cluster, file));
+  if (keys.lacks_ranges) path = file.spare_existing_file();
   CAIRN_TRY_VOID(file.finish());
   fmt::print("exported {} to {} ({})\n", count_text(keys.written, "key"), terminal_text(path), size_text(file.bytes()));
   if (keys.lacks_ranges) return Error{ErrorCode::kCorruption, "the file lacks the keys of unavailable ranges"};

@@ -344,6 +344,16 @@ class Restoration {
     if (!is_whole_backup() && chosen_parts().empty())
       return restore_rejected_error("backup {} has nothing of that keyspace: {}", manifest_.id,
                                     describe_gaps(gaps_of_keyspaces(names_, manifest_)));
+    for (const KeyspaceGap& gap : gaps_of_keyspaces(names_, manifest_)) {
+      const auto is_of_keyspace = [&](const CutPart& part) { return part.range.keyspace_id == gap.keyspace; };
+      if (!order_.replace || !live_.keyspace_named(name_of(gap.keyspace)) ||
+          std::ranges::any_of(chosen_parts(), is_of_keyspace))
+        continue;
+      return restore_rejected_error(
+          "backup {} has nothing of the keyspace {}, and would only empty it. With --keyspace you can replace the "
+          "other keyspaces",
+          manifest_.id, gap.name);
+    }
     CAIRN_TRY_VOID(manifest_.check_chunks_present(store_));
     if (order_.replace) CAIRN_TRY_VOID(check_replicas_for_safety_backup(numbers_of_existing_keyspaces(names_, live_)));
     for (const auto& [id, name] : names_) {

@@ -42,6 +42,24 @@ Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, co
   return keys_lost_in_mass_deletion(previous.key_counts_by_database(), keys, caches);
 }
 
+std::set<RangeId> missing_ranges_of(const Summary& backup) {
+  std::set<RangeId> missing;
+  for (const KeyspaceGap& gap : backup.gaps) missing.insert(gap.missing_ranges.begin(), gap.missing_ranges.end());
+  return missing;
+}
+
+// Of each range that the newest backup lacks, the newest copy stays, even if its backup has other gaps.
+void spare_newest_copies(const std::vector<Summary>& all, const std::string& newest,
+                         std::vector<std::string>& expired) {
+  std::set<RangeId> unsaved = missing_ranges_of(*std::ranges::find(all, newest, &Summary::id));
+  for (const Summary& one : all) {
+    if (!one.manifest_damage.empty() || !one.chunk_damage.empty()) continue;
+    const std::set<RangeId> missing = missing_ranges_of(one);
+    if (std::erase_if(unsaved, [&](RangeId range) { return !missing.contains(range); }) != 0)
+      std::erase(expired, one.id);
+  }
+}
+
 // Records its progress in `cleared`, because it can fail half way.
 Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& store, const std::string& newest,
                                     Cleared& cleared) {
@@ -59,8 +77,9 @@ Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& 
     return Error{ErrorCode::kIoError, "the store does not list the new backup"};
   // The backup that a paused restore is going to read must stay.
   const bool deletes = !backup_task.job.replacement.paused;
-  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
-                                                           backups_held_after_restores(catalog, store.name()));
+  std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
+                                                     backups_held_after_restores(catalog, store.name()));
+  spare_newest_copies(all, newest, expired);
   CAIRN_TRY(const DetailedListing locked, remove_unless_locked(store.objects(), "backups", expired, store.go_on()));
   cleared.deleted = expired.size() - locked.size();
   if (backup_task.level >= kKeptBackupsLevel &&
@@ -99,8 +118,21 @@ Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& 
   if (!previous) return {};
   CAIRN_TRY(const uint64_t lost,
             count_mass_deleted_keys_since(backup_task, *previous, manifest.key_counts_by_database()));
+  // The keys of missing ranges may be lost, so they cause a hold. But they do not count towards its size, or they would
+  // push out the holds of real losses.
+  KeysByDatabase keys = manifest.key_counts_by_database(), earlier = previous->key_counts_by_database();
+  for (const CutPart& part : previous->cut.parts) {
+    const auto gap = std::ranges::find(manifest.cut.gaps, part.range.keyspace_id, &KeyspaceGap::keyspace);
+    if (part.range.id == kSystemRange || gap == manifest.cut.gaps.end() || gap->missing_ranges.empty()) continue;
+    for (uint64_t at = 0; at < (has_databases(part.range) ? kDatabases : 1); ++at)
+      keys[part.range.number + at] = earlier[part.range.number + at];
+  }
+  CAIRN_TRY(const uint64_t certainly_lost, count_mass_deleted_keys_since(backup_task, *previous, keys));
   manifest.notes.losses = updated_mass_deletion_holds(
       {.id = previous->id, .wall_ms = previous->cut.wall_ms, .notes = previous->notes}, lost, manifest.cut.wall_ms);
+  for (HeldLoss& loss : manifest.notes.losses) {
+    if (loss.backup == previous->id) loss.keys = certainly_lost;
+  }
   return {};
 }
 

@@ -28,7 +28,7 @@ std::string partial_manifest_name(const BackupJob& job, size_t share) {
 CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, uint64_t good_ms, const Census& census,
                                          std::span<const KeyspaceGap> gaps, bool is_skipped) {
   const BackupCatalog::StoreNotes notes{census.describe_unreadable_keys(), store.place(), describe_gaps(gaps),
-                                        std::ranges::any_of(gaps, &KeyspaceGap::awaits_node)};
+                                        lacks_ranges(gaps) || std::ranges::any_of(gaps, &KeyspaceGap::awaits_node)};
   return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
     BackupCatalog::StoreNotes& known = catalog.notes[name];
     if (!is_skipped || catalog.stores[name].good_ms == 0) {

@@ -39,7 +39,7 @@ struct BackupCatalog {
     std::string lacks;
     std::string place;         // Where the store's newest backup was written.
     std::string gaps = {};     // describe_gaps() of the newest backup that `latest` may choose.
-    bool awaits_node = false;  // As in KeyspaceGap, for any of those gaps.
+    bool awaits_node = false;  // A gap awaits a node, or ranges are missing. The schedule repeats such a backup.
   };
   struct Ended {
     uint64_t serial = 0;

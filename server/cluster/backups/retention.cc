@@ -83,7 +83,9 @@ std::optional<BackupHold> retention_hold_for(const RetainedBackup& backup, const
                                              const RestoreSources& sources) {
   BackupHold hold;
   const auto loss = std::ranges::find(newest.notes.losses, backup.id, &HeldLoss::backup);
-  if (loss != newest.notes.losses.end()) {
+  if (loss != newest.notes.losses.end() && loss->keys == 0) {
+    hold = {"an incomplete backup", loss->until_ms};
+  } else if (loss != newest.notes.losses.end()) {
     hold = {fmt::format("the loss of {} key{}", loss->keys, loss->keys == 1 ? "" : "s"), loss->until_ms};
   } else if (!backup.notes.before.empty()) {
     hold = {backup.notes.before, backup.wall_ms + kHoldMs};

@@ -132,6 +132,7 @@ def unavailable_ranges(workspace):
     site.run("export %s --for redis-7.0 %s" % (source(site.asked), file), 1, lacks)
     with loaded(file) as server:
         expect(server("DBSIZE") == 100, "the export lacks keys of default")
+    site.run("export %s --for redis-7.0 %s" % (source(site.asked), file), 1, "dump.rdb.incomplete")
     expect(redis_cli(site.asked.client, file.with_name("cli.rdb")).returncode != 0, "redis-cli takes the file for complete")
 
     expect(site.call("FLUSHDB") == b"OK", "the flush of default depends on another keyspace")
@@ -146,6 +147,21 @@ def unavailable_ranges(workspace):
     for name in "single", "lone":
         rest = new.contents(new.number(name))
         expect(0 < len(rest) < 100 and rest.items() <= saved[name].items(), "%s has %d keys" % (name, len(rest)))
+
+
+def the_last_copy_stays(workspace):
+    """Two nodes are down one after the other, so each of two incomplete backups has ranges that the other lacks."""
+    site = zones(workspace, {})
+    site.run("keyspace create single --ranges 6 --replication-factor 1")
+    site.run("backup schedule --keep-last 1")
+    site.fill("single", strings(100))
+    site.kill_node(site.nodes[2])
+    site.run("backup create", 1, "is incomplete")
+    first, = site.ids()
+    site.revive(site.nodes[2])
+    site.kill_node(site.nodes[1])
+    site.run("backup create", 1, "is incomplete")
+    expect(first in site.ids(), "the only copy of some ranges is deleted: %s" % site.get("backups"))
 
 
 def a_deleted_keyspace_returns(workspace):
@@ -177,7 +193,7 @@ def main():
     runner = Runner(__doc__)
     for index in range(3 if runner.arguments.full else 1):
         runner.check("dead_node_%d_and_all_protocols" % (index + 1), functools.partial(all_protocols, index=index))
-    for check in [unavailable_ranges, a_deleted_keyspace_returns] + [a_schedule_goes_on] * runner.arguments.full:
+    for check in [unavailable_ranges, the_last_copy_stays, a_deleted_keyspace_returns] + [a_schedule_goes_on] * runner.arguments.full:
         runner.check("dead_node_" + check.__name__, check)
     runner.finish()
 
