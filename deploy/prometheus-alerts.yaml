@@ -51,7 +51,7 @@ groups:
           action: "cairnd status names the nodes that the quorums depend on."
       - alert: CairnLastingFault
         # Such a message may come and go, as on a link that loses packets.
-        expr: avg_over_time(cairn_status_messages{name=~"node_slow|link_slow|link_broken|node_cut_off|node_rejects|node_restarts|commands_fail|range_stuck|connection_blocked"}[2m]) > 0.3
+        expr: avg_over_time(cairn_status_messages{name=~"node_slow|link_slow|link_broken|node_cut_off|node_rejects|node_restarts|commands_fail|range_stuck|forwards_wait|connection_blocked"}[2m]) > 0.3
         for: 2m
         labels: {severity: critical}
         annotations:

@@ -102,6 +102,7 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
                            "node_restarts",
                            "commands_fail",
                            "range_stuck",
+                           "forwards_wait",
                            "connection_blocked",
                            "keyspace_full",
                            "backup_failing",

@@ -116,6 +116,8 @@ endforeach()
 foreach(condition all-pausing all-jittery all-far-and-full)
   cairn_lives(${condition} 5 DEEP FLAGS --mode stays --seeds 1..4 --fault ${condition} --expect ${condition})
 endforeach()
+# Behind full links, the clients of a zone without leaders get no replies. The status has to say so.
+cairn_lives(full_links_to_leaders 5 DEEP FLAGS --mode stays --seeds 5..10 --fault all-far-and-full --expect lasting-refusals)
 foreach(protocol raft sites)
   cairn_lives(flapping_node_${protocol} 4 DEEP FLAGS --mode stays --seeds 1..3 --fault flapping --only idle=no
     --only protocol=${protocol} --expect own-status-under-flapping)

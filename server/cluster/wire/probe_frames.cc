@@ -7,7 +7,7 @@
 namespace cairn::server {
 namespace {
 constexpr unsigned kLoopLags = 1, kCommandsFail = 2, kCommitsStall = 4, kOnProbation = 8, kClientsPaused = 16,
-                   kFlushesLag = 32;
+                   kFlushesLag = 32, kForwardsWait = 64;
 
 Channel decode_probed_channel(Decoder& in) {
   const auto channel = static_cast<Channel>(in.u8());
@@ -20,7 +20,8 @@ std::string Findings::encode() const {
   std::string out = begin(FrameKind::kFindings);
   put_varint(out, (loop_lags ? kLoopLags : 0) | (on_probation ? kOnProbation : 0) |
                       (outcomes.commands_fail ? kCommandsFail : 0) | (outcomes.commits_stall ? kCommitsStall : 0) |
-                      (outcomes.clients_paused ? kClientsPaused : 0) | (outcomes.flushes_lag ? kFlushesLag : 0));
+                      (outcomes.clients_paused ? kClientsPaused : 0) | (outcomes.flushes_lag ? kFlushesLag : 0) |
+                      (outcomes.forwards_wait ? kForwardsWait : 0));
   for (const std::vector<NodeId>* nodes : {&slow, &bypassed, &stalled, &unreached}) {
     put_varint(out, nodes->size());
     for (const NodeId node : *nodes) put_varint(out, node.value);
@@ -38,7 +39,8 @@ std::optional<Findings> Findings::decode(std::string_view frame) {
                     .outcomes = {.commands_fail = (bits & kCommandsFail) != 0,
                                  .commits_stall = (bits & kCommitsStall) != 0,
                                  .clients_paused = (bits & kClientsPaused) != 0,
-                                 .flushes_lag = (bits & kFlushesLag) != 0}};
+                                 .flushes_lag = (bits & kFlushesLag) != 0,
+                                 .forwards_wait = (bits & kForwardsWait) != 0}};
   for (std::vector<NodeId>* nodes : {&findings.slow, &findings.bypassed, &findings.stalled, &findings.unreached}) {
     for (uint64_t left = count(in); left > 0; --left) nodes->push_back(in.number<NodeIdTag>());
     if (!std::ranges::is_sorted(*nodes)) in.fail();

@@ -19,6 +19,7 @@ struct Outcomes {
   bool commits_stall = false;   // A range that the node leads has entries that it does not get committed.
   bool clients_paused = false;  // CLIENT PAUSE holds the writes of the node's clients.
   bool flushes_lag = false;     // Writes keep waiting until the node has flushed memtables.
+  bool forwards_wait = false;   // Commands that the node has forwarded have lately had no answer for seconds.
   friend bool operator==(const Outcomes&, const Outcomes&) = default;
 };
 

@@ -12,6 +12,7 @@ namespace {
 constexpr Duration kOutcomeLookEvery = 250 * kMillisecond;
 constexpr Duration kCommitsStallAfter = 3 * kSecond;
 constexpr Duration kFlushesLagAfter = kSecond;
+constexpr Duration kForwardsWaitAfter = 3 * kSecond;
 }  // namespace
 
 void OutcomeMonitor::tick(Instant now) {
@@ -22,10 +23,14 @@ void OutcomeMonitor::tick(Instant now) {
   const uint64_t failed = failed_command_count();
   if (std::exchange(failed_, failed) < failed) failing_until_ = now + state_.options.wait_for_leader + kSecond;
   if (had_memory_at_ == 0 || data_plane_.store().has_memory()) had_memory_at_ = now;
+  // A client that gives up takes its command along. So the flag stays until its next command has waited as long.
+  if (data_plane_.range_router().forwarding().longest_silence() >= kForwardsWaitAfter)
+    forwards_wait_until_ = now + kForwardsWaitAfter + 2 * kSecond;
   state_.outcomes = {.commands_fail = now < failing_until_,
                      .commits_stall = detect_stalled_commits(now),
                      .clients_paused = data_plane_.router().hub().paused(),
-                     .flushes_lag = now >= had_memory_at_ + kFlushesLagAfter};
+                     .flushes_lag = now >= had_memory_at_ + kFlushesLagAfter,
+                     .forwards_wait = now < forwards_wait_until_};
 }
 
 uint64_t OutcomeMonitor::failed_command_count() const { return data_plane_.router().hub().failures.get(); }

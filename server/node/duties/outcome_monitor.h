@@ -27,6 +27,7 @@ class OutcomeMonitor : NodePart {
 
   uint64_t failed_ = 0;
   Instant failing_until_ = 0;
+  Instant forwards_wait_until_ = 0;
   Instant had_memory_at_ = 0;  // When writes last did not have to wait for a flush.
   std::map<RangeId, Waiting> waiting_;
   Instant look_at_ = 0;

@@ -664,6 +664,19 @@ Instant Forwarding::answer_due(const Stream& stream, const Item& item) const {
   return std::max(due, std::max(item.sent, others) + longer);
 }
 
+Duration Forwarding::longest_silence() const {
+  const Instant now = loop_.now();
+  Instant since = now;
+  for (const auto& [key, stream] : streams_) {
+    if (stream.sent == 0) continue;
+    const Item& first = *stream.items.front();
+    const CommandSpec& spec = *first.command.spec();
+    if (first.request == 0 || first.asking || longest_work(spec) != 0 || (spec.flags & kWorksLong) != 0) continue;
+    since = std::min(since, std::max(first.sent, stream.heard));
+  }
+  return now - since;
+}
+
 void Forwarding::expire(const Key& key) {
   const auto found = streams_.find(key);
   if (found == streams_.end() || found->second.pumping) return;

@@ -107,6 +107,9 @@ class Forwarding {
   void pump_later(Duration delay);
   void fail_all(std::string_view error);  // shutdown
   size_t waiting() const { return requests_.size() + waiting_ + connections_.queued(); }
+  // The longest time for which a leader has sent nothing on a stream that has a command in flight. Commands that may
+  // work for long do not count.
+  Duration longest_silence() const;
   const ForwardingMetrics& metrics() const { return metrics_; }
 
  private:

@@ -392,9 +392,9 @@ TEST_CASE("a node with the findings of only some others blames nobody for a bloc
 
 TEST_CASE("failing commands and stalled commits are told although no cause is known") {
   ReportedCluster cluster;
-  cluster.view.nodes[1].outcomes = {.commands_fail = true, .commits_stall = true};
+  cluster.view.nodes[1].outcomes = {.commands_fail = true, .commits_stall = true, .forwards_wait = true};
   const HealthSummary summary = cluster.look();
-  for (const char* name : {"commands_fail", "range_stuck"}) {
+  for (const char* name : {"commands_fail", "range_stuck", "forwards_wait"}) {
     REQUIRE(find(summary, name) != nullptr);
     CHECK(find(summary, name)->text.contains("node 2"));
     CHECK(find(summary, name)->nodes.empty());
