@@ -220,7 +220,7 @@ Result<void> ImportSurvey::check_command_and_extend_plan(const Command& command,
   const bool has_keys = replay_action.kind > ReplayAction::Kind::kSwap;
   const std::string objection =
       replay_action.spec != nullptr ? plan_.unsupported_reason(*replay_action.spec, command.words) : "";
-  if (!objection.empty() && !(has_keys && choices_.skip_unsupported)) {
+  if (replay_action.spec != nullptr && !objection.empty() && !(has_keys && choices_.skip_unsupported)) {
     const std::vector<std::string_view> argv(command.words.begin(), command.words.end());
     const std::string key =
         has_keys ? " for the key " + quote_and_truncate_name(first_key(*replay_action.spec, argv)) : "";

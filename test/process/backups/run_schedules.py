@@ -29,11 +29,13 @@ def omitted_flags_keep_their_values(workspace):
     change_in_steps(site, [
         ("--every 6h --keep-last 4", {"every": "6h", "keep_last": 4}), ("--keep-last 7", {"keep_last": 7}), ("--before-flush", {"before_flush": True}),
         ("--keep-for 30d --at 03:30+01:00", {"keep_for": "30d", "at": "02:30Z"}), ("--every 2d", {"every": "2d"}), ("--at off", {"at": None}),
-        ("--keep-last off", {"keep_last": None}), ("--no-before-flush", {"before_flush": False}), ("--keep-for off --keep-last 2", {"keep_for": None, "keep_last": 2}),
+        ("--keep-last off", {"keep_last": None}), ("--no-before-flush", {"before_flush": False}),
+        ("--keep-for off --keep-last 2", {"keep_for": None, "keep_last": 2}),
         ("--every off", {"every": None}), ("--at 00:00Z", {"every": "1d", "at": "00:00Z"}), ("--every off", {"every": None, "at": None}),
         ("--at 23:00-02:00 --before-flush", {"every": "1d", "at": "01:00Z", "before_flush": True})])
     before = settings(site)
-    for options, code, says in (("", 2, "or else --off"), ("--off --every 1h", 2, "or else --off"), ("--keep-last many", 2, "a number"), ("--keep-last 0", 2, "keep_last"),
+    for options, code, says in (("", 2, "or else --off"), ("--off --every 1h", 2, "or else --off"), ("--keep-last many", 2, "a number"),
+                                ("--keep-last 0", 2, "keep_last"),
                                 ("--before-flush --no-before-flush", 2, "not both"), ("--at 02:30", 2, "with its zone"), ("--every 5h", 1, "divides a day"),
                                 ("--every off --at 02:30Z", 1, "needs a period"), ("--store other --keep-last 1 --every 1h", 1, "other")):
         site.run("backup schedule " + options, code, says)

@@ -15,7 +15,7 @@ from ..servers import Servers
 from .backups import address, cluster_with, timed_job
 
 ELEMENT_BYTES = 100
-Commands = Iterator[tuple]
+Commands = Iterator[tuple[object, ...]]
 
 
 def string(rng: random.Random, key: str, elements: int) -> Commands:
