@@ -159,7 +159,8 @@ TEST_CASE("no leader changes while all disks are slow, or after all have hung") 
   const uint64_t terms = c.terms();
   for (TardyWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
   c.disks[2].takes = 300 * kMillisecond;
-  c.write_for(10 * kSecond);
+  // The log of the slowest node is never idle. Its own ranges must get their writes in all the same.
+  CHECK(c.write_for(10 * kSecond) >= 8 * kSecond / TardyNodes::kPause);
   CHECK(c.status().empty());
   for (TardyWriter& disk : c.disks) disk.hangs = true;
   c.write_for(8 * kSecond);
