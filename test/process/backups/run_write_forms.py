@@ -92,10 +92,10 @@ def left_out_keys(workspace):
                           ("SET", "late", 1), ("SET", "late", LARGE)])
         for _ in range(2):  # An importer that is killed knows the names again, whether or not it has reached a checkpoint.
             with importing(workspace, old, *options):
-                run_all(old, [("SETBIT", "bits", 1, 1), ("SETRANGE", "bits", 37_500_000, "x"), ("SETBIT", "bits", 2, 1), ("INCR", "{bits}count"),
+                run_all(old, [("SETBIT", "bits", 300_000_000, 1), ("APPEND", "bits", "x"), ("SETBIT", "bits", 2, 1), ("INCR", "{bits}count"),
                               ("APPEND", "target", "x"), ("APPEND", "late", "x")])
         text = cairnd("import", *options, of(old), "--switch", "--pause=0", "--left-out", file, says="; 11 keys left out", cwd=workspace.path)
-        expect("limits.command_bytes in a hash: 'hash'" in text and "refused SETRANGE: 'bits'" in text, text)
+        expect("limits.command_bytes in a hash: 'hash'" in text and "refused APPEND: 'bits'" in text, text)
         absent = {(0, key) for key in "target changed copy queue working set union hash late bits".split()} | {(2, "moved")}
         expect(listed(file).keys() == absent, listed(file))
         wanted = {key: value for key, value in content(old).items() if key == "libraries" or (key[0], key[1].decode()) not in absent}
@@ -129,7 +129,7 @@ def refused_write(workspace):
     with redis(workspace) as old, node.client_connection() as new, following(workspace, old, to(node)) as importer:
         try:
             caught_up(workspace, old)
-            run_all(old, [("SETRANGE", "long", 40_000_000, "x"), ("SET", "k" * 70_000, 1), ("INCR", "count")])
+            run_all(old, [("SETBIT", "long", 320_000_000, 1), ("APPEND", "long", "x"), ("SET", "k" * 70_000, 1), ("INCR", "count")])
             expect(importer.wait(60) == 1 and "--skip-unsupported leaves its keys out" in said(workspace), said(workspace))
         finally:
             importer.kill()
@@ -146,11 +146,11 @@ def refused_at_unknown_level(workspace):
         with following(workspace, old, to(node), "--skip-unsupported") as importer:
             try:
                 caught_up(workspace, old)
-                run_all(old, [("SETRANGE", "long", 40_000_000, "x")])
+                run_all(old, [("SETBIT", "long", 320_000_000, 1), ("APPEND", "long", "x")])
                 expect(importer.wait(60) == 1 and "allow INFO" in said(workspace), said(workspace))
             finally:
                 importer.kill()
-        expect(new("GET", "long") == b"kept", "the key of the refused write")
+        expect(new("GETRANGE", "long", 0, 3) == b"kept", "the key of the refused write")
 
 
 def refused_before_upgrade(workspace, released):
