@@ -121,6 +121,7 @@ class ClusterWideValues {
     kEventClasses = 'e',
     kImports = 'i',
     kUsers = 'u',
+    kOpenNodes = 'o',
     kBackups = 'b',
     kRedisVersion = 'v'
   };

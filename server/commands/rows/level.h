@@ -101,7 +101,10 @@ inline constexpr uint32_t kSubexpiryCountsLevel = 30;
 inline constexpr uint32_t kOverlayPatchesLevel = 30;
 inline constexpr uint32_t kPackedPatchesLevel = 30;
 inline constexpr uint32_t kIncompleteBackupsLevel = 31;
+inline constexpr uint32_t kOpenNodesLevel = 32;
+inline constexpr uint32_t kProtocolPoliciesLevel = 32;
+inline constexpr uint32_t kStandbyZonesLevel = 32;
 
-inline constexpr uint32_t kBuildLevel = 31;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 32;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server
