@@ -99,27 +99,16 @@ void ReplicaDriver::on_log_durable(LogPosition position) {
   // Read the durable position anew for each replica, because a replica's reaction may advance it.
   for (Replica* replica : waiting) replica->log_driver().acknowledge_durable_writes(store_.storage().log().durable());
   store_.storage().run_tasks_awaiting_durability(position);
-  // If records wait, the next log write begins at once, and the gathering ranges are put off again. Entries that this
-  // node gets as a follower can keep the log busy for ever, so a range that proposes nothing for long stops gathering.
-  constexpr Duration kGatherTimeMax = 20 * kMillisecond;
+  // If records wait, the next log write begins before this turn ends, so the gathered writes have to join it now.
+  // Otherwise the entries that this node gets as a follower could keep the log busy, and its own ranges silent, for
+  // ever.
   const bool stays_busy = store_.storage().log().end() > position;
-  std::vector<std::pair<RangeId, LogIndex>> put_off;
-  for (const RangeId range : gathering_) {
+  for (const RangeId range : std::exchange(gathering_, {})) {
     Replica* replica = store_.ranges().find(range);
     if (replica == nullptr) continue;
     schedule_replica(*replica);
-    if (stays_busy) put_off.emplace_back(range, replica->core().last_index());
+    if (stays_busy) replica->end_turn(/*gather=*/false);
   }
-  gathering_.clear();
-  if (put_off.empty()) return;
-  loop_.run_after(kGatherTimeMax, [this, put_off = std::move(put_off)] {
-    for (const auto& [range, last_index] : put_off) {
-      Replica* replica = store_.ranges().find(range);
-      if (replica == nullptr || !replica->has_unproposed() || replica->core().last_index() != last_index) continue;
-      schedule_replica(*replica);
-      replica->end_turn(/*gather=*/false);
-    }
-  });
 }
 
 void ReplicaDriver::maintain_indexes(RangeId range, bool with_full_pass) {

@@ -160,7 +160,7 @@ TEST_CASE("no leader changes while all disks are slow, or after all have hung") 
   for (TardyWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
   c.disks[2].takes = 300 * kMillisecond;
   // The log of the slowest node is never idle. Its own ranges must get their writes in all the same.
-  CHECK(c.write_for(10 * kSecond) >= 8 * kSecond / TardyNodes::kPause);
+  CHECK(c.write_for(10 * kSecond) >= 9 * kSecond / TardyNodes::kPause);
   CHECK(c.status().empty());
   for (TardyWriter& disk : c.disks) disk.hangs = true;
   c.write_for(8 * kSecond);
