@@ -23,7 +23,7 @@ constexpr char kIndexesRow = 'x';
 constexpr char kFeedRow = 'd';
 constexpr char kLibrariesRow = 'f', kImportsRow = 'i';
 constexpr char kEventClassesRow = 'e';
-constexpr char kUsersRow = 'u';
+constexpr char kUsersRow = 'u', kOpenNodesRow = 'o';
 constexpr char kBackupsRow = 'b';
 constexpr char kRedisVersionRow = 'v';
 constexpr size_t kDecisionsKept = 200;
@@ -235,6 +235,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kLibrariesRow:
     case kImportsRow:
     case kUsersRow:
+    case kOpenNodesRow:
     case kBackupsRow:
     case kRedisVersionRow:
     case kEventClassesRow:

@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/key_access.h"
+#include "server/coordination/shared/open_nodes.h"
 #include "server/resp/messages.h"
 #include "server/session/hub.h"
 
@@ -19,13 +20,33 @@ constexpr Duration kLeaseTick = 100 * kMillisecond;
 constexpr Duration kStaleAfter = kSecond;
 constexpr Duration kLoginConfirmedWithin = 2 * kSecond;
 constexpr Duration kLeaseKeptFor = 60 * kSecond;  // The lease is renewed for this long after the last command.
+
+// A node that the operator has declared lost is left out, because it will never confirm anything.
+std::vector<NodeId> members_that_may_run(const Directory& directory) {
+  std::vector<NodeId> members;
+  for (const auto& [id, record] : directory.nodes()) {
+    if (record.membership != Membership::kLost) members.push_back(id);
+  }
+  return members;
+}
+
+// After an error, a client sends the change that closes the cluster again, perhaps with another password. That must not
+// get a better reply.
+bool may_repeat_closing_change(const acl::UserTable& before, const acl::UserTable& after) {
+  if (acl::lets_anybody_in(after, /*node_has_password=*/false))
+    return after.version() == before.version() && acl::has_user_with_admin_api_role(after);
+  return after.version() == before.version() || after.default_user() != before.default_user();
+}
 }  // namespace
 
 ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub)
     : DataPlanePart(part), shared_(shared), hub_(hub) {
   hub.users.store = this;
   hub.users.starts = node_.options.asks_for_users;
-  shared.followed = [this] { reload_users_from_directory(); };
+  shared.followed = [this] {
+    reload_users_from_directory();
+    confirm_own_users();
+  };
 }
 
 void ClusterUserStore::reload_users_from_directory() {
@@ -47,27 +68,8 @@ void ClusterUserStore::reload_users_from_directory() {
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
   if (table.revoke_deleted_databases(by_number_)) revoke_deleted_database_rules();
-  if (hub_.users.loaded()) note_if_cluster_closes(table);
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
   loop_.run_later([this] { hub_.follow_users(); });
-}
-
-void ClusterUserStore::note_if_cluster_closes(const acl::UserTable& next) {
-  const acl::AccessSettings before{*hub_.users.table(), hub_.users.locks}, after{next, hub_.users.locks};
-  if (acl::begins_to_require_login(after, before)) closing_ = {};
-  if (!acl::begins_to_require_login(before, after)) return;
-  closing_ = {.version = next.version(), .peers = {}};
-  for (const auto& [id, record] : node_.directory.nodes()) {
-    if (id != node_.identity.node) closing_.peers.push_back(id);
-  }
-}
-
-bool ClusterUserStore::may_have_open_peer() const {
-  return std::ranges::any_of(closing_.peers, [this](NodeId peer) {
-    const auto reported = node_.users_versions.find(peer);
-    return node_.directory.nodes().contains(peer) &&
-           (reported == node_.users_versions.end() || reported->second < closing_.version);
-  });
 }
 
 // Every node attempts this update, and only one of them changes the row.
@@ -83,56 +85,121 @@ void ClusterUserStore::revoke_deleted_database_rules() {
   loop_.run_later([this, done] { edit_user_table([](acl::UserTable&) { return Result<void>(); }, done, {}); });
 }
 
+// If the edit changes nothing, the result keeps the version of `before`.
+Result<acl::UserTable> ClusterUserStore::edited_user_table(const acl::UserTable& before, const Edit& edit,
+                                                           const acl::Intent& intent) const {
+  acl::UserTable table = before;
+  table.next_version();
+  const std::string unchanged = table.encode();
+  table.revoke_deleted_databases(hub_.keyspaces.by_number);
+  CAIRN_TRY_VOID(edit(table));
+  table.revoke_deleted_databases(hub_.keyspaces.by_number);
+  const acl::NodeLocks& locks = hub_.users.locks;
+  if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
+    return Error{judged.error().code, "ERR " + judged.error().message};
+  const std::string next = table.encode();
+  if (next.size() > std::max(acl::UserTable::kBytesMax, unchanged.size())) {
+    return Error{
+        ErrorCode::kInvalidArgument,
+        fmt::format("ERR all users together may have {} bytes; nothing was changed", acl::UserTable::kBytesMax)};
+  }
+  return next == unchanged ? before : table;
+}
+
 void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) {
   if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
   if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users", kUsersLevel)));
-  const auto closes = std::make_shared<bool>(false);
-  const auto change = [this, edit = std::move(edit), intent, closes](std::string_view present) -> Result<std::string> {
-    const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
-    acl::UserTable table = before;
-    table.next_version();
-    const std::string unchanged = table.encode();
-    table.revoke_deleted_databases(hub_.keyspaces.by_number);
-    if (const Result<void> edited = edit(table); !edited) return edited.error();
-    table.revoke_deleted_databases(hub_.keyspaces.by_number);
-    const acl::NodeLocks& locks = hub_.users.locks;
-    if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
-      return Error{judged.error().code, "ERR " + judged.error().message};
-    std::string next = table.encode();
-    // A client repeats the closing change after an error. That changes nothing, and must not get a better reply.
-    *closes = *closes || acl::begins_to_require_login({before, locks}, {table, locks}) ||
-              (next == unchanged && may_have_open_peer());
-    if (next.size() > std::max(acl::UserTable::kBytesMax, present.size())) {
-      return Error{ErrorCode::kInvalidArgument, "ERR all users together may have " +
-                                                    std::to_string(acl::UserTable::kBytesMax) +
-                                                    " bytes; nothing was changed"};
-    }
-    return next == unchanged ? std::string(present) : std::move(next);
+  struct Attempt {
+    OpenNodes open;  // The nodes that have to confirm before the reply may be OK.
+    bool must_record_first = false;
   };
-  shared_.change(ClusterWideValues::Name::kUsers, change,
-                 [this, closes, done = std::move(done)](std::string_view reply) {
-                   if (!*closes || reply.starts_with('-')) return done(reply);
-                   reply_when_all_nodes_require_login({node_.identity.node}, loop_.now() + kLoginConfirmedWithin, done);
-                 });
+  const auto attempt = std::make_shared<Attempt>();
+  const auto change = [this, edit, intent, attempt](std::string_view present) -> Result<std::string> {
+    const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
+    CAIRN_TRY(const acl::UserTable table, edited_user_table(before, edit, intent));
+    const OpenNodes recorded = open_nodes();
+    if (acl::begins_to_require_login({before, hub_.users.locks}, {table, hub_.users.locks})) {
+      attempt->open = {table.version(), members_that_may_run(node_.directory)};
+      attempt->must_record_first = node_.level() >= kOpenNodesLevel && recorded != attempt->open;
+      if (attempt->must_record_first) return Error{ErrorCode::kUnavailable, "ERR the open nodes are not recorded"};
+    } else if (!recorded.nodes.empty() && recorded.users_version <= before.version() &&
+               may_repeat_closing_change(before, table)) {
+      attempt->open = recorded;
+    }
+    return table.version() == before.version() ? std::string(present) : table.encode();
+  };
+  shared_.change(ClusterWideValues::Name::kUsers, change, [=, this](std::string_view reply) {
+    if (attempt->must_record_first) {
+      return record_all_nodes_as_open(attempt->open.users_version, [=, this](std::string_view recorded) {
+        recorded.starts_with('-') ? done(recorded) : edit_user_table(edit, done, intent);
+      });
+    }
+    if (attempt->open.nodes.empty() || reply.starts_with('-')) return done(reply);
+    reply_when_nodes_require_login(attempt->open, loop_.now() + kLoginConfirmedWithin, done);
+  });
+}
+
+OpenNodes ClusterUserStore::open_nodes() const {
+  OpenNodes open = OpenNodes::decode(shared_.value(ClusterWideValues::Name::kOpenNodes));
+  if (open.nodes.empty()) return open;
+  const std::vector<NodeId> members = members_that_may_run(node_.directory);
+  std::erase_if(open.nodes, [&](NodeId node) { return !std::ranges::binary_search(members, node); });
+  return open;
+}
+
+void ClusterUserStore::record_all_nodes_as_open(uint64_t users_version, ReplyDone done) {
+  const auto change = [this, users_version](std::string_view present) -> Result<std::string> {
+    if (OpenNodes::decode(present).users_version > users_version) return std::string(present);
+    return OpenNodes{users_version, members_that_may_run(node_.directory)}.encode();
+  };
+  shared_.change(ClusterWideValues::Name::kOpenNodes, change, std::move(done));
+}
+
+void ClusterUserStore::record_confirmations(std::set<NodeId> confirmed, uint64_t users_version, ReplyDone done) {
+  const auto change = [confirmed = std::move(confirmed), users_version](std::string_view row) -> Result<std::string> {
+    OpenNodes open = OpenNodes::decode(row);
+    open.confirm(confirmed, users_version);
+    return row.empty() ? std::string() : open.encode();
+  };
+  shared_.change(ClusterWideValues::Name::kOpenNodes, change, std::move(done));
+}
+
+// A node that was away during the closing change confirms it by itself. It first leaves time for the node that made the
+// change, which records all other confirmations in one write.
+void ClusterUserStore::confirm_own_users() {
+  const auto is_due = [this] {
+    const OpenNodes open = open_nodes();
+    return open.contains(node_.identity.node) && hub_.users.table()->version() >= open.users_version;
+  };
+  if (confirming_ || !is_due()) return;
+  confirming_ = true;
+  loop_.run_after(kLoginConfirmedWithin, [this, is_due] {
+    confirming_ = is_due();
+    if (!confirming_) return;
+    record_confirmations({node_.identity.node}, hub_.users.table()->version(), [this](std::string_view /*reply*/) {
+      confirming_ = false;
+      confirm_own_users();
+    });
+  });
 }
 
 // An isolated node keeps serving by the rules that it knows, and cannot learn that the cluster now requires a login. So
 // OK would promise a protection that does not exist. The change stays, because it protects the other nodes.
-void ClusterUserStore::reply_when_all_nodes_require_login(std::set<NodeId> confirmed, Instant deadline,
-                                                          ReplyDone done) {
+void ClusterUserStore::reply_when_nodes_require_login(OpenNodes open, Instant deadline, ReplyDone done) {
   shared_.collect_confirmations([=, this](const std::vector<NodeId>& nodes) mutable {
-    confirmed.insert(nodes.begin(), nodes.end());
-    std::vector<uint64_t> open;
-    for (const auto& [id, record] : node_.directory.nodes()) {
-      if (!confirmed.contains(id) && record.membership != Membership::kLost) open.push_back(id.value);
-    }
-    std::erase_if(closing_.peers, [&](NodeId peer) { return confirmed.contains(peer); });
-    if (open.empty()) return done("+OK\r\n");
-    if (loop_.now() < deadline) return reply_when_all_nodes_require_login(confirmed, deadline, done);
-    done(error_reply(fmt::format(
-        "{}, but node {} has not confirmed it. If such a node is running, it still admits everybody: restore its link, "
-        "or stop it",
-        kLoginUnconfirmed, fmt::join(open, ", "))));
+    std::set<NodeId> confirmed(nodes.begin(), nodes.end());
+    if (hub_.users.table()->version() >= open.users_version) confirmed.insert(node_.identity.node);
+    open.confirm(confirmed, open.users_version);
+    record_confirmations(confirmed, open.users_version, [=, this](std::string_view /*reply*/) {
+      if (open.nodes.empty()) return done("+OK\r\n");
+      if (loop_.now() < deadline) return reply_when_nodes_require_login(open, deadline, done);
+      std::vector<uint64_t> ids;
+      std::ranges::transform(open.nodes, std::back_inserter(ids), &NodeId::value);
+      done(error_reply(fmt::format(
+          "{}, but node {} has not confirmed it. If such a node is running, it still admits everybody: restore its "
+          "link, or stop it and remove it from the cluster",
+          kLoginUnconfirmed, fmt::join(ids, ", "))));
+    });
   });
 }
 

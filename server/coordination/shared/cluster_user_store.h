@@ -11,6 +11,8 @@
 
 namespace cairn::server {
 
+struct OpenNodes;
+
 // Checking permissions needs the lease of SystemRowStore, which a node renews while it has clients. Commands must not
 // stop when the system range is down, so after a second without an answer the node continues with its stale table.
 // Thread safety: on the range loop.
@@ -29,10 +31,14 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
 
  private:
   void reload_users_from_directory();
-  void note_if_cluster_closes(const acl::UserTable& next);
-  bool may_have_open_peer() const;
   void revoke_deleted_database_rules();
-  void reply_when_all_nodes_require_login(std::set<NodeId> confirmed, Instant deadline, ReplyDone done);
+  Result<acl::UserTable> edited_user_table(const acl::UserTable& before, const Edit& edit,
+                                           const acl::Intent& intent) const;
+  OpenNodes open_nodes() const;  // Omits the nodes that are no members any more.
+  void record_all_nodes_as_open(uint64_t users_version, ReplyDone done);
+  void record_confirmations(std::set<NodeId> confirmed, uint64_t users_version, ReplyDone done);
+  void confirm_own_users();
+  void reply_when_nodes_require_login(OpenNodes open, Instant deadline, ReplyDone done);
   bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
                            // current.
   void renew_lease_or_mark_stale();
@@ -48,12 +54,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   // For how long the system range has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;
   Instant used_at_ = 0;
-  // The change that made the cluster require a login, if this process has seen it.
-  struct Closing {
-    uint64_t version = 0;
-    std::vector<NodeId> peers;  // The other members at that time.
-  };
-  Closing closing_;
+  bool confirming_ = false;  // This node is removing itself from the OpenNodes.
 };
 
 }  // namespace cairn::server

@@ -107,6 +107,35 @@ TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster mea
   }
 }
 
+TEST_CASE_METHOD(NodesWithoutUsers, "the cluster remembers a node that may be open until that node requires a login") {
+  const std::vector<std::string> close{"ACL", "SETUSER", "default", "resetpass", ">secret"};
+  isolate_third_node();
+  h.run_for(5 * kSecond);
+  REQUIRE_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
+  SECTION("through restarts of all other nodes") {
+    for (UnwellNode* node : {&first, &nodes[1]}) {
+      const server::NodeOptions options = node->running->options;
+      stop(*node);
+      node->running = &h.start(options);
+    }
+    h.run_for(10 * kSecond);
+    REQUIRE(ask(first, {"AUTH", "secret"}) == "+OK\r\n");
+    CHECK_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
+  }
+  SECTION("for a retry with another password") {
+    CHECK_THAT(ask(first, {"ACL", "SETUSER", "default", ">other"}),
+               Catch::StartsWith("-INDETERMINATE the change is stored"));
+  }
+  SECTION("but not after the node has been back, although nobody has asked meanwhile") {
+    h.cut.clear();
+    h.run_for(10 * kSecond);
+    isolate_third_node();
+    h.run_for(5 * kSecond);
+    CHECK(ask(first, close) == "+OK\r\n");
+    CHECK_FALSE(server::acl::lets_anybody_in(*third->admin().users().table(), false));
+  }
+}
+
 TEST_CASE_METHOD(NodesWithoutUsers, "the status names an unreachable node that has not confirmed the current users") {
   isolate_third_node();
   h.run_for(5 * kSecond);
