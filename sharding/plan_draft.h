@@ -8,6 +8,7 @@
 
 #include "sharding/crowding.h"
 #include "sharding/planner.h"
+#include "sharding/ring_order.h"
 
 namespace cairn::sharding {
 
@@ -47,6 +48,8 @@ struct PlanDraft {
   bool may_move(const Node& node) const { return node.moves < options.moves_per_node; }
   // How many replicas of the range, but for the one on `without`, share the zone and the machine of `node`.
   Crowding crowding(const Range& range, const Node& node, const Node* without);
+  // Decides between equally crowded nodes, and lower is better. It is the node's weight, or its distance on the ring.
+  uint64_t placement_cost(const Range& range, const Node& node);
   // Orders a replica move. A null `from` only adds a replica, and a null `to` only removes one.
   void move(Range& range, Node* from, Node* to, std::string reason);
 
@@ -62,6 +65,7 @@ struct PlanDraft {
   // How often the best target for a replica was already at its limit of concurrent moves.
   size_t busy_destinations = 0;
   std::vector<NodeId> gathering_nodes = {};  // See choose_gathering_nodes().
+  RingOrder ring = {};
 };
 
 // The planning phases, in the order in which they run.
@@ -69,6 +73,7 @@ void plan_repairs(PlanDraft& draft);
 void plan_moves_off_full_disks(PlanDraft& draft);
 void plan_zones(PlanDraft& draft);
 void plan_spread_over_machines(PlanDraft& draft);
+void plan_ring_owners(PlanDraft& draft);  // With `ring_only`, it runs instead of the next four.
 void plan_shapes(PlanDraft& draft);
 void plan_moves_to_leader_locations(PlanDraft& draft);
 void plan_weights(PlanDraft& draft);

@@ -24,7 +24,8 @@ PlanDraft::Node* best_node_for_new_replica(PlanDraft& draft, const PlanDraft::Ra
   for (PlanDraft::Node& node : draft.nodes) {
     if (!node.takes() || range.on(node.is->id) || !node.keeps_disk_percent_free(0, range.is->bytes)) continue;
     const std::tuple rank(draft.crowding(range, node, from),
-                          !node.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes), node.weight);
+                          !node.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes),
+                          draft.placement_cost(range, node));
     if (best != nullptr && rank >= best_rank) continue;
     best = &node;
     best_rank = rank;
@@ -84,7 +85,7 @@ void plan_replica_count_change(PlanDraft& draft, PlanDraft::Range& range) {
   } else if (range.is->healthy) {
     const NodeId from = std::ranges::max(range.replicas, {}, [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
-      return std::pair(draft.crowding(range, node, &node), node.weight);
+      return std::pair(draft.crowding(range, node, &node), draft.placement_cost(range, node));
     });
     draft.move(range, &draft.node(from), nullptr, reason);
   }
@@ -251,7 +252,7 @@ void plan_zones(PlanDraft& draft) {
     if (!range.free()) continue;
     const auto crowd = [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
-      return std::pair(draft.crowding(range, node, &node), node.weight);
+      return std::pair(draft.crowding(range, node, &node), draft.placement_cost(range, node));
     };
     PlanDraft::Node& from = draft.node(std::ranges::max(range.replicas, {}, crowd));
     const size_t mates = crowd(from.is->id).first.zone_mates;
@@ -281,10 +282,10 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
     plan_moves_off_full_disks(draft);
     plan_zones(draft);
     plan_spread_over_machines(draft);
-    plan_shapes(draft);
+    options.ring_only ? plan_ring_owners(draft) : plan_shapes(draft);
   }
-  if (!draft.merges_down) plan_moves_to_leader_locations(draft);
-  if (options.balance) {
+  if (!draft.merges_down && !options.ring_only) plan_moves_to_leader_locations(draft);
+  if (options.balance && !options.ring_only) {
     if (options.policy == Rebalancing::kProportional) plan_ring(draft);
     if (!draft.merges_down) plan_weights(draft);
   }

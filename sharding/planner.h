@@ -90,6 +90,8 @@ struct PlannerOptions {
   uint32_t leaders_max = 64;      // Limits the leader changes in one plan.
   uint32_t ranges_idle = 0;       // Ranges that are merely small merge no further than to this number.
   bool splits_up_to_min = false;  // A keyspace with fewer ranges than ranges_min splits.
+  // The ranges keep their bounds, and each replica goes to the next node on the hash ring, however much that has.
+  bool ring_only = false;
 };
 
 // The size above which a range of the policy kDynamic splits.

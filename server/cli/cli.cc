@@ -229,6 +229,8 @@ void add_dump_commands(CliTable& table) {
                 [](const CliInput&) { return key_table(); }),
        printing("dump levels", "print the features of each cluster level, as Markdown", {},
                 [](const CliInput&) { return level_table(); }),
+       printing("dump combinations", "print the settings of a keyspace that go together, as Markdown", {},
+                [](const CliInput&) { return combination_table(); }),
        printing("dump routes", "print the operations of the admin API, as Markdown", {},
                 [](const CliInput&) { return route_table(); }),
        printing(

@@ -49,7 +49,7 @@ const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
 KeyspaceFacts NodeAdmin::keyspace(KeyspaceId id) const {
   const Sharding sharding =
       is_default(id) && directory().whole() ? Sharding::kWhole : directory().keyspace(id).sharding;
-  const bool merges = sharding != Sharding::kWhole && consensus::protocol_of(id) == consensus::Protocol::kRaft;
+  const bool merges = sharding != Sharding::kWhole && !consensus::is_convergent(id);
   return {.consensus = to_string(consensus::protocol_of(id)),
           .sharding = sharding,
           .replication_factor = directory().cluster() ? directory().replication_factor(id) : 0,

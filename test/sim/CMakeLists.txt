@@ -138,8 +138,12 @@ file(STRINGS zoo.txt plants REGEX "^[^# ]")
 foreach(line ${plants})
   separate_arguments(words UNIX_COMMAND "${line}")
   list(GET words 0 plant)
+  if(TEST plant_${plant})  # A bug may have to be found in several modes.
+    list(GET words 1 mode)
+    string(APPEND plant _${mode})
+  endif()
   cairn_add_test(plant_${plant} zoo 5 DEEP NEEDS cairn-sim-zoo
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/search_for_bug $<TARGET_FILE:cairn-sim-zoo> ${words})
 endforeach()
 cairn_add_test(every_plant_has_a_test zoo 1 DEEP NEEDS cairn-sim-zoo COMMAND bash -c
-  [[diff <("$0" --plant list | sort) <(awk '/^[^# ]/ { print $1 }' test/sim/zoo.txt test/zoo/cases.txt | sort)]] $<TARGET_FILE:cairn-sim-zoo>)
+  [[diff <("$0" --plant list | sort) <(awk '/^[^# ]/ { print $1 }' test/sim/zoo.txt test/zoo/cases.txt | sort -u)]] $<TARGET_FILE:cairn-sim-zoo>)

@@ -65,9 +65,7 @@ void draw_transactions(ProtocolChoice& choice, bool together, Random& random) {
   const bool hash = keyspace.sharding == server::Sharding::kHash;
   choice.tagged = together && hash;
   keyspace.ranges = hash ? static_cast<uint32_t>(random.between(1, 6)) : 1;
-  // Only the ranges of Raft split, and an ordered keyspace begins with one.
-  const bool raft = random.chance(keyspace.sharding == server::Sharding::kRange ? 0.8 : 0.2);
-  keyspace.replication.protocol = raft ? Protocol::kRaft : static_cast<Protocol>(random.below(3));
+  keyspace.replication.protocol = random.chance(0.2) ? Protocol::kRaft : static_cast<Protocol>(random.below(3));
 }
 }  // namespace
 
@@ -78,6 +76,7 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
   if (mode == "multipaxos" || mode == "zab") {
     choice.linearizable = true;
     chosen.protocol = mode == "zab" ? Protocol::kZab : Protocol::kMultiPaxos;
+    choice.keyspace.rebalancing = static_cast<sharding::Rebalancing>(random.below(sharding::kRebalancingNames.size()));
     if (mode == "multipaxos" && nodes > 3 && random.chance(0.3)) {
       choice.keyspace.replication_factor = static_cast<uint32_t>(nodes);
       chosen.write_quorum = static_cast<uint32_t>(random.between(2, nodes - 1));
@@ -86,6 +85,7 @@ std::optional<ProtocolChoice> ProtocolChoice::draw(const std::string& mode, uint
     draw_durability(choice, random, aim);
   } else if (mode == "quorum" || mode == "sites") {
     draw_convergent(choice, mode == "sites" ? Protocol::kSites : Protocol::kQuorum, nodes, random, aim);
+    if (aim.choose("ring", random.chance(0.4))) choice.keyspace.rebalancing = sharding::Rebalancing::kProportional;
   } else if (mode == "series") {
     chosen.protocol = static_cast<Protocol>(random.below(3));
     if (random.chance(0.5)) {

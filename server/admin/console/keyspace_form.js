@@ -28,7 +28,7 @@ const FIELDS = [
   { name: "name", label: "Name", fixed: true, required: true },
   { name: "consensus", label: "Consensus", fixed: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
   { name: "sharding", label: "Sharding", fixed: true, choices: ["hash", "whole", "range", "compound"] },
-  { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16", applies: (k) => ["hash", "compound"].includes(k.sharding) },
+  { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16, or 64 on a leaderless ring", applies: (k) => ["hash", "compound"].includes(k.sharding) },
   { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
   { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster" },
   {
@@ -69,7 +69,7 @@ const FIELDS = [
     label: "Minimum ranges",
     most: 1024,
     usual: "1, or as named above",
-    applies: (k) => k.consensus === "raft" && k.sharding !== "whole",
+    applies: (k) => !convergent(k) && k.sharding !== "whole",
   },
   {
     name: "leader_zones",

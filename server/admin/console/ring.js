@@ -5,7 +5,8 @@ import { plain } from "./text.js";
 
 const RADIUS = 180,
   RANGES_AT = 152,
-  NAMED_MAX = 32;
+  NAMED_MAX = 32,
+  WALK_MAX = 10;
 const shown = { ring: null, range: null, node: null, drawn: "" };
 
 // A virtual node owns the arc that ends at it.
@@ -38,13 +39,51 @@ function drawRanges({ ranges }) {
       });
       mark.append(
         drawn("path", { d: `M${x} ${y}L${onCircle(range.at, RADIUS - 10)}` }),
-        drawn("circle", { cx: x, cy: y, r: named ? 11 : 3 }),
+        drawn("circle", { cx: x, cy: y, r: named ? 11 : range.id === shown.range ? 7 : 3 }),
         drawn("title", {}, "Range " + range.id),
       );
       if (named) mark.append(drawn("text", { x, y, dy: 3.5 }, range.id));
       mark.addEventListener("click", () => choose({ range: range.id }));
       return mark;
     });
+}
+
+// The virtual nodes are too close together to tell apart, so the walk from a range to its owners is drawn enlarged.
+function drawWalk({ points }, range) {
+  const first = Math.max(
+      points.findIndex((point) => point.at >= range.at),
+      0,
+    ),
+    wanted = new Set(range.owners),
+    steps = [];
+  while (wanted.size > 0 && steps.length < WALK_MAX) {
+    const { node } = points[(first + steps.length) % points.length];
+    steps.push({ node, owns: wanted.delete(node) });
+  }
+  const marks = steps.map(({ node, owns }, i) => {
+    const x = 15 * (i - (steps.length - 1) / 2),
+      mark = drawn("g", { class: `step ${colour(node)}${owns ? " chosen" : ""}` });
+    mark.append(drawn("circle", { cx: x, cy: 16, r: 6.5 }), drawn("text", { x, y: 16, dy: 3 }, node));
+    return mark;
+  });
+  return [...marks, drawn("text", { y: 38 }, "next after range " + range.id)];
+}
+
+function describeKey({ key, keyspace }, range) {
+  if (!key || (key.keyspace === keyspace && key.range !== range.id)) return [];
+  const way =
+    key.keyspace === keyspace
+      ? `slot ${key.slot} → range ${range.id} → ${(360 * range.at).toFixed(1)}° on the ring`
+      : "A prefix rule stores it in the keyspace " + key.keyspace;
+  return [make("dt", "", "The key"), make("dd", "", way)];
+}
+
+function describeRule({ ring_only: ringOnly, rebalancing }) {
+  if (ringOnly)
+    return "The ring alone places this keyspace. A node is skipped if a later one spreads the replicas over more zones or machines.";
+  return rebalancing === "proportional"
+    ? "This keyspace rebalances proportionally: a node below its share takes the ranges that the ring gives it."
+    : `The rebalancing of this keyspace is ${rebalancing}, so its replicas may lie elsewhere. Only proportional keeps following the ring.`;
 }
 
 function describeRange(range) {
@@ -56,10 +95,12 @@ function describeRange(range) {
     holding(
       "dl",
       "",
+      ...describeKey(shown.ring, range),
       make("dt", "", "Clockwise from it"),
       names(range.owners),
       make("dt", "", "Its replicas"),
       names(range.replicas),
+      ...(range.stand_ins ? [make("dt", "", "Then hints go to"), names(range.stand_ins)] : []),
     ),
     link,
   ];
@@ -68,11 +109,13 @@ function describeRange(range) {
 function drawRing() {
   const { ring } = shown;
   if (!ring.ranges.some((range) => range.id === shown.range)) shown.range = ring.ranges[0]?.id ?? null;
+  const chosen = ring.ranges.find((range) => range.id === shown.range);
   $("ring-picture").replaceChildren(
     ...drawNodes(ring),
     ...drawRanges(ring).reverse(),
-    drawn("text", { class: "middle", y: 0 }, plain.format(ring.points.length)),
-    drawn("text", { y: 20 }, "virtual nodes"),
+    drawn("text", { class: "middle", y: -26 }, plain.format(ring.points.length)),
+    drawn("text", { y: -8 }, "virtual nodes"),
+    ...(chosen ? drawWalk(ring, chosen) : []),
   );
   $("n-ring").textContent = `${ring.virtual_nodes} virtual nodes for each node`;
   $("ring-nodes").replaceChildren(
@@ -92,11 +135,8 @@ function drawRing() {
   $("ring-range").replaceChildren(
     ...ring.ranges.map(({ id }) => new Option("Range " + id, id, false, id === shown.range)),
   );
-  $("ring-chosen").replaceChildren(...describeRange(ring.ranges.find((range) => range.id === shown.range)));
-  $("ring-rule").textContent =
-    ring.rebalancing === "proportional"
-      ? "This keyspace rebalances proportionally: a node below its share takes the ranges that the ring gives it."
-      : `The rebalancing of this keyspace is ${ring.rebalancing}, so its replicas may lie elsewhere. Only proportional keeps following the ring.`;
+  $("ring-chosen").replaceChildren(...describeRange(chosen));
+  $("ring-rule").textContent = describeRule(ring);
 }
 
 function choose(choice) {
@@ -109,12 +149,18 @@ export async function showRing() {
     $("ring-keyspace"),
     state.keyspaces.map((k) => k.name),
   );
-  const ring = await askJson("/v1/ring?keyspace=" + encodeURIComponent($("ring-keyspace").value));
+  const key = $("ring-key").value,
+    query = "keyspace=" + encodeURIComponent($("ring-keyspace").value) + (key && "&key=" + encodeURIComponent(key));
+  const ring = await askJson("/v1/ring?" + query);
   const picture = JSON.stringify([ring, [...state.order]]);
-  if (ring.keyspace === $("ring-keyspace").value && picture !== shown.drawn) choose({ ring, drawn: picture });
+  if (ring.keyspace === $("ring-keyspace").value && key === $("ring-key").value && picture !== shown.drawn)
+    choose({ ring, drawn: picture, range: ring.key?.range ?? shown.range });
 }
 
-$("ring-keyspace").addEventListener("change", () => {
+function askAgain() {
   state.stale = true;
-});
+}
+
+$("ring-keyspace").addEventListener("change", askAgain);
+$("ring-key").addEventListener("input", askAgain);
 $("ring-range").addEventListener("change", (event) => choose({ range: Number(event.target.value) }));

@@ -111,9 +111,14 @@ class Grant {
   Result<sharding::RangeDescriptor> range_to_reshape(RangeId id) const {
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     const consensus::Protocol protocol = consensus::protocol_of(row != nullptr ? row->keyspace_id : KeyspaceId{});
-    if (protocol == consensus::Protocol::kRaft) return range_without_order(id, true);
-    return operator_request_error("the ranges of a keyspace with the consensus {} keep their bounds",
-                                  to_string(protocol));
+    if (is_convergent(protocol)) {
+      return operator_request_error("the ranges of a keyspace with the consensus {} keep their bounds",
+                                    to_string(protocol));
+    }
+    if (protocol != consensus::Protocol::kRaft && directory_.level() < kProtocolPoliciesLevel)
+      return operator_request_error("{}",
+                                    level_too_low("a split or merge with this consensus", kProtocolPoliciesLevel));
+    return range_without_order(id, true);
   }
 
   Result<void> split() {

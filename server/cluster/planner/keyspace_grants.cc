@@ -15,6 +15,7 @@
 #include "server/commands/rows/level_message.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
+#include "sharding/ring_order.h"
 
 namespace cairn::server {
 namespace {
@@ -22,6 +23,8 @@ constexpr size_t kNameBytesMax = 64;
 constexpr uint32_t kKeyspaceNumberMax = 65535;
 // The limit of concurrent orders that update the prefix rules, indexes or feed of a range.
 constexpr size_t kFenceOrdersMax = 64;
+// The ring gives each range to random nodes, so it needs more ranges than the planner to spread a keyspace evenly.
+constexpr uint32_t kUsualRingRanges = 64;
 constexpr std::string_view kCursorsName = "cursors";
 
 template <class... Args>
@@ -69,13 +72,13 @@ class NewPlaces {
     return static_cast<size_t>(std::ranges::count_if(nodes_, [](const auto& node) { return !node.second.silent; }));
   }
 
-  void place(sharding::RangeDescriptor& range, size_t copies) {
+  void place(sharding::RangeDescriptor& range, size_t copies, bool by_ring) {
     std::vector<NodeId> chosen;
     const auto rank = [&](const auto& node) {
       sharding::Crowding crowding;
       for (const NodeId id : chosen) crowding.add(node.second, nodes_.at(id));
       return std::tuple(std::ranges::count(chosen, node.first), node.second.silent, node.second.spared, crowding,
-                        node.second.own, node.second.all);
+                        by_ring ? ring_.distance(range.first_slot, node.first) : node.second.own, node.second.all);
     };
     while (chosen.size() < copies) chosen.push_back(std::ranges::min_element(nodes_, {}, rank)->first);
     std::ranges::sort(chosen);
@@ -97,6 +100,7 @@ class NewPlaces {
     size_t own = 0, all = 0, own_led = 0, all_led = 0;
   };
   std::map<NodeId, Share> nodes_;
+  sharding::RingOrder ring_;
 };
 
 class KeyspaceGrant {
@@ -122,11 +126,7 @@ class KeyspaceGrant {
     if (compound && directory_.level() < kCompoundShardingLevel)
       return keyspace_request_error("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
     const consensus::Protocol protocol = wanted_.replication.protocol;
-    // The initial number of ranges limits merges only if the user has chosen it.
-    if (hash && wanted_.ranges == 0 && wanted_.ranges_min == 0 && protocol == consensus::Protocol::kRaft &&
-        directory_.level() >= kRangesMinLevel)
-      wanted_.ranges_min = 1;
-    if (wanted_.ranges == 0) wanted_.ranges = hash ? kUsualRanges : 1;
+    choose_default_ranges_and_policy(hash);
     if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
       wanted_.replication_factor = std::max(cluster.replication_factor, static_cast<uint32_t>(count_sites(directory_)));
     }
@@ -185,6 +185,18 @@ class KeyspaceGrant {
     return std::move(edits_.change);
   }
 
+  void choose_default_ranges_and_policy(bool has_slots) {
+    const consensus::Protocol protocol = wanted_.replication.protocol;
+    const bool is_raft = protocol == consensus::Protocol::kRaft;
+    const bool can_split = is_raft || (!is_convergent(protocol) && directory_.level() >= kProtocolPoliciesLevel);
+    if (can_split && !is_raft && !wanted_.rebalancing) wanted_.rebalancing = default_rebalancing(wanted_);
+    if (wanted_.ranges != 0) return;
+    // The initial number of ranges limits merges only if the user has chosen it.
+    if (has_slots && can_split && wanted_.ranges_min == 0 && directory_.level() >= kRangesMinLevel)
+      wanted_.ranges_min = 1;
+    wanted_.ranges = !has_slots ? 1 : is_placed_by_ring_only(wanted_) ? kUsualRingRanges : kUsualRanges;
+  }
+
   bool is_closed(KeyspaceId id) const {
     return !import_fence_error(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
   }
@@ -241,6 +253,10 @@ class KeyspaceGrant {
   // Validates and applies the settings that can be changed after a keyspace is created.
   Result<void> apply_settings(KeyspaceId id, KeyspaceRecord& record) const {
     CAIRN_TRY_VOID(check_rebalancing_suits_sharding(record.sharding, wanted_.rebalancing));
+    if (consensus::protocol_of(id) != consensus::Protocol::kRaft && directory_.level() < kProtocolPoliciesLevel &&
+        wanted_.rebalancing.value_or(sharding::Rebalancing::kFixed) != sharding::Rebalancing::kFixed)
+      return keyspace_request_error("{}",
+                                    level_too_low("this rebalancing with this consensus", kProtocolPoliciesLevel));
     record.strategy = wanted_.strategy;
     record.compression = wanted_.compression;
     record.rebalancing = wanted_.rebalancing;
@@ -329,7 +345,7 @@ class KeyspaceGrant {
       range.whole = record.sharding == Sharding::kWhole;
       range.number = record.number;
       if (!consensus::is_convergent(id)) range.accept_quorum = record.replication.write_quorum;
-      places.place(range, wanted);
+      places.place(range, wanted, is_placed_by_ring_only(record));
       edits_.put(std::move(range));
     }
     edits_.change.keyspaces[id] = record;

@@ -11,6 +11,7 @@
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/cluster/state/replication_rules.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
@@ -142,7 +143,8 @@ sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId k
           .moves_per_node = facts.settings->moves.per_node,
           .reshapes_max = kSplitsAtOnce,
           .ranges_idle = std::min(ranges, kUsualRanges),
-          .splits_up_to_min = facts.directory->keyspace(keyspace).ranges_min != 0};
+          .splits_up_to_min = facts.directory->keyspace(keyspace).ranges_min != 0,
+          .ring_only = is_placed_by_ring_only(facts.directory->keyspace(keyspace))};
 }
 
 // An import or a restore is about to make its keyspace large, so its own commands are no reason for a merge.

@@ -331,9 +331,11 @@ std::optional<KeyspaceId> Directory::keyspace_named(std::string_view name) const
 }
 
 sharding::Rebalancing Directory::rebalancing(KeyspaceId id) const {
-  if (!cluster_ || (is_default(id) ? whole() : keyspace(id).sharding == Sharding::kWhole) ||
-      consensus::protocol_of(id) != consensus::Protocol::kRaft)
+  if (!cluster_ || (is_default(id) ? whole() : keyspace(id).sharding == Sharding::kWhole))
     return sharding::Rebalancing::kFixed;
+  // A keyspace of Multi-Paxos or ZAB that names no policy was created when its ranges could not split.
+  if (consensus::protocol_of(id) != consensus::Protocol::kRaft)
+    return keyspace(id).rebalancing.value_or(sharding::Rebalancing::kFixed);
   return keyspace(id).rebalancing.value_or(is_default(id) ? cluster_->rebalancing : sharding::Rebalancing::kDynamic);
 }
 

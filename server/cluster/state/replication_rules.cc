@@ -28,8 +28,6 @@ std::string check_single_leader_settings(const Replication& chosen, uint32_t rep
 std::string check_leaderless_settings(const KeyspaceRecord& record, uint32_t replication_factor,
                                       const Directory& directory) {
   const Replication& chosen = record.replication;
-  if (record.sharding == Sharding::kRange || record.sharding == Sharding::kCompound)
-    return "the consensus quorum and sites need the sharding hash or whole";
   if (chosen.gate && *chosen.gate != AckGate())
     return "a durability needs one leader; here write_quorum says how many disks have a write";
   if (std::max(chosen.read_quorum, chosen.write_quorum) > replication_factor)
@@ -57,6 +55,9 @@ std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole, u
   if (whole) return "a keyspace with the sharding whole has one range";
   const Protocol protocol = record.replication.protocol;
   if (protocol == Protocol::kRaft) return {};
+  if (!is_convergent(protocol))
+    return level < kProtocolPoliciesLevel ? level_too_low("ranges_min with this consensus", kProtocolPoliciesLevel)
+                                          : "";
   return fmt::format("the ranges of {} keep their bounds, so it has no ranges_min", to_string(protocol));
 }
 
@@ -78,14 +79,32 @@ std::string check_leader_zones_setting(const KeyspaceRecord& record, uint32_t le
   return {};
 }
 
+sharding::Rebalancing default_rebalancing(const KeyspaceRecord& record) {
+  const bool can_split = record.sharding != Sharding::kWhole && !is_convergent(record.replication.protocol);
+  return can_split ? sharding::Rebalancing::kDynamic : sharding::Rebalancing::kFixed;
+}
+
+bool is_placed_by_ring_only(const KeyspaceRecord& record) {
+  return is_convergent(record.replication.protocol) && record.rebalancing == sharding::Rebalancing::kProportional;
+}
+
+std::string check_protocol_suits_placement(const KeyspaceRecord& record) {
+  if (!is_convergent(record.replication.protocol)) return {};
+  if (record.sharding == Sharding::kRange || record.sharding == Sharding::kCompound)
+    return "the consensus quorum and sites need the sharding hash or whole, because no replica is sure to have all "
+           "keys "
+           "of an interval";
+  if (record.rebalancing == sharding::Rebalancing::kDynamic)
+    return "the ranges of quorum and sites keep their bounds, because their replicas share no log that could order a "
+           "split; choose the rebalancing fixed or proportional";
+  return {};
+}
+
 std::string check_keyspace_replication(const KeyspaceRecord& record, const Directory& directory) {
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};
   if (directory.level() < kProtocolsLevel) return level_too_low("this kind of replication", kProtocolsLevel);
-  const auto policy = record.rebalancing.value_or(sharding::Rebalancing::kFixed);
-  if (chosen.protocol != Protocol::kRaft && policy != sharding::Rebalancing::kFixed) {
-    return fmt::format("the ranges of {} keep their bounds, so its rebalancing is fixed", to_string(chosen.protocol));
-  }
+  if (std::string why = check_protocol_suits_placement(record); !why.empty()) return why;
   const uint32_t copies =
       record.replication_factor != 0 ? record.replication_factor : directory.cluster()->replication_factor;
   std::string objection = is_convergent(chosen.protocol) ? check_leaderless_settings(record, copies, directory)

@@ -9,6 +9,14 @@ namespace cairn::server {
 
 size_t count_sites(const Directory& directory);  // The number of zones among the nodes that are not leaving.
 
+// The policy that a new keyspace gets if its record names none.
+sharding::Rebalancing default_rebalancing(const KeyspaceRecord& record);
+// Whether the keyspace keeps its ranges, and the hash ring alone chooses their replicas.
+bool is_placed_by_ring_only(const KeyspaceRecord& record);
+
+// Why the keyspace's protocol cannot work with its sharding or its rebalancing policy, or empty if it can.
+std::string check_protocol_suits_placement(const KeyspaceRecord& record);
+
 // Why the keyspace cannot be replicated as its record says. Empty: it can.
 std::string check_keyspace_replication(const KeyspaceRecord& record, const Directory& directory);
 

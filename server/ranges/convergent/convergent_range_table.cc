@@ -8,6 +8,7 @@
 #include "base/plant.h"
 #include "base/wait_group.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/state/replication_rules.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
@@ -194,6 +195,9 @@ std::vector<NodeId> ConvergentRangeTable::hint_holder_candidates(const Convergen
     }
     if (nodes.size() + range.replicas.all.size() >= node_.directory.nodes().size()) break;
   }
+  const sharding::RangeDescriptor* row = node_.directory.find_range(range.id);
+  if (row != nullptr && is_placed_by_ring_only(node_.directory.keyspace(range.keyspace)))
+    std::ranges::sort(nodes, std::greater(), [&](NodeId node) { return ring_.distance(row->first_slot, node); });
   return nodes;
 }
 

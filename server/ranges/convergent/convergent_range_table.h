@@ -12,6 +12,7 @@
 #include "server/cluster/state/keyspace_record.h"
 #include "server/ranges/convergent/convergent_replica.h"
 #include "server/ranges/convergent/peer_exchange.h"
+#include "sharding/ring_order.h"
 
 namespace cairn::server {
 
@@ -85,7 +86,7 @@ class ConvergentRangeTable : DataPlanePart {
   // Whether the command has the consistency LOCAL and a client in another site. This node must not coordinate it then.
   bool is_local_to_other_site(const ReplyTarget& target) const;
   // The reachable nodes that can store writes for an absent replica of the range (hinted handoff). They have replicas
-  // of its keyspace, but none of the range.
+  // of its keyspace, but none of the range. The last one is the first choice.
   std::vector<NodeId> hint_holder_candidates(const ConvergentRange& range) const;
   // Whether the node counts as lost permanently, so that hinted handoff and the purge of tombstones no longer wait for
   // it.
@@ -102,6 +103,7 @@ class ConvergentRangeTable : DataPlanePart {
   std::set<RangeId> local_;
   uint64_t version_ = 1, swept_version_ = 0;
   std::map<NodeId, Instant> silent_since_;
+  mutable sharding::RingOrder ring_;
 };
 
 struct MergedRows {

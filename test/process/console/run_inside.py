@@ -173,6 +173,10 @@ def check_ring(browser, workspace, node):
     browser.until("document.querySelectorAll('#ring-picture .range').length === 2", "the ranges on the ring")
     ticks = browser.value("[...document.querySelectorAll('#ring-picture .ticks')].map((p) => p.getAttribute('d').split('M').length - 1)")
     expect(ticks == [ring["virtual_nodes"]] * 3, "a tick for each virtual node: %s" % ticks)
+    browser.enter("#ring-key", "user:42")
+    shows(browser, "#ring-chosen", "slot 15880 → range 2")
+    walk = browser.value("[...document.querySelectorAll('#ring-picture .step.chosen')].map((step) => Number(step.textContent))")
+    expect(walk == ring["ranges"][1]["owners"], "the key's way leads to the nodes %s" % walk)
     look_at(browser, workspace, "ring", "#ring-rule", ".ring dt")
 
 

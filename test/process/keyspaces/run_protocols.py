@@ -46,17 +46,18 @@ def wait_equal(cluster, keyspace, limit=60):
 def choices(workspace):
     cluster = Cluster(workspace.path).start()
     for body, status, words in [
-            ({"consensus": "paxos"}, 400, "multipaxos"), ({"consensus": "zab", "rebalancing": "dynamic"}, 400, "keep their bounds"),
+            ({"consensus": "paxos"}, 400, "multipaxos"), ({"consensus": "quorum", "rebalancing": "dynamic"}, 400, "keep their bounds"),
             ({"consensus": "quorum", "sharding": "range"}, 400, "hash or whole"), ({"consensus": "quorum", "write_quorum": 4}, 400, "at most"),
             ({"consensus": "quorum", "durability": "memory"}, 400, "one leader"), ({"read_quorum": 2}, 400, "quorum or sites"),
             ({"consensus": "multipaxos", "write_quorum": 3}, 400, "below"), ({"consensus": "sites", "sloppy_quorum": True}, 400, "sloppy"),
             ({"durability": "semi-sync", "durability_followers": 3}, 400, "only 2")]:
         refused(cluster, "POST", "", {"name": "bad", **body}, status, words)
     made = create_keyspace(cluster, name="p", consensus="multipaxos", replication_factor=3, durability="quorum", ranges=2)
-    expect((made["consensus"], made["durability"], made["rebalancing"]) == ("multipaxos", "quorum", "fixed"), str(made))
+    expect((made["consensus"], made["durability"], made["rebalancing"]) == ("multipaxos", "quorum", "dynamic"), str(made))
     expect(info(cluster.nodes[1].client, "consensus")["keyspace_%d" % made["number"]] == "name=p,consensus=multipaxos,durability=quorum", "INFO")
     refused(cluster, "PATCH", "/p", {"consensus": "zab"}, 400, "consensus")
-    status, problem = post(cluster, "/v1/ranges/%d/split" % get(cluster, "/v1/ranges?keyspace=p")[0]["id"])
+    create_keyspace(cluster, name="unsplit", consensus="quorum", ranges=1)
+    status, problem = post(cluster, "/v1/ranges/%d/split" % get(cluster, "/v1/ranges?keyspace=unsplit")[0]["id"])
     expect(status == 409 and "keep their bounds" in problem["detail"], "a split answers %s" % problem)
     with selected(cluster.nodes[0], made) as client:
         answers(client, ("CAIRN.CONSISTENCY", [b"DEFAULT", b"DEFAULT"]), ("CAIRN.CONSISTENCY local", "sites"), ("CAIRN.CONSISTENCY x", "one of"),

@@ -57,7 +57,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
       ++report.faults[fmt::format("({})", trial.choices().name(kMeanwhile))];
     }
     if (!stage.convergent()) meet_rival_clients(stage);
-    if (choices.is(kProtocol, "raft") && choices.is(kSharding, "hash")) {
+    if (!stage.convergent() && choices.is(kSharding, "hash")) {
       const PlannedReshapes done = let_the_planner_reshape(stage);
       report.faults["(the planner's split)"] += done.splits;
       report.faults["(the planner's merge)"] += done.merges;

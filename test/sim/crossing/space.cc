@@ -88,7 +88,7 @@ const std::vector<Exclusion> kExclusions{
     {kProtocol, "quorum|sites", kLevel, "STRONG", "STRONG needs one leader"},
     {kProtocol, "!quorum|sites", kLevel, "TWO|THREE", "TWO and THREE need a convergent keyspace"},
     {kProtocol, "!sites", kLevel, "LOCAL", "LOCAL needs sites"},
-    {kProtocol, "!raft", kMeanwhile, "split|merge", "only the ranges of Raft split and merge"},
+    {kProtocol, "quorum|sites", kMeanwhile, "split|merge", "convergent ranges keep their bounds"},
     {kSharding, "!hash", kRanges, "one", "only a hash keyspace has a sole range"},
     {kProtocol, "quorum|sites", kRanges, "one", "a convergent keyspace has no sole range"},
     {kSharding, "whole", kMeanwhile, "split|merge", "a whole keyspace has one range"},

@@ -141,6 +141,8 @@ void Cluster::ask_for_keyspace() {
   keyspace.ranges = shape_.ranges;
   keyspace.replication_factor = static_cast<uint32_t>(shape_.nodes);
   keyspace.replication.protocol = shape_.protocol;
+  if (is_convergent(shape_.protocol) && shape_.ranges % 2 == 0)
+    keyspace.rebalancing = sharding::Rebalancing::kProportional;
   for (const size_t node : shape_.wanted_leaders) {
     if (shape_.names_zones) keyspace.leader_zones.push_back(machine(node).options().zone);
   }

@@ -130,7 +130,7 @@ class SteadyLife {
     server::KeyspaceRecord record{.strategy = {}, .name = "steady", .number = number_ = kSteadyKeyspaceNumber};
     record.ranges = plan_.ranges;
     record.replication.protocol = plan_.protocol;
-    if (plan_.protocol == consensus::Protocol::kRaft) record.ranges_min = 1;
+    record.ranges_min = 1;
     if (plan_.clients == Clients::kNamedZones) record.leader_zones = {plan_.zones[plan_.first]};
     cluster_.have_granted({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()});
     keyspace_ = *cluster_.directory().keyspace_named(record.name);

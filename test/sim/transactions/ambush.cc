@@ -67,8 +67,7 @@ void Ambush::ask_for_change(server::Node& node) {
   };
   server::Request request{.range = range.id};
   std::string name;
-  const bool reshapes = stage_.choice.keyspace.replication.protocol == consensus::Protocol::kRaft &&
-                        stage_.choice.keyspace.sharding != server::Sharding::kWhole;
+  const bool reshapes = stage_.choice.keyspace.sharding != server::Sharding::kWhole;
   if (reshapes && random.below(kAmbushRanges) >= ranges.size() - 1) {
     name = "split";
     request.kind = Kind::kSplit;

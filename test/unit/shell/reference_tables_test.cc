@@ -54,6 +54,11 @@ TEST_CASE("docs/reference/levels.md has the features of each level") {
   CHECK(documented("levels.md", "levels") == level_table());
 }
 
+TEST_CASE("docs/using/systems.md has the combinations of protocol, sharding and rebalancing") {
+  INFO(mends("../using/systems.md", "combinations"));
+  CHECK(documented("../using/systems.md", "combinations") == combination_table());
+}
+
 TEST_CASE("docs/reference/command-line.md has the commands") {
   INFO(mends("command-line.md", "command-line"));
   CHECK(documented("command-line.md", "command-line") == command_line_table(all_commands()));
