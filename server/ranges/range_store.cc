@@ -230,8 +230,13 @@ void RangeStore::apply_retention_and_windows(Replica& replica) {
   // With a feed, DueKeys::keep_expired_rows_for_feed() decides again at the next entry.
   replica.tablet().keep_expired(import != 0 || !node_.directory_loaded || Feed::decode(replica.shape().feed).is_on());
   const KeyspaceRecord& record = node_.directory.keyspace(replica.keyspace());
-  replica.set_retention({record.retention_ms, import, replica.retention().cache});
-  replica.tablet().set_windows(compaction_time_windows_of(replica.keyspace(), record));
+  const storage::TimeWindows windows = compaction_time_windows_of(replica.keyspace(), record);
+  // A node's own choice of strategy does not count, because all replicas have to drop the keys that nobody deletes.
+  const bool groups_keys =
+      record.strategy == storage::StrategyKind::kTwcs && !windows.blocks_only && !replica.convergent();
+  const uint64_t window_ms = windows.window_ms != 0 ? windows.window_ms : node_.options.store.compaction.twcs.window_ms;
+  replica.set_retention({record.retention_ms, import, replica.retention().cache, groups_keys ? window_ms : 0});
+  replica.tablet().set_windows(windows);
 }
 
 // Applies the keyspace's storage settings. Without them, a tablet uses those of the keyspace `default`.

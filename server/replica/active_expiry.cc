@@ -16,12 +16,15 @@ bool ActiveExpiry::delete_due_keys(size_t keys_max) {
   runner_.write_stager().reclaim_orphaned_rows();
   if (replica_.retention.import != 0 || runner_.participant().write_holder() != 0) return false;
   DueKeys& due = replica_.due_keys;
+  due.choose_expiry_method();
   const bool more = due.refill_from_tablet_if_empty(batches_.turn_ms(), keys_max);
   if (replica_.clock.stays_ahead(replica_.loop.wall_ms(), replica_.loop.time_is_confirmed(), replica_.loop.now()))
     reset_clock_to_wall_time();
-  // With a retention period, empty entries advance the time of an idle range, so that its replicas drop old files. This
-  // continues while the local disk is full, because it frees space.
-  if (due.empty() && replica_.retention.ms != 0 && !replica_.copies_full &&
+  // Empty entries advance the time of an idle range, so that its replicas drop old files. This continues while the
+  // local disk is full, because it frees space.
+  const bool drops_files = replica_.retention.ms != 0 ||
+                           (replica_.tablet.expiry_window_ms() != 0 && replica_.tablet.row_sum().expiring != 0);
+  if (due.empty() && drops_files && !replica_.copies_full &&
       batches_.turn_ms() >= replica_.tablet.applied().time_ms + replica_.retention.beat_ms())
     batches_.propose_timestamp_entry();
   if (due.empty()) return more;

@@ -103,6 +103,8 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
     return skip_entry_and_fail_replica({ErrorCode::kCorruption, "an entry is malformed"});
   if (entry.type == consensus::EntryType::kData) {
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
+    if (replica_.retention.key_window_ms != 0) [[unlikely]]
+      replica_.due_keys.choose_expiry_method();
     if (!replica_.shape.feed.empty()) [[unlikely]]
       replica_.due_keys.keep_expired_rows_for_feed(position.time_ms);
     if (!leadership_ || entry.term != leadership_->term())

@@ -54,7 +54,10 @@ class Replica final : private LogDriverOwner {
   bool convergent() const { return state_.convergent(); }
   void set_gate(const AckGate& gate);
   Retention retention() const { return state_.retention; }
-  void set_retention(Retention retention) { state_.retention = retention; }
+  void set_retention(Retention retention) {
+    state_.retention = retention;
+    state_.due_keys.choose_expiry_method();
+  }
   ReplicaCache cache() { return {state_, leadership_.get()}; }
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
   bool leads() const;

@@ -53,12 +53,23 @@ RowSum RowCensus::apply_lookup_correction(uint64_t memtable, const RowSum& befor
   --lookups;
   if (memtable <= cleared_) return {};
   (of != nullptr ? of->sum : tables_) -= before;
+  if (of != nullptr && before.rows != 0) of->hides_rows = true;
   if (memtable <= covered_) {
     tables_ += before;
     return {};
   }
   if (count_ && memtable >= count_->first) count_->since -= before;
   return RowSum{} - before;
+}
+
+bool RowCensus::drop_expired_rows(int64_t expired, int64_t puts) {
+  const bool is_exact = sstable_row_sum_if_known() && !counting() && tables_.rows == puts &&
+                        tables_.partly_expiring == 0 && std::ranges::none_of(parts_, &Part::hides_rows);
+  // The estimate stands until the next scan. It assumes that these tables had their share of the hidden rows.
+  const double visible = static_cast<double>(tables_.rows) / static_cast<double>(std::max<int64_t>(puts, 1));
+  const int64_t gone = is_exact ? expired : static_cast<int64_t>(static_cast<double>(expired) * visible);
+  tables_ -= {gone, gone};
+  return is_exact;
 }
 
 // A running scan depends on the abandoned lookup too, so its result is discarded.

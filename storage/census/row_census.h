@@ -36,6 +36,9 @@ class RowCensus {
   void record_lookup_started(uint64_t memtable);
   // Corrects the count by the previous versions that a lookup found, `before`. Returns the change of total().
   RowSum apply_lookup_correction(uint64_t memtable, const RowSum& before);
+  // A compaction has deleted SSTables with `expired` rows. Before that, all SSTables together had `puts` rows that were
+  // no tombstones. Returns false if the count may be wrong now, because some of them were hidden or not counted.
+  bool drop_expired_rows(int64_t expired, int64_t puts);
   void invalidate_count();  // A lookup was abandoned, so the count is unknown until the next scan.
 
   // These report the start and result of a scan of all SSTables and sealed memtables. reset_after_clear() and
@@ -56,7 +59,8 @@ class RowCensus {
   struct Part {
     uint64_t memtable = 0;
     RowSum sum;
-    uint32_t lookups = 0;  // The number of running lookups.
+    uint32_t lookups = 0;     // The number of running lookups.
+    bool hides_rows = false;  // A lookup has found an earlier version of one of its rows.
   };
   struct Count {
     uint64_t first = 0;  // The first memtable that the scan does not cover.

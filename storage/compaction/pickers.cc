@@ -80,6 +80,20 @@ std::optional<CompactionPlan> overdue(const LsmView& view, const std::vector<Run
   return std::nullopt;
 }
 
+std::optional<CompactionPlan> partly_expired(const LsmView& view, uint64_t window_ms) {
+  for (const RunView& run : runs_of(view)) {
+    for (const SstableInfo& table : run.tables) {
+      if (table.expiring == 0 || table.min_expiry_ms > view.now_ms || is_busy(view, table.id)) continue;
+      const uint64_t lived_ms = table.min_expiry_ms - std::min(table.min_expiry_ms, table.min_time_ms);
+      const uint64_t due_ms = std::min(table.max_expiry_ms, table.min_expiry_ms + lived_ms);
+      if (view.now_ms < std::max(due_ms, table.max_time_ms + 2 * window_ms)) continue;
+      if (auto plan = rewrite(view, run, table, CompactionCause::kExpired, "a table with expired and live rows"))
+        return plan;
+    }
+  }
+  return std::nullopt;
+}
+
 std::optional<CompactionPlan> dense_tombstones(const LsmView& view, const std::vector<RunView>& runs,
                                                const TombstoneOptions& options) {
   for (size_t i = runs.size(); i-- > 0;) {

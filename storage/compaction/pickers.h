@@ -19,6 +19,11 @@ std::optional<CompactionPlan> shrink_dead(const LsmView& view, const std::vector
 // below it or some of its rows never die.
 std::optional<CompactionPlan> overdue(const LsmView& view, const std::vector<RunView>& runs, uint64_t patience_ms);
 
+// A table of a closed time window that cannot be dropped whole, because some of its rows live much longer than the
+// others, or for ever. It waits until its first expired row has been dead for as long as it lived, so that rows with
+// all kinds of TTL are rewritten only a few times.
+std::optional<CompactionPlan> partly_expired(const LsmView& view, uint64_t window_ms);
+
 // A table that is full of tombstones, with all that they may hide, as soon as enough of both would go: whoever scans
 // there passes them all.
 std::optional<CompactionPlan> dense_tombstones(const LsmView& view, const std::vector<RunView>& runs,

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "storage/compaction/plan.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_reads.h"
@@ -23,6 +24,17 @@ constexpr uint64_t kWeighedUnsortedMax = 40'000;
 
 }  // namespace
 
+// Decides which rows stay out of the expiry index (Tablet::expire_by_window()).
+struct WindowExpiry {
+  uint64_t window_ms = 0;
+  RowExpiry expiry = nullptr;
+
+  // A compaction can drop only a row that holds its whole key. A row with a short TTL would outlive it many times.
+  bool covers(std::string_view key, std::string_view value, uint64_t expiry_ms, uint64_t written_ms) const {
+    return window_ms != 0 && expiry_ms >= written_ms + window_ms && expiry(key, value) == expiry_ms;
+  }
+};
+
 // A background scan of the SSTables and sealed memtables, either complete or one segment of a DuePass.
 class RowScan {
  public:
@@ -32,6 +44,8 @@ class RowScan {
   size_t waiters = 0;  // The number of count() calls that were waiting when the scan began.
   RowFilter has_weight = nullptr;
   std::optional<DuePass> pass;
+  WindowExpiry by_window;
+  uint64_t window_changes = 0;
   std::optional<Error> error;
 
   uint64_t read_bytes() const { return source_.stored_bytes_read(); }
@@ -59,6 +73,7 @@ class RowScan {
     if (row.kind == OpKind::kPut) {
       found = classify_(row.key, row.value);
       sum += row_count_and_size_contribution(found, has_weight, row.key, row.value);
+      if (by_window.covers(row.key, row.value, found.expiry_ms, row.time_ms)) found.expiry_ms = 0;
     }
     return !pass || pass->add_row_unless_full(row.key, found.expiry_ms);
   }
@@ -88,7 +103,46 @@ TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 
 // ---- what is written ----
 
-void TabletCensus::add_to_expiry_index(std::string_view key, uint64_t expiry_ms, uint64_t time_ms) {
+// The index has other rows than it should after a change of the window, so a scan fills it again. That scan also
+// corrects a saved count, which is too high if the node stopped just after it had dropped a window.
+void TabletCensus::follow_expiry_window() {
+  if (window_ms_ == tablet_.expiry_window_ms()) return;
+  window_ms_ = tablet_.expiry_window_ms();
+  undeleted_until_ms_ = window_ms_ != 0 ? DueRows::kForEver : tablet_.applied().time_ms;
+  if (counts_.known() && counts_.total().expiring == 0) return;
+  ++window_changes_;
+  due_ = DueRows(reads_.store().options().due_rows_bytes, 0);
+  pass_.reset();
+  removed_many();
+}
+
+void TabletCensus::account_for_expired_rows(const Version& before, const CompactionPlan& plan) {
+  follow_expiry_window();
+  if (undeleted_until_ms_ == 0 || plan.kind == CompactionPlan::Kind::kMove) return;
+  const uint64_t expired_by_ms = std::min(undeleted_until_ms_, tablet_.applied().time_ms);
+  uint64_t puts = 0, expired = 0;
+  for (const Run& run : before.runs_of(Family::kPlain)) {
+    for (size_t i = 0; i < run.tables.size(); ++i) {
+      const SstableInfo& info = run.infos[i];
+      puts += run.tables[i]->info().entries - run.tables[i]->properties().point_tombstones;
+      if (info.min_expiry_ms <= expired_by_ms && std::ranges::count(plan.inputs, info.id) != 0)
+        expired += info.expiring;
+    }
+  }
+  if (expired == 0) return;
+  lookups_at_drop_ = lookups_;
+  const bool is_exact = plan.kind == CompactionPlan::Kind::kDrop &&
+                        counts_.drop_expired_rows(static_cast<int64_t>(expired), static_cast<int64_t>(puts));
+  if (!is_exact || weighs() || window_ms_ == 0) removed_many();
+  reads_.store().census().save_sums();
+}
+
+void TabletCensus::add_to_expiry_index(std::string_view key, std::string_view value, uint64_t expiry_ms,
+                                       uint64_t time_ms) {
+  follow_expiry_window();
+  if (window_ms_ != 0 &&
+      WindowExpiry{window_ms_, reads_.store().options().expiry}.covers(key, value, expiry_ms, time_ms))
+    return;
   const size_t before = due_.bytes();
   due_.add_if_within_horizon(key, expiry_ms, time_ms);
   due_shares_->charge_growth_and_trim_indexes(due_, before);
@@ -234,7 +288,7 @@ void TabletCensus::correct_count_and_answer_waiters(const RowLookup& lookup) {
   --under_way_;
   const bool knew_tables = counts_.sstable_row_sum_if_known().has_value();
   const RowSum change = counts_.apply_lookup_correction(lookup.memtable, lookup.before);
-  if (lookup.failed) counts_.invalidate_count();
+  if (lookup.failed || (lookup.number <= lookups_at_drop_ && change.rows != 0)) counts_.invalidate_count();
   if (!knew_tables && counts_.sstable_row_sum_if_known()) reads_.store().census().save_sums();
   hidden_bytes_ += static_cast<uint64_t>(static_cast<double>(lookup.hidden_bytes) * reads_.stored_share());
   // If this lookup failed or was ignored, the waiters' sums are wrong, and they must count again.
@@ -253,6 +307,7 @@ void TabletCensus::correct_count_and_answer_waiters(const RowLookup& lookup) {
 }
 
 void TabletCensus::count(std::move_only_function<void(Result<RowSum>)> done) {
+  follow_expiry_window();
   if (!weighs() && tablet_.weighs().value_or(false)) {
     has_weight_ = reads_.store().options().has_weight;
     drop_lookups_and_force_recount();
@@ -312,6 +367,7 @@ bool TabletCensus::begin_queued_scan() {
 void TabletCensus::start_count_and_expiry_scan(bool has_turn, bool is_urgent) {
   StoreImpl& store = reads_.store();
   const auto& env = store.env();
+  follow_expiry_window();
   scanning_ = true;
   const bool must_count = !counts_.known() || !uncounted_.empty(), goes_on = pass_ && !must_count;
   if (!goes_on) {
@@ -335,6 +391,8 @@ void TabletCensus::start_count_and_expiry_scan(bool has_turn, bool is_urgent) {
   }
   scan->waiters = uncounted_.size();
   scan->has_weight = has_weight_;
+  scan->by_window = {window_ms_, store.options().expiry};
+  scan->window_changes = window_changes_;
   const auto ended = [scan, has_turn, is_urgent, loop = env.loop, alive = store.alive(), weak = std::weak_ptr(self_)] {
     loop->post([scan, has_turn, is_urgent, alive, weak] {
       const auto owner = alive.lock();
@@ -361,7 +419,7 @@ void TabletCensus::apply_scan_result(RowScan& scan) {
     reads_.report_corruption(*scan.error);
     return end(*scan.error);
   }
-  if (scan.pass) {
+  if (scan.pass && scan.window_changes == window_changes_) {
     const size_t before = due_.bytes();
     scan.pass->end_partial_scan(due_, scan.read_bytes());
     due_shares_->charge_growth_and_trim_indexes(due_, before);
@@ -385,6 +443,7 @@ void TabletCensus::apply_scan_result(RowScan& scan) {
 }
 
 bool TabletCensus::take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) {
+  follow_expiry_window();
   taken_ms_ = std::max(taken_ms_, now_ms);
   asked_ = reads_.store().env().clock->now();
   if (leg_asked_ms_ != 0) leg_asked_ms_ = now_ms;

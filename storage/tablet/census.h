@@ -23,6 +23,7 @@
 
 namespace cairn::storage {
 
+struct CompactionPlan;
 class RowScan;
 class Tablet;
 class TabletReads;
@@ -36,9 +37,9 @@ class TabletCensus {
   ~TabletCensus();
 
   // Records a write to a counted row.
-  void wrote(const Memtable::Written& written, const RowClass& row, uint64_t time_ms) {
+  void wrote(const Memtable::Written& written, const RowClass& row, std::string_view value, uint64_t time_ms) {
     counts_.wrote(written.before, row.tag());
-    if (row.expiry_ms != 0) add_to_expiry_index(written.entry->key(), row.expiry_ms, time_ms);
+    if (row.expiry_ms != 0) add_to_expiry_index(written.entry->key(), value, row.expiry_ms, time_ms);
     if (written.first) queue_previous_version_lookup(written.entry->key());
   }
   void removed(const Memtable::Written& written) {
@@ -71,6 +72,9 @@ class TabletCensus {
   uint64_t hidden_bytes() const { return hidden_bytes_; }
   // Records that a compaction has removed obsolete rows.
   void dropped(uint64_t bytes) { hidden_bytes_ -= std::min(hidden_bytes_, bytes); }
+  // Call it before the result of a compaction replaces `before`. Rows that expire by window go without a deletion that
+  // would have lowered the count.
+  void account_for_expired_rows(const Version& before, const CompactionPlan& plan);
 
  private:
   uint64_t earliest_unprocessed_expiry_ms()
@@ -81,7 +85,8 @@ class TabletCensus {
     size_t left;      // How many of those lookups are still running.
     std::move_only_function<void(Result<RowSum>)> done;
   };
-  void add_to_expiry_index(std::string_view key, uint64_t expiry_ms, uint64_t time_ms);
+  void follow_expiry_window();
+  void add_to_expiry_index(std::string_view key, std::string_view value, uint64_t expiry_ms, uint64_t time_ms);
   void queue_previous_version_lookup(std::string_view key);
   void account_prefix_deletion(Memtable& table, std::string_view prefix);
   bool awaits_lookup() const { return !first_.empty() || !prefixes_.empty(); }
@@ -123,6 +128,11 @@ class TabletCensus {
   uint64_t taken_ms_ = 0;  // time of the newest take_due()
   Instant asked_;          // When take_due() was last called, or else when this object was created.
   bool armed_ = false;
+  uint64_t window_ms_ = 0;       // The Tablet::expiry_window_ms() for which `due_` is kept.
+  uint64_t window_changes_ = 0;  // A scan from before such a change must not fill `due_`.
+  // A row that expires by this time may go without a deletion, because it was left to a compaction here or on a leader.
+  uint64_t undeleted_until_ms_ = 0;
+  uint64_t lookups_at_drop_ = 0;         // The lookups up to this number may see rows that were dropped and subtracted.
   std::shared_ptr<TabletCensus*> self_;  // Jobs hold this weakly, to detect that the object was destroyed.
 };
 

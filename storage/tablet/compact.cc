@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "storage/compaction/full.h"
+#include "storage/compaction/pickers.h"
 #include "storage/compaction/strategy.h"
 #include "storage/sstable/key_sketch.h"
 #include "storage/tablet/tablet_impl.h"
@@ -172,8 +173,10 @@ void TabletImpl::maybe_compact() {
   if (start_full()) return;
   const std::vector<SstableInfo> infos = tables();
   const StoreSpace& space = *store_.space();
-  auto plan = choice_.strategy().pick({infos, {}, dead_before_ms(), space.room_bytes(), applied_.time_ms});
+  const LsmView view{infos, {}, dead_before_ms(), space.room_bytes(), applied_.time_ms};
+  auto plan = choice_.strategy().pick(view);
   if (!plan) reshaped_ = {};
+  if (!plan && expiry_window_ms_ != 0) plan = partly_expired(view.only(Family::kPlain), expiry_window_ms_);
   if (plan && plan->kind == CompactionPlan::Kind::kMerge && space.disk_is_full()) plan.reset();
   if (!plan && !space.reclaims()) plan = sweeper_.pick({infos, {}});
   if (plan) start_compaction(std::move(*plan));
@@ -392,6 +395,7 @@ bool TabletImpl::install_compaction(const CompactionPlan& plan, const TabletEdit
     retire_all(output, store_.shared()->deleter);
     return false;
   }
+  if (census_) census_->account_for_expired_rows(*version_, plan);
   std::vector<std::shared_ptr<const void>> dead;
   uint64_t bytes_in = 0;  // an input that several slices read counts once, when the last of them has taken it
   uint64_t bytes_dropped = 0;

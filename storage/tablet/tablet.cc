@@ -92,8 +92,9 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
   if (user_bytes > 0) sweeper_.wrote(ops.size(), user_bytes);
   store_.mutable_metrics().user_bytes.add_owned(user_bytes);
   // A window's rows never share a memtable with those of the next.
-  if (first == 0 && choice_.ends_window(applied_.time_ms, position.time_ms) && !mutable_->empty()) flush();
-  const bool looks = choice_.wants_look(applied_.time_ms, position.time_ms);
+  const bool ends_window = choice_.ends_window(applied_.time_ms, position.time_ms);
+  if (first == 0 && ends_window && !mutable_->empty()) flush();
+  const bool looks = (ends_window && expiry_window_ms_ != 0) || choice_.wants_look(applied_.time_ms, position.time_ms);
   uint64_t sequence = (position.index.value << kOrdinalBits) + first;
   auto ahead = ops.begin();
   for (auto at = ops.begin(); at != ops.end(); ++at) {
@@ -124,7 +125,7 @@ Result<void> TabletImpl::apply_part(const AppliedPosition& position, std::string
   }
   const RowClass row = store_.options().classify(op.key, op.value);
   const Memtable::Written written = mutable_->put(op.key, hash, op.value, sequence, time_ms, row.tag());
-  if (row.counted) row.deleted ? census_->removed(written) : census_->wrote(written, row, time_ms);
+  if (row.counted) row.deleted ? census_->removed(written) : census_->wrote(written, row, op.value, time_ms);
 }
 
 void TabletImpl::remove(const Op& op, uint64_t hash, uint64_t sequence, uint64_t time_ms) {
@@ -278,6 +279,8 @@ void TabletImpl::count(std::move_only_function<void(Result<RowSum>)> done) {
 uint64_t TabletImpl::dead_before_ms() const {
   if (keeps_expired_.value_or(store_.options().keeps_expired)) return 0;
   const uint64_t grace_ms = store_.options().expired_grace_ms;
+  // Nobody awaits these deletions. The grace only serves commands that began before the expiry and are still running.
+  if (expiry_window_ms_ != 0) return applied_.time_ms - std::min({applied_.time_ms, grace_ms, expiry_window_ms_});
   const uint64_t ms =
       census_ ? std::min(applied_.time_ms, census_->awaited_from_ms(grace_ms * kMillisecond)) : applied_.time_ms;
   return ms - std::min(ms, grace_ms);

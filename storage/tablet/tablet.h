@@ -139,6 +139,10 @@ class Tablet {
   virtual std::vector<SstableInfo> tables() const = 0;
   // While this holds, compactions drop no plain row because it has expired.
   void keep_expired(bool keeps) { keeps_expired_ = keeps; }
+  // Leaves the rows that live for at least one time window to compactions, which can drop them as whole files.
+  // take_due() does not report those rows. After a call with 0, it reports all that are still there.
+  void expire_by_window(uint64_t window_ms) { expiry_window_ms_ = window_ms; }
+  uint64_t expiry_window_ms() const { return expiry_window_ms_; }
   // Chooses whether RowSum::bytes is kept. Weighing begins with the next count(), which goes through all rows, and
   // then costs a lookup in the background for each row that is written.
   void weigh(bool weighs) { weighs_ = weighs; }
@@ -148,6 +152,7 @@ class Tablet {
  protected:
   std::optional<bool> keeps_expired_;  // If unset, TabletStoreOptions::keeps_expired applies.
   std::optional<bool> weighs_ = std::nullopt;
+  uint64_t expiry_window_ms_ = 0;
 };
 
 }  // namespace cairn::storage

@@ -18,14 +18,15 @@ struct Retention {
   // Not 0 while an import writes into the keyspace (see RowView). The keyspace then keeps what has expired.
   uint64_t import = 0;
   CacheState cache = {};
+  uint64_t key_window_ms = 0;  // The time window by which `twcs` groups ordinary keys. 0: it does not.
 
   uint64_t block_period_ms() const { return ms == 0 ? kBlockPeriodMsMax : std::min(kBlockPeriodMsMax, ms / kShares); }
   uint64_t usual_window_ms() const { return ms / kShares; }
   // Returns how often the leader of an idle range proposes an empty entry. Replicas need that, because they drop old
   // files by the time of their newest entry.
   uint64_t beat_ms() const {
-    constexpr uint64_t kBeats = 64, kBeatMsMin = 1000, kBeatMsMax = 600'000;
-    return std::clamp(ms / kBeats, kBeatMsMin, kBeatMsMax);
+    constexpr uint64_t kBeats = 64, kBeatsPerWindow = 4, kBeatMsMin = 1000, kBeatMsMax = 600'000;
+    return std::clamp(ms != 0 ? ms / kBeats : key_window_ms / kBeatsPerWindow, kBeatMsMin, kBeatMsMax);
   }
 };
 

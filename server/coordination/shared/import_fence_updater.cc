@@ -45,7 +45,9 @@ void ImportFenceUpdater::catch_up_with_newest_fence() {
 }
 
 void ImportFenceUpdater::update_import_fence(Replica& replica) const {
-  replica.set_retention({replica.retention().ms, accepted_import_id(replica), replica.retention().cache});
+  Retention retention = replica.retention();
+  retention.import = accepted_import_id(replica);
+  replica.set_retention(retention);
 }
 
 void ImportFenceUpdater::update_fences_of_keyspace(KeyspaceId keyspace) {

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "base/plant.h"
+#include "server/commands/events.h"
+#include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/rows/feed.h"
 #include "server/commands/rows/row_class.h"
 #include "server/replica/commit/replica_state.h"
@@ -49,6 +51,22 @@ void DueKeys::remove_batch(KeyspaceId database) {
 }
 
 bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(); }
+
+// Only a deletion reaches feeds, indexes, subscribers and client caches, and frees room under a size limit in time. A
+// range whose clock is far ahead needs deletions too, because its expired keys would reappear when the clock goes back.
+bool DueKeys::needs_each_deletion() const {
+  const uint64_t wall_ms = replica_.loop.wall_ms();
+  const SubscriberCounts* audience = replica_.audience.get();
+  return has_feed() || replica_.shape.has_indexes() || replica_.retention.cache.limited ||
+         (audience != nullptr && ((audience->events() & kExpiredEvent) != 0 || audience->any(Topic::kChanges))) ||
+         replica_.clock.time_ms(wall_ms, replica_.loop.now()) > wall_ms + RangeClock::kFarAheadMs;
+}
+
+void DueKeys::choose_expiry_method() {
+  const uint64_t window_ms = replica_.retention.key_window_ms;
+  const bool by_window = window_ms != 0 && replica_.host.level() >= kWindowExpiryLevel && !needs_each_deletion();
+  replica_.tablet.expire_by_window(by_window ? window_ms : 0);
+}
 
 bool DueKeys::is_leader() const { return replica_.core().role() == consensus::Role::kLeader; }
 

@@ -36,8 +36,11 @@ class DueKeys {
   // Tells the tablet whether compactions must keep expired rows for the change feed. Every replica calls this before it
   // applies a log entry with the timestamp `time_ms`.
   void keep_expired_rows_for_feed(uint64_t time_ms);
+  // Tells the tablet whether it may drop expired keys with their time window, instead of reporting them for deletion.
+  void choose_expiry_method();
 
  private:
+  bool needs_each_deletion() const;
   bool has_feed() const;
   bool is_leader() const;
   void keep_expired_rows_for(Duration time);

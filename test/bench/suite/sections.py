@@ -3,7 +3,7 @@ from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
-                       placement, regions, restores, scripts, security, series, sharding, socket_threads, transfer, two_builds)
+                       placement, regions, restores, scripts, security, series, sharding, socket_threads, time_windows, transfer, two_builds)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -79,6 +79,7 @@ FEATURES = {
     "moves": Section(large_node.moves, rounds=3, mib=1024),
     "memory-over-time": Section(memory.memory_over_time, seconds=7200, rate=1500),
     "cache": Section(cache.cache, rounds=3, seconds=1, keys=10_000),
+    "ttl-windows": Section(time_windows.ttl_windows, seconds=20, rate=5000, bytes=500, before=None),
     "series-codecs": Section(series.codecs, data=".", sets=None),
     "series-files": Section(series.files, data=".", sets=None),
     "series-add": Section(series.add, rounds=5, seconds=1),

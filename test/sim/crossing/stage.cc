@@ -128,6 +128,10 @@ void Stage::open_place() {
   record.ranges = life_.is(kRanges, "one") ? 1 : 2;
   if (is_convergent(record.replication.protocol) && record.sharding == server::Sharding::kHash && random_.chance(0.5))
     record.rebalancing = sharding::Rebalancing::kProportional;
+  if (!has_retention() && random_.chance(0.2)) {
+    record.strategy = storage::StrategyKind::kTwcs;
+    record.window_ms = 10'000;
+  }
   if (by_rule()) record.rules = {{std::string(kOwnPrefix)}};
   if (has_retention()) {
     // It hides the first three samples of a filled series, and no further one for as long as a life lasts.

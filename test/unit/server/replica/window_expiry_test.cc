@@ -1,0 +1,106 @@
+// Keys that expire with their time window under twcs.
+#include "base/random.h"
+#include "test/support/quiet_range.h"
+
+namespace cairn::test {
+namespace {
+
+struct WindowedKeys : QuietRange {
+  WindowedKeys() {
+    create_keyspace({.strategy = storage::StrategyKind::kTwcs, .window_ms = 1000});
+    REQUIRE(run({"SELECT", "16"}) == "+OK\r\n");
+  }
+  std::string run(const Words& command) { return last_reply(*nodes[0]->session, {command}); }
+  // Writes ten new keys a second.
+  void write_for(int seconds, int ttl_seconds) {
+    for (int i = 0; i < 10 * seconds; ++i, h.run_for(100 * kMillisecond))
+      REQUIRE(run({"SET", "key:" + std::to_string(++written), "value", "EX", std::to_string(ttl_seconds)}) ==
+              "+OK\r\n");
+  }
+  void restart(size_t node) {
+    const server::NodeOptions options = nodes[node]->options;
+    h.stop(options.addresses.peer);
+    nodes[node] = &h.start(options);
+    h.run_for(2 * kSecond);
+  }
+  void check_key_count(size_t keys) {
+    CHECK(run({"DBSIZE"}) == ":" + std::to_string(keys) + "\r\n");
+    for (HarnessNode* node : nodes) CHECK(replica(*node).tablet().row_sum().rows == static_cast<int64_t>(keys));
+  }
+  int written = 0;
+};
+
+TEST_CASE_METHOD(WindowedKeys, "twcs drops a window of expired keys unread, and writes no tombstone") {
+  for (int second = 0; second < 20; ++second) {
+    write_for(1, 5);
+    for (const storage::SstableInfo& table : replica(leader()).tablet().tables()) REQUIRE(table.tombstones == 0);
+    REQUIRE(run({"DBSIZE"}) == ":" + std::to_string(rows()) + "\r\n");
+    REQUIRE(rows() <= 75);
+  }
+  h.run_for(10 * kSecond);
+  check_key_count(0);
+  for (HarnessNode* node : nodes) {
+    CHECK(replica(*node).tablet().tables().empty());
+    CHECK(replica(*node).tablet().stats().amplification.expired_read_bytes == 0);
+  }
+  const LogIndex applied = replica(leader()).applied();
+  h.run_for(10 * kSecond);
+  CHECK(replica(leader()).applied() == applied);
+}
+
+TEST_CASE_METHOD(WindowedKeys, "an older version of a key does not return when the window of the newer one goes") {
+  run(GENERATE(Words{"SET", "k", "old"}, Words{"SET", "k", "old", "EX", "1000"}));
+  write_for(3, 2);
+  run({"SET", "k", "new", "EX", "2"});
+  h.run_for(20 * kSecond);
+  check_key_count(0);
+  CHECK(run({"GET", "k"}) == "$-1\r\n");
+}
+
+TEST_CASE_METHOD(WindowedKeys, "a client that begins to listen hears of a key that was left to its window") {
+  run({"SET", "listened", "value", "EX", "5"});
+  h.run_for(2 * kSecond);
+  server::Session& listener = client(follower());
+  SECTION("by a notification") {
+    last_reply(listener, {{"CONFIG", "SET", "notify-keyspace-events", "Ex"}, {"SUBSCRIBE", "__keyevent@16__:expired"}});
+  }
+  SECTION("by an invalidation") {
+    last_reply(listener, {{"HELLO", "3"}, {"SELECT", "16"}, {"CLIENT", "TRACKING", "ON"}, {"GET", "listened"}});
+  }
+  h.run_for(3500 * kMillisecond);
+  CHECK_THAT(take(listener), Catch::Contains("listened"));
+}
+
+TEST_CASE_METHOD(WindowedKeys, "a watched key that has gone with its window aborts the transaction") {
+  run({"SET", "k", "value", "EX", "2"});
+  run({"WATCH", "k"});
+  h.run_for(10 * kSecond);
+  REQUIRE(rows() == 0);
+  CHECK(last_reply(*nodes[0]->session, {{"MULTI"}, {"SET", "k", "other"}, {"EXEC"}}) == "*-1\r\n");
+}
+
+TEST_CASE_METHOD(WindowedKeys, "under twcs all replicas end with the exact count, whatever was overwritten") {
+  const uint64_t seed = GENERATE(Catch::Generators::range(1U, 25U));
+  CAPTURE(seed);
+  SeededRandom random(seed);
+  server::Session& listener = client(*nodes[0]);
+  std::map<std::string, bool> stays;
+  for (int step = 0; step < 200; ++step, h.run_for(random.below(200) * kMillisecond)) {
+    const std::string key = std::to_string(random.below(seed % 2 == 0 ? 50 : 2000));
+    const std::string value(seed % 3 == 0 && random.chance(0.1) ? 3000 : 5, 'v');
+    stays[key] = seed % 4 == 0 && random.chance(0.1);
+    const Words set = stays[key] ? Words{"SET", key, value}
+                                 : Words{"SET", key, value, "PX", std::to_string(random.between(900, 4000))};
+    REQUIRE(run(set) == "+OK\r\n");
+    if (random.chance(0.02)) stays[key] = run({"DEL", key}).empty();
+    if (random.chance(0.01)) restart(random.between(1, 2));
+    if (random.chance(0.02)) last_reply(listener, {{"CLIENT", "TRACKING", random.chance(0.3) ? "ON" : "OFF"}});
+  }
+  last_reply(listener, {{"CLIENT", "TRACKING", "OFF"}});
+  h.run_for(20 * kSecond);
+  check_key_count(static_cast<size_t>(std::ranges::count_if(stays, [](const auto& key) { return key.second; })));
+  for (const auto& [key, exists] : stays) REQUIRE(run({"EXISTS", key}) == (exists ? ":1\r\n" : ":0\r\n"));
+}
+
+}  // namespace
+}  // namespace cairn::test
