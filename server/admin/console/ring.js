@@ -6,7 +6,7 @@ import { plain } from "./text.js";
 const RADIUS = 180,
   RANGES_AT = 152,
   NAMED_MAX = 32,
-  WALK_MAX = 10;
+  WALK_MAX = 7;
 const shown = { ring: null, range: null, node: null, drawn: "" };
 
 // A virtual node owns the arc that ends at it.
@@ -48,18 +48,13 @@ function drawRanges({ ranges }) {
     });
 }
 
-// The virtual nodes are too close together to tell apart, so the walk from a range to its owners is drawn enlarged.
+// The virtual nodes are too close together to tell apart, so the middle shows the nodes that follow the range.
 function drawWalk({ points }, range) {
-  const first = Math.max(
-      points.findIndex((point) => point.at >= range.at),
-      0,
-    ),
-    wanted = new Set(range.owners),
-    steps = [];
-  while (wanted.size > 0 && steps.length < WALK_MAX) {
-    const { node } = points[(first + steps.length) % points.length];
-    steps.push({ node, owns: wanted.delete(node) });
-  }
+  const clockwise = [...points.filter(({ at }) => at >= range.at), ...points],
+    met = [...new Set(clockwise.map(({ node }) => node))];
+  const steps = met
+    .map((node) => ({ node, owns: range.owners.includes(node) }))
+    .filter(({ owns }, i) => owns || i < WALK_MAX);
   const marks = steps.map(({ node, owns }, i) => {
     const x = 15 * (i - (steps.length - 1) / 2),
       mark = drawn("g", { class: `step ${colour(node)}${owns ? " chosen" : ""}` });

@@ -16,6 +16,7 @@ from harness.runner import Runner
 PAGE = Path(ROOT, "docs/using/systems.md")
 POLICIES = ("fixed", "dynamic", "proportional")
 FIRST_RANGES = 6
+LARGE_KEYS = [key for key in map("large:{}".format, range(3000)) if slot_of(key) < 16384 // FIRST_RANGES][:300]  # These begin in one range.
 
 
 def replicas_of(cluster, keyspace):
@@ -83,7 +84,7 @@ def has_followed_policy(cluster, keyspace, joined):
     ranges = replicas_of(cluster, keyspace)
     taken = sum(joined in nodes for nodes in ranges.values())
     if keyspace["rebalancing"] == "dynamic":
-        return len(ranges) > keyspace["ranges"] and taken > 0
+        return taken > 0 and len({get(cluster, "/v1/ranges?keyspace=%s&key=%s" % (keyspace["name"], key))["id"] for key in LARGE_KEYS[::20]}) > 1
     if keyspace["rebalancing"] == "proportional" and keyspace["consensus"] not in ("quorum", "sites"):
         return len(ranges) == FIRST_RANGES // 3 * 4 and taken == 3 * len(ranges) // 4
     expect(len(ranges) == keyspace["ranges"], "%s has %d ranges" % (keyspace["name"], len(ranges)))
@@ -96,10 +97,9 @@ def all_under_a_join(workspace):
     cluster = Cluster(workspace.path, 3, settings).start()
     keyspaces = create_all(cluster)
     expect(len(keyspaces) == 33, "%d combinations are accepted" % len(keyspaces))
-    of_first_range = [key for key in map("large:{}".format, range(3000)) if slot_of(key) < 16384 // FIRST_RANGES][:300]
     with writing(cluster, keyspaces):
         for keyspace in keyspaces:
-            send(cluster.nodes[0], keyspace, [("SET", key, "x" * 5000) for key in of_first_range])
+            send(cluster.nodes[0], keyspace, [("SET", key, "x" * 5000) for key in LARGE_KEYS])
         for node in cluster.nodes:
             call(node, "POST", "/v1/storage/flush")
         joined = id_of(join(cluster, settings))
