@@ -3,8 +3,9 @@ import sys
 
 from celery import Celery, exceptions
 
-from common import PORTS, STOCK, TAG, repeat, say
+from common import PORTS, STOCK, TAG, make_pool_locks_reentrant, repeat, say
 
+make_pool_locks_reentrant()
 URL = "redis://127.0.0.1:%d" % PORTS[0]
 app = Celery("app", broker=URL + "/1" * STOCK, backend=URL + "/2" * STOCK)
 app.conf.update(worker_redirect_stdouts=False, task_acks_late=True)

@@ -1,6 +1,7 @@
 """What the Python programs share. run_libraries.py describes their environment and the lines that they print."""
 import itertools
 import os
+import threading
 import time
 
 PORTS = [int(port) for port in os.environ["PORTS"].split(",")]
@@ -11,6 +12,17 @@ STOCK = "STOCK" in os.environ
 
 def say(*words):
     os.write(1, (" ".join(map(str, words)).replace("\n", " ") + "\n").encode())
+
+
+def make_pool_locks_reentrant():
+    """Applies the workaround of docs/using/clients.md#known-problems for a deadlock in redis-py."""
+    import redis
+    reset = redis.ConnectionPool.reset
+
+    def reset_with_reentrant_lock(pool):
+        reset(pool)
+        pool._lock = threading.RLock()
+    redis.ConnectionPool.reset = reset_with_reentrant_lock
 
 
 def repeat(seconds, request):

@@ -6,7 +6,7 @@ import os
 import ssl
 import sys
 
-from common import PORTS, repeat, say
+from common import PORTS, make_pool_locks_reentrant, repeat, say
 
 NAME = "mymaster"
 PASSWORD = os.environ.get("PASSWORD")
@@ -35,6 +35,7 @@ def count():
 
 def celery(role):
     from celery import Celery
+    make_pool_locks_reentrant()
     url = ";".join("sentinel://%s127.0.0.1:%d" % (":%s@" % PASSWORD if PASSWORD else "", port) for port in PORTS)
     options = {"master_name": NAME, "sentinel_kwargs": FOR_SENTINELS}
     app = Celery("app", broker=url, backend=url)
