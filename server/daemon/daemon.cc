@@ -349,7 +349,7 @@ class Daemon {
     clients_.on_connections = [this](size_t count) {
       data_plane_.store().set_open_tables_max(descriptors_for_tables(count));
     };
-    clients_.serve(std::move(clients));
+    serve_once_joined(clients, clock_.now() + client_patience());
     signals_.stop.async_wait([this](const boost::system::error_code& error, int) {
       if (!error) shut_down();
     });
@@ -434,7 +434,7 @@ class Daemon {
     LoadingServer::Options options;
     options.clients_max = limits.clients_max;
     options.keepalive = limits.keepalive;
-    options.patience = std::min(kLoadingPatience, config_.node.wait_for_leader);
+    options.patience = client_patience();
     options.session.limits = limits.limits;
     options.session.local_address = config_.client_listen;
     options.tls_acceptor = clients_.door();
@@ -461,6 +461,16 @@ class Daemon {
     const Duration took = clock_.now() - began_;
     if (took >= kSecond) log_line(LogLevel::kInfo, fmt::format("the data were loaded in {} ms", took / kMillisecond));
     return {};
+  }
+
+  Duration client_patience() const { return std::min(kLoadingPatience, config_.node.wait_for_leader); }
+
+  // A new node learns the cluster's Redis version when it is accepted, and clients remember the first one that they
+  // see. Requires: `clients` outlives the run of the loop.
+  void serve_once_joined(std::vector<LoadedClient>& clients, Instant deadline) {
+    if (ending_.has_begun) return;
+    if (node_.identity().node.value != 0 || clock_.now() >= deadline) return clients_.serve(std::move(clients));
+    loop_.run_after(kMillisecond, [this, &clients, deadline] { serve_once_joined(clients, deadline); });
   }
 
   static bool answers_while_loading(std::string_view target) {

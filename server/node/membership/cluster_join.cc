@@ -131,8 +131,12 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   addresses_accepted_ = true;
   state_.identity.node = answer->node;
   state_.identity.cluster = answer->cluster;
-  // The answer has the cluster's format level, so clients need not wait until the directory is loaded.
-  (void)std::from_chars(answer->detail.data(), answer->detail.data() + answer->detail.size(), state_.identity.level);
+  // The answer has the cluster's format level and Redis version, so clients need not wait until the directory is
+  // loaded, and do not see the earlier versions in its log.
+  const std::string_view detail = answer->detail;
+  (void)std::from_chars(detail.data(), detail.data() + detail.size(), state_.identity.level);
+  if (const size_t space = detail.find(' '); space != std::string_view::npos)
+    state_.identity.redis_version = parse_redis_version(detail.substr(space + 1));
   if (const auto version = state_.identity.last_known_redis_version())
     data_plane_.router().hub().server.set_redis_version(*version);
   for (const auto& [id, address] : answer->peers) {
@@ -523,6 +527,11 @@ std::string ClusterJoin::acceptance_reply(NodeId node) const {
   accepted.cluster = state_.identity.cluster;
   accepted.node = node;
   accepted.detail = std::to_string(state_.directory.level());
+  // Older builds read the number, and ignore what follows it.
+  if (state_.directory.level() >= kRedisVersionLevel) {
+    const std::string_view row = state_.directory.shared(redis_version_row_key().front()).bytes;
+    accepted.detail += fmt::format(" {}", setting_name(recorded_redis_version(row)));
+  }
   accepted.system_replica = {node.value};
   for (const auto& [other, record] : state_.directory.nodes()) {
     if (record.membership != Membership::kLost) accepted.peers.emplace_back(other, record.addresses.peer);

@@ -5,14 +5,16 @@ import os
 import pathlib
 import re
 import subprocess
+import time
 
 from harness.backup_place import Place
-from harness.cluster import BINARY, Cluster, expect, http_get, info, wait_for
+from harness.cluster import BINARY, Cluster, Node, expect, free_base, http_get, info, wait_for
 from harness.redis_server import RedisServer
 from harness.resp import Client
 from harness.runner import Runner
 
 HERE = os.path.dirname(os.path.abspath(__file__))
+JOIN_PATIENCE = 0.5
 LIBRARY = "#!lua name=library\nredis.register_function('version', function() return redis.REDIS_VERSION end)"
 # The loop makes the script too long for the event loop.
 LONG_INFO = "for i = 1, 3e6 do end for _, key in ipairs(KEYS) do redis.call('GET', key) end return redis.call('INFO', 'memory')"
@@ -47,6 +49,17 @@ def setting(workspace):
     for node in cluster.nodes[::2]:
         node.start()
     expect_version(cluster.wait_ready(), b"7.0.15", b"19.989999999999998")
+
+
+def join(workspace):
+    """A client that connects as soon as a new node listens gets the version of the cluster, unless the join is slow."""
+    cluster = Cluster(workspace.path, 1).start()
+    select(cluster, "7.0")
+    began = time.monotonic()
+    node = Node(workspace.sub("node2"), free_base(), 2, flags=["--join", "127.0.0.1:%d" % cluster.nodes[0].peer]).start()
+    with wait_for(node.client_connection, "the client port", pause=0.001) as client:
+        version = client("HELLO")[3]
+    expect(version == b"7.0.15" or time.monotonic() - began >= JOIN_PATIENCE, "a joining node reports %r" % version)
 
 
 def upgrade(workspace, released):
@@ -174,7 +187,7 @@ def client_cache(workspace, python, kills):
 
 def main():
     runner = Runner(__doc__)
-    for check in setting, restore, consumers, monitors:
+    for check in setting, join, restore, consumers, monitors:
         runner.check("version_" + check.__name__, check)
     runner.check_with("CAIRND_RELEASED", "version_upgrade", upgrade)
     runner.check_with("REDIS_PY", "version_client_cache", lambda workspace, python: client_cache(workspace, python, runner.rounds(2, 20)))
