@@ -95,6 +95,16 @@ TEST_CASE("a key with a long history counts like a fresh copy of it") {
   CHECK(ratio >= 0.9);
 }
 
+TEST_CASE("a sorted set with one member left in each leaf counts less than twice as much as a fresh copy") {
+  LimitedKeyspace h;
+  constexpr int kMembers = 15'000, kStep = 25;
+  h.repeat("ZADD k {0} m{0}", kMembers);
+  for (int rank = 1; rank <= kMembers / kStep; ++rank)
+    test::run_line(h, fmt::format("ZREMRANGEBYRANK k {} {}", rank, rank + kStep - 2));
+  REQUIRE(test::run_line(h, "ZCARD k") == ":600\r\n");
+  CHECK(h.ratio_to_fresh_copy() < 2);
+}
+
 TEST_CASE("a string that counts twice from a lower level is written anew at its next change") {
   LimitedKeyspace h;
   h.sink.rows.level = kOverlayPatchesLevel - 1;
