@@ -415,7 +415,7 @@ def first_users_missed(workspace):
 
     leader = wait_for(lambda: next(filter(locks_the_cluster, network.nodes), None), "the first admin", 60)
     with leader.inside():
-        wait_for(lambda: call(leader, ADMIN, "PUT", "/v1/users/default", {"password": SECRET}).status < 300, "a password for clients")
+        wait_for(lambda: b"the change is stored" in call(leader, ADMIN, "PUT", "/v1/users/default", {"password": SECRET}).body, "a password for clients")
     for node in network.nodes:
         with node.inside():
             wait_for(lambda node=node: call(node, {}, "POST", "/v1/commands", {"commands": [["PING"]]}).status in (401, 503), "a refusal")
