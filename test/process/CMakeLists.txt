@@ -194,6 +194,8 @@ cairn_process_test(recovery CI 14)
 cairn_process_test(repair USUAL 2 ONLY found_by_a_scrub)
 cairn_process_test(repair CI 4)
 cairn_process_test(restart SMOKE 13)
+cairn_process_test(sites CI 10 ONLY isolated_site)
+cairn_process_test(sites DEEP 15)
 cairn_process_test(snapshot DEEP 25)
 cairn_process_test(standstill CI 4)
 

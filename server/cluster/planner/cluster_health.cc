@@ -215,7 +215,9 @@ class Summary {
     }
     never_made_ += copies.size() < wanted && view_.now >= view_.settled_at ? 1 : 0;
     if (copies.size() < wanted) most_wanted_ = std::max(most_wanted_, wanted);
-    const size_t to_change = needed.to_elect == 0 ? consensus::majority(copies.size()) : needed.to_elect;
+    size_t to_change = needed.to_elect == 0 ? consensus::majority(copies.size()) : needed.to_elect;
+    if (range.replication.protocol == consensus::Protocol::kSites)
+      to_change = site_replicas_needed_for_move(copies.size());
     stranded_ += heard < to_change || (needed.to_elect != 0 && heard < needed.to_answer) ? 1 : 0;
     if (range.id.value != 0) most_copies_ = std::max(most_copies_, std::min(copies.size(), wanted));
     if (heard < needed.to_answer && needed.to_elect != 0 && leads_without_lost_replicas(copies, claim))

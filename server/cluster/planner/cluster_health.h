@@ -93,6 +93,10 @@ struct HealthSummary {
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }
 };
 
+// How many replicas of a `sites` range must answer, so that another one can be replaced. The move ends when most of its
+// new members have the data, and the new replica is one of those.
+constexpr size_t site_replicas_needed_for_move(size_t replicas) { return replicas < 2 ? 1 : replicas / 2; }
+
 // Counts the ranges that are in trouble, and words the messages for the operator. Pure.
 HealthSummary summarize_cluster_health(const HealthView& view);
 

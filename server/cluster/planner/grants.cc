@@ -6,6 +6,7 @@
 #include <set>
 
 #include "consensus/quorum_rule.h"
+#include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
@@ -26,6 +27,8 @@ Error operator_request_error(fmt::format_string<Args...> format, Args&&... args)
 bool has_reachable_quorums(const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
   const auto reached =
       std::ranges::count_if(row.members, [&](const auto& member) { return facts.reaches(member.first); });
+  if (consensus::protocol_of(row.keyspace_id) == consensus::Protocol::kSites)
+    return static_cast<size_t>(reached) >= site_replicas_needed_for_move(row.members.size());
   return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
 }
 

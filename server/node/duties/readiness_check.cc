@@ -37,6 +37,12 @@ NodeCounts count_members_and_reachable(const NodeState& state) {
   return counts;
 }
 
+// The clients of such a site probably reach no other, so they are served here or not at all.
+bool is_in_isolated_site(const NodeState& state) {
+  const NodeCounts nodes = count_members_and_reachable(state);
+  return 2 * nodes.reached <= nodes.members && can_site_work_alone(state);
+}
+
 // Whether enough replicas are within reach to answer a read at the default consistency level.
 bool can_reach_read_quorum(const NodeState& state, const sharding::RangeDescriptor& range, size_t reached_nodes) {
   const auto reached = static_cast<size_t>(std::ranges::count_if(range.members | std::views::keys, [&](NodeId node) {
@@ -77,6 +83,7 @@ std::string unreached_nodes_text(const NodeState& state) {
 }  // namespace
 
 void ReadinessCheck::tick(Instant now) {
+  isolation_.update(now, is_in_isolated_site(state_));
   if (!awaits_leaders_) return;
   const size_t leaderless = count_leaderless_ranges();
   if (awaits_until_ == 0 || !why_startup_is_unfinished().empty() || !why_ranges_are_unserved().empty()) {
@@ -128,7 +135,7 @@ std::string ReadinessCheck::why_startup_is_unfinished() const {
 std::string ReadinessCheck::why_not_ready_locally() const {
   if (state_.draining) return "draining";
   if (std::string why = why_startup_is_unfinished(); !why.empty()) return why;
-  switch (state_.network.of(state_.identity.node)) {
+  switch (isolation_.has_lasted() ? Ailment::kNone : state_.network.of(state_.identity.node)) {
     case Ailment::kSlow: return "this node keeps answering the others late";
     case Ailment::kBroken: return "this node is cut off from most others";
     case Ailment::kNone: break;
@@ -163,6 +170,7 @@ std::string ReadinessCheck::why_ranges_are_unserved() const {
   for (const auto& [id, service] : keyspaces) {
     if (is_reason_to_stay_ready(id, service, nodes)) return {};
   }
+  if (is_in_isolated_site(state_)) return {};
   if (const size_t leaderless = count_leaderless_ranges(); leaderless > 0) return leaderless_text(leaderless);
   return "this node reaches too few replicas" + unreached_nodes_text(state_);
 }

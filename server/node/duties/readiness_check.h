@@ -6,6 +6,7 @@
 #include <string>
 
 #include "base/types.h"
+#include "server/cluster/state/site_isolation.h"
 #include "server/node/duties/node_part.h"
 
 namespace cairn::server {
@@ -35,6 +36,7 @@ class ReadinessCheck : NodePart {
   // A node that starts waits for all its leaders, but only for a moment, because a range may have lost its majority.
   bool awaits_leaders_ = true;
   Instant awaits_until_ = 0;
+  SiteIsolation isolation_;
 };
 
 }  // namespace cairn::server

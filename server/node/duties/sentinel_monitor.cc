@@ -77,6 +77,7 @@ NodeId SentinelMonitor::recorded_master() const {
 
 SentinelView::Record SentinelMonitor::master_record_freshness() const {
   using Record = SentinelView::Record;
+  if (isolation_.has_lasted()) return Record::kOverdue;
   const Instant now = loop_.now();
   const bool may_be_stale = refreshed_at_ <= lost_contact_at_ || now - last_tick_ > kLongStall;
   if (may_be_stale && state_.directory.nodes().size() > 1) return Record::kStale;
@@ -128,6 +129,8 @@ SentinelNode::State SentinelMonitor::sentinel_state_of(const NodeRecord& record)
   const NodeId id = record.id;
   const bool is_self = id == state_.identity.node;
   if (is_self ? state_.draining : state_.leaving.leaving(id)) return State::kDown;
+  if (isolation_.has_lasted())
+    return record.zone == state_.options.zone && state_.reaches(id) ? state_of_serving_node(record) : State::kDown;
   if (state_.network.of(id) != Ailment::kNone) return State::kDown;
   if (!state_.reaches(id)) return is_reachable_from_any_peer(id) ? State::kUnseen : State::kDown;
   const auto hears = [&](NodeId other) {
@@ -137,8 +140,13 @@ SentinelNode::State SentinelMonitor::sentinel_state_of(const NodeRecord& record)
   if (!can_reach_majority(hears)) return State::kDown;
   // A node that has just started may have heard a faulty node first.
   if (!is_self && !state_.network.has_judged(id)) return State::kUnseen;
+  return state_of_serving_node(record);
+}
+
+SentinelNode::State SentinelMonitor::state_of_serving_node(const NodeRecord& record) const {
+  using State = SentinelNode::State;
   // TLS clients cannot connect to a node whose certificate has expired, so it is the last resort, like a drained one.
-  if (health_.tls_status_of(id).value_or(TlsFacts()).client_certificate_expired) return State::kDrained;
+  if (health_.tls_status_of(record.id).value_or(TlsFacts()).client_certificate_expired) return State::kDrained;
   return record.membership == Membership::kUp ? State::kUp : State::kDrained;
 }
 
@@ -166,6 +174,8 @@ bool SentinelMonitor::is_reachable_from_any_peer(NodeId node) const {
 }
 
 void SentinelMonitor::tick(Instant now) {
+  const bool has_majority = can_reach_majority([this](NodeId node) { return state_.reaches(node); });
+  isolation_.update(now, !has_majority && can_site_work_alone(state_));
   refresh_master_record(now);
   if (state_.directory.level() >= kSentinelMasterLevel) replace_master_if_needed(now);
   last_tick_ = now;

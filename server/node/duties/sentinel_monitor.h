@@ -6,6 +6,7 @@
 #include <functional>
 
 #include "base/listener_kind.h"
+#include "server/cluster/state/site_isolation.h"
 #include "server/node/duties/node_part.h"
 #include "server/session/parts/sentinel_view.h"
 
@@ -31,6 +32,7 @@ class SentinelMonitor : NodePart {
   void replace_master_if_needed(Instant now);
   void publish_events();
   SentinelNode::State sentinel_state_of(const NodeRecord& record) const;
+  SentinelNode::State state_of_serving_node(const NodeRecord& record) const;
   bool can_reach_majority(const std::function<bool(NodeId)>& is_reachable) const;
   bool is_reachable_from_any_peer(NodeId node) const;
 
@@ -41,7 +43,8 @@ class SentinelMonitor : NodePart {
   // The record is current if a read of the system range has finished that began after the last loss of contact.
   Instant lost_contact_at_ = 0, refreshed_at_ = 0;
   bool is_refreshing_ = false;
-  NodeId doubted_master_;  // The master whose connection broke last, and the time until which it is in doubt.
+  SiteIsolation isolation_;  // While it lasts, the site has a master of its own.
+  NodeId doubted_master_;    // The master whose connection broke last, and the time until which it is in doubt.
   Instant doubted_until_ = 0;
   std::array<SentinelEvents, kListenerKinds.size()> events_;  // For each of kListenerKinds.
 };

@@ -1,0 +1,74 @@
+#!/usr/bin/env python3
+"""A site of a `sites` keyspace works without the other sites, and without a dead node."""
+from harness.cluster import Cluster, expect, http_request, wait_for
+from harness.command_line import cairnd_at
+from harness.health import said
+from harness.operations import create_keyspace, id_of, wait_whole
+from harness.runner import Runner
+
+KEYS = ["cart:%d" % i for i in range(40)]
+
+
+def start(workspace, zones, **keyspace):
+    cluster = Cluster(workspace.path, len(zones), {"cluster.ranges": 1})
+    for node, zone in zip(cluster.nodes, zones):
+        node.flags.append("--cluster.zone=" + zone)
+    wait_whole(cluster.start())
+    number = create_keyspace(cluster, name="carts", consensus="sites", ranges=4, **keyspace)["number"]
+    wait_whole(cluster, spare=False)
+    return cluster, number
+
+
+def run_on_keys(node, number, command, *arguments):
+    with node.client_connection() as client:
+        return set(client.pipeline([("SELECT", number), *((command, key, *arguments) for key in KEYS)])[1:])
+
+
+def master_port(node):
+    with node.client_connection() as client:
+        return int(client("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")[1])
+
+
+def readiness(node):
+    return http_request(node.admin, "GET", "/readyz")[0]
+
+
+def isolated_site_keeps_its_clients(workspace):
+    cluster, number = start(workspace, "aabcc")
+    others, site = cluster.nodes[:3], cluster.nodes[3:]
+    master = min(site, key=id_of)
+    for node in others:
+        node.kill()
+    wait_for(lambda: {master_port(node) for node in site} == {master.client}, "one master in the site", pause=0.1)
+    expect([readiness(node) for node in site] == [200, 200], "the site is ready")
+    expect(run_on_keys(master, number, "SET", "book") == {b"OK"}, "the site takes writes")
+    site[1].kill()
+    wait_for(lambda: readiness(site[0]) == 503, "that a node with half of the keys is unready", pause=0.1)
+    for node in (*others, site[1]):
+        node.start()
+    cluster.wait_ready()
+    wait_for(lambda: len({master_port(node) for node in cluster.nodes}) == 1, "one master for all", pause=0.1)
+
+
+def site_without_write_quorum_is_unready(workspace):
+    cluster, _ = start(workspace, "abc", write_quorum=2)
+    for node in cluster.nodes[:2]:
+        node.kill()
+    wait_for(lambda: readiness(cluster.nodes[2]) == 503, "an unready node", pause=0.1)
+
+
+def dead_node_of_two_sites_leaves(workspace):
+    cluster, number = start(workspace, "aabb", replication_factor=2)
+    first, dead = cluster.nodes[0], id_of(cluster.nodes[3])
+    expect(run_on_keys(first, number, "SET", "book") == {b"OK"}, "the writes")
+    cluster.nodes[3].kill()
+    wait_for(lambda: "cairnd node decommission %d" % dead in str(said(first)["messages"]), "the advice", pause=0.1)
+    cairnd_at(first, "node", "decommission", dead, "--yes")
+    wait_for(lambda: run_on_keys(cluster.nodes[2], number, "GET") == {b"book"}, "all keys in the second site", pause=0.1)
+
+
+if __name__ == "__main__":
+    runner = Runner(__doc__)
+    for check in (isolated_site_keeps_its_clients, site_without_write_quorum_is_unready, dead_node_of_two_sites_leaves):
+        runner.check(check.__name__, check)
+    runner.finish()
