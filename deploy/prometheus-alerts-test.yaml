@@ -88,6 +88,8 @@ tests:
       - {series: 'cairn_jobs_progress{instance="c"}', values: '7x50'}
       - {series: 'cairn_status_messages{instance="c",name="link_slow"}', values: '0x39 1 0 1 0 1 0 1'}
       - {series: 'cairn_status_messages{instance="c",name="feed_lags"}', values: '0x40 1x10'}
+      - {series: 'cairn_status_messages{instance="c",name="standby_lags"}', values: '0x40 1x10'}
+      - {series: 'cairn_status_messages{instance="c",name="primary_zone_unmet"}', values: '1x50'}
       - {series: 'cairn_status_messages{instance="c",name="feed_gap"}', values: '0x44 1x5'}
       - {series: 'cairn_status_messages{instance="c",name="import_blocks_writes"}', values: '0x40 1x10'}
       - {series: 'cairn_backup_stores_overdue{instance="c"}', values: '1x50'}
@@ -107,6 +109,8 @@ tests:
           - {labels: '{alertname="CairnJobStuck"}', value: 1}
           - {labels: '{alertname="CairnIntentsStay"}', value: 1}
           - {labels: '{alertname="CairnFeedLags"}', value: 1}
+          - {labels: '{alertname="CairnStandbyLags"}', value: 1}
+          - {labels: '{alertname="CairnPrimaryZoneUnmet"}', value: 1}
           - {labels: '{alertname="CairnFeedGap"}', value: 1}
           - {labels: '{alertname="CairnWritesBlocked"}', value: 1}
           - {labels: '{alertname="CairnBackupTooOld"}', value: 1}

@@ -71,6 +71,20 @@ groups:
         annotations:
           summary: "Clients cannot write, and the status says {{ $labels.name }}"
           action: "`cairnd status` names the keyspaces or nodes, and the command that ends it."
+      - alert: CairnStandbyLags
+        expr: max by (job) (cairn_status_messages{name="standby_lags"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby zone is behind, so promoting it would lose writes"
+          action: "`cairnd status` says how far. Check its nodes, and the link between the zones."
+      - alert: CairnPrimaryZoneUnmet
+        expr: max by (job) (cairn_status_messages{name="primary_zone_unmet"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The primary or the standby zone has too few replicas of some ranges"
+          action: "`cairnd status` names the zone. Add nodes or disk space there."
       - alert: CairnFeedLags
         expr: max by (job) (cairn_status_messages{name="feed_lags"}) > 0
         for: 15s

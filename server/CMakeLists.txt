@@ -8,7 +8,8 @@ file(GLOB cuts CONFIGURE_DEPENDS coordination/cut/*.cc)
 list(FILTER cuts EXCLUDE REGEX "key_pages")  # Every key of a backup runs through this file.
 cairn_library(cairn_server_core
   DIRS ${core_folders}
-  COLD commands/info coordination/feed session/answers cluster/backups cluster/planner node/duties node/membership ${cuts} ${node_admin}
+  COLD commands/info coordination/feed session/answers cluster/backups cluster/zones cluster/planner node/duties node/membership
+    ${cuts} ${node_admin}
   UNITS "commands/json commands/bloom commands/search commands/series" "commands resp lua prometheus" "session call replica"
     coordination
   PLANTED_UNITS "ranges cluster coordination"

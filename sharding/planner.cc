@@ -7,6 +7,7 @@
 
 #include "sharding/leader_gathering.h"
 #include "sharding/plan_draft.h"
+#include "sharding/primary_zone.h"
 
 namespace cairn::sharding {
 namespace {
@@ -71,7 +72,8 @@ void replace_dead_or_leaving_replica(PlanDraft& draft, PlanDraft::Range& range, 
   PlanDraft::Node& from = draft.node(*lost);
   const std::string reason = node_text(*lost) + (role == Role::kDead ? " has been silent for too long" : " leaves");
   if (range.replicas.size() > draft.options.copies) return draft.move(range, &from, nullptr, reason);
-  if (PlanDraft::Node* to = best_replica_node_unless_busy(draft, range, &from)) draft.move(range, &from, to, reason);
+  PlanDraft::Node* to = best_replica_node_unless_busy(draft, range, &from);
+  if (to != nullptr && !gives_up_working_standby(draft, range, from, *to)) draft.move(range, &from, to, reason);
 }
 
 void plan_replica_count_change(PlanDraft& draft, PlanDraft::Range& range) {
@@ -175,10 +177,11 @@ PlanDraft::PlanDraft(const ClusterFacts& facts, const PlannerOptions& settings)
 
 Crowding PlanDraft::crowding(const Range& range, const Node& node, const Node* without) {
   Crowding found;
-  if (node.is->zone.empty() && node.is->machine.empty()) return found;
+  if (node.is->zone.empty() && node.is->machine.empty() && !range.is->quotas.applies()) return found;
   for (const NodeId id : range.replicas) {
     if (const Node& holder = this->node(id); &holder != without) found.add(*node.is, *holder.is);
   }
+  if (range.is->quotas.applies()) found.zone_mates = range.is->quotas.cost(node.is->zone, found.zone_mates);
   return found;
 }
 
@@ -248,7 +251,7 @@ void plan_zones(PlanDraft& draft) {
   zones.erase(std::ranges::unique(zones).begin(), zones.end());
   if (zones.size() < 2) return;
   for (PlanDraft::Range& range : draft.ranges) {
-    if (!range.free()) continue;
+    if (!range.free() || range.is->quotas.applies()) continue;
     const auto crowd = [&](NodeId id) {
       const PlanDraft::Node& node = draft.node(id);
       return std::pair(draft.crowding(range, node, &node), node.weight);
@@ -277,6 +280,7 @@ std::vector<Order> plan(const ClusterFacts& facts, const PlannerOptions& options
   PlanDraft draft(facts, options);
   if (options.balance) draft.gathering_nodes = choose_gathering_nodes(facts);
   plan_repairs(draft);
+  plan_zone_quotas(draft);
   if (options.balance) {
     plan_moves_off_full_disks(draft);
     plan_zones(draft);

@@ -10,6 +10,7 @@
 
 #include "base/types.h"
 #include "sharding/rebalancing.h"
+#include "sharding/zone_quotas.h"
 
 namespace cairn::sharding {
 
@@ -54,6 +55,8 @@ struct RangeCondition {
   NodeId clients_node = {};
   std::string clients_zone = {};
   std::vector<std::string> leader_zones = {};  // Its keyspace wants leaders there, in the order of preference.
+  ZoneQuotas quotas = {};
+  NodeId leader = {};  // The node that leads the range now, or 0 if that is not known.
 };
 
 // What the commands of a keyspace are like. A command *crosses* if it uses several slots or lists keys. The leader of a

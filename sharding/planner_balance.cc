@@ -7,6 +7,7 @@
 #include "sharding/leader_places.h"
 #include "sharding/placement.h"
 #include "sharding/plan_draft.h"
+#include "sharding/primary_zone.h"
 
 namespace cairn::sharding {
 namespace {
@@ -57,14 +58,15 @@ std::string describe_node_imbalance(const PlanDraft& draft, const Node& from, co
 
 // Moves a replica to one of its `owners` on the hash ring that is below its share, from a non-owner that is above its
 // share.
-void move_replica_to_ring_owner(PlanDraft& draft, Range& range, const std::vector<NodeId>& owners, double share) {
+void move_replica_to_ring_owner(PlanDraft& draft, const BalanceGroup& group, Range& range,
+                                const std::vector<NodeId>& owners, double share) {
   for (const NodeId id : owners) {
     Node& to = draft.node(id);
     if (range.on(id) || !to.takes() || !draft.may_move(to) || static_cast<double>(to.weight + 1) > share) continue;
     if (!to.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes)) continue;
     for (const NodeId holder : range.replicas) {
       Node& from = draft.node(holder);
-      if (std::ranges::find(owners, holder) != owners.end() || !from.takes() || !draft.may_move(from)) continue;
+      if (std::ranges::find(owners, holder) != owners.end() || !group.takes(from) || !draft.may_move(from)) continue;
       if (static_cast<double>(from.weight) <= share) continue;
       if (draft.crowding(range, to, &from) > draft.crowding(range, from, &from)) continue;
       if (move_empties_leader_location(draft, range, from, to)) continue;
@@ -121,14 +123,12 @@ class SmoothWeights {
   std::unordered_map<uint64_t, Led> led_;
 };
 
-}  // namespace
-
 // Moves replicas only from nodes above the mean weight to nodes below it, so that no replica moves twice.
-void plan_weights(PlanDraft& draft) {
+void plan_weights_within(PlanDraft& draft, const BalanceGroup& group) {
   std::set<std::pair<uint64_t, Node*>> open;
   uint64_t sum = 0, count = 0;
   for (Node& node : draft.nodes) {
-    if (!node.takes()) continue;
+    if (!group.takes(node)) continue;
     sum += node.weight;
     ++count;
     if (draft.may_move(node)) open.emplace(node.weight, &node);
@@ -138,7 +138,7 @@ void plan_weights(PlanDraft& draft) {
   const uint64_t tolerance = draft.options.policy == Rebalancing::kDynamic ? mean / kToleranceShare : 0;
   // An underfilled node that is at its limit of concurrent moves keeps its priority as a target.
   const bool lacks = std::ranges::any_of(
-      draft.nodes, [&](const Node& node) { return node.takes() && node.weight < mean && !draft.may_move(node); });
+      draft.nodes, [&](const Node& node) { return group.takes(node) && node.weight < mean && !draft.may_move(node); });
   while (open.size() >= 2 && open.rbegin()->first > mean) {
     Node& from = *open.extract(std::prev(open.end())).value().second;
     size_t tried = 0;
@@ -160,11 +160,11 @@ void plan_weights(PlanDraft& draft) {
 }
 
 // The ring says which ranges a node gets, and its share says how many. plan_weights() evens out what chance has left.
-void plan_ring(PlanDraft& draft) {
+void plan_ring_within(PlanDraft& draft, const BalanceGroup& group) {
   std::vector<RingNode> members;
   uint64_t replicas = 0;
   for (const Node& node : draft.nodes) {
-    if (!node.takes()) continue;
+    if (!group.takes(node)) continue;
     members.push_back({node.is->id, 1});
     replicas += node.weight;
   }
@@ -173,9 +173,18 @@ void plan_ring(PlanDraft& draft) {
   const double share = static_cast<double>(replicas) / static_cast<double>(members.size());
   for (Range& range : draft.ranges) {
     if (!range.free()) continue;
-    move_replica_to_ring_owner(draft, range, ring.owners(ring_place(range.is->first_slot), draft.options.copies),
-                               share);
+    move_replica_to_ring_owner(draft, group, range, ring.owners(ring_place(range.is->first_slot), group.copies), share);
   }
+}
+
+}  // namespace
+
+void plan_weights(PlanDraft& draft) {
+  for (const BalanceGroup& group : balance_groups(draft)) plan_weights_within(draft, group);
+}
+
+void plan_ring(PlanDraft& draft) {
+  for (const BalanceGroup& group : balance_groups(draft)) plan_ring_within(draft, group);
 }
 
 // Leaders spread evenly over the nodes that choose_leaders() allows. A busy range counts for several.

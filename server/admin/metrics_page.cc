@@ -74,6 +74,10 @@ void add_feeds(MetricsText& page, const NodeAdmin& node) {
 void add_cluster(MetricsText& page, const NodeAdmin& node) {
   add_feeds(page, node);
   const HealthSummary& health = node.health();
+  if (health.standby_lag) {
+    page.gauge("cairn_standby_lag_seconds", "Age of the oldest write that the standby zone may lack, in any range.",
+               number(*health.standby_lag) * 1e-9);
+  }
   for (const auto& [state, count] :
        {std::pair("leaderless", health.leaderless), std::pair("refusing_writes", health.refusing),
         std::pair("short_of_copies", health.short_of_copies), std::pair("at_risk", health.at_risk)}) {
@@ -110,6 +114,8 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
                            "disk_low",
                            "feed_lags",
                            "feed_gap",
+                           "standby_lags",
+                           "primary_zone_unmet",
                            "import_blocks_writes",
                            "restore_blocks_writes",
                            "prefix_rule_pending",

@@ -264,8 +264,8 @@ void NodeAdmin::gather_acl_logs(std::function<void(RangeReport)> done) {
   data_plane_.reports().gather_acl_log_from_nodes(std::move(done));
 }
 
-Result<Losses> NodeAdmin::assess_loss_of_nodes(const std::set<NodeId>& lost) const {
-  return recovery_.assess_loss_of_nodes(lost, health_.ranges_with_damaged_replicas());
+Result<Losses> NodeAdmin::assess_loss_of_nodes(const std::set<NodeId>& lost, std::string_view zone) const {
+  return recovery_.assess_loss_of_nodes(lost, zone, health_.ranges_with_damaged_replicas());
 }
 
 Result<void> NodeAdmin::declare_nodes_lost(const std::set<NodeId>& lost) {

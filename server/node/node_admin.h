@@ -175,7 +175,7 @@ class NodeAdmin : NodePart {
   const KeyspaceChoices& keyspace_choices() const;
   void gather_acl_logs(std::function<void(RangeReport)> done);  // Collects the ACL LOG of all nodes.
   // See QuorumLossRecovery.
-  Result<Losses> assess_loss_of_nodes(const std::set<NodeId>& lost) const;
+  Result<Losses> assess_loss_of_nodes(const std::set<NodeId>& lost, std::string_view zone = {}) const;
   Result<void> declare_nodes_lost(const std::set<NodeId>& lost);
   // flush() and compact() require a replica of the range on this node.
   void flush(RangeId range);

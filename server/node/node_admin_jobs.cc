@@ -151,15 +151,16 @@ Advice NodeAdmin::advice() const {
       facts.nodes.back().table_indexes = told->table_indexes;
     }
   }
+  const PlannerFacts planned = planner_.build_planner_input();
   if (const Replica* system = data_plane_.system_replica(); located && system != nullptr) {
-    facts.ranges.push_back({kSystemRange, {}});
+    const TwoZones zones = two_zones_of(planned);
+    facts.ranges.push_back({kSystemRange, {}, zones.quotas().applies()});
     for (const auto& voter : system->core().configuration().voters) facts.ranges.back().voters.push_back(voter.node);
     for (const auto& [id, row] : directory().ranges()) {
       if (consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kSites)
-        facts.ranges.push_back({id, sharding::nodes_of(row.members)});
+        facts.ranges.push_back({id, sharding::nodes_of(row.members), zones.quotas(row.keyspace_id).applies()});
     }
   }
-  const PlannerFacts planned = planner_.build_planner_input();
   facts.jobs = all_jobs_of(*this, planned, recovery_.is_recovery_pending());
   collect_keyspace_advice_inputs(planned, facts);
   facts.given_up = identity().given_up;
@@ -170,6 +171,7 @@ Advice NodeAdmin::advice() const {
   for (WriteBlock& block : write_blocks()) {
     if (block.reason != WriteBlock::Reason::kRanges) advice.warnings.push_back(std::move(block.message));
   }
+  if (!facts.ranges.empty()) add_primary_zone_advice(planned, facts.ranges.front().voters, advice);
   std::ranges::move(unmet_leader_zone_messages(planned), std::back_inserter(advice.notes));
   std::ranges::move(gathered_leader_messages(planned), std::back_inserter(advice.notes));
   return advice;

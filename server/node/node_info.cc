@@ -7,6 +7,7 @@
 
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/wire/address.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/lua/vm/engine.h"
 #include "server/node/footprint.h"
@@ -116,7 +117,9 @@ bool Node::cluster_ready(std::string* why) const {
   const auto configuration = data_plane_.system_replica()->core().status().configuration;
   const auto staying =
       std::ranges::count_if(state_.directory.nodes(), [](const auto& node) { return !node.second.leaves(); });
-  const size_t wanted = std::min<size_t>({state_.directory.cluster()->initial_nodes, static_cast<size_t>(staying), 5});
+  const size_t enough = TwoZones(state_.directory).quotas().applies() ? 3 : 5;
+  const size_t wanted =
+      std::min<size_t>({state_.directory.cluster()->initial_nodes, static_cast<size_t>(staying), enough});
   if (configuration.joint() || configuration.voters.size() < wanted) {
     return missing(why, fmt::format("the system range has {} of {} voters", configuration.voters.size(), wanted));
   }

@@ -164,6 +164,7 @@ std::unique_ptr<consensus::ReplicatedLog> Ranges::make_consensus_core(const shar
   const Instant free_at = node_.first_life ? 0 : started_at_ + node_.options.link.promise;
   raft.boot_silence = free_at - std::min(free_at, loop_.now());
   raft.first_candidate = range.id.value;
+  raft.transfer_lag_max += kEntriesUnderWayMax;  // Those who ask for a transfer apply the narrower limit.
   raft.accept_quorum = range.accept_quorum;
   return consensus::make_core(consensus::protocol_of(range.keyspace_id), node_.identity.node, id,
                               node_.identity.incarnation, raft, node_, *storage_.env().random, loop_.now(),

@@ -10,6 +10,7 @@
 #include "server/ranges/awaited_snapshot.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/stale_copy.h"
+#include "server/ranges/stranded_replica.h"
 #include "server/replica/replica.h"
 #include "storage/tablet/background_jobs.h"
 #include "storage/tablet/tablet.h"
@@ -27,8 +28,9 @@ const std::string kRefused = "the receiver has refused it or has failed; its log
 const std::string kNoRoomThere = "the receiver has no space for it";
 
 // In Multi-Paxos a candidate may lack what only a replica that has left knows to be chosen.
-bool may_send(const Replica* replica) {
+bool may_send(const Replica* replica, const NodeState& node) {
   if (replica == nullptr) return false;
+  if (is_stranded(*replica, node) && replica->applier().sound()) return true;
   const consensus::ReplicatedLog& core = replica->core();
   const bool left = std::ranges::count(core.configuration().voters, replica->id(), &consensus::Member::replica) == 0;
   return core.role() == consensus::Role::kLeader ||
@@ -133,7 +135,7 @@ void Snapshots::start_queued() {
           Outgoing& out = found->second;
           Replica* replica = ranges_.find(out.range);
           if (checkpoint) out.checkpoint = std::move(*checkpoint);
-          if (!may_send(replica)) return drop_outgoing(id);
+          if (!may_send(replica, node_)) return drop_outgoing(id);
           if (!checkpoint && checkpoint.error().code == ErrorCode::kUnavailable)
             return drop_outgoing(id);  // it has split
           if (!checkpoint) return end_outgoing(id, to_string(checkpoint.error()));
@@ -385,8 +387,9 @@ void Snapshots::tick(Instant now) {
   bool queued = false;
   for (auto& [id, out] : outgoing_) {
     const Replica* replica = ranges_.find(out.range);
-    const bool wanted = may_send(replica) && replica->core().configuration().find(out.peer) != nullptr;
-    const bool taken_back = may_send(replica) && !wanted;  // its receiver has left the range
+    const bool wanted = may_send(replica, node_) &&
+                        (replica->core().configuration().find(out.peer) != nullptr || is_stranded(*replica, node_));
+    const bool taken_back = may_send(replica, node_) && !wanted;  // its receiver has left the range
     if (out.sending() && !taken_back && (wanted || !out.broken)) {
       if (now > out.progress + patience(out)) late.push_back(id);
       // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.

@@ -12,6 +12,7 @@
 #include "server/ranges/ranges.h"
 #include "server/ranges/snapshots.h"
 #include "server/ranges/stale_copy.h"
+#include "server/ranges/stranded_replica.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/background_jobs.h"
@@ -149,7 +150,8 @@ void Snapshots::reply(const Incoming& incoming, SnapshotReplyFrame::Status statu
 std::string Snapshots::why_refused(const SnapshotBeginFrame& begin) const {
   const Replica* replica = ranges_.find(begin.range);
   if (replica == nullptr || replica->id() != begin.to) return "it is for a replica that is not here";
-  const bool of_anybody = consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos;
+  const bool of_anybody =
+      consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kMultiPaxos || is_stranded(*replica, node_);
   if (begin.term < replica->core().term() && !of_anybody) return "its sender leads no longer";
   if (replica->applier().changes_tablet()) return "the range is being split or replaced here";
   if (replica->blank() && storage::state_of_snapshot(begin.manifest).empty()) return "it is older than this replica";

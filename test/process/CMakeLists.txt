@@ -197,6 +197,8 @@ cairn_process_test(restart SMOKE 13)
 cairn_process_test(sites CI 10 ONLY isolated_site)
 cairn_process_test(sites DEEP 15)
 cairn_process_test(snapshot DEEP 25)
+cairn_process_test(two_zones CI 20 ONLY switchover there_and_back)
+cairn_process_test(two_zones DEEP 30)
 cairn_process_test(standstill CI 4)
 
 # gate

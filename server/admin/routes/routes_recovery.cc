@@ -70,14 +70,23 @@ Problem recovery_not_needed_problem(const NodeAdmin& node, const std::set<NodeId
 }
 
 AdminReply preview_or_start_recovery(NodeAdmin& node, const RouteCall& call) {
-  const auto named = parse_lost_node_list(node.directory(), *call.text("lost"));
+  const std::string zone = call.text("lost_zone") != nullptr ? *call.text("lost_zone") : "";
+  if (call.text("lost") == nullptr && zone.empty()) {
+    return Problem{.status = 400,
+                   .detail = "the parameter lost or lost_zone is required",
+                   .hint = "/v1/nodes lists the nodes and their zones.",
+                   .field = "lost"}
+        .reply();
+  }
+  std::expected<std::set<NodeId>, Problem> named;
+  if (call.text("lost") != nullptr) named = parse_lost_node_list(node.directory(), *call.text("lost"));
   if (!named) return named.error().reply();
-  const std::set<NodeId>& lost = *named;
-  const auto losses = node.assess_loss_of_nodes(lost);
+  const auto losses = node.assess_loss_of_nodes(*named, zone);
   if (!losses) {
     const unsigned status = losses.error().code == ErrorCode::kNotFound ? 404 : 409;
     return Problem{.status = status, .detail = losses.error().message, .hint = "Nothing was changed."}.reply();
   }
+  const std::set<NodeId>& lost = losses->named;
   if (losses->ranges.empty()) return recovery_not_needed_problem(node, lost).reply();
   const bool applies = call.text("apply") != nullptr && *call.text("apply") == "true";
   if (const Result<void> done = applies ? node.declare_nodes_lost(lost) : Result<void>(); !done)
@@ -109,10 +118,10 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
        .summary =
            "Shows what is lost if the cluster continues without a majority; with `apply` this node starts the recovery",
        .access = Access::kAdmin,
-       .parameters = {{.name = "lost",
-                       .help = "numbers or names of the nodes that never come back",
-                       .example = "2,3",
-                       .required = true},
+       .parameters = {{.name = "lost", .help = "numbers or names of the nodes that never come back", .example = "2,3"},
+                      {.name = "lost_zone",
+                       .help = "a zone whose nodes never come back; this or `lost` is required",
+                       .example = "east"},
                       {.name = "apply",
                        .kind = ParameterKind::kChoice,
                        .help = "true: this node abandons them permanently",
@@ -121,7 +130,7 @@ void add_recovery_routes(RouteTable& table, const AdminSources& sources) {
        .body = {},
        .answers = {{200, kJson, "Recovery", "What would happen"},
                    {202, kJson, "Recovery", "This node has abandoned them; the other survivors need the same request"},
-                   {404, kProblemJson, "Problem", "No such node"},
+                   {404, kProblemJson, "Problem", "No such node or zone"},
                    {409, kProblemJson, "Problem", "Recovery is impossible or not needed"}},
        .run = [&sources](const CallPointer& call, const AdminDone& done) {
          done(preview_or_start_recovery(*sources.node, *call));

@@ -18,6 +18,13 @@ std::string lost_nodes_text(const json& plan) {
   return fmt::format("{}", fmt::join(plan.value("lost", std::vector<std::string>()), "; "));
 }
 
+std::string named_nodes_text(const OperatorCall& call) {
+  std::vector<std::string> parts;
+  if (call.input.has("--lost")) parts.emplace_back(call.input.text("--lost"));
+  if (call.input.has("--lost-zone")) parts.push_back(fmt::format("of zone {}", call.input.text("--lost-zone")));
+  return fmt::format("{}", fmt::join(parts, " and those "));
+}
+
 std::string recovery_view(const json& plan) {
   const auto survivors = [](const json& nodes) { return nodes.empty() ? "none: it begins empty" : value_cell(nodes); };
   const JsonView ranges = table_view({{"RANGE", "/range"},
@@ -62,7 +69,9 @@ Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorC
 }
 
 Result<void> recover_cluster(const OperatorCall& call) {
-  const std::string path = call.with_query("/v1/recovery", {"--lost"});
+  if (!call.input.has("--lost") && !call.input.has("--lost-zone"))
+    return Error{ErrorCode::kInvalidArgument, "--lost or --lost-zone is required"};
+  const std::string path = call.with_query("/v1/recovery", {"--lost", "--lost-zone"});
   CAIRN_TRY(json plan, call.client.call("POST", path));
   CAIRN_TRY(const std::vector<ClusterMember> survivors, dry_run_recovery_on_survivors(call, plan, path));
   const bool dry_run = call.input.has("--dry-run");
@@ -71,7 +80,7 @@ Result<void> recover_cluster(const OperatorCall& call) {
   const std::string lost = lost_nodes_text(plan);
   CAIRN_TRY_VOID(
       call.confirm(fmt::format("the nodes {} are abandoned permanently, and acknowledged writes may be lost{}{}",
-                               call.input.text("--lost"), lost.empty() ? "" : "; ", lost)));
+                               named_nodes_text(call), lost.empty() ? "" : "; ", lost)));
   for (const ClusterMember& survivor : survivors) {
     if (const Result<json> told = survivor.client->call("POST", path + "&apply=true"); !told) {
       return Error{told.error().code, fmt::format("the recovery is half done: run this command again. Node {}: {}",
@@ -96,7 +105,8 @@ Result<void> recover_cluster(const OperatorCall& call) {
 void add_recover_command(CliTable& table) {
   table.push_back(
       operator_command("recover", "recover from the permanent loss of a majority; may lose writes",
-                       {{"--lost", "NODES", "numbers or names of the nodes that never come back, as in 2,3", true},
+                       {{"--lost", "NODES", "numbers or names of the nodes that never come back, as in 2,3"},
+                        {"--lost-zone", "ZONE", "a zone whose nodes never come back"},
                         {"--only-here", "", "tell only the asked node; every survivor then needs the command"},
                         kDryRunOption,
                         kYesOption,

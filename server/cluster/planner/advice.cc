@@ -176,7 +176,9 @@ class Adviser {
   void report_zones() {
     const FailureDomains zones(facts_.nodes, &AdviceFacts::Node::zone);
     if (!zones.has_several()) return;
-    const auto [needless, forced] = zones.dependents(facts_.ranges);
+    std::vector<AdviceFacts::Range> spread = facts_.ranges;
+    std::erase_if(spread, [](const AdviceFacts::Range& range) { return range.has_primary_zone; });
+    const auto [needless, forced] = zones.dependents(spread);
     for (const auto& [zone, ranges] : needless)
       warn("zone_majority", loss_text("zone", zone, ranges), move_hint("zone"));
     for (const auto& [zone, ranges] : forced) {
@@ -184,7 +186,8 @@ class Adviser {
            is_only_system(ranges)
                ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
                  "from as many zones as there are: add nodes in other zones."
-               : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones.");
+               : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones. With two zones, "
+                 "`cairnd keyspace set NAME --leader-zones` puts all majorities into one.");
     }
   }
 

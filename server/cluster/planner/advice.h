@@ -33,6 +33,7 @@ struct AdviceFacts {
   struct Range {
     RangeId id;
     std::vector<NodeId> voters;
+    bool has_primary_zone = false;  // The operator has chosen the zone on which the range depends.
   };
   // A keyspace whose rebalancing policy is `dynamic`.
   struct Keyspace {

@@ -88,6 +88,7 @@ struct HealthSummary {
   std::vector<HealthMessage> messages;    // The errors come first.
   std::vector<HealthMessage> notes;       // These do not count for the status.
   std::vector<HealthReport::Feed> feeds;  // The change feeds that lag or have an error.
+  std::optional<Duration> standby_lag;    // None: there is no standby zone, or its lag is not known.
   bool failing() const { return !messages.empty() && messages.front().error; }
   // Any one node may be lost, and every range still takes writes.
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }

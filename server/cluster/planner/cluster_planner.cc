@@ -5,6 +5,9 @@
 #include <algorithm>
 #include <set>
 
+#include "base/plant.h"
+#include "server/cluster/planner/leader_zones.h"
+#include "server/cluster/zones/system_voters.h"
 #include "server/resp/redis_version.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
@@ -70,7 +73,7 @@ std::optional<consensus::Member> best_learner_to_promote(const PlannerFacts& fac
 
 // Swaps a voter with a learner if that spreads the voters over more zones or machines. This happens only while all
 // voters are caught up.
-std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFacts& facts) {
+std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFacts& facts, bool within_zones = false) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   const auto lags = [&](const consensus::PeerStatus& peer) { return peer.voter && !is_peer_caught_up(facts, peer); };
   if (std::ranges::any_of(facts.group0->peers, lags)) return std::nullopt;
@@ -86,7 +89,11 @@ std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFac
   });
   std::ranges::stable_sort(crowded, std::ranges::greater(), crowding);
   for (const consensus::Member& going : crowded) {
-    const auto coming = best_learner_to_promote(facts, may_vote, going.node);
+    const auto may_replace = [&](NodeId node) {
+      const auto& nodes = facts.directory->nodes();
+      return may_vote(node) && (!within_zones || nodes.at(node).zone == nodes.at(going.node).zone);
+    };
+    const auto coming = best_learner_to_promote(facts, may_replace, going.node);
     if (!coming || count_colocated_voters(facts, coming->node, going.node) >= crowding(going)) continue;
     consensus::ChangeConfig change{configuration.voters, configuration.learners};
     move_member_between_lists(*coming, change.learners, change.voters);
@@ -96,11 +103,37 @@ std::optional<consensus::ChangeConfig> voter_swap_for_diversity(const PlannerFac
   return std::nullopt;
 }
 
+// None: the cluster has no primary zone that could hold the majority.
+std::optional<VoterChange> voter_change_for_primary_zone(const PlannerFacts& facts) {
+  const sharding::ZoneQuotas zones = two_zones_of(facts).quotas();
+  if (!zones.applies() || CAIRN_PLANTED("system-range-ignores-primary")) return std::nullopt;
+  std::vector<SystemMember> members;
+  for (const auto& [id, record] : facts.directory->nodes()) {
+    const auto& peers = facts.group0->peers;
+    const auto peer = std::ranges::find(peers, id, [](const consensus::PeerStatus& one) { return one.member.node; });
+    members.push_back({.node = id,
+                       .zone = record.zone,
+                       .votes = facts.group0->configuration.is_voter(id),
+                       .leads = id == facts.self,
+                       .is_eligible = !is_ineligible_system_voter(facts, id),
+                       .is_caught_up = id == facts.self || (peer != peers.end() && is_peer_caught_up(facts, *peer)),
+                       .machine_mates = count_colocated_voters(facts, id).machine_mates});
+  }
+  return next_voter_change_for_zones(members, zones);
+}
+
 // A learner that has caught up becomes a voter, up to five. A voter that leaves or is silent for long becomes a
 // learner. Both happen in one change, so that the group never has fewer voters, or a higher majority, than it needs to.
 std::optional<consensus::ChangeConfig> next_system_voter_change(const PlannerFacts& facts) {
   const consensus::Configuration& configuration = facts.group0->configuration;
   consensus::ChangeConfig change{configuration.voters, configuration.learners};
+  if (const std::optional<VoterChange> zoned = voter_change_for_primary_zone(facts)) {
+    if (const auto* coming = configuration.find(zoned->promoted))
+      move_member_between_lists(*coming, change.learners, change.voters);
+    if (const auto* going = configuration.find(zoned->demoted))
+      move_member_between_lists(*going, change.voters, change.learners);
+    return change.voters == configuration.voters ? voter_swap_for_diversity(facts, true) : std::optional(change);
+  }
   const auto count = [&](auto holds) {
     return static_cast<size_t>(std::ranges::count_if(change.voters, holds, &consensus::Member::node));
   };
@@ -273,16 +306,21 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   return plan_system_leader_transfer(facts).value_or(PlannedStep{});
 }
 
-// Transfers the leadership of the system range if this node is drained or being decommissioned.
+// Transfers the leadership of the system range if this node is drained, is being decommissioned, or is in the standby
+// zone.
 std::optional<PlannedStep> Planner::plan_system_leader_transfer(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);
     return record != facts.directory->nodes().end() && record->second.membership == Membership::kUp;
   };
-  if (is_up(facts.self) || facts.now < transfer_at_) return std::nullopt;
+  const TwoZones zones = two_zones_of(facts);
+  const sharding::ZoneQuotas quotas = zones.quotas();
+  const bool is_standby = quotas.applies() && !zones.is_in(facts.self, quotas.primary);
+  if ((is_up(facts.self) && !is_standby) || facts.now < transfer_at_) return std::nullopt;
   const consensus::PeerStatus* best = nullptr;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
+    if (is_up(facts.self) && !(zones.is_in(node, quotas.primary) && facts.can_lead(node))) continue;
     const bool better = is_up(node) || (is_ineligible_system_voter(facts, facts.self) &&
                                         !is_ineligible_system_voter(facts, node) && best == nullptr);
     if (peer.voter && better && is_peer_caught_up(facts, peer)) best = &peer;

@@ -10,6 +10,7 @@
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
@@ -39,6 +40,14 @@ std::string why_node_cannot_take_replica(const NodeRecord& node, const PlannerFa
   if (!facts.reaches(node.id)) return fmt::format("node {} does not answer", node.id.value);
   if (!facts.node(node.id).has_room) return fmt::format("the disk of node {} is full", node.id.value);
   return {};
+}
+
+// Returns the standby zone if the node has the range's last replica there and still works, or else nothing.
+std::string zone_that_keeps_replica(NodeId node, const sharding::RangeDescriptor& row, const PlannerFacts& facts) {
+  const TwoZones zones = two_zones_of(facts);
+  const std::string standby = zones.quotas(row.keyspace_id).standby;
+  const bool is_last = zones.is_in(node, standby) && zones.count_in(sharding::nodes_of(row.members), standby) == 1;
+  return is_last && facts.reaches(node) && facts.node(node).has_room ? standby : "";
 }
 
 class Grant {
@@ -160,6 +169,7 @@ class Grant {
     for (const auto& [node, replica] : left.members) {
       if (right.replica_on(node).value == 0) CAIRN_TRY_VOID(check_destination(node));
     }
+    CAIRN_TRY_VOID(check_zone_quotas(right.id, sharding::nodes_of(left.members)));
     edits_.plan_merge(left, right, {});
     return {};
   }
@@ -167,6 +177,11 @@ class Grant {
   Result<void> check_destination(NodeId id) const {
     CAIRN_TRY(const NodeRecord node, member(id));
     const std::string why = why_node_cannot_take_replica(node, facts_);
+    return why.empty() ? Result<void>() : operator_request_error("{}", why);
+  }
+
+  Result<void> check_zone_quotas(RangeId range, const std::vector<NodeId>& nodes) const {
+    const std::string why = why_move_breaks_zone_quotas(facts_, range, nodes);
     return why.empty() ? Result<void>() : operator_request_error("{}", why);
   }
 
@@ -180,8 +195,9 @@ class Grant {
     if (row.replica_on(request_.node).value != 0)
       return operator_request_error("node {} has a replica of range {} already", request_.node.value, row.id.value);
     nodes.push_back(request_.node);
+    CAIRN_TRY_VOID(check_zone_quotas(row.id, nodes));
     edits_.plan_replica_move(row, nodes, {});
-    warn_of_majority(nodes, "zone", &NodeRecord::zone);
+    if (!two_zones_of(facts_).quotas(row.keyspace_id).applies()) warn_of_majority(nodes, "zone", &NodeRecord::zone);
     warn_of_majority(nodes, "machine", &NodeRecord::machine);
     return {};
   }
@@ -408,10 +424,12 @@ std::vector<std::string> decommission_blocking_reasons(NodeId node, const Planne
         continue;
       }
     }
-    std::string reasons;
+    const std::string zone = zone_that_keeps_replica(node, row, facts);
+    std::string reasons = zone.empty() ? "" : "it must stay in the standby zone " + zone;
     bool placed = row.members.size() > facts.directory->replication_factor(row.keyspace_id);
     for (const auto& [other, record] : facts.directory->nodes()) {
       if (std::ranges::find(row.members, other, &sharding::Members::value_type::first) != row.members.end()) continue;
+      if (!zone.empty() && record.zone != zone) continue;
       const std::string why = why_node_cannot_take_replica(record, facts);
       placed = placed || why.empty();
       reasons += (reasons.empty() ? "" : ", ") + why;

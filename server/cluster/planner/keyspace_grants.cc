@@ -7,6 +7,7 @@
 
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
+#include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
@@ -69,18 +70,20 @@ class NewPlaces {
     return static_cast<size_t>(std::ranges::count_if(nodes_, [](const auto& node) { return !node.second.silent; }));
   }
 
-  void place(sharding::RangeDescriptor& range, size_t copies) {
+  void place(sharding::RangeDescriptor& range, size_t copies, const sharding::ZoneQuotas& quotas) {
     std::vector<NodeId> chosen;
     const auto rank = [&](const auto& node) {
       sharding::Crowding crowding;
       for (const NodeId id : chosen) crowding.add(node.second, nodes_.at(id));
+      if (quotas.applies()) crowding.zone_mates = quotas.cost(node.second.zone, crowding.zone_mates);
       return std::tuple(std::ranges::count(chosen, node.first), node.second.silent, node.second.spared, crowding,
                         node.second.own, node.second.all);
     };
     while (chosen.size() < copies) chosen.push_back(std::ranges::min_element(nodes_, {}, rank)->first);
     std::ranges::sort(chosen);
     range.preferred = std::ranges::min(chosen, {}, [&](NodeId id) {
-      return std::tuple(nodes_[id].silent, nodes_[id].spared, nodes_[id].own_led, nodes_[id].all_led);
+      const bool is_standby = quotas.applies() && nodes_[id].zone != quotas.primary;
+      return std::tuple(nodes_[id].silent, nodes_[id].spared, is_standby, nodes_[id].own_led, nodes_[id].all_led);
     });
     ++nodes_[range.preferred].own_led;
     for (const NodeId id : chosen) {
@@ -322,6 +325,11 @@ class KeyspaceGrant {
     const size_t wanted = std::min(asked, places.nodes());
     if (2 * places.reached() <= wanted)
       return keyspace_request_error("only {} nodes answer, too few for {} replicas", places.reached(), wanted);
+    const TwoZones zones = two_zones_of(facts_);
+    const sharding::ZoneQuotas quotas =
+        id == kCursorKeyspace
+            ? zones.quotas(id)
+            : zones.quotas(record.leader_zones, static_cast<uint32_t>(asked), record.replication.write_quorum);
     for (const auto& [first, last] : sharding::equal_slot_ranges(record.ranges)) {
       sharding::RangeDescriptor range =
           is_ordered(id) ? sharding::make_ordered_range(edits_.allocate_range_id(), record.name, id, {})
@@ -329,7 +337,7 @@ class KeyspaceGrant {
       range.whole = record.sharding == Sharding::kWhole;
       range.number = record.number;
       if (!consensus::is_convergent(id)) range.accept_quorum = record.replication.write_quorum;
-      places.place(range, wanted);
+      places.place(range, wanted, quotas);
       edits_.put(std::move(range));
     }
     edits_.change.keyspaces[id] = record;

@@ -1,11 +1,16 @@
 #include "server/cluster/planner/leader_zones.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
+#include <map>
 #include <optional>
+#include <span>
 
+#include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "sharding/range_orders.h"
 
 namespace cairn::server {
 namespace {
@@ -68,6 +73,63 @@ std::optional<HealthMessage> unmet_leader_zone_message(const PlannerFacts& facts
                   sharding::quoted(zone), elsewhere, spans.size(), example->id.value, cause),
       std::string(remedy)};
 }
+
+template <class Name>
+std::string abridged_list(std::string_view noun, const std::vector<Name>& names) {
+  constexpr size_t kListedMax = 8;
+  const size_t listed = std::min(names.size(), kListedMax);
+  return fmt::format("{}{} {}{}", noun, names.size() == 1 ? "" : "s", fmt::join(std::span(names).first(listed), ", "),
+                     listed < names.size() ? fmt::format(" and {} more", names.size() - listed) : "");
+}
+
+// Collects the ranges that lack replicas in one of their zones, by the name and the text of their warning.
+class ZoneShortages {
+ public:
+  explicit ZoneShortages(const TwoZones& zones) : zones_(zones) {}
+
+  void check(RangeId range, const std::vector<NodeId>& voters, const sharding::ZoneQuotas& quotas) {
+    if (!quotas.applies()) return;
+    const auto add = [&](const char* name, std::string text) {
+      ranges_[{name, std::move(text)}].push_back(range.value);
+    };
+    const size_t in_primary = zones_.count_in(voters, quotas.primary);
+    if (zones_.count_in(voters, quotas.standby) == 0) {
+      add("standby_lags", fmt::format("standby zone {} has no voting replica of", quotas.standby));
+    } else if (in_primary < quotas.in_primary) {
+      add("primary_zone_unmet", fmt::format("primary zone {} has too few replicas of", quotas.primary));
+    } else if (quotas.is_synchronous && in_primary > quotas.in_primary) {
+      add("primary_zone_unmet",
+          fmt::format("standby zone {} has too few replicas to confirm every write of", quotas.standby));
+    }
+  }
+
+  void add_warnings(Advice& advice) const {
+    for (const auto& [warning, ranges] : ranges_) {
+      advice.warnings.push_back({warning.first, false, warning.second + " " + abridged_list("range", ranges),
+                                 "Replicas move there automatically. If `cairnd job list` shows no moves, that zone "
+                                 "needs more healthy nodes or disk space."});
+    }
+  }
+
+ private:
+  const TwoZones& zones_;
+  std::map<std::pair<std::string, std::string>, std::vector<uint64_t>> ranges_;
+};
+
+void note_keyspaces_with_other_primary(const Directory& directory, const TwoZones& zones, Advice& advice) {
+  const std::string primary = zones.quotas().primary;
+  std::vector<std::string_view> names;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (consensus::is_convergent(id) || directory.replication_factor(id) < 2) continue;
+    if (zones.quotas(id).primary != primary) names.emplace_back(record.name);
+  }
+  if (names.empty()) return;
+  advice.notes.push_back({"primary_zone_differs", false,
+                          fmt::format("the keyspace default and the system range have {}, unlike {}",
+                                      primary.empty() ? "no primary zone" : "the primary zone " + primary,
+                                      abridged_list("keyspace", names)),
+                          "If one zone should serve everything alone, give all keyspaces the same `--leader-zones`."});
+}
 }  // namespace
 
 std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts) {
@@ -77,6 +139,41 @@ std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts)
     if (auto note = unmet_leader_zone_message(facts, id, record)) notes.push_back(std::move(*note));
   }
   return notes;
+}
+
+TwoZones two_zones_of(const PlannerFacts& facts) {
+  const auto has_no_zone = [&](const auto& node) { return !node.second.leaves() && facts.node(node.first).zone == ""; };
+  return TwoZones(*facts.directory, std::ranges::any_of(facts.directory->nodes(), has_no_zone));
+}
+
+std::string why_move_breaks_zone_quotas(const PlannerFacts& facts, RangeId range, const std::vector<NodeId>& nodes) {
+  const sharding::RangeDescriptor& row = *facts.directory->find_range(range);
+  const TwoZones zones = two_zones_of(facts);
+  const sharding::ZoneQuotas quotas = zones.quotas(row.keyspace_id);
+  std::vector<NodeId> working = sharding::nodes_of(row.members);
+  std::erase_if(working, [&](NodeId node) { return !facts.reaches(node) && std::ranges::count(nodes, node) == 0; });
+  for (const std::string& zone : {quotas.standby, quotas.primary}) {
+    if (zones.count_in(nodes, zone) >= std::min<size_t>(quotas.of(zone), zones.count_in(working, zone))) continue;
+    return fmt::format(
+        "range {} needs {} of its replicas in the {} zone {}; `cairnd keyspace set --leader-zones` changes that",
+        range.value, quotas.of(zone), zone == quotas.primary ? "primary" : "standby", sharding::quoted(zone));
+  }
+  return {};
+}
+
+void add_primary_zone_advice(const PlannerFacts& facts, const std::vector<NodeId>& system_voters, Advice& advice) {
+  const TwoZones zones = two_zones_of(facts);
+  ZoneShortages shortages(zones);
+  if (sharding::ZoneQuotas system = zones.quotas(); system.applies()) {
+    // If the keys need both zones anyway, the primary may be too small for a majority.
+    system.in_primary = system.is_synchronous ? 1 : static_cast<uint32_t>(system_voters.size() / 2 + 1);
+    system.is_synchronous = false;
+    shortages.check(kSystemRange, system_voters, system);
+  }
+  for (const auto& [id, row] : facts.directory->ranges())
+    shortages.check(id, sharding::nodes_of(row.members), zones.quotas(row.keyspace_id));
+  shortages.add_warnings(advice);
+  note_keyspaces_with_other_primary(*facts.directory, zones, advice);
 }
 
 }  // namespace cairn::server

@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "consensus/quorum_rule.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
@@ -49,6 +50,12 @@ bool contradicts_stored_descriptor(const RangeDescriptor& survivor_descriptor, c
                              [&](const auto& member) { return row->replica_on(member.first) != member.second; });
 }
 
+// A cancelled move may have to give a replica back to an old member, which never ends if that one is lost.
+bool returns_to_lost_node(const RangeDescriptor& row, const std::set<NodeId>& lost) {
+  return !row.joining.empty() && row.order.members == row.members && !consensus::is_convergent(row.keyspace_id) &&
+         std::ranges::any_of(row.members, [&](const auto& member) { return lost.contains(member.first); });
+}
+
 class Rebuild {
  public:
   Rebuild(const PlannerFacts& facts, const Held& held)
@@ -69,6 +76,7 @@ class Rebuild {
       }
     }
     give_up_nodes(cluster);
+    promote_standby_zones();
     return std::move(edits_.change);
   }
 
@@ -82,10 +90,39 @@ class Rebuild {
         if (state == HeldAs::kUseless || !directory_.keyspaces().contains(shape.keyspace_id)) continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
         if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
-        if (state == HeldAs::kLeads && contradicts_stored_descriptor(shape, row)) newer_.push_back(&shape);
+        if (state == HeldAs::kLeads && (contradicts_stored_descriptor(shape, row) || was_moving(shape, *row)))
+          newer_.push_back(&shape);
       }
     }
     cluster.last_range.value += kIdsSkipped;
+    // If SurvivorCatchUp could not update a replaced replica, that leads beside its successor. The successor is kept.
+    std::ranges::stable_sort(newer_, std::ranges::greater(), [](const RangeDescriptor* shape) {
+      ReplicaId newest;
+      for (const auto& [node, replica] : shape->members) newest = std::max(newest, replica);
+      return std::pair(shape->serial, newest);
+    });
+  }
+
+  // Whether the range lost its quorum during a move. It must continue with its leader's voters alone, because another
+  // replica may have applied entries that the leader never received.
+  bool was_moving(const RangeDescriptor& shape, const RangeDescriptor& row) const {
+    return !row.joining.empty() && !consensus::is_convergent(row.keyspace_id) &&
+           !(has_quorums_without_lost_nodes(sharding::nodes_of(shape.members), *facts_.given_up, row.accept_quorum) &&
+             has_quorums_without_lost_nodes(sharding::nodes_of(row.members), *facts_.given_up, row.accept_quorum));
+  }
+
+  // Without this, the first new node in a lost primary zone would start a switchover.
+  void promote_standby_zones() {
+    const TwoZones zones(directory_);
+    for (auto [id, record] : directory_.keyspaces()) {
+      const sharding::ZoneQuotas quotas = zones.quotas(id);
+      const auto survives = [&](const auto& node) { return zones.is_in(node.first, quotas.primary); };
+      if (!quotas.applies() || record.leader_zones.empty() || std::ranges::any_of(held_, survives)) continue;
+      record.leader_zones = {quotas.standby, quotas.primary};
+      edits_.change.events.push_back(fmt::format("zone {} becomes the primary zone of keyspace {}", quotas.standby,
+                                                 is_default(id) ? "default" : record.name));
+      edits_.change.keyspaces[id] = std::move(record);
+    }
   }
 
   void tile(KeyspaceId keyspace, const sharding::RangeMap& map, ClusterRecord& cluster) {
@@ -241,8 +278,8 @@ bool has_unrecorded_lost_nodes(const std::set<NodeId>& given_up, const Directory
   return directory.cluster() && !std::ranges::includes(directory.cluster()->given_up, given_up);
 }
 
-// Every range with a surviving voter has a leader, and none is about to split.
-bool QuorumLossPlanner::surviving_ranges_are_stable() const {
+// Every range with a surviving voter has a leader, and none is about to split or merge.
+bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) const {
   std::set<RangeId> followed, led;
   for (const auto& [node, replicas] : held_) {
     for (const auto& [state, shape] : replicas) {
@@ -250,6 +287,10 @@ bool QuorumLossPlanner::surviving_ranges_are_stable() const {
       if (state == HeldAs::kLeads && shape.order.kind != sharding::RangeOrder::Kind::kSplit) led.insert(shape.id);
       if (state == HeldAs::kLeads) followed.insert(shape.id);
     }
+  }
+  for (const auto& [id, row] : directory.ranges()) {
+    const auto survives = [&](const auto& parent) { return followed.contains(parent.first); };
+    if (row.serial == 0 && std::ranges::any_of(row.made_from, survives)) followed.insert(id);
   }
   return std::ranges::includes(led, followed);
 }
@@ -260,7 +301,7 @@ DirectoryChange QuorumLossPlanner::plan_recovery_step(const PlannerFacts& facts)
     if (!facts.given_up->contains(id) && !held_.contains(id) && !has_no_replica_yet(id, facts)) return {};
   }
   all_told_at_ = std::min(all_told_at_, facts.now);
-  if (!surviving_ranges_are_stable() && facts.now < all_told_at_ + kElectionsAwaited) return {};
+  if (!surviving_ranges_are_stable(*facts.directory) && facts.now < all_told_at_ + kElectionsAwaited) return {};
   all_told_at_ = kNever;
   const Held held = std::exchange(held_, {});
   return Rebuild(facts, held).run();
@@ -273,7 +314,8 @@ void plan_shrinking_quorumless_ranges(const Directory& directory, RangeChangeOrd
     const bool moves = row.order.kind == sharding::RangeOrder::Kind::kMove;
     if (directory.with_orders().contains(id) && !moves) continue;
     if (has_quorums_without_lost_nodes(sharding::nodes_of(moves ? row.order.members : row.members), lost,
-                                       row.accept_quorum))
+                                       row.accept_quorum) &&
+        !returns_to_lost_node(row, lost))
       continue;
     std::vector<NodeId> nodes = sharding::nodes_of(row.members);
     std::ranges::copy(sharding::nodes_of(row.joining), std::back_inserter(nodes));

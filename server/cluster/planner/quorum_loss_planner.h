@@ -41,6 +41,7 @@ struct Losses {
   std::vector<RangeLoss> ranges;
   std::vector<std::string> others;  // The admin addresses of the other survivors.
   std::vector<NodeId> other_nodes;  // The same nodes, in the same order.
+  std::set<NodeId> named;           // The nodes that the operator has named, directly or by their zone.
 };
 // Works out what declaring these nodes lost permanently would cost. An error says why that is not allowed. The
 // `damaged` ranges have a corrupt replica, which waits for every other voter. So they cannot do without any of them.
@@ -59,7 +60,7 @@ class QuorumLossPlanner {
   DirectoryChange plan_recovery_step(const PlannerFacts& facts);
 
  private:
-  bool surviving_ranges_are_stable() const;
+  bool surviving_ranges_are_stable(const Directory& directory) const;
 
   std::map<NodeId, std::vector<SurvivingReplica>> held_;
   Instant all_told_at_ = kNever;

@@ -9,6 +9,7 @@
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/gathered_leaders.h"
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/replica/evaluation/data_entry.h"
@@ -79,6 +80,9 @@ void append_keyspace_range_conditions(const PlannerFacts& facts, KeyspaceId keys
   const auto spans = directory.range_map().spans(keyspace);
   // Leaders do not follow the temporary load of an import or a restore.
   const bool follows_clients = facts.settings->follow_clients && directory.import_of(keyspace) == 0;
+  const sharding::ZoneQuotas quotas = two_zones_of(facts).quotas(keyspace);
+  std::vector<std::string> leader_zones = directory.keyspace(keyspace).leader_zones;
+  if (leader_zones.empty() && quotas.applies()) leader_zones = {quotas.primary};
   for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
     const RangeFacts* led = facts.led(row);
@@ -105,7 +109,9 @@ void append_keyspace_range_conditions(const PlannerFacts& facts, KeyspaceId keys
          .was_split = row.generation > 1 && row.made_from.empty(),
          .clients_node = follows_clients ? last.clients.node : NodeId{},
          .clients_zone = follows_clients ? last.clients.zone : "",
-         .leader_zones = directory.keyspace(keyspace).leader_zones});
+         .leader_zones = leader_zones,
+         .quotas = quotas,
+         .leader = last.leader});
     if (!is_ordered(keyspace)) continue;
     const bool has_room = spans.size() + directory.with_orders().size() + kSplitsAtOnce < sharding::kSlots;
     assign_artificial_slots(ranges.back(), ranges.size() - 1, has_room && sharding::splits_at(row, 0, last.middle));
@@ -196,8 +202,11 @@ void apply_placement_order(const sharding::Order& order, const PlannerFacts& fac
     case sharding::Order::Kind::kSplit:
       return edits.plan_split(row, by_key ? 0 : order.slot, by_key ? facts.ranges->at(row.id).middle : "",
                               order.reason);
-    case sharding::Order::Kind::kMerge:
-      return edits.plan_merge(*facts.directory->find_range(order.left), row, order.reason);
+    case sharding::Order::Kind::kMerge: {
+      const RangeDescriptor& left = *facts.directory->find_range(order.left);
+      if (!why_move_breaks_zone_quotas(facts, row.id, sharding::nodes_of(left.members)).empty()) return;
+      return edits.plan_merge(left, row, order.reason);
+    }
     case sharding::Order::Kind::kLead: return edits.set_preferred_leader(row, order.nodes.front(), order.reason);
   }
 }

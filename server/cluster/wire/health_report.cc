@@ -11,8 +11,8 @@ namespace {
 constexpr uint64_t kRangesMax = 1u << 17;  // The limit of range ids in one report.
 constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
-// These mark the lists of feeds and of waits. NodeFacts, which may come at the same position, begin with neither.
-constexpr char kFeedsFollow = '\xff', kWaitsFollow = '\xfe';
+// These mark the optional parts. NodeFacts, which may come at the same position, begin with none of them.
+constexpr char kFeedsFollow = '\xff', kWaitsFollow = '\xfe', kStandbyFollows = '\xfd';
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
 
@@ -214,6 +214,10 @@ std::string HealthReport::encode() const {
     put_varint(out, wait.range.value);
     put_varint(out, wait.source.value);
   }
+  if (!standby.ranges.empty()) {
+    put_varint(out += kStandbyFollows, standby.lag_ms);
+    encode_range_id_runs(out, standby.ranges);
+  }
   if (facts) encode_node_statistics(out, *facts, tls.client_certificate_expired);
   return out;
 }
@@ -250,17 +254,23 @@ std::optional<HealthReport> HealthReport::decode(std::string_view frame) {
     part.state = decode_replica_state(in);
     part.ranges = decode_range_id_runs(in, left);
   }
-  const auto length_of_list = [&](char mark) -> uint64_t {
-    if (!in.ok() || in.at_end() || frame[frame.size() - in.remaining()] != mark) return 0;
+  const auto skip_mark = [&](char mark) {
+    if (!in.ok() || in.at_end() || frame[frame.size() - in.remaining()] != mark) return false;
     (void)in.u8();
-    return decode_bounded_count(in);
+    return true;
   };
+  const auto length_of_list = [&](char mark) { return skip_mark(mark) ? decode_bounded_count(in) : 0; };
   for (uint64_t n = length_of_list(kFeedsFollow); n > 0 && in.ok(); --n) {
     report.feeds.push_back(
         {std::string(in.bytes()), in.varint(), in.varint(), in.u8() != 0, in.u8() != 0, std::string(in.bytes())});
   }
   for (uint64_t n = length_of_list(kWaitsFollow); n > 0 && in.ok(); --n)
     report.waits.push_back({in.number<RangeIdTag>(), in.number<NodeIdTag>()});
+  if (skip_mark(kStandbyFollows)) {
+    report.standby.lag_ms = in.varint();
+    left = kRangesMax;
+    report.standby.ranges = decode_range_id_runs(in, left);
+  }
   if (in.ok() && !in.at_end()) report.facts = decode_node_statistics(in);
   if (in.ok() && !in.at_end()) report.tls.client_certificate_expired = in.u8() == 1;
   if (!in.ok()) return std::nullopt;

@@ -71,6 +71,11 @@ struct HealthReport {
     NodeId source;
     friend bool operator==(const Wait&, const Wait&) = default;
   };
+  struct Standby {  // The ranges for which the sender knows the lag of the standby zone, and the largest of those lags.
+    std::vector<RangeId> ranges;
+    uint64_t lag_ms = 0;
+    friend bool operator==(const Standby&, const Standby&) = default;
+  };
 
   bool has_room = true;
   bool log_full = false;  // The sender's disk is full, so it takes only entries that no majority can commit without it.
@@ -84,6 +89,7 @@ struct HealthReport {
   std::vector<Feed> feeds = {};    // The change feeds that lag or have an error. Always empty below kFeedsLevel.
   std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
   std::vector<Wait> waits = {};    // Always empty below kReplacedNodesLevel.
+  Standby standby = {};            // Always empty below kStandbyZonesLevel.
 
   // Requires: all lists of ranges are ascending.
   std::string encode() const;  // FrameKind::kHealth

@@ -6,9 +6,11 @@
 
 #include "base/plant.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/node/data_plane/write_admission.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -32,6 +34,17 @@ std::string describe_voters_and_learners(const consensus::Configuration& configu
   return "configuration" +
          (configuration.voters.empty() ? " without voters" : list(": voters ", configuration.voters)) +
          list("; former voters ", configuration.outgoing) + list("; learners ", configuration.learners);
+}
+
+// A primary zone commits a move alone. The old standby replica must not be deleted before the new one knows that it
+// votes, because a recovery would find no voter.
+bool awaits_new_voters(const Replica& leader, const sharding::RangeDescriptor& row, const Directory& directory) {
+  if (row.joining.empty() || !TwoZones(directory).quotas(row.keyspace_id).applies()) return false;
+  const consensus::ReplicatedLog& core = leader.core();
+  return std::ranges::any_of(row.joining, [&](const auto& member) {
+    return core.configuration().is_voter(member.first) &&
+           core.configuration_at(core.durable_on(member.first)) != core.configuration();
+  });
 }
 }  // namespace
 
@@ -141,11 +154,13 @@ void ReplicaDriver::advance_and_report_range_change(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
   if (replica.convergent() && !store_.ranges().is_listed_in_descriptor(replica, row)) return;
+  // A recovery first decides which of the surviving replicas may stay.
+  if (!row.joining.empty() && has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory)) return;
   replica.pursue(row);
   const std::pair order(row.id, row.serial);
   const bool carried_out =
       replica.convergent() ? store_.convergent().has_copied_data_for_move(row) : replica.has_carried_out(row);
-  if (!carried_out || !told_.insert(order).second) return;
+  if (!carried_out || awaits_new_voters(replica, row, node_.directory) || !told_.insert(order).second) return;
   const Request done{.kind = Request::Kind::kCarriedOut,
                      .range = row.id,
                      .node = node_.identity.node,

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
+#include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -20,6 +21,14 @@ constexpr size_t kReplicasAHandover = 256;  // One more transfer may run at once
 bool can_become_range_leader(const sharding::RangeDescriptor* row, NodeId node) {
   if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kNone) return row != nullptr;
   return std::ranges::any_of(row->order.members, [&](const auto& member) { return member.first == node; });
+}
+
+// Within a zone, many unconfirmed entries mean that the follower is slow, and a transfer would stall the range.
+bool is_close_enough_to_lead(const NodeState& state, const consensus::PeerStatus& peer, LogIndex last) {
+  const uint64_t entries = state.options.raft.transfer_lag_max;
+  const auto record = state.directory.nodes().find(peer.member.node);
+  const bool is_distant = record != state.directory.nodes().end() && record->second.zone != state.options.zone;
+  return is_distant ? is_nearly_caught_up(peer, last, entries) : peer.match.value + entries >= last.value;
 }
 }  // namespace
 
@@ -44,7 +53,7 @@ void LeadershipTransfers::hand_back() {
     if (!status.configuration.is_voter(owner) || data_plane_.snapshots().sends(id, owner)) continue;
     for (const auto& peer : status.peers) {
       if (peer.member.node != owner || peer.snapshotting) continue;
-      if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
+      if (!is_close_enough_to_lead(state_, peer, status.last_index)) continue;
       handover_at_[{id, owner}] = at + kHandoverPause;
       ++asked;
       data_plane_.transfer_leadership(*replica, owner);

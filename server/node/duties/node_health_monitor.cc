@@ -43,6 +43,11 @@ void NodeHealthMonitor::tick(Instant now) {
   track_reachability_and_slow_disks(now);
   extend_peer_report_validity(now);
   update_disk_full_state(now);
+  standby_.tick(now, [this](NodeId node) {
+    const Peer* peer = peer_with_valid_report(node);
+    return peer != nullptr ? StandbyMonitor::Report{&peer->report.standby, peer->reported_at}
+                           : StandbyMonitor::Report();
+  });
   if (!survey_ && now >= (needs_early_report() ? own_at_ + kChangeEvery : next_survey_)) {
     can_resend_last_report(now) ? broadcast_report(now) : begin_replica_survey(now);
   }
@@ -230,6 +235,7 @@ void NodeHealthMonitor::broadcast_report(Instant now) {
     own_.facts->compactions_lag = compactions_.lags();
   }
   own_.tls = own_tls_;
+  own_.standby = standby_.own_report();
   own_at_ = now;
   next_survey_ = now + kReportEvery;
   summary_.reset();
@@ -317,6 +323,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
     state_.users_versions[from.node] = report->facts->users.version;
     data_plane_.user_store().note_version_of_peer(report->facts->users.version);
   }
+  if (delayed) report->standby = {};  // The lag may have grown since.
   peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);
   summary_.reset();
@@ -505,6 +512,7 @@ const HealthSummary& NodeHealthMonitor::summary() const {
   const Instant now = loop_.now();
   if (!summary_ || now > summary_at_ + kSummaryGood) {
     summary_ = summarize_cluster_health(build_health_view());
+    standby_.add_lag_to(*summary_);
     summary_at_ = now;
   }
   return *summary_;

@@ -16,12 +16,13 @@
 #include "server/cluster/wire/transport.h"
 #include "server/node/duties/compaction_gauge.h"
 #include "server/node/duties/node_part.h"
+#include "server/node/duties/standby_monitor.h"
 
 namespace cairn::server {
 
 class NodeHealthMonitor : NodePart {
  public:
-  explicit NodeHealthMonitor(const NodePart& part) : NodePart(part) {}
+  explicit NodeHealthMonitor(const NodePart& part) : NodePart(part), standby_(part) {}
 
   void tick(Instant now);
   // Tells each local replica whether too few of its voters have disk space to commit a write. Call it on every tick.
@@ -129,6 +130,7 @@ class NodeHealthMonitor : NodePart {
   std::map<NodeId, std::pair<Heard, Instant>> heard_;  // What was last seen of each node, and since when.
   uint64_t hearings_ = 0;                              // How often an entry of `heard_` has changed.
   CompactionGauge compactions_;
+  StandbyMonitor standby_;
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;

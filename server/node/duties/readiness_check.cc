@@ -160,8 +160,10 @@ std::string ReadinessCheck::why_ranges_are_unserved() const {
     const auto local = data_plane_.replicas().find(id);
     const bool follows_leader = local != data_plane_.replicas().end() && !consensus::is_convergent(range.keyspace_id) &&
                                 data_plane_.ranges().is_replica_established(*local->second);
-    const bool served = follows_leader ? has_route_to_leader(state_, *local->second)
-                                       : can_reach_read_quorum(state_, range, nodes.reached);
+    // With a large write quorum, a few replicas elect leaders that cannot commit.
+    const bool counts_replicas = !follows_leader || range.accept_quorum != 0;
+    const bool served = (!follows_leader || has_route_to_leader(state_, *local->second)) &&
+                        (!counts_replicas || can_reach_read_quorum(state_, range, nodes.reached));
     if (served && 2 * nodes.reached > nodes.members) return {};
     KeyspaceService& service = keyspaces[range.keyspace_id];
     service.serves_some = service.serves_some || served;

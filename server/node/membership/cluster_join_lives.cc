@@ -148,6 +148,8 @@ bool ClusterJoin::record_incarnation(const LifeFrame& frame) {
 void ClusterJoin::announce_incarnation() {
   if (loop_.now() < tell_at_) return;
   tell_at_ = loop_.now() + kTellPause;
+  // A silent peer may have abandoned this node in a recovery. Only its answer to an announcement tells that.
+  if (state_.level() >= kStandbyZonesLevel) std::erase_if(told_, [this](NodeId node) { return !state_.reaches(node); });
   for (const PeerHint& peer : peers_) {
     if (peer.address.empty() || told_.contains(peer.node)) continue;
     const auto answered = [this, id = peer.node](const Result<std::string>& answer) {

@@ -45,9 +45,18 @@ Directory with_unapplied_log_entries(Directory directory, const Replica& system)
   }
   return directory;
 }
+
+// Nodes that were abandoned earlier count too, so that the operator can repeat the command.
+std::set<NodeId> nodes_of_lost_zone(const Directory& directory, std::string_view zone, const NodeState& state) {
+  std::set<NodeId> nodes;
+  for (const auto& [id, record] : directory.all_nodes()) {
+    if (record.zone == zone && (record.membership != Membership::kGone || state.given_up(id))) nodes.insert(id);
+  }
+  return nodes;
+}
 }  // namespace
 
-Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(const std::set<NodeId>& lost,
+Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, std::string_view zone,
                                                         const std::set<RangeId>& damaged) const {
   PlannerFacts facts = planner_.build_planner_input();
   std::optional<consensus::Status> group0;
@@ -56,9 +65,17 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(const std::set<NodeId>& 
     facts.group0 = &group0.emplace(data_plane_.system_replica()->core().status());
     facts.directory = &directory.emplace(with_unapplied_log_entries(state_.directory, *data_plane_.system_replica()));
   }
+  if (!zone.empty() && directory) {
+    std::set<NodeId> members = nodes_of_lost_zone(*directory, zone, state_);
+    if (members.empty()) return Error{ErrorCode::kNotFound, "no node is in the zone " + sharding::quoted(zone)};
+    lost.merge(members);
+  }
   std::set<NodeId> all = state_.identity.given_up;
   all.insert(lost.begin(), lost.end());
-  return server::assess_permanent_node_loss(all, facts, damaged);
+  CAIRN_TRY(Losses losses, server::assess_permanent_node_loss(all, facts, damaged));
+  if (std::string why = catch_up_.obstacle(); !why.empty()) return Error{ErrorCode::kUnavailable, std::move(why)};
+  losses.named = std::move(lost);
+  return losses;
 }
 
 Result<void> QuorumLossRecovery::declare_nodes_permanently_lost(const std::set<NodeId>& lost) {
@@ -83,6 +100,7 @@ bool QuorumLossRecovery::is_recovery_pending() const {
 }
 
 void QuorumLossRecovery::tick(Instant now) {
+  catch_up_.tick(now);
   if (state_.identity.given_up.empty() || now < tell_at_ || !state_.directory_loaded ||
       !has_unrecorded_lost_nodes(state_.identity.given_up, state_.directory)) {
     return;

@@ -14,6 +14,11 @@ consensus::Configuration voters_only(const sharding::Members& members) {
   return configuration;
 }
 
+bool is_nearly_caught_up(const consensus::PeerStatus& peer, LogIndex last, uint64_t entries) {
+  const uint64_t under_way = peer.probing || peer.next <= peer.match ? 0 : peer.next.value - peer.match.value - 1;
+  return peer.match.value + std::min<uint64_t>(under_way, kEntriesUnderWayMax) + entries >= last.value;
+}
+
 std::optional<consensus::Input> next_move_step(const consensus::Status& status, const sharding::Members& wanted,
                                                const consensus::LivenessView& nodes) {
   const consensus::Configuration& present = status.configuration;
@@ -27,7 +32,7 @@ std::optional<consensus::Input> next_move_step(const consensus::Status& status, 
     const auto peer = std::ranges::find(status.peers, member, &consensus::PeerStatus::member);
     if (peer == status.peers.end()) return member.node == status.leader;
     return nodes.peer(member.node).reachable && !peer->snapshotting && !peer->probing && !peer->suspect &&
-           peer->match.value != 0 && peer->match.value + kCaughtUpWithin >= status.last_index.value;
+           peer->match.value != 0 && is_nearly_caught_up(*peer, status.last_index, kCaughtUpWithin);
   };
   const auto ready = static_cast<size_t>(std::ranges::count_if(goal.voters, caught_up));
   if (!std::ranges::all_of(learners, caught_up) || 2 * ready <= goal.voters.size()) return std::nullopt;

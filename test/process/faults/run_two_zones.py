@@ -1,0 +1,162 @@
+#!/usr/bin/env python3
+"""A primary zone serves without its standby, hands its role over, and is replaced by the standby after a disaster."""
+import shlex
+import signal
+
+from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.command_line import cairnd_at
+from harness.health import said
+from harness.operations import call, create_keyspace, get, id_of, join, wait_whole
+from harness.paced_load import PacedLoad
+from harness.recipes import RECIPES
+from harness.runner import Runner
+
+KEYS = ["key:%d" % i for i in range(40)]
+SETTINGS = {"cluster.ranges": 4}
+LAG = "cairn_standby_lag_seconds"
+
+
+def follow_manual(node, section):
+    for line in RECIPES["two-data-centers: " + section]:
+        words = shlex.split(line, comments=True)[1:]
+        cairnd_at(node, *words, *["--yes"] * (words[0] == "recover"))
+
+
+def start(workspace):
+    cluster = Cluster(workspace.path, 4, SETTINGS)
+    for node, zone in zip(cluster.nodes, ("west", "west", "east", "east")):
+        node.flags.append("--cluster.zone=" + zone)
+    wait_whole(cluster.start())
+    follow_manual(cluster.nodes[0], "Choose the primary zone")
+    await_primary(cluster, cluster.nodes[2:])
+    return cluster, cluster.nodes[2:], cluster.nodes[:2]
+
+
+def voters_of(row):
+    return {replica["node"] for replica in row["replicas"] if replica["role"] != "learner"}
+
+
+def await_primary(cluster, nodes):
+    ids = set(map(id_of, nodes))
+
+    def is_placed(row):
+        return voters_of(row) > ids and len(voters_of(row)) == 3 and (row["leader"] or {}).get("node") in ids
+    wait_for(lambda: all(map(is_placed, get(cluster, "/v1/ranges"))), "all majorities on the nodes %s" % ids, 60, 0.1)
+    wait_whole(cluster)
+
+
+def increment(node, expected, number=0):
+    with node.client_connection() as client:
+        replies = client.pipeline([("SELECT", number), *(("INCR", key) for key in KEYS)])
+    expect(set(replies[1:]) == {expected}, "the counters of keyspace %d: %s" % (number, replies))
+
+
+def await_promotable(node, zone):
+    wait_for(lambda: call(node, "POST", "/v1/recovery?lost_zone=" + zone)[0] == 200, "a plan", pause=0.1)
+
+
+def primary_serves_alone(workspace):
+    cluster, east, west = start(workspace)
+    wait_for(lambda: "standby zone west is up to 0." in cairnd_at(east[0], "status", code=None), "the lag in the status", pause=0.1)
+    for node in west:
+        node.kill()
+    increment(east[0], 1)
+    cairnd_at(east[0], "keyspace", "set", "default", "--compression", "zstd")
+    wait_for(lambda: metrics(east[0].admin)[LAG] > 5, "a growing lag", pause=0.1)
+    messages = {message["name"]: message for message in said(east[0])["messages"]}
+    expect("standby_lags" in messages, str(messages))
+    expect(not set(map(id_of, east)) & {node for message in messages.values() for node in message["nodes"]}, str(messages))
+
+    east[0].kill()
+    east[0].start().wait_ready()
+    wait_for(lambda: "not known how far" in str(said(east[0])), "an unknown lag after a restart", pause=0.1)
+    expect(LAG not in metrics(east[0].admin) and metrics(east[1].admin)[LAG] > 5, "a new leader resets the lag")
+    for node in west:
+        node.start()
+    wait_for(lambda: metrics(east[0].admin).get(LAG, 5) < 1, "a small lag", pause=0.1)
+
+
+def switchover_under_load(workspace):
+    cluster, east, west = start(workspace)
+    increment(east[0], 1)
+    loads = [PacedLoad(nodes[0], 50, 120) for nodes in (east, west)]
+    follow_manual(east[0], "Switch over")
+    await_primary(cluster, west)
+    for load in loads:
+        load.stop()
+    errors = [outcome.error for load in loads for outcome in load.outcomes if outcome.error]
+    expect(not errors, "clients got %s" % errors[:3])
+    increment(west[0], 2)
+
+
+def mistakes_are_explained(workspace):
+    cluster, east, west = start(workspace)
+    for words, code, text in (([], 2, "--lost-zone"), (["--lost-zone", "north"], 1, "no node is in"), (["--lost-zone", "east"], 1, "answers")):
+        expect(text in cairnd_at(west[0], "recover", *words, "--yes", code=code), "recover %s" % words)
+    expect(call(west[0], "POST", "/v1/recovery?lost_zone=")[0] == 400, "an empty zone")
+    spare = min(set(map(id_of, west)) - voters_of(get(cluster, "/v1/ranges/1")))
+    refusal = cairnd_at(west[0], "range", "move", 1, "--from", id_of(east[0]), "--to", spare, code=1)
+    expect("needs 2 of its replicas in the primary zone" in refusal, refusal)
+    create_keyspace(cluster, name="forgotten", ranges=1)
+    expect("unlike keyspace forgotten" in str(said(west[0])["notes"]), "the note on a keyspace without a primary")
+    cairnd_at(west[0], "node", "decommission", id_of(east[0]), "--yes")
+    expect("primary zone east has too few replicas of ranges 0, 1, 2, 3, 4" in str(said(west[0])["messages"]), str(said(west[0])))
+
+
+def promotion_there_and_back(workspace):
+    cluster, east, west = start(workspace)
+    numbers = [0] + [create_keyspace(cluster, name=protocol, consensus=protocol, ranges=2, leader_zones=["east"])["number"]
+                     for protocol in ("multipaxos", "zab")]
+    await_primary(cluster, east)
+    for number in numbers:
+        increment(east[0], 1, number)
+    cluster.wait_caught_up(lag=0)
+    for node in east:
+        node.process.send_signal(signal.SIGSTOP)
+        cluster.nodes.remove(node)
+    for node in west:
+        await_promotable(node, "east")
+    follow_manual(west[0], "Promote the standby")
+    for number in numbers:
+        increment(west[1], 2, number)
+    for node in east:
+        node.process.send_signal(signal.SIGCONT)
+    wait_for(lambda: not any(node.running() for node in east), "that the abandoned nodes exit")
+
+    cluster.nodes += east
+    rebuilt = join(cluster, {**SETTINGS, "cluster.zone": "east"})
+    await_primary(cluster, west)
+    for node in west:
+        node.kill()
+    await_promotable(rebuilt, "west")
+    cairnd_at(rebuilt, "recover", "--lost-zone", "west", "--yes")
+    for number in numbers:
+        increment(rebuilt, 3, number)
+
+
+def promotion_with_a_stale_voter(workspace):
+    """The standby's learner of the system range has a setting that its only voter has missed."""
+    cluster, east, west = start(workspace)
+    voters = voters_of(get(cluster, "/v1/ranges/0"))
+    learner, voter = sorted(west, key=lambda node: id_of(node) in voters)
+    increment(east[0], 1)
+    cluster.wait_caught_up(lag=0)
+    voter.kill()
+    cairnd_at(learner, "keyspace", "set", "default", "--compression", "zstd")
+    for node in east:
+        node.kill()
+    voter.start()
+    for node in west:
+        await_promotable(node, "east")
+    follow_manual(voter, "Promote the standby")
+    for count, node in enumerate(west, 2):
+        keyspace = call(node, "GET", "/v1/keyspaces/default")[1]
+        expect("zstd" in str(keyspace) and keyspace["leader_zones"] == ["west", "east"], str(keyspace))
+        increment(node, count)
+
+
+if __name__ == "__main__":
+    runner = Runner(__doc__)
+    for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, promotion_there_and_back, promotion_with_a_stale_voter):
+        runner.check(check.__name__, check)
+    runner.finish()

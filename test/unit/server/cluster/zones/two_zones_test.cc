@@ -1,0 +1,105 @@
+#include "server/cluster/zones/two_zones.h"
+
+#include <catch2/catch.hpp>
+
+#include "server/cluster/state/directory.h"
+#include "server/cluster/wire/health_report.h"
+#include "server/cluster/zones/standby_lag.h"
+#include "server/cluster/zones/system_voters.h"
+
+using namespace cairn;
+using namespace cairn::server;
+
+namespace {
+
+Directory directory_with_zones(const std::vector<std::string>& zones, uint32_t level = kStandbyZonesLevel) {
+  Directory directory;
+  REQUIRE(directory.apply(cluster_row_key(), ClusterRecord{.uuid = std::string(16, 'c'), .level = level}.encode()));
+  REQUIRE(directory.apply(keyspace_row_key(), KeyspaceRecord{.strategy = {}, .leader_zones = {"east"}}.encode()));
+  for (uint64_t id = 1; id <= zones.size(); ++id) {
+    const NodeRecord node{{id}, std::string(16, 'n'), {}, Membership::kUp, zones[id - 1]};
+    REQUIRE(directory.apply(node_row_key(node.id), node.encode()));
+  }
+  return directory;
+}
+
+// Each letter is a node in the zone e or w, and a capital one votes. The first leads. Returns them after all changes.
+std::string settled_system_voters(std::string nodes, size_t lagging = SIZE_MAX, size_t leaving = SIZE_MAX) {
+  for (int step = 0; step < 10; ++step) {
+    std::vector<SystemMember> members;
+    for (size_t i = 0; i < nodes.size(); ++i)
+      members.push_back(
+          {{i + 1}, std::tolower(nodes[i]) == 'e' ? "e" : "w", nodes[i] < 'a', i == 0, i != leaving, i != lagging});
+    const auto change = next_voter_change_for_zones(members, {"e", "w"});
+    if (!change) return "no rule";
+    if (change->promoted == change->demoted) return nodes;
+    if (change->promoted.value != 0) nodes[change->promoted.value - 1] -= 'a' - 'A';
+    if (change->demoted.value != 0) nodes[change->demoted.value - 1] += 'a' - 'A';
+  }
+  return "no end";
+}
+
+}  // namespace
+
+TEST_CASE("only a cluster of two zones has a primary", "[zones]") {
+  const auto standby = [](const Directory& directory) { return TwoZones(directory).quotas().standby; };
+  CHECK(standby(directory_with_zones({"east", "west"})) == "west");
+  CHECK(standby(directory_with_zones({"east", "west"}, kStandbyZonesLevel - 1)).empty());
+  CHECK(standby(directory_with_zones({"east", "west", "north"})).empty());
+  CHECK(standby(directory_with_zones({"north", "west"})).empty());
+  const Directory joining = directory_with_zones({"east", "west", ""});
+  CHECK(standby(joining) == "west");
+  CHECK_FALSE(TwoZones(joining, true).quotas().applies());
+}
+
+TEST_CASE("a primary that commits alone also elects alone", "[zones]") {
+  const auto [replicas, accept, in_primary, is_synchronous] =
+      GENERATE(table<uint32_t, uint32_t, uint32_t, bool>({{1, 0, 0, false},
+                                                          {2, 0, 1, true},
+                                                          {3, 0, 2, false},
+                                                          {4, 0, 2, true},
+                                                          {5, 0, 3, false},
+                                                          {4, 2, 3, false},
+                                                          {5, 2, 4, false},
+                                                          {5, 4, 3, true}}));
+  const Directory directory = directory_with_zones({"east", "west"});
+  const sharding::ZoneQuotas quotas = TwoZones(directory).quotas({"east"}, replicas, accept);
+  CHECK(quotas.in_primary == in_primary);
+  CHECK(quotas.is_synchronous == is_synchronous);
+}
+
+TEST_CASE("the system range has its majority in the primary, and a voter in the standby", "[zones]") {
+  CHECK(settled_system_voters("WWEE") == "WwEE");
+  CHECK(settled_system_voters("WWWEEe") == "WwWEEE");
+  CHECK(settled_system_voters("EEEEEw") == "EeEEEW");
+  CHECK(settled_system_voters("EEWWW") == "EEwwW");
+  CHECK(settled_system_voters("EEWW", 3) == "EEWw");
+  CHECK(settled_system_voters("EEWw", 3, 2) == "EEWw");
+  CHECK(settled_system_voters("EEWw", SIZE_MAX, 2) == "EEwW");
+  CHECK(settled_system_voters("EWW") == "no rule");
+}
+
+TEST_CASE("a leader never understates the lag of its standby", "[zones]") {
+  RangeStandbyLag lag(0, {10});
+  CHECK_FALSE(lag.sample(0, {10}, {9}));
+  CHECK(lag.sample(0, {10}, {10}) == Duration{0});
+  for (uint64_t s = 1; s <= 1000; ++s) REQUIRE(lag.sample(s * kSecond, {10 + s}, {10}) == s * kSecond);
+  const Duration half = lag.sample(1000 * kSecond, {1010}, {510}).value_or(0);
+  CHECK((half >= 500 * kSecond && half < 550 * kSecond));
+  CHECK_FALSE(lag.sample(1000 * kSecond, {1010}, {20}));  // The better of two replicas has left.
+}
+
+TEST_CASE("the lag of a range without a report grows, also through a split and a merge", "[zones]") {
+  using Lag = ClusterStandbyLag::Lag;
+  ClusterStandbyLag lag;
+  CHECK_FALSE(lag.update(10, {{{}, "a", "z", {}}}).is_known);
+  CHECK(lag.update(20, {{{}, "a", "z", Lag{3, 19}}}).age == 3);
+  CHECK(lag.update(30, {{{}, "a", "m", Lag{0, 30}}, {{}, "m", "z", {}}}).age == 14);
+  CHECK(lag.update(40, {{{}, "a", "z", {}}}).age == 24);
+}
+
+TEST_CASE("a health report carries the lag of the standby", "[zones]") {
+  HealthReport report;
+  report.standby = {{{0}, {3}, {9}}, 70'000};
+  CHECK(HealthReport::decode(report.encode()) == report);
+}
