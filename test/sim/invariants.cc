@@ -18,7 +18,7 @@ void Invariants::fail(std::string text) {
 
 void Invariants::after_turn(SimMachine& machine) {
   server::Node* node = machine.node();
-  if (node == nullptr) return;
+  if (node == nullptr || machine.abandoned) return;
   std::map<RangeId, Seen>& seen_here = seen_[&machine];
   const auto& votes = voted_[&machine];
   std::erase_if(seen_here, [&](const auto& entry) {
@@ -85,7 +85,7 @@ void Invariants::after_turn(SimMachine& machine) {
 // After a stop of its clock, a node's consensus cores count on promises that have ended. The node must not answer reads
 // by them, which the history of the clients shows.
 bool Invariants::keeps_time(SimMachine& machine) const {
-  return machine.running() && !machine.paused() &&
+  return machine.running() && !machine.paused() && !machine.abandoned &&
          world_.now() > machine.clock().stopped_until() + 2 * machine.options().link.promise;
 }
 

@@ -18,6 +18,7 @@ class Invariants {
   void machine_gone(SimMachine& machine);
   // A vote has left `machine`: whatever happens to it, it must remember the term (raft 5.2: votes are durable first).
   void vote_left(const SimMachine& machine, RangeId range, ReplicaId replica, Term term);
+  void forget_leaders() { leaders_.clear(); }  // A recovery may use the terms of abandoned nodes again.
   bool broken() const { return !what_.empty(); }
   const std::string& what() const { return what_; }
   // At rest: replicas of a range that have applied the same index hold the same rows.

@@ -23,6 +23,7 @@
 #include "test/sim/stays/life.h"
 #include "test/sim/steady/life.h"
 #include "test/sim/traces/traces.h"
+#include "test/sim/zones/life.h"
 
 using namespace cairn;
 
@@ -176,6 +177,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
                                    : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life)
                                    : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "zones"    ? sim::zones::run_life(seed, a.life)
                                    : a.life.mode == "steady"   ? sim::steady::run_life(seed, a.life)
                                    : a.life.mode == "stays"    ? sim::stays::run_life(seed, a.life)
                                                                : sim::run_life(seed, a.life);

@@ -11,7 +11,7 @@ namespace {
 constexpr auto kModeNames = std::to_array<std::string_view>(
     {"mix",  "network",    "process",  "clock",  "disk",    "power",        "keyspaces", "addresses", "multipaxos",
      "zab",  "durability", "quorum",   "sites",  "series",  "transactions", "one-slot",  "indexes",   "cuts",
-     "feed", "crossing",   "directed", "traces", "backups", "stays",        "steady"});
+     "feed", "crossing",   "directed", "traces", "backups", "stays",        "steady",    "zones"});
 
 bool is_one_of(std::string_view mode, std::initializer_list<std::string_view> modes) {
   return std::ranges::count(modes, mode) != 0;
@@ -50,7 +50,7 @@ std::vector<Aim::Dimension> dimensions_with_nemesis(std::string_view mode) {
 std::span<const std::string_view> mode_names() { return kModeNames; }
 
 bool has_nemesis(std::string_view mode) {
-  return !is_one_of(mode, {"crossing", "directed", "traces", "backups", "stays", "steady"});
+  return !is_one_of(mode, {"crossing", "directed", "traces", "backups", "stays", "steady", "zones"});
 }
 
 std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
@@ -62,6 +62,9 @@ std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
   if (mode == "steady")
     return {dimensions::kSteadyClients, dimensions::kLeaderProtocol, yes_or_no("splits"), yes_or_no("workers"),
             yes_or_no("mostly-crossing")};
+  if (mode == "zones")
+    return {dimensions::kZoneSizes, dimensions::kZoneReplicas, dimensions::kLeaderProtocol, dimensions::kIncident,
+            yes_or_no("flexible"),  yes_or_no("reshapes"),     yes_or_no("late-switchover")};
   return {};
 }
 

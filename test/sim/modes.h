@@ -27,6 +27,10 @@ inline const Aim::Dimension kOddNodes{"nodes", {"3", "5"}};
 inline const Aim::Dimension kScope{"scope", {"node", "link"}};
 inline const Aim::Dimension kSteadyClients{
     "clients", {"one node", "two nodes", "one zone", "cluster clients", "named zones", "a full loop"}};
+inline const Aim::Dimension kZoneSizes{"nodes", {"2+1", "2+2", "3+3"}};
+inline const Aim::Dimension kZoneReplicas{"replicas", {"3", "4", "5"}};
+inline const Aim::Dimension kIncident{"incident",
+                                      {"cut", "long cut", "dead node", "narrow link", "switchover", "none"}};
 }  // namespace dimensions
 
 }  // namespace cairn::sim

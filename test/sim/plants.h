@@ -155,6 +155,8 @@ inline std::vector<std::string_view> plants() {
           "purge-ignores-hints",
           "actor-reused",
           "flush-takes-other-database",
+          "system-range-ignores-primary",
+          "unreachable-standby-has-no-lag",
           "write-passes-read",
           "read-passes-write",
           "receipt-passes-doubt",

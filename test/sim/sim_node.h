@@ -95,6 +95,7 @@ class SimMachine {
 
   void stop_balancing();         // in later lives too
   bool retired = false;          // it never starts again: its disk is lost, or it was removed from the cluster
+  bool abandoned = false;        // A recovery goes on without it, so it is no part of the cluster even if it runs.
   bool fragile = false;          // its disk may lie: reads come short
   bool garbled = false;          // garble_next_batch() has struck it.
   bool cold_reads = false;       // nothing is in the page cache: rows come from disk in the background

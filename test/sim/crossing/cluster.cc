@@ -42,7 +42,7 @@ Cluster::Cluster(uint64_t seed, const server::NodeOptions& options, const std::v
         std::make_unique<SimMachine>(world_, network_, fmt::format("n{}", machines_.size() + 1), std::move(own)));
     if (zones.size() > 1) machine.after_turn = [this](SimMachine& m) { invariants_.after_turn(m); };
     machine.before_end = [this](SimMachine& m) {
-      if (m.died()) death_ = m.address() + " has ended itself: " + to_string(m.error());
+      if (m.died() && !m.abandoned) death_ = m.address() + " has ended itself: " + to_string(m.error());
       last_ends_[m.address()] = world_.now();
       invariants_.machine_gone(m);
       for (Observer* observer : observers_) observer->machine_gone(m);
@@ -109,7 +109,7 @@ bool Cluster::has_ended_since(const SimMachine& machine, Instant since) const {
 }
 
 server::Replica* Cluster::replica(SimMachine& machine, RangeId range) {
-  if (!machine.running()) return nullptr;
+  if (!machine.running() || machine.abandoned) return nullptr;
   const auto found = machine.node()->replicas().find(range);
   return found == machine.node()->replicas().end() ? nullptr : found->second.get();
 }
@@ -132,7 +132,8 @@ SimMachine* Cluster::machine_of(NodeId node) {
 SimMachine& Cluster::any_running(Random& random) {
   const size_t first = random.below(machines_.size());
   for (size_t i = 0; i < machines_.size(); ++i) {
-    if (SimMachine& machine = *machines_[(first + i) % machines_.size()]; machine.running()) return machine;
+    if (SimMachine& machine = *machines_[(first + i) % machines_.size()]; machine.running() && !machine.abandoned)
+      return machine;
   }
   throw Violation("no node runs");
 }

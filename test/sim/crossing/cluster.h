@@ -43,6 +43,7 @@ class Cluster {
   bool poll_until(const Condition& done, Duration limit);  // asks every half millisecond
   void run_for(Duration time);
   void start(SimMachine& machine);
+  void forget_leaders() { invariants_.forget_leaders(); }
   // Some leader has begun to hand its range over. That also happens unasked, a while after the range's owner returned.
   bool has_transferred_since(Instant since) const;
   bool has_transferred_since(Instant since, RangeId range) const;
