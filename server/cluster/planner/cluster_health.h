@@ -88,10 +88,15 @@ struct HealthSummary {
   std::vector<HealthMessage> messages;    // The errors come first.
   std::vector<HealthMessage> notes;       // These do not count for the status.
   std::vector<HealthReport::Feed> feeds;  // The change feeds that lag or have an error.
+  std::optional<Duration> standby_lag;    // None: there is no standby zone, or its lag is not known.
   bool failing() const { return !messages.empty() && messages.front().error; }
   // Any one node may be lost, and every range still takes writes.
   bool survives_a_loss() const { return ranges > 0 && leaderless + refusing + at_risk == 0; }
 };
+
+// How many replicas of a `sites` range must answer, so that another one can be replaced. The move ends when most of its
+// new members have the data, and the new replica is one of those.
+constexpr size_t site_replicas_needed_for_move(size_t replicas) { return replicas < 2 ? 1 : replicas / 2; }
 
 // Counts the ranges that are in trouble, and words the messages for the operator. Pure.
 HealthSummary summarize_cluster_health(const HealthView& view);
