@@ -97,6 +97,8 @@ class Transfer {
     return keys.empty() ? "" : fmt::format("; {} left out", count_text(keys.size(), "key"));
   }
 
+  void plan_only_to_compare() { choices_.only_compares = true; }
+
   // The first pass over the file.
   Result<void> check(Existing existing) {
     transfer::Choices choices = choices_;
@@ -290,6 +292,7 @@ int print_verification_summary(uint64_t keys, uint64_t differences, std::string_
 }
 
 Result<int> compare_source_with_cluster(const CliInput& input, Transfer& job) {
+  job.plan_only_to_compare();
   if (input.has("--from")) {
     CAIRN_TRY(const transfer::LiveVerdict verdict, transfer::compare_with_running_source(job.live(input)));
     for (const std::string& line : verdict.differences) fmt::print("{}\n", terminal_text(line));

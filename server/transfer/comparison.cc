@@ -151,7 +151,7 @@ void Comparison::send_and_check_reply(ReplyCheck is_right, size_t reply_bytes, s
     if (subject->reported || is_right(reply)) return {};
     const Key& key = subject->key;
     if (reply.starts_with('-') && !reply.starts_with("-WRONGTYPE") && !reply.starts_with("-NOGROUP") &&
-        !is_error(reply, kNoSuchKey) && !is_error(reply, kNoSuchSeries))
+        !reply.starts_with("-SIBLINGS") && !is_error(reply, kNoSuchKey) && !is_error(reply, kNoSuchSeries))
       return with_context(flatten_reply(reply).error(), key.describe_with_location());
     if (subject->changes_ms != 0 && subject->changes_ms <= clock_.wall_ms() + kSkewMs) return {};
     subject->reported = true;
@@ -227,7 +227,7 @@ void Comparison::compare_elements(const Piece& piece) {
       return;
     case ValueType::kJson: return compare_document(piece);
     case ValueType::kBloom:
-      if (piece.last) compare_bloom_item_count(piece);
+      if (piece.last) compare_bloom_filter(piece);
       return;
     case ValueType::kSeries:
       compare_samples(piece);
@@ -273,12 +273,19 @@ void Comparison::compare_series_options(const Piece& last_piece) {
                          {"TS.INFO", last_piece.key.name});
 }
 
-// Only a scan of another Cairn has a Bloom filter. No command shows its bits.
-void Comparison::compare_bloom_item_count(const Piece& last_piece) {
+// Only DUMP shows the bits of a Bloom filter, so those of a filter that comes in pieces are not compared.
+void Comparison::compare_bloom_filter(const Piece& last_piece) {
   const bloom::Shape shape = bloom::Shape::decode(last_piece.value.shape).value_or(bloom::Shape());
   uint64_t items = 0;
   for (const bloom::Layer& layer : shape.layers) items += layer.items;
   send_and_compare_reply(Reply().number(items), "another number of items", {"BF.CARD", last_piece.key.name});
+  if (last_piece.whole.empty()) return;
+  const auto has_its_bits = [payload = std::string(last_piece.whole)](std::string_view reply) {
+    ReplyHead head;
+    return read_reply_head(reply, head) == ReplyState::kComplete && head.text.starts_with(payload);
+  };
+  send_and_check_reply(has_its_bits, last_piece.whole.size(), "other items",
+                       std::move(Request().add_command({"DUMP", last_piece.key.name})));
 }
 
 void Comparison::compare_string(const std::string& key, const std::string& value) {

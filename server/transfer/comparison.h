@@ -45,7 +45,7 @@ class Comparison final : public Sink {
   void compare_document(const Piece& piece);
   void compare_samples(const Piece& piece);
   void compare_series_options(const Piece& last_piece);
-  void compare_bloom_item_count(const Piece& last_piece);
+  void compare_bloom_filter(const Piece& last_piece);
   // Reports the keys of `database` that the source lacks. `named_by` is the database through which the import reached
   // them; it differs from `database` under a prefix rule.
   Result<void> report_extra_keys(uint64_t database, uint64_t named_by);

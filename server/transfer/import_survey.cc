@@ -277,7 +277,7 @@ Result<void> ImportSurvey::check_key_against_prefix_rules(const Key& key) {
   if (holder == named || diverted_.contains(holder)) return {};
   diverted_[holder] = key.describe_with_location();
   const auto keyspace = facts_.keyspaces.find(holder);
-  if (keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
+  if (choices_.only_compares || keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
   return unsupported_import_error(fmt::format("a rule gives {} to keyspace {}, which is eventually consistent",
                                               key.describe_with_location(), keyspace->second.name));
 }
@@ -297,7 +297,8 @@ Result<void> ImportSurvey::validate_and_map_database(uint64_t database) {
   if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
   // A keyspace that does not exist yet will be like that of database 0.
   const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);
-  if (keyspace != facts_.keyspaces.end() && keyspace->second.convergent) return wrong("which is eventually consistent");
+  if (!choices_.only_compares && keyspace != facts_.keyspaces.end() && keyspace->second.convergent)
+    return wrong("which is eventually consistent");
   // Prefix rules may send keys of database 0 to other keyspaces, and DBSIZE does not count those.
   const bool lends_prefixes = number == 0 && facts_.keyspaces.size() != 1;
   if (*size == ":0\r\n" && !lends_prefixes) empty_.insert(database);

@@ -24,6 +24,7 @@ struct Choices {
   Existing existing = Existing::kFail;
   bool skip_unsupported = false;
   std::function<void(const std::string&)> warn = {};  // See Plan::warn.
+  bool only_compares = false;                         // Nothing is written, so a keyspace may be eventually consistent.
 };
 
 // The result of the first pass: what the second pass, which writes or compares, must know beforehand.

@@ -30,7 +30,8 @@ constexpr Dialect kDialects[] = {{.documents = true},
                                  {"redis-8", Expiries::kRedis, true, true, true},
                                  {"valkey-8", Expiries::kNone, true},
                                  {"valkey-9", Expiries::kValkey, true, true},
-                                 {"valkey-9-json", Expiries::kValkey, true, true, true}};
+                                 {"valkey-9-json", Expiries::kValkey, true, true, true},
+                                 {"cairn", Expiries::kRedis, true, true, true, true}};
 
 // The nodes of a stream. Each entry names its own fields.
 class StreamNodes {

@@ -19,6 +19,7 @@ struct Dialect {
   bool active_times = false;        // The format has the time at which each consumer was last active.
   bool short_back_lengths = false;  // see back_length_bytes()
   bool documents = false;           // The server has a module for JSON documents.
+  bool cairn_types = false;         // The reader is Cairn, which has its own forms of time series and Bloom filters.
 
   // Returns the header of a file, with the oldest RDB version that can hold its data.
   std::string rdb_magic_and_version(bool has_field_expiries) const;

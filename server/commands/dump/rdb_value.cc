@@ -10,6 +10,7 @@
 #include "server/commands/bitmap/sparse_bitmap.h"
 #include "server/commands/bloom/filter.h"
 #include "server/commands/dump/cbor.h"
+#include "server/commands/dump/exported_series.h"
 #include "server/commands/dump/module_series.h"
 #include "server/commands/dump/packed.h"
 #include "server/commands/hash/hash_view.h"
@@ -194,12 +195,16 @@ class ValueReader {
   void read_module() {
     const uint64_t id = length(), version = id & kModuleVersionMask;
     ModuleParts parts(in_, admit_);
+    const auto add_samples = [this](std::span<const series::Sample> block) { return add_block(block); };
+    if (cutting_.take && id == exported_series_module_id()) {  // Only files have this form, and RESTORE does not.
+      as(ValueType::kSeries);
+      return void(need(read_exported_series(parts, value_.series, add_samples), "the time series is malformed"));
+    }
     value_.unsupported = describe_module_if_unsupported(id);
     if (!value_.unsupported.empty()) return void(parts.expect_end_and_skip_remainder());
     if (module_name(id) == to_string(ValueType::kJson)) return as(ValueType::kJson).read_document(parts, version);
     as(ValueType::kSeries);
-    value_.unsupported =
-        read_module_series(parts, version, value_.series, [&](auto block) { return add_block(block); });
+    value_.unsupported = read_module_series(parts, version, value_.series, add_samples);
   }
 
   // The text of a document may be six times as long as its stored form.

@@ -22,6 +22,9 @@ void ExportPrecheck::tally_key_page(const sharding::RangeDescriptor& range, cons
   keys_ += page.keys;
   if (page.keys > 0) highest_number_ = std::max<uint64_t>(highest_number_, range.number);
   for (const KeyPage::Odd& key : page.odd) {
+    if (dialect_.cairn_types &&
+        (key.kind == OddKind::kSeries || key.kind == OddKind::kBloomFilter || key.kind == OddKind::kDocument))
+      continue;
     Tally& tally = odd_[key.kind];
     if (tally.count++ == 0) tally.first = fmt::format("{} in database {}", sharding::quoted(key.name), key.database);
   }
@@ -76,7 +79,7 @@ std::vector<std::string> ExportPrecheck::notes_for_loading_file(const Directory&
   }
   if (dialect_.documents && odd_.contains(OddKind::kDocument))
     lines.emplace_back("the server that loads the file needs a module for JSON");
-  if (highest_number_ >= kDatabases)
+  if (highest_number_ >= kDatabases && !dialect_.cairn_types)
     lines.push_back(fmt::format("the server that loads the file needs `databases {}`", highest_number_ + 1));
   return lines;
 }

@@ -9,6 +9,7 @@
 #include "server/commands/collection/call.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/dump.h"
+#include "server/commands/dump/exported_series.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/field_expiries.h"
 #include "server/commands/series/payload.h"
@@ -25,7 +26,7 @@ using KeyClass = Census::KeyClass;
 constexpr uint64_t kVersionedPageBytes = 512U << 10;
 constexpr uint64_t kSurveyedPages = 8;
 // The flags of an encoded ExportPageRequest.
-constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4;
+constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4, kRetentionFlag = 8;
 
 Error unreadable_key_error(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
@@ -139,6 +140,7 @@ class PageReader {
   // A backup (`counts`) has a record for every type but time series. An export has only the types that its target
   // server can load.
   bool is_in_file(ValueType type) const {
+    if (form_.dialect.cairn_types) return true;
     if (type == ValueType::kJson) return page_request_.counts || form_.dialect.documents;
     return type == ValueType::kBloom ? page_request_.counts : type != ValueType::kSeries;
   }
@@ -209,7 +211,10 @@ class PageReader {
 
   // Makes the next part of the key's record, if the request needs it. False: more parts follow.
   bool make_record(Call& call, const std::string& name, const MetaRow& meta) {
-    if (meta.type() == ValueType::kSeries) return !page_request_.counts || make_series_record(call, name, meta);
+    if (meta.type() == ValueType::kSeries) {
+      const bool is_needed = page_request_.counts || (form_.dialect.cairn_types && !page_request_.survey);
+      return !is_needed || make_series_record(call, name, meta);
+    }
     if (!page_request_.survey)
       return !is_in_file(meta.type()) || rdb::append_next_dump_part(call, name, form_, inside_, record_);
     if (meta.type() == ValueType::kJson)
@@ -224,18 +229,24 @@ class PageReader {
     return true;
   }
 
-  // This record is never written to a file. It is only the input for the checksum of the series.
+  // In a backup (`counts`), this record is only the input for the checksum of the series.
   bool make_series_record(Call& call, const std::string& name, const MetaRow& meta) {
     series::Series series(call, name, series::Series::Reach::kOther);
     if (!series.found()) {
       call.refuse(kCorruptRow);
       return true;
     }
-    if (!is_inside()) {
+    if (!is_inside() && page_request_.counts) {
       rdb::put_expiry_type_and_key(record_, rdb::Type::kSeries, name, meta.expire_ms);
       series::dump_options_and_labels(series.head().options, series.settings(), record_);
+    } else if (!is_inside()) {
+      rdb::put_expiry_type_and_key(record_, rdb::Type::kModule, name, meta.expire_ms);
+      rdb::append_exported_series_head(series.head().options, series.settings(), record_);
     }
-    const std::optional<uint64_t> next_ms = series::dump_blocks(series, inside_.ms, page_request_.bytes, record_);
+    std::string blocks;
+    const std::optional<uint64_t> next_ms =
+        series::dump_blocks(series, inside_.ms, page_request_.bytes, page_request_.counts ? record_ : blocks);
+    if (!page_request_.counts) rdb::append_exported_series_blocks(blocks, !next_ms, record_);
     inside_ = {.stage = rdb::DumpPlace::Stage::kItems, .ms = next_ms.value_or(0)};
     return !next_ms;
   }
@@ -392,9 +403,10 @@ ExportPageRequest make_count_and_digest_request(uint64_t now_ms) {
 std::string ExportPageRequest::encode() const {
   std::string out;
   put_bytes(out, dialect);
-  const uint64_t flags =
-      (survey ? kSurveyFlag : 0) | (skips_unreadable ? kSkipsUnreadableFlag : 0) | (only_counts ? kCensusFlag : 0);
+  const uint64_t flags = (survey ? kSurveyFlag : 0) | (skips_unreadable ? kSkipsUnreadableFlag : 0) |
+                         (only_counts ? kCensusFlag : 0) | (retention_ms != 0 ? kRetentionFlag : 0);
   for (const uint64_t number : {flags, now_ms, bytes, checksum}) put_varint(out, number);
+  if (retention_ms != 0) put_varint(out, retention_ms);
   return out += place;
 }
 
@@ -403,7 +415,9 @@ std::optional<ExportPageRequest> ExportPageRequest::decode(std::string_view enco
   const std::string_view dialect = in.bytes();
   const uint64_t flags = in.varint();
   ExportPageRequest page_request{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
-                                 in.varint(),          std::string(in.rest())};
+                                 in.varint()};
+  if ((flags & kRetentionFlag) != 0) page_request.retention_ms = in.varint();
+  page_request.place = in.rest();
   page_request.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
   page_request.counts = page_request.only_counts = (flags & kCensusFlag) != 0;
   return in.ok() && page_request.bytes > 0 ? std::optional(std::move(page_request)) : std::nullopt;

@@ -32,8 +32,8 @@ struct ExportPageRequest {
   bool skips_unreadable = false;
   bool counts = false;       // The page gets a count and a digest of its keys, and no checksum.
   bool only_counts = false;  // With `counts`: the page has no records.
-  // For how long the keyspace keeps samples, which the digest of a time series depends on. It is not sent to other
-  // nodes.
+  // For how long the keyspace keeps samples, which the record of a time series depends on. Only nodes that know the
+  // dialect `cairn` understand it.
   uint64_t retention_ms = 0;
 
   std::string encode() const;
@@ -44,13 +44,13 @@ struct KeyPage {
   // A key that has no record in the file, or a record that not every server can load.
   struct Odd {
     enum class Kind : uint8_t {
-      kSeries,          // A time series, which has no record.
+      kSeries,          // A time series, which has a record only in an export for Cairn.
       kExpiringFields,  // A hash with fields that expire. Only the first pass of an export reports this kind.
       kSiblings,        // A string with concurrent values. Its record has only the newest one.
       kUnreadable,      // A key whose rows are corrupt, and which has no record.
       // Only the first pass of an export reports the next two kinds.
       kDocument,     // A JSON document, which has a record if the dialect has documents.
-      kBloomFilter,  // A Bloom filter, which has a record only in a backup.
+      kBloomFilter,  // A Bloom filter, which has a record only in a backup or an export for Cairn.
     };
     Kind kind = Kind::kSeries;
     uint64_t database = 0;

@@ -65,6 +65,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     if (!directory_ || complete_ || reading_ || unsent_.size() >= page_request_.bytes) return;
     if (part_ == cut_.parts.size()) return page_request_.survey ? begin_file() : end_file();
     reading_ = true;
+    if (dialect_.cairn_types)
+      page_request_.retention_ms = directory_->keyspace(cut_.parts[part_].range.keyspace_id).retention_ms;
     cut_.parts[part_].convergent() ? read_copies() : read_page(cut_.parts[part_].holders.size());
   }
 
@@ -186,7 +188,12 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       causes = fmt::format("Cairn does not write into an RDB file: {}. ", fmt::join(unwritten, "; "));
     if (!unsupported.empty())
       causes += fmt::format("{} cannot hold {}. ", framed() ? dialect_.name : "Redis", fmt::join(unsupported, "; "));
-    if (!causes.empty() && !choices_.lossy) return fail("ERR " + causes + "`cairnd export --lossy` leaves that out");
+    if (!causes.empty() && !choices_.lossy) {
+      return fail(fmt::format("ERR {}`cairnd export --lossy` leaves that out{}", causes,
+                              survey_.count_unexportable_keys() != 0
+                                  ? ", and `--for cairn` writes all types of keys for another Cairn"
+                                  : ""));
+    }
     std::vector<std::string> remarks = survey_.notes_for_loading_file(*directory_);
     for (const std::string& loss : unwritten) remarks.push_back("left out: " + loss);
     for (const std::string& loss : unsupported) remarks.push_back("left out: " + loss);

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`cairnd export` and `redis-cli --rdb`, with files that redis-server loads.
 
-With --full they also go to the programs that REDIS_8 and VALKEY_9 name."""
+With --full they also go to the programs that REDIS_7_2, REDIS_8, VALKEY_8 and VALKEY_9 name."""
 import os
 import pty
 import random
@@ -32,7 +32,7 @@ def admin(node):
 def out_and_back(workspace, program, target, count, settings):
     cluster = Cluster(workspace.path, 3, settings).start()
     node, file = cluster.nodes[1], Path(workspace.sub("files"), "dump.rdb")
-    has_expiries = target != "redis-7.0"
+    has_expiries = target not in ("redis-7.0", "redis-7.2", "valkey-8")
     with node.client_connection(120) as client:
         run_all(client, every_type("small:", 5) + every_type("large:", 200) + large_values(count) + [
             ("FUNCTION", "LOAD", LIBRARY), ("SET", "", ""), ("PFADD", "sketch", 1, 2), ("GEOADD", "places", 13, 52, "here"),
@@ -213,7 +213,7 @@ def main():
     if runner.arguments.full:
         runner.check("export_databases_and_long_groups",
                      lambda workspace: out_and_back(workspace, "redis-server", "redis-7.0", 70_000, {"cluster.sharding": "whole"}))
-        for variable, target in ("REDIS_8", "redis-8"), ("VALKEY_9", "valkey-9"):
+        for variable, target in ("REDIS_7_2", "redis-7.2"), ("REDIS_8", "redis-8"), ("VALKEY_8", "valkey-8"), ("VALKEY_9", "valkey-9"):
             runner.check_with(variable, "export_to_" + target, lambda workspace, program: out_and_back(workspace, program, target, 100, FEW_RANGES))
     runner.finish()
 

@@ -64,6 +64,14 @@ def series(chance, count):
     return [("TS.CREATE", "LABELS", "room", "a"), *(("TS.ADD", 1000 * i, chance.randrange(1000) / 10) for i in range(count))]
 
 
+def series_with_options(chance, count):
+    """Random values do not compress, so 200,000 of them fill more than a page of an export."""
+    options = ("RETENTION", chance.choice((0, 9 * count)), "ENCODING", chance.choice(("COMPRESSED", "UNCOMPRESSED")),
+               "DUPLICATE_POLICY", chance.choice(("BLOCK", "LAST", "SUM")))
+    samples = [word for i in range(count) for word in (None, 10 * i + chance.randrange(10), chance.random())]
+    return [("TS.CREATE", *options), *(("TS.MADD", *samples[at:at + 3000]) for at in range(0, len(samples), 3000))]
+
+
 def bloom_filter(chance, capacity, count):
     return [("BF.RESERVE", 0.01, capacity), ("BF.MADD", *(sized.text(chance, 12) for _ in range(count)))]
 
@@ -85,7 +93,8 @@ def random_values(chance, is_full):
              expiring_hash: [(3, 8), (200, 8), *around_a_piece[:2]], stream: [(1, 8), (300, 20), (2, 16_378), *around_a_piece[:2]],
              document: [(1, 8), (40, 100), *around_a_piece], padded_string: zip(around(4 << 10, 16 << 10, MIB, 3 * MIB)),
              scattered_bits: [(length, chance.choice((0, 1, 50, 20_000 if is_full else 2000))) for length in bitmap_lengths],
-             dense_islands: [(100_000, 3000), (8 * MIB, MIB), (40 * MIB, 2 * MIB)], series: zip((1, 3000)), bloom_filter: [(100, 500), (10**6, 3000)]}
+             dense_islands: [(100_000, 3000), (8 * MIB, MIB), (40 * MIB, 2 * MIB)], series: zip((1, 3000)),
+             series_with_options: zip((0, *around(1024, 65_536), 200_000)), bloom_filter: [(100, 1), (100, 500), (10**6, 3000), (10**7, 10_000)]}
     return ((kind, size) for kind in sizes for size in sizes[kind])
 
 
@@ -114,23 +123,75 @@ def round_trip(seed, is_full, workspace):
         site.send(commands_for("%s %s" % (kind.__name__, size), commands + chance.choice(([], [("PEXPIREAT", LATER)]))))
     saved = contents(site)
     site.run("backup create")
-    # No server that reads RDB has these two types without a module.
-    exported = {key: value for key, value in saved.items() if not key.startswith((b"series", b"bloom_filter"))}
-    site.run("export %s --for redis-8 %s" % (source(site.asked), file), 1, "--lossy")
-    site.send([("DEL", *(saved.keys() - exported.keys()))])
-    site.run("export %s --for redis-8 %s" % (source(site.asked), file))
     verify = "verify %s %s" % (to(site.asked), file)
-    site.run(verify, says="compared %d keys: all equal" % len(exported))
-    site.send([("FLUSHALL",)])
-    site.run("import %s %s" % (to(site.asked), file))
-    expect_contents(site, exported, "export and import")
-    bitmaps = [key for key in exported if key.startswith((b"scattered_bits", b"dense_islands", b"padded_string"))]
+    site.run("export %s --for redis-8 %s" % (source(site.asked), file), 1, "--for cairn")
+    for_redis = {key: value for key, value in saved.items() if not key.startswith((b"series", b"bloom_filter"))}
+    for target, exported in ("cairn", saved), ("redis-8", for_redis):
+        site.send([("DEL", key) for key in saved.keys() - exported.keys()])
+        site.run("export %s --for %s %s" % (source(site.asked), target, file), says="exported %d keys" % len(exported))
+        site.run(verify, says="compared %d keys: all equal" % len(exported))
+        site.send([("FLUSHALL",)])
+        site.run("import %s %s" % (to(site.asked), file))
+        expect_contents(site, exported, "export for %s and import" % target)
+    bitmaps = [key for key in saved if key.startswith((b"scattered_bits", b"dense_islands", b"padded_string"))]
     for key in bitmaps:
         site.send([("BITFIELD", key, "INCRBY", "u1", chance.randrange(8 * site.call("STRLEN", key)), 1)])
     site.run(verify, 1, "%d differences" % len(bitmaps))
     site.send([("FLUSHALL",)])
     site.run("backup restore")
     expect_contents(site, saved, "backup and restore")
+
+
+def series_and_filters_move(workspace):
+    """Each range has one replica, so other nodes encode some pages, and must know the retention of the keyspace."""
+    old, new = Place(workspace, "old", "", 2, {"cluster.replication_factor": 1}), Place(workspace, "new", "")
+    file, now = Path(workspace.sub("files"), "dump.rdb"), int(old.call("TIME")[0]) * 1000
+    old.run("keyspace create recent --ranges 4 --number 1 --retention 30d")
+    old.send([("TS.CREATE", "{t}raw", "LABELS", "room", "a"), ("TS.CREATE", "{t}sum"), ("TS.CREATERULE", "{t}raw", "{t}sum", "AGGREGATION", "sum", 10),
+              *(("TS.ADD", "{t}raw", ms, ms) for ms in range(1, 26)), ("BF.ADD", "seen", "a"),
+              ("SELECT", 1), *(("TS.ADD", i, now - age, 1) for i in range(20) for age in (10**9, 0))])
+    old.run("keyspace set recent --retention 1d --yes")
+    old.run("export %s --for cairn %s" % (source(old.asked), file), says="exported 23 keys")
+    new.run("import %s %s" % (to(new.asked), file))
+    for site in old, new:
+        site.run("verify %s %s" % (to(site.asked), file), says="all equal")
+        site.send([("TS.ADD", "{t}raw", 31, 1), ("DEL", "seen"), ("BF.ADD", "seen", "b")])
+        expect(site.call("TS.GET", "{t}sum") == [20, b"135"] and site.call("TS.QUERYINDEX", "room=a") == [b"{t}raw"], "the rule or the label")
+        site.run("verify %s %s" % (to(site.asked), file), 1, "3 differences")
+    whole, chance = file.read_bytes()[:-8], random.Random(1)
+    for _ in range(40):  # A checksum of 0 is not checked, so the damage reaches the readers of the values.
+        at = chance.randrange(len(whole))
+        file.write_bytes(whole[:at] + chance.randbytes(1) + whole[at + 1:] + bytes(8))
+        said = new.run("import %s %s --dry-run --existing replace" % (to(new.asked), file), None)
+        expect("would import" in said or "Nothing was written" in said, "damage at byte %d: %s" % (at, said))
+
+
+def convergent_keys_move(workspace):
+    chance, file = random.Random(1), Path(workspace.sub("files"), "dump.rdb")
+    old, new = Place(workspace, "old", ""), Place(workspace, "new", "")
+    for number, options in enumerate(("quorum --siblings --prefix cart:", "sites"), 1):
+        old.run("keyspace create k%d --number %d --ranges 2 --consensus %s" % (number, number, options))
+        commands = [("SELECT", number), ("INCRBY", "cart:count", 5), ("SET", "padded", b"bits".center(2 * MIB, b"\0"))]
+        for count in 1, 200, 20_000:
+            items = [sized.text(chance, 12) for _ in range(2 * count)]
+            for name, words in ("SET", ["".join(items)]), ("SADD", items), ("HSET", items):
+                commands += commands_for("%s %d" % (name, count), [(name, *words), *chance.choice(([], [("PEXPIREAT", LATER)]))])
+        old.send(commands)
+    old.run("export %s --for redis-7.0 %s" % (source(old.asked), file))
+    new.run("import %s %s" % (to(new.asked), file))
+    for site in old, new:
+        site.run("verify %s %s" % (to(site.asked), file), says="compared 22 keys: all equal")
+    old.send([("SELECT", 1), ("CAIRN.RESOLVE", "SET 1", "", "sibling"), ("SADD", "SADD 200", "more"), ("DEL", "HSET 1"), ("SET", "extra", 1)])
+    old.run("verify %s %s" % (to(old.asked), file), 1, "4 differences")
+
+
+def string_above_a_lowered_limit(workspace):
+    old, new = Place(workspace, "old", ""), Place(workspace, "new", "", settings={"limits.value_max": "64KiB"})
+    file = Path(workspace.sub("files"), "dump.rdb")
+    old.send([("SET", "long", random.Random(1).randbytes(100_000))])
+    old.run("export %s --for cairn %s" % (source(old.asked), file))
+    said = new.run("import %s %s" % (to(new.asked), file), 1, "Nothing was written")
+    expect("'long'" in said and "limits.value_max" in said, said)
 
 
 def counted_size(site, database=0):
@@ -256,7 +317,8 @@ def main():
     runner = Runner(__doc__)
     for seed in range(1, 1 + runner.rounds(1, 5)):
         runner.check("round_trip_%d" % seed, partial(round_trip, seed, runner.arguments.full))
-    for check in restored_sizes, copies_stay_sparse, restore_into_a_cache, sparse_convergent_string, large_transactions_flush_nothing:
+    for check in (restored_sizes, copies_stay_sparse, restore_into_a_cache, sparse_convergent_string, large_transactions_flush_nothing,
+                  series_and_filters_move, convergent_keys_move, string_above_a_lowered_limit):
         runner.check(check.__name__, check)
     runner.finish()
 
