@@ -355,8 +355,8 @@ class Adviser {
     for (const auto& [name, notes] : facts_.backups.notes) {
       if (!notes.gaps.empty()) {
         warn("backup_incomplete", fmt::format("in the newest backup in the store {}, {}", name, notes.gaps),
-             "Bring the missing nodes back or remove them, and then run `cairnd backup create`. Older complete backups "
-             "are kept until then.");
+             "Bring the missing nodes back or remove them, free up full disks, and then run `cairnd backup create`. "
+             "Older complete backups are kept until then.");
       }
       if (notes.lacks.empty()) continue;
       warn("backup_incomplete", fmt::format("the newest backup in the store {} lacks {}", name, notes.lacks),

@@ -117,6 +117,12 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     return nodes;
   }
 
+  // A node with a full disk drops its snapshots. If that is this node, no snapshot is possible at all.
+  bool are_full_peers(const std::vector<NodeId>& nodes) const {
+    const auto has_room = [this](NodeId node) { return cuts_.node_.has_room(node, loop_.now()); };
+    return !nodes.empty() && !cuts_.node_.full.own && std::ranges::none_of(nodes, has_room);
+  }
+
   void choose_ranges_with_leaders() {
     const Directory& directory = cuts_.node_.directory;
     for (const auto& [keyspace, record] : directory.keyspaces()) {
@@ -126,6 +132,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
       for (const auto& span : cuts_.ranges_.map().spans(keyspace)) {
         const sharding::RangeDescriptor* row = directory.find_range(span.range);
         const std::vector<NodeId> reached = row != nullptr ? reachable_members(*row) : std::vector<NodeId>();
+        if (may_omit && are_full_peers(reached)) plan_.stalled->give_up(span.range);
         if (may_omit &&
             plan_.stalled->gives_up(span.range, row == nullptr || is_majority_of(*row, reached), loop_.now())) {
           KeyspaceGap& gap = gaps_[keyspace];

@@ -18,6 +18,8 @@ class StalledRanges {
   static constexpr Duration kForgottenAfter = 4 * kSecond;
 
   void note_failure(RangeId range, Cause cause, Instant now);
+  // Call this if no replica of the range can keep a snapshot, however long the coordinator waits.
+  void give_up(RangeId range) { given_up_[range] = true; }
   // Call this when the system range fails. The whole cluster or this node is in trouble then, and the other ranges may
   // return with it.
   void forget_all() { *this = {}; }

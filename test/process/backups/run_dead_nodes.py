@@ -176,6 +176,36 @@ def a_deleted_keyspace_returns(workspace):
     site.run("backup restore --keyspace sloppy --replace --yes", 1, "cairnd node decommission")
 
 
+def a_full_disk_under_one_replica(workspace):
+    site = zones(workspace, {})
+    site.run("keyspace create single --ranges 6 --replication-factor 1")
+    site.run("keyspace create lone --ranges 6 --replication-factor 1 --consensus quorum")
+    site.send(strings(4200, 16_000))
+    site.wait_caught_up(lag=0)
+    site.kill_node(site.nodes[2])
+    site.nodes[2].flags.append("--disk.budget=64MiB")
+    site.nodes[2].start().wait_ready()
+    wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
+    site.run("backup create", 1, "is incomplete")
+    expect(site.gaps() == {"single": True, "lone": True} and site.get("backups")[0]["keys"] == 4200, "the backup: %s" % site.get("backups"))
+
+
+def a_hint_on_a_dead_node(workspace):
+    """A stand-in acknowledges writes for a dead replica, and dies before that returns."""
+    site = zones(workspace, {})
+    site.run("keyspace create hinted --ranges 6 --replication-factor 2 --consensus quorum --sloppy-quorum")
+    site.send([("SELECT", site.number("hinted")), *(("CAIRN.WITH", "ALL", *command) for command in strings(50, seed=2))])
+    site.kill_node(site.nodes[1])
+    saved = site.fill("hinted", strings(50))
+    number = site.id_of(site.nodes[2])
+    site.nodes[2].kill()
+    site.nodes[1].start().wait_ready()
+    site.run("backup create", says="keyspace hinted may lack writes that only node %d has" % number)
+    new = Place(workspace, "new", "main=" + workspace.sub("store"))
+    new.run("backup restore", says="may be incomplete")
+    expect(new.contents(new.number("hinted")).keys() == saved.keys(), "the restored keys")
+
+
 def a_schedule_goes_on(workspace):
     site = zones(workspace, {"sites": CONVERGENT["sites"]})
     site.fill("sites", strings(5))
@@ -193,7 +223,8 @@ def main():
     runner = Runner(__doc__)
     for index in range(3 if runner.arguments.full else 1):
         runner.check("dead_node_%d_and_all_protocols" % (index + 1), functools.partial(all_protocols, index=index))
-    for check in [unavailable_ranges, the_last_copy_stays, a_deleted_keyspace_returns] + [a_schedule_goes_on] * runner.arguments.full:
+    checks = [unavailable_ranges, the_last_copy_stays, a_deleted_keyspace_returns, a_full_disk_under_one_replica, a_hint_on_a_dead_node]
+    for check in checks + [a_schedule_goes_on] * runner.arguments.full:
         runner.check("dead_node_" + check.__name__, check)
     runner.finish()
 
