@@ -13,8 +13,9 @@ Result<void> remove_from_folder(ObjectStore& objects, const std::string& folder,
   return objects.remove(fmt::format("{}/{}", folder, name));
 }
 
-// Locks end with age, so after a few refusals all younger objects are taken to be locked too. A long lock therefore
-// does not cost a request for each object that it protects.
+// Locks end with age, but a hold can protect objects of any age. So this looks for a young object that can be removed,
+// by halving, and tries all older ones. Beyond that object, a few refusals mean that all younger ones are locked too. A
+// long lock therefore does not cost a request for each object that it protects.
 Result<DetailedListing> remove_oldest_first(ObjectStore& objects, const std::string& folder,
                                             std::span<const std::string> names, const GoOn& check_cancelled) {
   constexpr size_t kRefusalsMax = 8;
@@ -24,14 +25,26 @@ Result<DetailedListing> remove_oldest_first(ObjectStore& objects, const std::str
     if (const auto found = listed.find(name); found != listed.end()) by_age.push_back(found);
   }
   std::ranges::sort(by_age, {}, [](auto object) { return std::tie(object->second.written_ms, object->first); });
+  const auto try_to_remove = [&](size_t at) -> Result<bool> {
+    const Result<void> removed = remove_from_folder(objects, folder, by_age[at]->first, check_cancelled);
+    if (!removed && !is_locked(removed)) return removed.error();
+    return removed.has_value();
+  };
+  size_t old_enough = by_age.size();  // The last of these objects is removed by the search.
+  for (; old_enough > 0; old_enough /= 2) {
+    CAIRN_TRY(const bool is_removed, try_to_remove(old_enough - 1));
+    if (is_removed) break;
+  }
   DetailedListing locked;
-  for (const auto object : by_age) {
-    if (locked.size() < kRefusalsMax) {
-      const Result<void> removed = remove_from_folder(objects, folder, object->first, check_cancelled);
-      if (removed) continue;
-      if (!is_locked(removed)) return removed.error();
+  size_t refusals_left = old_enough > 0 ? kRefusalsMax : 0;
+  for (size_t at = 0; at < by_age.size(); ++at) {
+    if (at + 1 == old_enough) continue;
+    if (refusals_left > 0) {
+      CAIRN_TRY(const bool is_removed, try_to_remove(at));
+      if (is_removed) continue;
+      if (at >= old_enough) --refusals_left;
     }
-    locked.insert(*object);
+    locked.insert(*by_age[at]);
   }
   return locked;
 }

@@ -172,6 +172,21 @@ def lock_outlasts_retention(workspace):
     wait_for(lambda: not warning(site), "the end of the warning")
 
 
+def holds_on_old_backups(workspace):
+    """Removable backups lie between older ones under a hold and younger ones under the lock."""
+    site, bucket = site_with_bucket(workspace)
+    site.send([("SAVE",)] * 9)
+    bucket.held, bucket.lock_days = in_folder(bucket, "backups"), 3
+    for count in 9, 3:
+        bucket.pass_days(5)
+        site.send([("SAVE",)] * count)
+    site.run("backup schedule --keep-last 1")
+    site.run("backup create", says="9 older")
+    bucket.pass_days(5)
+    site.run("backup create", says="4 older")
+    expect(len(in_folder(bucket, "backups") - bucket.held) == 1, "the backups: %s" % site.ids())
+
+
 def other_failures_of_retention(workspace):
     site, bucket = site_with_bucket(workspace)
     site.run("backup create")
@@ -295,7 +310,7 @@ def main():
     runner = Runner(__doc__)
     for check in (expired_tokens, replaced_keys, private_and_system_authorities, intelligent_tiering, retention_under_lock, lock_outlasts_retention,
                   other_failures_of_retention, locked_chunks_are_replaced, repeated_writes_under_lock, key_rotation_under_lock,
-                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup):
+                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup, holds_on_old_backups):
         runner.check("bucket_" + check.__name__, check)
     runner.finish()
 

@@ -66,7 +66,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return 403, b"<Error><Code>InvalidObjectState</Code></Error>"
         if self.command == "GET":
             return (200, objects[key]) if key in objects else (404, b"<Error><Code>NoSuchKey</Code></Error>")
-        if self.server.is_locked(key):
+        if self.server.is_locked(key) or key in self.server.held:
             return error(*self.server.lock_answer)
         if self.command == "DELETE":
             objects.pop(key, None)
@@ -105,7 +105,7 @@ class Bucket(http.server.ThreadingHTTPServer):
     It has Object Lock, so it wants a checksum of each object. `archived` maps keys to "frozen" or "thawed". If `expiry_days` is set,
     a lifecycle rule deletes objects of that age in `pass_days`. If `tiering_days` is set, all objects are in Intelligent-Tiering, and
     `pass_days` moves the chunks of that age to an archive tier. If `lock_days` is set, an object below `lock_prefix` can be neither replaced
-    nor deleted before that age."""
+    nor deleted before that age. The keys in `held` are protected at any age."""
     request_queue_size = 64
 
     def __init__(self, secret, pair=None):
@@ -114,7 +114,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.archived, self.observe = {}, lambda method, target, headers, body: None
         self.written, self.expiry_days, self.reports_expiry = {}, None, True
         self.expired_tokens, self.tiering_days = set(), None
-        self.lock_days, self.lock_prefix, self.lock_answer = 0, "", GOOGLE_LOCK
+        self.lock_days, self.lock_prefix, self.lock_answer, self.held = 0, "", GOOGLE_LOCK, set()
         self.url = "%s://127.0.0.1:%d/%s" % ("https" if pair else "http", self.server_port, BUCKET)
         if pair:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
