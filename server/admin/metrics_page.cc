@@ -144,7 +144,8 @@ void add_backups(MetricsText& page, const NodeAdmin& node) {
     overdue += store.overdue(node.wall_ms()) ? 1 : 0;
     failing += store.failure.empty() ? 0 : 1;
   }
-  page.gauge("cairn_backup_last_good_timestamp_seconds", "Time of the newest backup in any store; 0: there is none.",
+  page.gauge("cairn_backup_last_good_timestamp_seconds",
+             "Time of the newest backup with all ranges in any store; 0: there is none.",
              number(catalog.good_ms() / 1000));
   page.gauge("cairn_backup_stores_overdue",
              "Stores whose last good backup is older than twice the period of their schedule.", number(overdue));

@@ -115,6 +115,7 @@ $("restore-form").addEventListener("submit", (event) => {
     gaps = JSON.parse($("restore-form").dataset.gaps).filter((gap) => !chosen.keyspace || gap.keyspace === chosen.keyspace),
     lacking = gaps.map((gap) => ` In this backup, ${gap.text}.`).join(""),
     question = `Back up ${names}, and replace the keys and indexes with those of ${backup}?${lacking}${shared}${strays}`;
+  chosen.allow_missing_ranges = chosen.replace && gaps.some((gap) => gap.lacks_ranges); // The question names them.
   $("restore-form").hidden = true;
   order("POST", `/${backup}/restore`, Object.fromEntries(Object.entries(chosen).filter(([, value]) => value)), chosen.replace && question);
 });

@@ -181,14 +181,15 @@ std::optional<Problem> check_backup_job_parameters(const BackupOrder& order, con
 
 void submit_backup_job(const AdminSources& s, BackupOrder::Kind kind, const RouteCall& call, const AdminDone& done) {
   const std::string id = parameter_or_empty(call, "id");
-  const BackupOrder order{kind,
-                          parameter_or_empty(call, "store"),
-                          id == "latest" ? "" : id,
-                          parameter_or_empty(call, "keyspace"),
-                          parameter_or_empty(call, "as"),
-                          parameter_or_empty(call, "deep") == "true",
-                          parameter_or_empty(call, "users") == "true",
-                          parameter_or_empty(call, "replace") == "true"};
+  const BackupOrder order{.kind = kind,
+                          .store = parameter_or_empty(call, "store"),
+                          .backup = id == "latest" ? "" : id,
+                          .keyspace = parameter_or_empty(call, "keyspace"),
+                          .as = parameter_or_empty(call, "as"),
+                          .deep = parameter_or_empty(call, "deep") == "true",
+                          .users = parameter_or_empty(call, "users") == "true",
+                          .replace = parameter_or_empty(call, "replace") == "true",
+                          .allows_missing_ranges = parameter_or_empty(call, "allow_missing_ranges") == "true"};
   if (const auto mistake = check_backup_job_parameters(order, call)) return done(mistake->reply());
   if (auto unknown = reply_if_unknown_store(s, order.store)) return done(std::move(*unknown));
   if (kind == BackupOrder::Kind::kRestore) {
@@ -290,7 +291,8 @@ void add_backup_routes(RouteTable& table, const AdminSources& sources) {
            {.name = "keyspace", .help = "only this one", .example = "default"},
            {.name = "as", .help = "the name that it gets", .example = "yesterday"},
            flag("users", "true: the users too"),
-           flag("replace", "true: keyspaces that exist are backed up, and then emptied")});
+           flag("replace", "true: keyspaces that exist are backed up, and then emptied"),
+           flag("allow_missing_ranges", "true: it replaces a keyspace even if the backup lacks some of its ranges")});
   table.push_back({.method = "GET",
                    .path = "/v1/backup-jobs",
                    .id = "listBackupJobs",

@@ -332,6 +332,22 @@ class Restoration {
                                   stand_in(saved) && !order_.replace ? "Give --replace" : "Create it yourself first");
   }
 
+  Result<void> check_replacement_despite(const KeyspaceGap& gap) const {
+    if (!order_.replace || gap.missing_ranges.empty() || !live_.keyspace_named(name_of(gap.keyspace))) return {};
+    const auto is_of_keyspace = [&](const CutPart& part) { return part.range.keyspace_id == gap.keyspace; };
+    if (std::ranges::none_of(chosen_parts(), is_of_keyspace)) {
+      return restore_rejected_error(
+          "backup {} has nothing of the keyspace {}, and would only empty it. With --keyspace you can replace the "
+          "other keyspaces",
+          manifest_.id, gap.name);
+    }
+    if (order_.allows_missing_ranges || backup_task_.level < kMissingRangesLevel) return {};
+    return restore_rejected_error(
+        "in backup {}, {}, so --replace would delete those keys. Choose another backup or --keyspace, or give "
+        "--allow-missing-ranges",
+        manifest_.id, describe_gaps(std::span(&gap, 1)));
+  }
+
   Result<void> check_all() {
     if (saved_.level() >= kRestoreInPartsLevel && live_.level() < kRestoreInPartsLevel) {
       return restore_rejected_error(
@@ -344,16 +360,7 @@ class Restoration {
     if (!is_whole_backup() && chosen_parts().empty())
       return restore_rejected_error("backup {} has nothing of that keyspace: {}", manifest_.id,
                                     describe_gaps(gaps_of_keyspaces(names_, manifest_)));
-    for (const KeyspaceGap& gap : gaps_of_keyspaces(names_, manifest_)) {
-      const auto is_of_keyspace = [&](const CutPart& part) { return part.range.keyspace_id == gap.keyspace; };
-      if (!order_.replace || !live_.keyspace_named(name_of(gap.keyspace)) ||
-          std::ranges::any_of(chosen_parts(), is_of_keyspace))
-        continue;
-      return restore_rejected_error(
-          "backup {} has nothing of the keyspace {}, and would only empty it. With --keyspace you can replace the "
-          "other keyspaces",
-          manifest_.id, gap.name);
-    }
+    for (const KeyspaceGap& gap : gaps_of_keyspaces(names_, manifest_)) CAIRN_TRY_VOID(check_replacement_despite(gap));
     CAIRN_TRY_VOID(manifest_.check_chunks_present(store_));
     if (order_.replace) CAIRN_TRY_VOID(check_replicas_for_safety_backup(numbers_of_existing_keyspaces(names_, live_)));
     for (const auto& [id, name] : names_) {

@@ -29,10 +29,12 @@ CatalogEdit edit_recording_newest_backup(CatalogEdit edit, const Store& store, u
                                          std::span<const KeyspaceGap> gaps, bool is_skipped) {
   const BackupCatalog::StoreNotes notes{census.describe_unreadable_keys(), store.place(), describe_gaps(gaps),
                                         lacks_ranges(gaps) || std::ranges::any_of(gaps, &KeyspaceGap::awaits_node)};
-  return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped](BackupCatalog& catalog) {
+  return [edit = std::move(edit), name = store.name(), good_ms, notes, is_skipped,
+          is_partial = lacks_ranges(gaps)](BackupCatalog& catalog) {
     BackupCatalog::StoreNotes& known = catalog.notes[name];
-    if (!is_skipped || catalog.stores[name].good_ms == 0) {
-      catalog.stores[name].good_ms = good_ms;
+    if (BackupCatalog::Store& times = catalog.stores[name]; !is_skipped || times.good_ms == 0) {
+      times.all_ranges_ms = is_partial ? std::optional(times.last_save_ms()) : std::nullopt;
+      times.good_ms = good_ms;
       known = notes;
     } else {
       known.lacks = notes.lacks;
@@ -216,21 +218,24 @@ Result<CatalogEdit> finish_backup(const BackupTask& backup_task, const Store& st
                   backup_task.job.moved_and_total_bytes().first, describe_retention(gone));
   if (const std::string absent = manifest.cut.describe_absent_replicas(); !absent.empty()) text += "; " + absent;
   // A restore may replace keys that cannot be read: nobody could get their values anyway. The gaps of its safety backup
-  // are in other keyspaces.
-  const bool is_good = (census.unreadable == 0 && !lacks_ranges(gaps)) || backup_task.job.replacement.paused;
+  // are in other keyspaces. A flush or a deletion judges the gaps of its own keyspaces.
+  const bool fails_for_gaps = lacks_ranges(gaps) && backup_task.job.order.before.empty();
+  const bool is_good = (census.unreadable == 0 && !fails_for_gaps) || backup_task.job.replacement.paused;
   const CatalogEdit end = [outcome = is_good ? Result<std::string>(text) : Error{ErrorCode::kCorruption, text},
                            now_ms = backup_task.node.clock.wall_ms(), flawed = manifest.flawed_keyspaces()](
                               BackupCatalog& catalog) { catalog.finish_job_and_start_next(outcome, now_ms, flawed); };
   const bool is_skipped = is_skipped_by_latest(manifest.notes, census.total_keys());
   const uint64_t counted_ms = manifest.notes.skipped_census || is_skipped ? 0 : manifest.cut.wall_ms;
   const auto note_upkeep =
-      [end, name = store.name(), counted_ms, cleared = gone,
+      [end, name = store.name(), counted_ms, cleared = gone, is_readable = census.unreadable == 0,
        absent = manifest.cut.describe_absent_replicas(backup_task.job.restored.fenced)](BackupCatalog& catalog) {
         if (catalog.job && catalog.job->replacement.paused) catalog.job->replacement.absent = absent;
         BackupCatalog::Store& known = catalog.stores[name];
         if (counted_ms != 0) known.counted_ms = counted_ms;
         known.unswept = cleared.swept ? 0 : known.unswept + cleared.deleted;
         end(catalog);
+        // The store works, and its notes report the gaps.
+        if (is_readable) known.failure.clear();
       };
   return edit_recording_newest_backup(note_upkeep, store, manifest.cut.wall_ms, census, gaps, is_skipped);
 }
@@ -264,8 +269,16 @@ Result<CatalogEdit> run_backup_deletion_step(BackupTask& backup_task) {
       freed ? fmt::format(": {} bytes are free", *freed) : ", but its chunks stay: " + freed.error().message);
   const auto rank = [](const Summary& one) { return std::pair(one.wall_ms != 0 && !one.is_skipped(), one.wall_ms); };
   const Summary newest = left.empty() ? Summary() : std::ranges::max(left, {}, rank);
-  return edit_recording_newest_backup(end_of_job(backup_task, text), store, newest.wall_ms, newest.lacking, newest.gaps,
-                                      false);
+  uint64_t all_ranges_ms = 0;
+  for (const Summary& one : left) {
+    if (!one.is_skipped() && !lacks_ranges(one.gaps)) all_ranges_ms = std::max(all_ranges_ms, one.wall_ms);
+  }
+  const auto note_last_save = [end = end_of_job(backup_task, text), name = store.name(),
+                               all_ranges_ms](BackupCatalog& catalog) {
+    if (std::optional<uint64_t>& known = catalog.stores[name].all_ranges_ms) known = all_ranges_ms;
+    end(catalog);
+  };
+  return edit_recording_newest_backup(note_last_save, store, newest.wall_ms, newest.lacking, newest.gaps, false);
 }
 
 Result<CatalogEdit> run_backup_verification_step(BackupTask& backup_task) {

@@ -93,7 +93,8 @@ Result<void> reject_direct_store_options(const CliInput& input) {
 }
 
 Result<void> run_backup_job(const OperatorCall& call, const std::string& method, const std::string& path) {
-  const std::string target = call.with_query(path, {"--store", "--keyspace", "--as", "--deep", "--users", "--replace"});
+  const std::string target = call.with_query(
+      path, {"--store", "--keyspace", "--as", "--deep", "--users", "--replace", "--allow-missing-ranges"});
   CAIRN_TRY(const json begun, call.client.call(method, target));
   const auto id = begun.at("job").get<std::string>();
   if (!call.input.has("--no-wait")) return wait_for_backup_job(call, call.client, id);
@@ -355,18 +356,20 @@ void add_backup_commands(CliTable& table) {
        operator_command("backup delete", "delete a backup, and the chunks that no other backup uses",
                         {{"backup", "BACKUP", "its id", true}, store, kYesOption, kNoWaitOption, kTimeoutOption},
                         run_backup_delete),
-       operator_command("backup restore", "restore a backup, or one keyspace of it, into the cluster",
-                        {any,
-                         store,
-                         {"--at", "TIME", "the latest backup up to this time, such as 2026-12-30T14:05Z"},
-                         {"--keyspace", "NAME", "only this keyspace"},
-                         {"--as", "NAME", "with --keyspace: restore it under this name"},
-                         {"--replace", "", "back up the keyspaces that exist, and empty them first"},
-                         kYesOption,
-                         {"--users", "", "also restore users, replacing those with the same names"},
-                         kNoWaitOption,
-                         kTimeoutOption},
-                        run_backup_restore),
+       operator_command(
+           "backup restore", "restore a backup, or one keyspace of it, into the cluster",
+           {any,
+            store,
+            {"--at", "TIME", "the latest backup up to this time, such as 2026-12-30T14:05Z"},
+            {"--keyspace", "NAME", "only this keyspace"},
+            {"--as", "NAME", "with --keyspace: restore it under this name"},
+            {"--replace", "", "back up the keyspaces that exist, and empty them first"},
+            {"--allow-missing-ranges", "", "with --replace: even if the backup lacks some of their ranges"},
+            kYesOption,
+            {"--users", "", "also restore users, replacing those with the same names"},
+            kNoWaitOption,
+            kTimeoutOption},
+           run_backup_restore),
        operator_command("backup schedule",
                         "change a store's backup schedule and retention; omitted options keep their values",
                         {store,

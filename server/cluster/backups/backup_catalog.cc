@@ -79,6 +79,8 @@ void fields(Io& io, BackupCatalog& b) {
   for (auto& [name, notes] : b.notes) io.added_later(notes.gaps, notes.awaits_node);
   for (BackupCatalog::Ended& ended : b.ended) io.added_later(ended.flawed_keyspaces);
   if (b.job) io.added_later(b.job->replacement.created);
+  for (auto& [name, store] : b.stores) io.added_later(store.all_ranges_ms);
+  if (b.job) io.added_later(b.job->order.allows_missing_ranges);
 }
 
 uint64_t BackupCatalog::Store::next_backup_due_ms() const {
@@ -191,7 +193,7 @@ const BackupCatalog::Ended* BackupCatalog::find_ended_job(uint64_t serial) const
 
 uint64_t BackupCatalog::good_ms() const {
   uint64_t newest = 0;
-  for (const auto& [name, store] : stores) newest = std::max(newest, store.good_ms);
+  for (const auto& [name, store] : stores) newest = std::max(newest, store.last_save_ms());
   return newest;
 }
 

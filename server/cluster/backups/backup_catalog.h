@@ -20,10 +20,13 @@ struct BackupCatalog {
     BackupSchedule schedule;
     uint64_t scheduled_ms = 0;           // When the schedule got a period, or another time of day.
     uint64_t good_ms = 0, tried_ms = 0;  // The moment of the newest good backup, and the end of the last attempt.
-    std::string failure;                 // Why the last attempt has failed. Empty: it has succeeded.
+    std::string failure;                 // Why the last attempt has failed. Empty: it has saved what was available.
     uint64_t counted_ms = 0;             // The time of the newest backup that counted and checksummed all keys.
     uint64_t unswept = 0;                // The number of backups deleted since unreferenced chunks were last removed.
+    // Set while the backup of `good_ms` lacks ranges: the moment of the newest one that has all, or 0.
+    std::optional<uint64_t> all_ranges_ms = {};
 
+    uint64_t last_save_ms() const { return all_ranges_ms.value_or(good_ms); }
     uint64_t next_backup_due_ms() const;  // When the next scheduled backup is due. 0: never.
     uint64_t retry_ms() const;            // When a failed or incomplete backup may be repeated.
     // Whether a scheduled backup has failed. A manual one between two scheduled ones says nothing about the schedule.
@@ -85,7 +88,7 @@ struct BackupCatalog {
   // that is incomplete because one did not is repeated before its period ends.
   const std::string* most_overdue_store(uint64_t now_ms, bool all_nodes_answer = false) const;
   const Ended* find_ended_job(uint64_t serial) const;
-  uint64_t good_ms() const;  // The moment of the newest good backup in any store.
+  uint64_t good_ms() const;  // The moment of the newest backup with all ranges in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;
   // Whether the job still waits for the step that a worker began when the job looked like `job_at_step_start`. If the
   // worker copies a set of ranges, `share` is the index of that set in BackupJob::shares.

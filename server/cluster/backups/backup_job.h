@@ -36,6 +36,8 @@ struct BackupOrder {
   bool replace = false;       // A restore saves and empties the keyspaces that exist.
   bool skips_census = false;  // A backup need not read its keys.
   std::string before = {};    // What waits for a backup, such as "FLUSHALL". Empty: nothing does.
+  // A restore may replace a keyspace although the backup lacks some of its ranges. From kMissingRangesLevel on.
+  bool allows_missing_ranges = false;
 };
 // BackupOrder::before begins with this for a safety backup, which holds what a restore replaces. Manifests keep the
 // text, and it is the only mark of such a backup, so it must not change.

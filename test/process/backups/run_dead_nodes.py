@@ -149,6 +149,32 @@ def unavailable_ranges(workspace):
         expect(0 < len(rest) < 100 and rest.items() <= saved[name].items(), "%s has %d keys" % (name, len(rest)))
 
 
+def after_a_backup_without_ranges(workspace):
+    site = zones(workspace, {"other": "--consensus raft"})
+    site.run("keyspace create single --ranges 6 --replication-factor 1")
+    saved = {name: site.fill(name, strings(100)) for name in ("single", "other")}
+    site.run("backup schedule --before-flush")
+    site.run("backup create", says="is complete")
+    (complete,), last_save = site.ids(), site.call("LASTSAVE")
+    site.kill_node(site.nodes[2])
+    site.run("backup create", 1, "is incomplete")
+    wait_for(lambda: "backup_incomplete" in str(site.get("cluster")["messages"]), "the warning")
+    wrong = {"LASTSAVE": site.call("LASTSAVE") != last_save, "backup_failing": "backup_failing" in str(site.get("cluster")["messages"])}
+    site.run("keyspace delete other --yes")
+    wrong["the job by which a released command line judges the deletion"] = site.get("backup-jobs")[0]["state"] != "done"
+    site.run("backup delete %s --yes" % complete)
+    wrong["LASTSAVE without the complete backup"] = site.call("LASTSAVE") != 0
+    site.revive(site.nodes[2])
+    job = ask(site.asked.admin, "POST", "/v1/backups/latest/restore?keyspace=single&replace=true").json()["job"]
+    wrong["a replacement"] = "--allow-missing-ranges" not in site.run("job wait " + job, 1) or site.contents_of("single") != saved["single"]
+    expect(not any(wrong.values()), "wrong: %s" % wrong)
+    site.run("backup restore --keyspace single --replace --yes", 1, "Nothing was written")
+    site.run("backup restore --keyspace single --replace --yes --allow-missing-ranges", 1, "is restored")
+    expect(0 < len(site.contents_of("single")) < 100, "the keys of the saved ranges")
+    site.run("backup create", says="is complete")
+    expect(site.call("LASTSAVE") > last_save, "LASTSAVE after a complete backup")
+
+
 def the_last_copy_stays(workspace):
     """Two nodes are down one after the other, so each of two incomplete backups has ranges that the other lacks."""
     site = zones(workspace, {})
@@ -223,7 +249,8 @@ def main():
     runner = Runner(__doc__)
     for index in range(3 if runner.arguments.full else 1):
         runner.check("dead_node_%d_and_all_protocols" % (index + 1), functools.partial(all_protocols, index=index))
-    checks = [unavailable_ranges, the_last_copy_stays, a_deleted_keyspace_returns, a_full_disk_under_one_replica, a_hint_on_a_dead_node]
+    checks = [unavailable_ranges, the_last_copy_stays, a_deleted_keyspace_returns, a_full_disk_under_one_replica, a_hint_on_a_dead_node,
+              after_a_backup_without_ranges]
     for check in checks + [a_schedule_goes_on] * runner.arguments.full:
         runner.check("dead_node_" + check.__name__, check)
     runner.finish()
