@@ -124,6 +124,18 @@ Result<void> remove_unneeded_objects(const Store& store, const std::string& fold
 
 }  // namespace
 
+RetainedBackup Summary::retained() const {
+  RetainedBackup backup{.id = id,
+                        .wall_ms = wall_ms,
+                        .is_whole = describe_corruption().empty() && !notes.skipped_census && !is_skipped(),
+                        .notes = notes,
+                        .has_gaps = !gaps.empty(),
+                        .has_damaged_chunks = !chunk_damage.empty()};
+  for (const KeyspaceGap& gap : gaps)
+    backup.missing_ranges.insert(gap.missing_ranges.begin(), gap.missing_ranges.end());
+  return backup;
+}
+
 std::string Summary::describe_corruption() const {
   std::vector<std::string> all{manifest_damage, chunk_damage};
   if (lacking.unreadable != 0) all.push_back("it lacks " + lacking.describe_unreadable_keys());

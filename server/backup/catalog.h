@@ -25,9 +25,7 @@ struct Summary {
   // Describes all that is known to be wrong with the backup, or returns an empty string.
   std::string describe_corruption() const;
   bool is_skipped() const { return is_skipped_by_latest(notes, keys.value_or(1)); }
-  RetainedBackup retained() const {
-    return {id, wall_ms, describe_corruption().empty() && !notes.skipped_census && !is_skipped(), notes, !gaps.empty()};
-  }
+  RetainedBackup retained() const;
 };
 
 // Returns the backups of a store, the newest first. It reads the manifests that the catalog lacks, or all manifests

@@ -42,24 +42,6 @@ Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, co
   return keys_lost_in_mass_deletion(previous.key_counts_by_database(), keys, caches);
 }
 
-std::set<RangeId> missing_ranges_of(const Summary& backup) {
-  std::set<RangeId> missing;
-  for (const KeyspaceGap& gap : backup.gaps) missing.insert(gap.missing_ranges.begin(), gap.missing_ranges.end());
-  return missing;
-}
-
-// Of each range that the newest backup lacks, the newest copy stays, even if its backup has other gaps.
-void spare_newest_copies(const std::vector<Summary>& all, const std::string& newest,
-                         std::vector<std::string>& expired) {
-  std::set<RangeId> unsaved = missing_ranges_of(*std::ranges::find(all, newest, &Summary::id));
-  for (const Summary& one : all) {
-    if (!one.manifest_damage.empty() || !one.chunk_damage.empty()) continue;
-    const std::set<RangeId> missing = missing_ranges_of(one);
-    if (std::erase_if(unsaved, [&](RangeId range) { return !missing.contains(range); }) != 0)
-      std::erase(expired, one.id);
-  }
-}
-
 // Records its progress in `cleared`, because it can fail half way.
 Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& store, const std::string& newest,
                                     Cleared& cleared) {
@@ -77,9 +59,8 @@ Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& 
     return Error{ErrorCode::kIoError, "the store does not list the new backup"};
   // The backup that a paused restore is going to read must stay.
   const bool deletes = !backup_task.job.replacement.paused;
-  std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
-                                                     backups_held_after_restores(catalog, store.name()));
-  spare_newest_copies(all, newest, expired);
+  const std::vector<std::string> expired = expired_backups(readable, deletes ? known.schedule : BackupSchedule(),
+                                                           backups_held_after_restores(catalog, store.name()));
   CAIRN_TRY(const DetailedListing locked, remove_unless_locked(store.objects(), "backups", expired, store.go_on()));
   cleared.deleted = expired.size() - locked.size();
   if (backup_task.level >= kKeptBackupsLevel &&

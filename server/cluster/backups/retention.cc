@@ -99,6 +99,7 @@ std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups
   std::vector<std::string> expired;
   bool has_whole_one = false;
   size_t newer_complete_ones = 0;
+  std::set<RangeId> unsaved = backups.empty() ? std::set<RangeId>() : backups.front().missing_ranges;
   // The age of a complete backup counts from the newest complete one, so a long outage expires none of them.
   const auto newest_complete = std::ranges::find(backups, false, &RetainedBackup::has_gaps);
   for (size_t at = 0; at < backups.size(); ++at) {
@@ -107,7 +108,10 @@ std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups
     const uint64_t now_ms = backup.has_gaps ? newest.wall_ms : newest_complete->wall_ms;
     const bool is_newest_whole_one = backup.is_whole && !backup.has_gaps && !std::exchange(has_whole_one, true);
     const std::optional<BackupHold> hold = retention_hold_for(backup, newest, sources);
-    if (newer_ones == 0 || is_newest_whole_one || (hold && newest.wall_ms < hold->until_ms)) continue;
+    const auto has_copy_of = [&](RangeId range) { return !backup.missing_ranges.contains(range); };
+    const bool has_newest_copy = !backup.has_damaged_chunks && std::erase_if(unsaved, has_copy_of) != 0;
+    if (newer_ones == 0 || is_newest_whole_one || has_newest_copy || (hold && newest.wall_ms < hold->until_ms))
+      continue;
     if (!schedule.should_retain_backup(newer_ones, now_ms - std::min(now_ms, backup.wall_ms)))
       expired.push_back(backup.id);
   }

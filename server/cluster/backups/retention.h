@@ -46,6 +46,8 @@ struct RetainedBackup {
   bool is_whole = true;  // No corruption is known, all keys were checksummed, and `latest` may choose this backup.
   RetentionNotes notes = {};
   bool has_gaps = false;  // Ranges or replicas were unavailable when it was taken.
+  bool has_damaged_chunks = false;
+  std::set<RangeId> missing_ranges = {};
 };
 
 // Returns how many keys have gone from the databases that have lost more than half of theirs. `caches` do not count.
@@ -74,7 +76,8 @@ std::optional<BackupHold> retention_hold_for(const RetainedBackup& backup, const
                                              const RestoreSources& sources);
 
 // Returns the ids of the backups to delete. `backups` has the newest first. That one stays, and so do those with a hold
-// and the newest whole one without gaps. Backups with gaps never take the place of one without.
+// and the newest whole one without gaps. Backups with gaps never take the place of one without. Of each range that the
+// newest backup lacks, the newest copy stays, even if its backup has other gaps.
 std::vector<std::string> expired_backups(std::span<const RetainedBackup> backups, const BackupSchedule& schedule,
                                          const RestoreSources& sources);
 

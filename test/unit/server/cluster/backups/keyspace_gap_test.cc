@@ -39,6 +39,16 @@ TEST_CASE("incomplete backups make no complete one expire") {
   CHECK(back_up(3, false) == "28 27 26 ");
 }
 
+TEST_CASE("the newest intact copy of each range that the newest backup lacks stays") {
+  const RangeId a{1}, b{2};
+  const std::vector<RetainedBackup> backups{{.id = "newest", .has_gaps = true, .missing_ranges = {a, b}},
+                                            {.id = "damaged", .has_gaps = true, .has_damaged_chunks = true},
+                                            {.id = "has a", .has_gaps = true, .missing_ranges = {b}},
+                                            {.id = "has an older a", .has_gaps = true, .missing_ranges = {b}},
+                                            {.id = "has b", .has_gaps = true, .missing_ranges = {a}}};
+  CHECK(expired_backups(backups, {.keep_last = 1}, {}) == std::vector<std::string>{"damaged", "has an older a"});
+}
+
 TEST_CASE("a backup has saved exactly the keyspaces that it lacks nothing of") {
   const KeyspaceId flawed{2}, other{3};
   const bool is_good = GENERATE(false, true);
