@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "server/cluster/state/directory.h"
-
 namespace cairn::server::backup {
 
 void RestoreProgress::add_range(RangeId range, Census census) {
@@ -35,14 +33,6 @@ Error vanished_store_error(const std::string& name) {
       fmt::format("the store {} had backups, and its place is empty now. Is its share mounted? To begin a new store "
                   "there, give it another name in backup.stores",
                   name)};
-}
-
-std::vector<uint64_t> databases_to_save_in_full(const BackupJob& job, std::vector<uint64_t> fenced,
-                                                const Directory& directory) {
-  for (const auto& [id, record] : directory.keyspaces()) {
-    if (consensus::is_convergent(id) && job.has_created(record.name)) std::erase(fenced, record.number);
-  }
-  return fenced;
 }
 
 Result<Store> BackupTask::open_store(bool writes) const {

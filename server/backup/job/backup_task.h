@@ -57,11 +57,6 @@ class RestoreProgress {
 // The error for a store that had backups of this cluster, and whose directory or bucket is empty now.
 Error vanished_store_error(const std::string& name);
 
-// Returns those of the `fenced` databases whose present keys the restore `job` must save in full. It leaves out the
-// eventually consistent keyspaces that the restore has just created.
-std::vector<uint64_t> databases_to_save_in_full(const BackupJob& job, std::vector<uint64_t> fenced,
-                                                const Directory& directory);
-
 // One step of a job on a worker thread, and all that this thread shares with the range loop. The loop makes and
 // destroys the task, renews its lease, and may cancel it.
 // Invariant: go_on() lets the worker pass only while the lease holds, and until the lease ends no other node takes over

@@ -6,6 +6,7 @@
 #include "server/backup/job/backup_task.h"
 #include "server/backup/job/retention_steps.h"
 #include "server/backup/reading.h"
+#include "server/cluster/backups/restore_conflicts.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/node/node_admin.h"
 #include "storage/tablet/pinned_rows.h"

@@ -48,4 +48,12 @@ std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, K
   return later;
 }
 
+std::vector<uint64_t> databases_to_save_in_full(const BackupJob& job, std::vector<uint64_t> fenced,
+                                                const Directory& directory) {
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (consensus::is_convergent(id) && job.has_created(record.name)) std::erase(fenced, record.number);
+  }
+  return fenced;
+}
+
 }  // namespace cairn::server

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "server/cluster/backups/backup_job.h"
 #include "server/cluster/state/directory.h"
 
 namespace cairn::server {
@@ -28,5 +29,10 @@ struct LaterRule {
 // into `target` cannot write a key with such a prefix.
 std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
                                                        KeyspaceId target);
+
+// Returns those of the `fenced` databases whose present keys the restore `job` must save in full. It leaves out the
+// eventually consistent keyspaces that the restore has just created.
+std::vector<uint64_t> databases_to_save_in_full(const BackupJob& job, std::vector<uint64_t> fenced,
+                                                const Directory& directory);
 
 }  // namespace cairn::server

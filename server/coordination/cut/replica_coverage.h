@@ -4,7 +4,11 @@
 #include <vector>
 
 #include "base/result.h"
-#include "sharding/range_descriptor.h"
+#include "base/types.h"
+
+namespace cairn::sharding {
+struct RangeDescriptor;
+}
 
 namespace cairn::server {
 

@@ -1,0 +1,231 @@
+// The last stages of a restore: it verifies the keys, and then restores libraries, users and indexes.
+#include <fmt/ranges.h>
+#include "server/backup/job/restoration.h"
+#include "server/backup/job/restore_proof.h"
+#include "server/backup/job/restore_room.h"
+#include "server/client/retry.h"
+#include "server/cluster/planner/index_grants.h"
+#include "server/commands/acl/user_table.h"
+#include "server/commands/scripting/function_libraries.h"
+#include "server/coordination/shared/system_row_store.h"
+#include "server/node/node_admin.h"
+#include "server/resp/messages.h"
+#include "server/session/users/users.h"
+
+namespace cairn::server::backup {
+namespace {
+
+class RestoreFinish : Restoration {
+ public:
+  using Restoration::Restoration;
+
+  Result<CatalogEdit> step() {
+    CAIRN_TRY_VOID(load_metadata());
+    return backup_task_.job.stage == BackupJob::Stage::kProve ? prove() : finish();
+  }
+
+ private:
+  // A failed verification ends the job at once, so that a new leader cannot finish it as successful.
+  Result<CatalogEdit> prove() {
+    if (const Result<void> proved = verify_restored_keys(backup_task_, now_ms()); !proved) {
+      CAIRN_TRY_VOID(backup_task_.go_on());
+      return finish({proved.error().message});
+    }
+    CAIRN_TRY_VOID(look());
+    CAIRN_TRY(const std::string exceeded, describe_exceeded_size_limits(backup_task_, live_));
+    return CatalogEdit([exceeded](BackupCatalog& catalog) {
+      if (!catalog.job) return;
+      catalog.job->unfence_and_enter_finish_stage();
+      if (!exceeded.empty()) catalog.job->trouble = exceeded;  // finish() may run on another node.
+    });
+  }
+
+  Result<void> make_index(KeyspaceId saved, const search::Definition& definition) {
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    const std::string what = "the index " + sharding::quoted(definition.name);
+    const auto found = [&] { return live_.indexes(id).record.find(definition.name); };
+    CAIRN_TRY_VOID(request_until_visible(
+        what, [&] { return found() != nullptr; },
+        asking({.kind = Request::Kind::kCreateIndex, .slot = id.value, .text = definition.encode()})));
+    while (found() != nullptr && found()->percent < IndexRecord::kBuilt && found()->failure.empty()) {
+      CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
+      CAIRN_TRY_VOID(look());
+    }
+    if (found() == nullptr || found()->failure.empty()) return {};
+    return restore_rejected_error("{} has failed, because {}", what, found()->failure);
+  }
+
+  // The backup may hold an FT.ALTER that was still being built. If that fails, it is undone here too.
+  Result<void> make_index_or_predecessor(KeyspaceId saved, const IndexRecord::Index& index, std::string& remarks) {
+    Result<void> made = make_index(saved, index.definition);
+    if (made || !index.predecessor) return made;
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    const auto failed_id = [&]() -> uint32_t {
+      const IndexRecord::Index* present = live_.indexes(id).record.find(index.definition.name);
+      return present != nullptr && !present->failure.empty() ? present->definition.id : 0;
+    };
+    if (failed_id() == 0) return made;
+    CAIRN_TRY_VOID(request_until_visible(
+        "the drop of the index " + sharding::quoted(index.definition.name), [&] { return failed_id() == 0; },
+        asking({.kind = Request::Kind::kDropIndex, .slot = id.value, .serial = failed_id()})));
+    remarks += "; an unfinished FT.ALTER is undone: " + made.error().message;
+    return make_index(saved, *index.predecessor);
+  }
+
+  Result<void> make_alias(KeyspaceId saved, const std::string& alias, const std::string& index) {
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    const auto is_there = [&] {
+      const IndexRecord::Index* holder = live_.indexes(id).record.find_by_name_or_alias(alias);
+      return holder != nullptr && holder->definition.name == index;
+    };
+    const std::array<std::string_view, 3> words{"FT.ALIASADD", alias, index};
+    return request_until_visible("the alias " + sharding::quoted(alias), is_there,
+                                 asking(make_index_change_request(id, words)));
+  }
+
+  const std::string& saved_row(ClusterWideValues::Name name) const {
+    return saved_.shared(static_cast<char>(name)).bytes;
+  }
+
+  // Changes a row of the system range, and retries after transient errors.
+  Result<void> change_row(std::string_view what, const Ask& ask) {
+    for (uint64_t tries = 0;; ++tries) {
+      CAIRN_TRY(const std::string reply,
+                backup_task_.on_loop<std::string>([ask](const NodeParts& node, auto done) { ask(node, done); }));
+      if (reply.starts_with('+')) return {};
+      if (!is_passing(reply) || reply.contains(kLoginUnconfirmed) || tries == kGrantTries)
+        return restore_rejected_error("{}: {}", what, first_line_of(reply));
+      CAIRN_TRY_VOID(sleep_unless_cancelled(kGrantLookMs, store_.go_on()));
+    }
+  }
+
+  // The change runs when the directory is current, and its row is swapped only if nobody has changed it since.
+  Ask guarded_change(ClusterWideValues::Name name, const ClusterWideValues::Change& change) const {
+    return [name, change, job = backup_task_.job](const NodeParts& node, auto done) {
+      const auto in_time = [&node, change, job](std::string_view present) {
+        return is_job_step_still_pending(node, job) ? change(present)
+                                                    : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+      };
+      node.shared.change(name, in_time, [done](std::string_view reply) { done(std::string(reply)); });
+    };
+  }
+
+  Result<void> load_libraries() {
+    const auto add = [saved =
+                          saved_row(ClusterWideValues::Name::kLibraries)](std::string_view row) -> Result<std::string> {
+      FunctionLibraries libraries = FunctionLibraries::decode(row);
+      const FunctionLibraries added = FunctionLibraries::decode(saved);
+      for (const auto& [name, library] : added.all()) CAIRN_TRY_VOID(libraries.add(library, true));
+      std::string next = libraries.encode();
+      if (next.size() > FunctionLibraries::kBytesMax)
+        return restore_rejected_error("ERR with those of the cluster they are too large");
+      return next;
+    };
+    if (saved_row(ClusterWideValues::Name::kLibraries).empty()) return {};
+    return change_row("the functions", guarded_change(ClusterWideValues::Name::kLibraries, add));
+  }
+
+  // Sets a cluster-wide parameter of CONFIG SET. Does nothing if `value` is empty.
+  Result<void> set_parameter(const char* parameter, ClusterWideValues::Name name, std::string value) {
+    const auto set = [value](std::string_view /*row*/) { return Result<std::string>(value); };
+    return value.empty() ? Result<void>() : change_row(parameter, guarded_change(name, set));
+  }
+
+  // Returns the saved database numbers that mean something else in this cluster. A restored ACL rule `db=` must not
+  // grant access to those.
+  std::vector<uint32_t> reassigned_database_numbers() const {
+    std::vector<uint32_t> numbers;
+    for (const auto& [id, record] : saved_.keyspaces()) {
+      if (record.number == 0) continue;
+      const auto live = live_.keyspace_named(record.name);
+      if (!live || live_.keyspace(*live).number != record.number) numbers.push_back(record.number);
+    }
+    return numbers;
+  }
+
+  Result<void> make_users() {
+    const auto edit = [users = acl::UserTable::decode(saved_row(ClusterWideValues::Name::kUsers)),
+                       foreign = reassigned_database_numbers()](acl::UserTable& table) {
+      for (const auto& [name, saved] : users.users()) {
+        acl::User user = *saved;
+        for (acl::Selector& selector : user.selectors) {
+          for (const uint32_t number : foreign) selector.remove_allowed_database(number);
+        }
+        user.born = table.find(name) != nullptr ? table.find(name)->born : table.version();
+        table.put(std::move(user));
+      }
+      return Result<void>();
+    };
+    return change_row("the users", [edit, job = backup_task_.job](const NodeParts& node, auto done) {
+      const auto in_time = [&node, edit, job](acl::UserTable& table) {
+        return is_job_step_still_pending(node, job) ? edit(table) : Error{ErrorCode::kInUse, std::string(kJobInDoubt)};
+      };
+      node.admin.users().store->edit_user_table(in_time, [done](std::string_view reply) { done(std::string(reply)); });
+    });
+  }
+
+  // Clients that select the old number would not find the keys, so the result says it.
+  std::string changed_number_warning(KeyspaceId saved) const {
+    const auto live = live_.keyspace_named(name_of(saved));
+    const uint32_t number = saved_.keyspace(saved).number;
+    if (!order_.as.empty() || !live || live_.keyspace(*live).number == number) return {};
+    return fmt::format("; {} has the number {}, and had {}", name_of(saved), live_.keyspace(*live).number, number);
+  }
+
+  // A failure in one of these steps is reported, but does not stop the others. Indexes come last, because they take
+  // longest.
+  Result<CatalogEdit> finish(std::vector<std::string> flaws = {}) {
+    std::vector<std::string> names;
+    std::string remarks;
+    const auto note = [&](const Result<void>& done) {
+      if (!done) flaws.push_back(done.error().message);
+      return done.has_value();
+    };
+    if (const std::string lacks = backup_task_.job.restored.census.describe_unreadable_keys(); !lacks.empty())
+      flaws.push_back("it lacks " + lacks);
+    if (const std::vector<KeyspaceGap> gaps = gaps_of_keyspaces(names_, manifest_); lacks_ranges(gaps)) {
+      flaws.push_back("it " + describe_completeness(gaps));
+    } else if (!gaps.empty()) {
+      remarks += "; it " + describe_completeness(gaps);
+    }
+    if (is_whole_backup()) {
+      note(load_libraries());
+      using enum ClusterWideValues::Name;
+      note(set_parameter("notify-keyspace-events", kEventClasses, saved_row(kEventClasses)));
+      // The applications of the saved cluster expect its Redis version.
+      const RedisVersion version = recorded_redis_version(saved_row(kRedisVersion));
+      if (version != recorded_redis_version(live_.shared(static_cast<char>(kRedisVersion)).bytes))
+        note(set_parameter("redis-version", kRedisVersion, std::string(setting_name(version))));
+      if (live_.keyspace() != saved_default_settings())
+        remarks += "; default keeps its choices, and the backup has others";
+    }
+    if (order_.users && (saved_row(ClusterWideValues::Name::kUsers).empty() || note(make_users())))
+      remarks += "; and the users";
+    for (const auto& [id, name] : names_) {
+      names.push_back(name);
+      remarks += changed_number_warning(id);
+      for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
+        if (index.failure.empty()) {
+          note(make_index_or_predecessor(id, index, remarks));
+          for (const std::string& alias : index.aliases) note(make_alias(id, alias, index.definition.name));
+        } else {
+          remarks += fmt::format("; without the index {}, which had failed", sharding::quoted(index.definition.name));
+        }
+      }
+    }
+    if (backup_task_.job.trouble.starts_with(kExceedsSizeLimit)) remarks += "; " + backup_task_.job.trouble;
+    const uint64_t keys = backup_task_.job.restored.census.total_keys();
+    const std::string text = fmt::format("backup {} is restored: {}, with {} key{}{}", manifest_.id,
+                                         fmt::join(names, ", "), keys, keys == 1 ? "" : "s", remarks);
+    if (flaws.empty()) return end_of_job(backup_task_, text);
+    return end_of_job(backup_task_, restore_rejected_error("{}. But {}", text, fmt::join(flaws, "; ")));
+  }
+};
+
+}  // namespace
+
+Result<CatalogEdit> prove_or_finish_restore(BackupTask& backup_task, const Store& store, const Manifest& manifest) {
+  return RestoreFinish(backup_task, store, manifest).step();
+}
+
+}  // namespace cairn::server::backup
