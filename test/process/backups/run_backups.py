@@ -364,11 +364,26 @@ def a_released_backup(workspace, program):
     """The program of a release writes a store, and this one restores it."""
     store = workspace.sub("store")
     old = Place(workspace, "old", "main=" + store, binary=program)
-    old.send([*every_type("small:", 200), *large_values(100), ("TS.ADD", "t", 5, 1.5), ("FUNCTION", "LOAD", LIBRARY), ("SAVE",)])
+    old.send([*every_type("small:", 200), *large_values(100), ("TS.ADD", "t", 5, 1.5), ("FUNCTION", "LOAD", LIBRARY),
+              ("FT.CREATE", "people", "PREFIX", 1, "person:", "SCHEMA", "mail", "TAG"), ("HSET", "person:1", "mail", "ada"),
+              ("ACL", "SETUSER", "app", "on", ">pw", "~*", "+get")])
+    for number, protocol in enumerate(("multipaxos", "zab", "quorum", "sites", "raft"), 1):
+        old.run("keyspace create %s --number %d --ranges 2 --consensus %s" % (protocol, number, protocol))
+        old.send([("SELECT", number), *strings(20), ("INCRBY", "n", 5), ("HSET", "h", "f", "v"), ("SADD", "s", "x"), ("PEXPIREAT", "s", LATER)])
+    reads = [("GET", "n")]
+    for write, read in ((("JSON.SET", "json", "$", '{"a":[1]}'), ("JSON.GET", "json")), (("BF.ADD", "bloom", "x"), ("BF.EXISTS", "bloom", "x")),
+                        (("SETBIT", "bits", 320_000_000, 1), ("BITPOS", "bits", 1))):
+        if not isinstance(old.call(*write, database=5), Error):  # Earlier releases cannot hold these values.
+            reads.append(read)
+    old.send([("SAVE",)])
     new = Place(workspace, "new", "main=" + store, 2)
     new.run("backup verify --deep")
-    new.run("backup restore")
-    expect_equal(old.contents(0), new.contents(0), "the backup of the release")
+    new.run("backup restore --users")
+    for number in range(5):
+        expect_equal(old.contents(number), new.contents(number), "database %d of the release" % number)
+    for read in reads:
+        expect(old.call(*read, database=5) == new.call(*read, database=5), "%s differs" % (read,))
+    expect(new.call("FT.SEARCH", "people", "@mail:{ada}")[:2] == [1, b"person:1"] and new.call("AUTH", "app", "pw") == b"OK", "the index and the user")
     expect(new.call("FCALL", "one", 0) == 1, "the function")
 
 
