@@ -6,6 +6,7 @@
 #include <random>
 #include <set>
 
+#include "server/commands/key_access.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {
@@ -115,7 +116,12 @@ Result<void> ImportProgress::send_write_at_position(uint64_t database, WriteId w
     const std::optional<std::string_view> error = first_error_in(reply);
     if (!error) return {};
     record_if_write_refused(write, *error);
-    return with_context(flatten_reply(reply).error(), describe_command());
+    Error refusal = with_context(flatten_reply(reply).error(), describe_command());
+    if (*error == kStringTooLong)
+      refusal.message +=
+          ". APPEND and SETRANGE cannot extend a string beyond 32 MiB in Cairn, but a new full copy or RDB file can "
+          "bring it";
+    return refusal;
   };
   return target_->send(0, std::move(request));
 }

@@ -131,6 +131,7 @@ def refused_write(workspace):
             caught_up(workspace, old)
             run_all(old, [("SETBIT", "long", 320_000_000, 1), ("APPEND", "long", "x"), ("SET", "k" * 70_000, 1), ("INCR", "count")])
             expect(importer.wait(60) == 1 and "--skip-unsupported leaves its keys out" in said(workspace), said(workspace))
+            expect("beyond 32 MiB" in said(workspace), "the limit is not named: " + said(workspace))
         finally:
             importer.kill()
         cairnd("import", to(node), of(old), "--switch", "--skip-unsupported", says="left out", cwd=workspace.path)
