@@ -33,6 +33,11 @@ std::vector<NodeId> members_that_may_run(const Directory& directory) {
 // After an error, a client sends the change that closes the cluster again, perhaps with another password. That must not
 // get a better reply.
 bool may_repeat_closing_change(const acl::UserTable& before, const acl::UserTable& after) {
+  const auto has_role_and_new_password = [&](const auto& entry) {
+    const acl::UserTable::Pointer old = before.find(entry.first);
+    return old != nullptr && old->role != acl::Role::kNone && old->password_hashes != entry.second->password_hashes;
+  };
+  if (std::ranges::any_of(after.users(), has_role_and_new_password)) return true;
   if (acl::lets_anybody_in(after, /*node_has_password=*/false))
     return after.version() == before.version() && acl::has_user_with_admin_api_role(after);
   return after.version() == before.version() || after.default_user() != before.default_user();
@@ -140,7 +145,9 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
 }
 
 OpenNodes ClusterUserStore::open_nodes() const {
-  OpenNodes open = OpenNodes::decode(shared_.value(ClusterWideValues::Name::kOpenNodes));
+  OpenNodes open =
+      OpenNodes::decode(node_.level() >= kOpenNodesLevel ? shared_.value(ClusterWideValues::Name::kOpenNodes)
+                                                         : std::string_view(unstored_open_nodes_));
   if (open.nodes.empty()) return open;
   const std::vector<NodeId> members = members_that_may_run(node_.directory);
   std::erase_if(open.nodes, [&](NodeId node) { return !std::ranges::binary_search(members, node); });
@@ -171,7 +178,7 @@ void ClusterUserStore::confirm_own_users() {
     const OpenNodes open = open_nodes();
     return open.contains(node_.identity.node) && hub_.users.table()->version() >= open.users_version;
   };
-  if (confirming_ || !is_due()) return;
+  if (confirming_ || node_.level() < kOpenNodesLevel || !is_due()) return;
   confirming_ = true;
   loop_.run_after(kLoginConfirmedWithin, [this, is_due] {
     confirming_ = is_due();
@@ -190,6 +197,7 @@ void ClusterUserStore::reply_when_nodes_require_login(OpenNodes open, Instant de
     std::set<NodeId> confirmed(nodes.begin(), nodes.end());
     if (hub_.users.table()->version() >= open.users_version) confirmed.insert(node_.identity.node);
     open.confirm(confirmed, open.users_version);
+    unstored_open_nodes_ = open.encode();
     record_confirmations(confirmed, open.users_version, [=, this](std::string_view /*reply*/) {
       if (open.nodes.empty()) return done("+OK\r\n");
       if (loop_.now() < deadline) return reply_when_nodes_require_login(open, deadline, done);

@@ -434,6 +434,8 @@ def first_users_missed_in_isolation(workspace):
     cut_off_third(network, network.nodes[:2])
     with first.inside():
         wait_for(lambda: b"node %d has not confirmed" % number in call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).body, "the first admin")
+        retry = call(first, ADMIN, "PUT", "/v1/users/ada", {"rules": ">%s >another-%s" % (SECRET, SECRET)})
+        expect(b"has not confirmed" in retry.body, "another password gets %s" % retry.body)
         wait_for(lambda: b"node %d is unreachable, and is not known" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
     with third.inside():
         wait_for(lambda: call(third, {}, "GET", "/v1/cluster").status == 503, "a refusal of the status")
