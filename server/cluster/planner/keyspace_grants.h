@@ -8,14 +8,17 @@
 #include <utility>
 
 #include "base/result.h"
-#include "server/cluster/planner/planner_facts.h"
-#include "server/cluster/wire/requests.h"
+#include "server/cluster/state/keyspace_record.h"
 
 namespace cairn::server {
 
 inline constexpr uint32_t kUsualRanges = 16;  // A hash keyspace begins with this many unless another number is named.
 
+class Directory;
 class RangeChangeOrders;
+struct DirectoryChange;
+struct PlannerFacts;
+struct Request;
 
 inline constexpr size_t kKeyspacesMax = 256, kPrefixRulesMax = 256, kPrefixBytesMax = 256;
 inline constexpr uint32_t kNewRangesMax = 1024;

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "server/cluster/state/directory.h"
 #include "server/commands/rows/level_message.h"
 
 namespace cairn::server {

@@ -3,9 +3,11 @@
 
 #include <string>
 
-#include "server/cluster/state/directory.h"
+#include "server/cluster/state/keyspace_record.h"
 
 namespace cairn::server {
+
+class Directory;
 
 size_t count_sites(const Directory& directory);  // The number of zones among the nodes that are not leaving.
 
