@@ -41,13 +41,25 @@ bool ActiveExpiry::delete_due_keys(size_t keys_max) {
   return more || !due.empty();
 }
 
+bool ActiveExpiry::has_undeleted_keys(uint64_t expired_by_ms) {
+  const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
+  return !replica_.due_keys.empty() || replica_.tablet.has_due(expired_by_ms) ||
+         std::ranges::any_of(queues_.all(), expires);
+}
+
+bool ActiveExpiry::has_window_backlog() {
+  DueKeys& due = replica_.due_keys;
+  due.choose_expiry_method();
+  if (!runner_.leads() || due.window_backlog_ms() == 0 || replica_.retention.import != 0) return false;
+  runner_.begin_turn();
+  if (!has_undeleted_keys(std::min(due.window_backlog_ms(), batches_.turn_ms()))) due.end_window_backlog();
+  return true;
+}
+
 // Sets back a range clock that has stayed far ahead of the wall clock. All expired keys must be deleted first, or they
 // would reappear. A write carries the new time to the followers.
 void ActiveExpiry::reset_clock_to_wall_time() {
-  const auto expires = [](const auto& waiting) { return waiting.second.command.spec() == &kExpireDueCommand; };
-  if (!replica_.due_keys.empty() || replica_.tablet.has_due(batches_.turn_ms())) return;
-  if (std::ranges::any_of(queues_.all(), expires) || replica_.host.level() < kRangeTimeLevel || !runner_.can_store())
-    return;
+  if (has_undeleted_keys(batches_.turn_ms()) || replica_.host.level() < kRangeTimeLevel || !runner_.can_store()) return;
   batches_.go_back();
   runner_.write([](RowView& rows) { rows.remove(kProbeRow); }, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string_view>
 
 namespace cairn::server {
@@ -26,8 +27,12 @@ class ActiveExpiry {
   // Helps a command that has met a hash with too many expired fields to delete at once. Deletes one batch of them, and
   // then runs the command again. The command holds the key meanwhile.
   void delete_expired_fields_and_retry(WaitingCommand& waiting, std::string_view meta_key);
+  // Whether expired keys that were left to their time window still have to be deleted. It is true once more when the
+  // last of those deletions has been evaluated.
+  bool has_window_backlog();
 
  private:
+  bool has_undeleted_keys(uint64_t expired_by_ms);
   void reset_clock_to_wall_time();
 
   ReplicaState& replica_;

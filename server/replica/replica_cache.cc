@@ -36,4 +36,8 @@ LogIndex ReplicaCache::highest_acknowledged_index() const {
                   leadership_ != nullptr ? leadership_->gate().answered_index() : LogIndex());
 }
 
+bool ReplicaCache::has_window_backlog() {
+  return leadership_ != nullptr && leadership_->runner().expiry().has_window_backlog();
+}
+
 }  // namespace cairn::server

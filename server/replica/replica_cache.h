@@ -32,6 +32,7 @@ class ReplicaCache {
 
   // Whether the key could be evicted at once: no transaction has locked it, and no command waits with it.
   bool is_evictable_now(std::string_view key) const;
+  bool has_window_backlog();  // See ActiveExpiry::has_window_backlog().
   // Every write that has got its reply is in the tablet once this index is applied.
   LogIndex highest_acknowledged_index() const;
 

@@ -94,6 +94,19 @@ std::optional<CompactionPlan> partly_expired(const LsmView& view, uint64_t windo
   return std::nullopt;
 }
 
+std::optional<CompactionPlan> leftover_tombstones(const LsmView& view, uint64_t window_ms, uint64_t table_bytes_max) {
+  constexpr uint64_t kLargerMax = 4;
+  const auto has_only_tombstones = [](const SstableInfo& table) { return table.tombstones >= table.entries; };
+  const std::vector<RunView> runs = runs_of(view);
+  for (size_t i = 0; i + 1 < runs.size(); ++i) {
+    const RunView &newer = runs[i], &older = runs[i + 1];
+    if (newer.busy || older.busy || view.now_ms < newer.max_time_ms + window_ms) continue;
+    if (older.bytes <= kLargerMax * newer.bytes && std::ranges::all_of(newer.tables, has_only_tombstones))
+      return merge_runs(runs, {i, 2, CompactionCause::kTombstones, "a window of tombstones", 1}, table_bytes_max);
+  }
+  return std::nullopt;
+}
+
 std::optional<CompactionPlan> dense_tombstones(const LsmView& view, const std::vector<RunView>& runs,
                                                const TombstoneOptions& options) {
   for (size_t i = runs.size(); i-- > 0;) {

@@ -24,6 +24,10 @@ std::optional<CompactionPlan> overdue(const LsmView& view, const std::vector<Run
 // all kinds of TTL are rewritten only a few times.
 std::optional<CompactionPlan> partly_expired(const LsmView& view, uint64_t window_ms);
 
+// A closed time window of which only tombstones are left, with the next older run unless that is much larger. Above
+// keys that never expire, each expired window leaves such a run, because filters have false positives.
+std::optional<CompactionPlan> leftover_tombstones(const LsmView& view, uint64_t window_ms, uint64_t table_bytes_max);
+
 // A table that is full of tombstones, with all that they may hide, as soon as enough of both would go: whoever scans
 // there passes them all.
 std::optional<CompactionPlan> dense_tombstones(const LsmView& view, const std::vector<RunView>& runs,

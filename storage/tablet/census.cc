@@ -103,17 +103,18 @@ TabletCensus::~TabletCensus() { due_shares_->leave(due_); }
 
 // ---- what is written ----
 
-// The index has other rows than it should after a change of the window, so a scan fills it again. That scan also
-// corrects a saved count, which is too high if the node stopped just after it had dropped a window.
+// After a change of the window, the index has other rows than it should, so take_due() has it filled again. The first
+// window also needs a new count, because the saved one is too high if the node stopped just after it had dropped files.
 void TabletCensus::follow_expiry_window() {
   if (window_ms_ == tablet_.expiry_window_ms()) return;
   window_ms_ = tablet_.expiry_window_ms();
+  const bool is_first = undeleted_until_ms_ == 0;
   undeleted_until_ms_ = window_ms_ != 0 ? DueRows::kForEver : tablet_.applied().time_ms;
   if (counts_.known() && counts_.total().expiring == 0) return;
   ++window_changes_;
   due_ = DueRows(reads_.store().options().due_rows_bytes, 0);
   pass_.reset();
-  removed_many();
+  if (is_first || scanning_) removed_many();
 }
 
 void TabletCensus::account_for_expired_rows(const Version& before, const CompactionPlan& plan) {

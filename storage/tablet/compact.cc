@@ -176,7 +176,11 @@ void TabletImpl::maybe_compact() {
   const LsmView view{infos, {}, dead_before_ms(), space.room_bytes(), applied_.time_ms};
   auto plan = choice_.strategy().pick(view);
   if (!plan) reshaped_ = {};
-  if (!plan && expiry_window_ms_ != 0) plan = partly_expired(view.only(Family::kPlain), expiry_window_ms_);
+  if (!plan && expiry_window_ms_ != 0) {
+    const LsmView plain = view.only(Family::kPlain);
+    plan = partly_expired(plain, expiry_window_ms_);
+    if (!plan) plan = leftover_tombstones(plain, expiry_window_ms_, store_.options().compaction.twcs.table_bytes_max);
+  }
   if (plan && plan->kind == CompactionPlan::Kind::kMerge && space.disk_is_full()) plan.reset();
   if (!plan && !space.reclaims()) plan = sweeper_.pick({infos, {}});
   if (plan) start_compaction(std::move(*plan));

@@ -229,6 +229,11 @@ void KeyspaceEvictor::start_size_measurement_if_due(RangeId range, LedRange& own
   // A new leader measures only once it accepts commands. Before that, it may not have applied its predecessor's
   // evictions.
   if (!own.needs_measuring || own.measuring || own.evicting || (!own.measured && !replica.leads())) return;
+  // Under a new limit, the expired keys that twcs has kept must go first. Their size would evict live ones.
+  if (!own.measured && replica.cache().has_window_backlog()) {
+    own.evicted_at = replica.core().last_index();
+    return schedule_eviction_pass_after(kEvictionPause);
+  }
   const LogIndex applied = replica.applied();
   const bool at_rest = applied >= replica.core().last_index() && !replica.has_unproposed();
   const bool unchanged = own.measured && applied == own.measured_at;

@@ -15,6 +15,7 @@
 
 namespace cairn::server {
 namespace {
+constexpr Duration kKeepsDeletingFor = 600 * kSecond;
 constexpr Duration kRecheckAfter = kSecond;
 constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
 constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
@@ -64,8 +65,14 @@ bool DueKeys::needs_each_deletion() const {
 
 void DueKeys::choose_expiry_method() {
   const uint64_t window_ms = replica_.retention.key_window_ms;
-  const bool by_window = window_ms != 0 && replica_.host.level() >= kWindowExpiryLevel && !needs_each_deletion();
-  replica_.tablet.expire_by_window(by_window ? window_ms : 0);
+  const uint64_t before_ms = replica_.tablet.expiry_window_ms();
+  if (window_ms == 0 && before_ms == 0) return;
+  const Instant now = replica_.loop.now();
+  const bool must_delete = window_ms == 0 || replica_.host.level() < kWindowExpiryLevel || needs_each_deletion();
+  if (before_ms != 0) window_backlog_ms_ = replica_.clock.time_ms(replica_.loop.wall_ms(), now);
+  // Each change costs a leader a scan, so it must not follow clients that listen only for a moment.
+  if (must_delete && window_backlog_ms_ != 0) deletes_each_until_ = now + kKeepsDeletingFor;
+  replica_.tablet.expire_by_window(must_delete || (is_leader() && now < deletes_each_until_) ? 0 : window_ms);
 }
 
 bool DueKeys::is_leader() const { return replica_.core().role() == consensus::Role::kLeader; }

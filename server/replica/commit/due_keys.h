@@ -38,6 +38,9 @@ class DueKeys {
   void keep_expired_rows_for_feed(uint64_t time_ms);
   // Tells the tablet whether it may drop expired keys with their time window, instead of reporting them for deletion.
   void choose_expiry_method();
+  // Keys that expired by this time may have been left to their window, and still take space. 0: there are none.
+  uint64_t window_backlog_ms() const { return window_backlog_ms_; }
+  void end_window_backlog() { window_backlog_ms_ = 0; }
 
  private:
   bool needs_each_deletion() const;
@@ -51,6 +54,8 @@ class DueKeys {
   std::vector<std::string> row_keys_;  // The keys of the meta rows.
   // Until this time, a key that the tablet has reported as due may still exist. 0: no feed needs the protection.
   Instant keeps_due_until_ = 0;
+  Instant deletes_each_until_ = 0;  // A leader does not return to time windows before this time.
+  uint64_t window_backlog_ms_ = 0;
 };
 
 }  // namespace cairn::server

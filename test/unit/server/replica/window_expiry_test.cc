@@ -71,6 +71,26 @@ TEST_CASE_METHOD(WindowedKeys, "a client that begins to listen hears of a key th
   CHECK_THAT(take(listener), Catch::Contains("listened"));
 }
 
+TEST_CASE_METHOD(WindowedKeys, "expired keys that wait for their window evict no live key under a new size limit") {
+  for (int i = 0; i < 2000; ++i) run({"SET", "expired:" + std::to_string(i), std::string(1000, 'v'), "EX", "20"});
+  const Words live = numbered({"EXISTS"}, 50);
+  for (size_t i = 1; i < live.size(); ++i) run({"SET", live[i], "value", "EX", "1000"});
+  h.run_for(23 * kSecond);
+  REQUIRE(rows() > 1000);
+  REQUIRE(run({"CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "200000"}) == "+OK\r\n");
+  h.run_for(5 * kSecond);
+  CHECK(run(live) == ":50\r\n");
+  check_key_count(50);
+}
+
+TEST_CASE_METHOD(WindowedKeys, "expired windows above permanent keys do not pile up as runs of tombstones") {
+  for (int i = 1; i <= 400; ++i) run({"SET", "key:" + std::to_string(i), "permanent"});
+  write_for(30, 2);
+  h.run_for(10 * kSecond);
+  check_key_count(100);
+  CHECK(replica(leader()).tablet().tables().size() <= 5);
+}
+
 TEST_CASE_METHOD(WindowedKeys, "a watched key that has gone with its window aborts the transaction") {
   run({"SET", "k", "value", "EX", "2"});
   run({"WATCH", "k"});
