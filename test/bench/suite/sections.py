@@ -3,7 +3,7 @@ from typing import Callable
 
 from .features import (any_keys, backups, cache, collections, connections, console, documents, failover, feeds, ill_nodes, indexes, job_queues,
                        large_commands, large_node, larger_than_memory, long_scripts, many_ranges, memory, messages, nodes_per_machine,
-                       placement, regions, restores, scripts, security, series, sharding, socket_threads, transfer, two_builds)
+                       placement, regions, restores, scripts, security, series, sharding, socket_threads, transfer, two_builds, two_zones)
 from .results import ETCD, REDIS_7, REDIS_8
 from .run import Run
 from .standard import counts, engine, one_node, three_nodes, uring
@@ -107,6 +107,7 @@ FEATURES = {
     "idle-ranges": Section(placement.idle_ranges, seconds=20, ranges=10_000),
     "crossing": Section(placement.crossing, rounds=3),
     "writes": Section(placement.writes, rounds=3, seconds=60),
+    "two-zones": Section(two_zones.primary_and_standby, rounds=1, seconds=20),
     "regions": Section(regions.three_regions, rounds=1, seconds=60, minutes=10),
     "sharding": Section(sharding.sharding, keys=10_000),
     "queue-rates": Section(job_queues.rates, rounds=3, seconds=4),

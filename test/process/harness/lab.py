@@ -14,8 +14,8 @@ def output_of(*words, code=0, **variables):
 
 
 class Lab(Demo):
-    def __init__(self, directory, *arguments, port=None):
-        super().__init__(directory, 3, ["--lab", *arguments], port or free_base(4, lab=True))
+    def __init__(self, directory, *arguments, port=None, nodes=3):
+        super().__init__(directory, nodes, ["--lab", *arguments], port or free_base(nodes + 1, lab=True))
         self.page = self.port + 4000
         self.wait_ready()
 
