@@ -104,7 +104,9 @@ def promotion(run: Run, has_token: bool) -> Figures:
     """Without a token, each request of the command first waits a second to learn whether users have been created."""
     run.servers.end_servers()
     token = secrets.token_hex()
-    settings = {"cluster.ranges": MANY_RANGES, "cluster.moves_per_node": 16, **({"admin.token": token} if has_token else {})}
+    settings: dict[str, Any] = {"cluster.ranges": MANY_RANGES, "cluster.moves_per_node": 16}
+    if has_token:
+        settings["admin.token"] = token
     cluster = Cluster(str(run.servers.folder()), 4, settings)
     run.servers.ending.callback(cluster.kill)
     for node, zone in zip(cluster.nodes, ("west", "west", "east", "east")):
