@@ -36,7 +36,7 @@ Result<DetailedListing> remove_oldest_first(ObjectStore& objects, const std::str
     if (is_removed) break;
   }
   DetailedListing locked;
-  size_t refusals_left = old_enough > 0 ? kRefusalsMax : 0;
+  size_t refusals_left = kRefusalsMax;
   for (size_t at = 0; at < by_age.size(); ++at) {
     if (at + 1 == old_enough) continue;
     if (refusals_left > 0) {

@@ -171,6 +171,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kOpenNodesLevel, "the cluster remembers which nodes have not confirmed that it requires a login"},
     {kWindowExpiryLevel, "`twcs` drops [expired keys](../operating/compaction.md#keys-with-a-ttl) as whole files"},
     {kMissingRangesLevel, "`--replace` needs `--allow-missing-ranges` for a backup that lacks ranges"},
+    {kCairnExportsLevel, "`export --for cairn` writes all types"},
     {kProtocolPoliciesLevel,
      "Multi-Paxos and ZAB ranges split and merge, and eventually consistent keyspaces can use the ring"},
     {kStandbyZonesLevel, "a cluster of two zones can have a primary and a standby zone"},

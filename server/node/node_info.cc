@@ -262,8 +262,8 @@ InfoSections Node::info_sections() const {
   memory.emplace_back("mem_budget", std::to_string(used.budget));
   const BackupCatalog backups = BackupCatalog::of(state_.directory);
   const bool saves = backups.job && backups.job->order.kind == BackupOrder::Kind::kCreate;
-  const bool saved =
-      std::ranges::all_of(backups.stores, [](const auto& store) { return store.second.failure.empty(); });
+  const bool saved = std::ranges::all_of(
+      backups.stores, [](const auto& store) { return store.second.failure.empty() && !store.second.all_ranges_ms; });
   sections.push_back(fields("persistence", {{"loading", "0"},
                                             {"async_loading", "0"},
                                             {"rdb_changes_since_last_save", "0"},

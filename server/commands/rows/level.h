@@ -106,6 +106,7 @@ inline constexpr uint32_t kProtocolPoliciesLevel = 32;
 inline constexpr uint32_t kStandbyZonesLevel = 32;
 inline constexpr uint32_t kWindowExpiryLevel = 32;
 inline constexpr uint32_t kMissingRangesLevel = 32;
+inline constexpr uint32_t kCairnExportsLevel = 32;
 
 inline constexpr uint32_t kBuildLevel = 32;  // This build knows all levels up to this one.
 

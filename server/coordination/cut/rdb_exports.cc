@@ -7,6 +7,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
+#include "server/commands/key_access.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/export_precheck.h"
 #include "server/resp/messages.h"
@@ -42,6 +43,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       self->page_request_.now_ms = cut->wall_ms;
       self->page_request_.skips_unreadable = self->all_.node_.level() >= kUnreadableKeysLevel;
       self->cut_ = std::move(*cut);
+      if (self->dialect_.cairn_types && self->all_.node_.level() < kCairnExportsLevel)
+        return self->fail(needs_level("an export for cairn", kCairnExportsLevel));
       self->directory_ ? self->advance() : self->fail("ERR this node has dropped the moment, because its disk is full");
     };
     all_.cuts_.take_cluster_snapshot(taken, {.allowed_gaps = CutScope::Gaps::kAny});
