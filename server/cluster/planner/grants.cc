@@ -19,6 +19,8 @@
 namespace cairn::server {
 namespace {
 constexpr size_t kHindrancesMax = 10;
+constexpr std::string_view kFirstRemoveSilentNodes =
+    "too few other replicas of range {} answer; first start their nodes, or decommission those";
 
 template <class... Args>
 Error operator_request_error(fmt::format_string<Args...> format, Args&&... args) {
@@ -31,6 +33,15 @@ bool has_reachable_quorums(const sharding::RangeDescriptor& row, const PlannerFa
   if (consensus::protocol_of(row.keyspace_id) == consensus::Protocol::kSites)
     return static_cast<size_t>(reached) >= site_replicas_needed_for_move(row.members.size());
   return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
+}
+
+// The move of a `sites` range needs the replicas that stay. The one on `from` cannot confirm it.
+bool can_move_replica(const sharding::RangeDescriptor& row, NodeId from, const PlannerFacts& facts) {
+  if (consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kSites || row.members.size() < 2)
+    return has_reachable_quorums(row, facts);
+  const auto stays = [&](const auto& member) { return member.first != from && facts.reaches(member.first); };
+  return static_cast<size_t>(std::ranges::count_if(row.members, stays)) >=
+         site_replicas_needed_for_move(row.members.size());
 }
 
 // Returns why the node cannot receive a replica now, or an empty string if it can.
@@ -199,6 +210,8 @@ class Grant {
       return operator_request_error("node {} has no replica of range {}", request_.from.value, row.id.value);
     if (row.replica_on(request_.node).value != 0)
       return operator_request_error("node {} has a replica of range {} already", request_.node.value, row.id.value);
+    if (!can_move_replica(row, request_.from, facts_))
+      return operator_request_error(kFirstRemoveSilentNodes, row.id.value);
     nodes.push_back(request_.node);
     CAIRN_TRY_VOID(check_zone_quotas(row.id, nodes));
     edits_.plan_replica_move(row, nodes, {});
@@ -360,6 +373,8 @@ class Grant {
       has_convergent_replica = has_convergent_replica || consensus::is_convergent(row.keyspace_id);
       if (const RangeFacts* led = facts_.led(row)) bytes += led->bytes;
       if (node.leaves()) continue;
+      if (has_reachable_quorums(row, facts_) && !can_move_replica(row, node.id, facts_))
+        return operator_request_error(kFirstRemoveSilentNodes, id.value);
       if (!has_reachable_quorums(row, facts_)) {
         return operator_request_error(
             "most replicas of range {} do not answer, so it cannot move. Start their nodes; if they are lost "

@@ -238,7 +238,14 @@ bool RangeDirector::is_move_complete(const PlannerFacts& facts, const RangeDescr
   const auto excused = [&](const auto& member) {
     return done.contains(member.first) || (!facts.reaches(member.first) && std::ranges::count(row.members, member) > 0);
   };
-  return 2 * done.size() > row.order.members.size() && std::ranges::all_of(row.order.members, excused);
+  // The operator has given up such a node, and its replica can be replaced only after this move.
+  const auto may_report = [&](const auto& member) {
+    const auto node = facts.directory->nodes().find(member.first);
+    return facts.reaches(member.first) || node == facts.directory->nodes().end() || !node->second.is_written_off ||
+           consensus::protocol_of(row.keyspace_id) != consensus::Protocol::kSites;
+  };
+  return 2 * done.size() > static_cast<size_t>(std::ranges::count_if(row.order.members, may_report)) &&
+         std::ranges::all_of(row.order.members, excused);
 }
 
 // True: the moves that have ended are not recorded yet, because more of them are about to end.

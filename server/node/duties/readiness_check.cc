@@ -11,6 +11,7 @@
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
 #include "server/replica/replica.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::server {
 namespace {
@@ -38,9 +39,9 @@ NodeCounts count_members_and_reachable(const NodeState& state) {
 }
 
 // The clients of such a site probably reach no other, so they are served here or not at all.
-bool is_in_isolated_site(const NodeState& state) {
+bool is_in_isolated_site(const NodeState& state, const DataPlane& data_plane) {
   const NodeCounts nodes = count_members_and_reachable(state);
-  return 2 * nodes.reached <= nodes.members && can_site_work_alone(state);
+  return 2 * nodes.reached <= nodes.members && should_site_work_alone(state, data_plane);
 }
 
 // Whether enough replicas are within reach to answer a read at the default consistency level.
@@ -82,8 +83,19 @@ std::string unreached_nodes_text(const NodeState& state) {
 }
 }  // namespace
 
+bool should_site_work_alone(const NodeState& state, const DataPlane& data_plane) {
+  if (!can_site_work_alone(state)) return false;
+  bool has_other_keys = false;
+  for (const auto& [id, replica] : data_plane.replicas()) {
+    if (id == kSystemRange || replica->tablet().row_sum().rows == 0) continue;
+    if (consensus::protocol_of(replica->keyspace()) == consensus::Protocol::kSites) return true;
+    has_other_keys = true;
+  }
+  return !has_other_keys;
+}
+
 void ReadinessCheck::tick(Instant now) {
-  isolation_.update(now, is_in_isolated_site(state_));
+  isolation_.update(now, is_in_isolated_site(state_, data_plane_));
   if (!awaits_leaders_) return;
   const size_t leaderless = count_leaderless_ranges();
   if (awaits_until_ == 0 || !why_startup_is_unfinished().empty() || !why_ranges_are_unserved().empty()) {
@@ -172,7 +184,7 @@ std::string ReadinessCheck::why_ranges_are_unserved() const {
   for (const auto& [id, service] : keyspaces) {
     if (is_reason_to_stay_ready(id, service, nodes)) return {};
   }
-  if (is_in_isolated_site(state_)) return {};
+  if (is_in_isolated_site(state_, data_plane_)) return {};
   if (const size_t leaderless = count_leaderless_ranges(); leaderless > 0) return leaderless_text(leaderless);
   return "this node reaches too few replicas" + unreached_nodes_text(state_);
 }

@@ -39,4 +39,8 @@ class ReadinessCheck : NodePart {
   SiteIsolation isolation_;
 };
 
+// Whether this node should keep its clients while its site is isolated. An unused `sites` keyspace is no reason for
+// that, if the clients of other keyspaces would then stay with a node that cannot serve them.
+bool should_site_work_alone(const NodeState& state, const DataPlane& data_plane);
+
 }  // namespace cairn::server

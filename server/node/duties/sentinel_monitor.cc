@@ -10,6 +10,7 @@
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
 #include "server/node/duties/planner_driver.h"
+#include "server/node/duties/readiness_check.h"
 #include "server/replica/replica.h"
 
 namespace cairn::server {
@@ -175,7 +176,7 @@ bool SentinelMonitor::is_reachable_from_any_peer(NodeId node) const {
 
 void SentinelMonitor::tick(Instant now) {
   const bool has_majority = can_reach_majority([this](NodeId node) { return state_.reaches(node); });
-  isolation_.update(now, !has_majority && can_site_work_alone(state_));
+  isolation_.update(now, !has_majority && should_site_work_alone(state_, data_plane_));
   refresh_master_record(now);
   if (state_.directory.level() >= kSentinelMasterLevel) replace_master_if_needed(now);
   last_tick_ = now;

@@ -3,7 +3,7 @@
 from harness.cluster import Cluster, expect, http_request, wait_for
 from harness.command_line import cairnd_at
 from harness.health import said
-from harness.operations import create_keyspace, id_of, wait_whole
+from harness.operations import create_keyspace, get, id_of, post, wait_whole
 from harness.runner import Runner
 
 KEYS = ["cart:%d" % i for i in range(40)]
@@ -57,18 +57,32 @@ def site_without_write_quorum_is_unready(workspace):
     wait_for(lambda: readiness(cluster.nodes[2]) == 503, "an unready node", pause=0.1)
 
 
+def unused_sites_keyspace_keeps_no_clients(workspace):
+    """The application uses `default`, so its clients should look for the other sites."""
+    cluster, _ = start(workspace, "abc")
+    expect(run_on_keys(cluster.nodes[2], 0, "SET", "book") == {b"OK"}, "the writes")
+    wait_for(lambda: cluster.nodes[2].client_connection()("CAIRN.WITH", "ONE", "GET", KEYS[0]) == b"book", "the key on the third node")
+    for node in cluster.nodes[:2]:
+        node.kill()
+    wait_for(lambda: readiness(cluster.nodes[2]) == 503, "an unready node", pause=0.1)
+
+
 def dead_node_of_two_sites_leaves(workspace):
     cluster, number = start(workspace, "aabb", replication_factor=2)
     first, dead = cluster.nodes[0], id_of(cluster.nodes[3])
     expect(run_on_keys(first, number, "SET", "book") == {b"OK"}, "the writes")
+    ranges = get(cluster, "/v1/ranges?keyspace=carts")
     cluster.nodes[3].kill()
     wait_for(lambda: "cairnd node decommission %d" % dead in str(said(first)["messages"]), "the advice", pause=0.1)
+    partners = {replica["node"] for row in ranges if dead in [one["node"] for one in row["replicas"]] for replica in row["replicas"]} - {dead}
+    status, problem = post(cluster, "/v1/nodes/%d/decommission" % min(partners))
+    expect(status == 409 and "too few other replicas" in problem["detail"], "the removal of the only living replica: %s" % problem)
     cairnd_at(first, "node", "decommission", dead, "--yes")
     wait_for(lambda: run_on_keys(cluster.nodes[2], number, "GET") == {b"book"}, "all keys in the second site", pause=0.1)
 
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
-    for check in (isolated_site_keeps_its_clients, site_without_write_quorum_is_unready, dead_node_of_two_sites_leaves):
+    for check in (isolated_site_keeps_its_clients, site_without_write_quorum_is_unready, unused_sites_keyspace_keeps_no_clients, dead_node_of_two_sites_leaves):
         runner.check(check.__name__, check)
     runner.finish()
