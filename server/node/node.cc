@@ -111,7 +111,7 @@ void Node::on_liveness(const PeerReport& report) {
 }
 
 void Node::on_health(const PeerIdentity& from, std::string_view frame) {
-  health_.on_frame(from, frame, prober_.is_delayed(from.node));
+  health_.on_frame(from, frame, prober_.is_delayed(from.node), prober_.round_trip_time(from.node));
 }
 
 void Node::on_cluster_client(std::string_view frame) {

@@ -116,6 +116,24 @@ class ZoneShortages {
   std::map<std::pair<std::string, std::string>, std::vector<uint64_t>> ranges_;
 };
 
+// One forgotten setting would otherwise end the primary zone in silence.
+void warn_of_node_without_zone(const PlannerFacts& facts, Advice& advice) {
+  if (facts.directory->level() < kStandbyZonesLevel) return;
+  std::set<std::string_view> zones;
+  std::vector<uint64_t> without_zone;
+  for (const auto& [id, record] : facts.directory->nodes()) {
+    if (record.leaves()) continue;
+    record.zone.empty() ? without_zone.push_back(id.value) : void(zones.insert(record.zone));
+  }
+  const auto names_zones = [](const auto& keyspace) { return !keyspace.second.leader_zones.empty(); };
+  if (zones.size() != 2 || without_zone.empty() || std::ranges::none_of(facts.directory->keyspaces(), names_zones))
+    return;
+  advice.warnings.push_back(
+      {"primary_zone_unmet", false,
+       "no keyspace has a primary zone, because cluster.zone is not set on " + abridged_list("node", without_zone),
+       "Name one of the two zones there, or a third one if the node is meant to break ties."});
+}
+
 void note_keyspaces_with_other_primary(const Directory& directory, const TwoZones& zones, Advice& advice) {
   const std::string primary = zones.quotas().primary;
   std::vector<std::string_view> names;
@@ -192,6 +210,7 @@ void add_primary_zone_advice(const PlannerFacts& facts, const std::vector<NodeId
   for (const auto& [id, row] : facts.directory->ranges())
     shortages.check(id, sharding::nodes_of(row.members), zones.quotas(row.keyspace_id));
   shortages.add_warnings(advice);
+  warn_of_node_without_zone(facts, advice);
   note_keyspaces_with_other_primary(*facts.directory, zones, advice);
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "server/cluster/zones/two_zones.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/link_driver.h"
 #include "server/replica/replica.h"
@@ -40,13 +41,37 @@ bool all_peers_reported_links(const NodeState& state) {
     return report != state.liveness.end() && report->second.findings && !report->second.reachable.empty();
   });
 }
+
+// The diagnosis blames the smaller side of a slow link. If that is a whole primary zone, its leaders would move to the
+// standby, and every write would cross the slow link. So that link is taken for mere distance.
+std::map<NodeId, LinkView> without_slowness_of_small_primary(std::map<NodeId, LinkView> views,
+                                                             const Directory& directory) {
+  if (std::ranges::all_of(views, [](const auto& view) { return view.second.slow.empty(); })) return views;
+  const TwoZones zones(directory);
+  const std::string primary = zones.quotas().primary;
+  if (primary.empty()) return views;
+  size_t primaries = 0;
+  for (const auto& [node, view] : views) {
+    if (!zones.is_in(node, primary)) continue;
+    if (zones.count_in(view.slow, primary) != 0) return views;
+    ++primaries;
+  }
+  if (primaries < 2 || 2 * primaries >= views.size()) return views;
+  for (auto& [node, view] : views) {
+    const bool is_primary = zones.is_in(node, primary);
+    std::erase_if(view.slow, [&](NodeId other) { return zones.is_in(other, primary) != is_primary; });
+  }
+  return views;
+}
 }  // namespace
 
 void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
   // Only reports of peers can clear a node's slow state, so the sole survivor of a recovery has to reset it.
   if (!has_peers(state_)) state_.network = {};
-  state_.network.update_faults_and_probations(now, collect_link_reports(), state_.options.failures.probation_time);
+  state_.network.update_faults_and_probations(
+      now, without_slowness_of_small_primary(collect_link_reports(), state_.directory),
+      state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
     state_.network.track_initial_link_reports(now, state_.identity.node,
                                               state_.network.briefed() || all_peers_reported_links(state_));

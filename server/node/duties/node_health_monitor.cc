@@ -298,7 +298,7 @@ void NodeHealthMonitor::greet(NodeId node) {
 
 // ---- the others' reports ----
 
-void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame, bool delayed) {
+void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view frame, bool delayed, Duration round_trip) {
   auto report = HealthReport::decode(frame);
   Peer& peer = peers_[from.node];
   if (!report || from.incarnation < peer.incarnation) return;
@@ -323,7 +323,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
     state_.users_versions[from.node] = report->facts->users.version;
     data_plane_.user_store().note_version_of_peer(report->facts->users.version);
   }
-  if (delayed) report->standby = {};  // The lag may have grown since.
+  if (delayed) report->standby.lag_ms += round_trip / kMillisecond;  // The lag may have grown since.
   peer.well = is_healthy_report(*report);
   peer.report = std::move(*report);
   summary_.reset();

@@ -28,7 +28,7 @@ class NodeHealthMonitor : NodePart {
   // Tells each local replica whether too few of its voters have disk space to commit a write. Call it on every tick.
   void refuse_writes_without_space();
   // FrameKind::kHealth. `delayed`: the frame may have waited in a queue for long, so its clock says nothing.
-  void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed);
+  void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed, Duration round_trip);
   // Sends the last report to a node that has just started, so that it learns the time before it leads.
   void greet(NodeId node);
 

@@ -121,4 +121,9 @@ void PathProber::publish_probe_results() {
   links_->set_findings(std::move(findings));
 }
 
+Duration PathProber::round_trip_time(NodeId peer) const {
+  const auto found = peers_.find(peer);
+  return found == peers_.end() ? 0 : found->second.path.current_round_trip_time(loop_.now());
+}
+
 }  // namespace cairn::server

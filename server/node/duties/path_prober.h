@@ -24,6 +24,7 @@ class PathProber : NodePart {
   void connection_lost(NodeId peer, Channel channel);
   // Whether frames from the peer may be so old that the clock in them means nothing.
   bool is_delayed(NodeId peer) const;
+  Duration round_trip_time(NodeId peer) const;  // An unanswered probe counts too. 0: the peer is not probed.
 
  private:
   struct Peer {
