@@ -7,7 +7,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
-#include "server/commands/key_access.h"
+#include "server/commands/rows/level_message.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/export_precheck.h"
 #include "server/resp/messages.h"
