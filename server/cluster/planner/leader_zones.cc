@@ -170,7 +170,11 @@ std::string why_move_breaks_zone_quotas(const PlannerFacts& facts, RangeId range
                        node.value, range.value);
   }
   std::vector<NodeId> working = sharding::nodes_of(row.members);
-  std::erase_if(working, [&](NodeId node) { return !facts.reaches(node) && std::ranges::count(nodes, node) == 0; });
+  // A standby replica that is merely cut off is still what a promotion would continue with.
+  const auto has_failed = [&](NodeId node) {
+    return zones.is_in(node, quotas.standby) ? facts.is_dead(node) : !facts.reaches(node);
+  };
+  std::erase_if(working, [&](NodeId node) { return has_failed(node) && std::ranges::count(nodes, node) == 0; });
   for (const std::string& zone : {quotas.standby, quotas.primary}) {
     if (zones.count_in(nodes, zone) >= std::min<size_t>(quotas.of(zone), zones.count_in(working, zone))) continue;
     return fmt::format(
