@@ -17,6 +17,16 @@ constexpr size_t kClients = 6;
 std::string counter_key(uint64_t number) { return fmt::format("counter:{}", number); }
 std::string account_key(uint64_t number) { return fmt::format("account:{}", number); }
 int64_t number_in(const Reply& reply) { return reply.nil() ? 0 : std::stoll(reply.text); }
+
+// A leader in the standby may hold an increment that it never committed. That one survives, and may give the counter
+// the value that the primary has since returned for `write`.
+bool has_rival(const std::vector<Operation>& history, const Operation& write) {
+  return std::ranges::any_of(history, [&](const Operation& other) {
+    return other.id < write.id && other.key == write.key && other.kind == OpKind::kIncrement &&
+           other.outcome != Outcome::kNotApplied &&
+           (!other.result || std::stoll(*other.result) > std::stoll(write.result.value_or("0")));
+  });
+}
 }  // namespace
 
 Ledger::Ledger(crossing::Cluster& cluster, KeyspaceId keyspace)
@@ -112,7 +122,7 @@ size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
         throw Violation(fmt::format("the recovery has lost {} of range {}", to_string(write), ranges[write.key].value));
       ++lost;
       lost_at = std::min(lost_at, write.returned);
-    } else if (write.invoked > lost_at) {
+    } else if (write.invoked > lost_at && !has_rival(history_, write)) {
       throw Violation(fmt::format("{} has survived, but an earlier write of its range has not", to_string(write)));
     }
   }
