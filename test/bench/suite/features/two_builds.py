@@ -1,5 +1,6 @@
 """Compares this build with the one of --before, precisely enough to see a few percent."""
 import collections
+import itertools
 import random
 from statistics import geometric_mean
 from typing import Callable, Iterator
@@ -44,13 +45,13 @@ def elapsed_time(run: Run) -> None:
     requests: dict[str, int] = {}
 
     def measure(clusters: dict[str, Cluster]) -> Costs:
-        for test, pipeline in ((test, pipeline) for test in ("set", "get", "hset") for pipeline in (1, 16)):
-            row = f"{test.upper()}, pipeline {pipeline}"
+        for test, (clients, pipeline) in itertools.product(("set", "get", "hset"), ((CLIENTS, 1), (CLIENTS, 16), (1, 1))):
+            row = f"{test.upper()}, pipeline {pipeline}" if clients > 1 else f"{test.upper()}, one client"
             if row not in requests:
-                rate = target_of(clusters[CAIRN]).run(test, CLIENTS * pipeline * 400, CLIENTS, pipeline, PATIENCE)["rps"]
+                rate = target_of(clusters[CAIRN]).run(test, clients * pipeline * 400, clients, pipeline, PATIENCE)["rps"]
                 requests[row] = max(200, int(rate * TURN_SECONDS))
             for side in list(clusters) * turns:
-                yield row, side, 1e6 / turns / target_of(clusters[side]).run(test, requests[row], CLIENTS, pipeline, PATIENCE)["rps"]
+                yield row, side, 1e6 / turns / target_of(clusters[side]).run(test, requests[row], clients, pipeline, PATIENCE)["rps"]
     compare_builds(run, run.options.nodes, "elapsed_us", measure)
 
 
