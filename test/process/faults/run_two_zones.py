@@ -103,6 +103,12 @@ def mistakes_are_explained(workspace):
     expect("primary zone east has too few replicas of ranges 0, 1, 2, 3, 4" in str(said(west[0])["messages"]), str(said(west[0])))
 
 
+def node_without_a_zone_is_named(workspace):
+    cluster, east, _ = start(workspace)
+    join(cluster, SETTINGS)
+    wait_for(lambda: "cluster.zone is not set on" in str(said(east[0])["messages"]), "a warning about the new node", pause=0.1)
+
+
 def promotion_there_and_back(workspace):
     cluster, east, west = start(workspace)
     numbers = [0] + [create_keyspace(cluster, name=protocol, consensus=protocol, ranges=2, leader_zones=["east"])["number"]
@@ -157,6 +163,7 @@ def promotion_with_a_stale_voter(workspace):
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
-    for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, promotion_there_and_back, promotion_with_a_stale_voter):
+    for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, node_without_a_zone_is_named,
+                  promotion_there_and_back, promotion_with_a_stale_voter):
         runner.check(check.__name__, check)
     runner.finish()
