@@ -35,8 +35,14 @@ def with_block(page: str, name: str, text: str) -> str:
     return f"{page[:place.end(1)]}\n{text}\n\n{page[place.start(2):]}"
 
 
-def rows_of(page: str, name: str) -> list[dict[str, str]]:
-    """The rows of the table in the place NAME, each by the heads of its columns."""
-    place = place_of(page, name)
-    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in page[place.end(1):place.start(2)].splitlines() if line.startswith("|")]
+def first_table(text: str) -> list[dict[str, str]]:
+    """The rows of the first table in the text, each by the heads of its columns."""
+    found = re.search(r"(^\|.*\n)+", text, re.M)
+    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in (found[0].splitlines() if found else [])]
     return [dict(zip(lines[0], line)) for line in lines[2:]]
+
+
+def rows_of(page: str, name: str) -> list[dict[str, str]]:
+    """The rows of the table in the place NAME."""
+    place = place_of(page, name)
+    return first_table(page[place.end(1):place.start(2)])

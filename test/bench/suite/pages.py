@@ -5,15 +5,12 @@ from statistics import geometric_mean
 
 from . import tables
 from .chart import Panel, chart
-from .markdown import rows_of, table, with_block
+from .markdown import first_table, rows_of, table, with_block
 from .results import BEFORE, CAIRN, CLIENT_LOAD, ETCD, PACKAGE, REDIS_7, REDIS_8, REDIS_BENCHMARK, VALKEY_9, Result
 
 PERFORMANCE, README, CHART = "docs/reference/benchmarks.md", "README.md", "docs/pictures/speed.svg"
 TITLE = "Cairn's throughput compared with Redis, Valkey and etcd"
-RATIO = ("A ratio is Cairn's throughput divided by the other server's, so below 1 Cairn is slower. The servers take turns in\n"
-         "rounds, and each figure is the median of the rounds' ratios. A command counts as a win or a loss only if all rounds\n"
-         "agree. The lines in the chart span the lowest and the highest round.")
-README_COMMANDS = ("SET, no pipeline", "SET", "GET", "INCR", "ZINCRBY", "ZRANGE")
+README_COMMANDS = ("SET, no pipeline", "SET", "GET", "ZINCRBY")
 
 
 def panel_of(title: str, other: str, rows: dict[str, dict[str, str]], column: str = tables.RATIO) -> Panel:
@@ -48,30 +45,59 @@ def headline(page: str) -> str:
               commands(page, ("more",), "the plain build on one node, further commands")]
     figures = table(["setup", "compared with", "geometric mean", "lowest ratio", "worst case", "highest ratio", "best case", "wins", "ties", "losses"],
                     [spread(panel) for panel in panels if panel.ratios])
-    return f"{figures}\n\n{RATIO}\n\n![{TITLE}]({CHART})"
+    return figures
+
+
+def verdict(panel: Panel, name: str) -> str:
+    return "win" if name in panel.wins() else "loss" if name in panel.losses() else "tie"
+
+
+def one_node_rates(page: str) -> list[list[str]]:
+    panel = commands(page, ("one-node",), "")
+
+    def rivals(row: dict[str, str]) -> str:
+        return ", ".join(f"{side}: {row[tables.rate_heading(side)]}" for side in (REDIS_8, VALKEY_9) if tables.rate_heading(side) in row)
+
+    return [[f"one node, {row['command']}", "k ops/s", row[tables.rate_heading(CAIRN)], rivals(row), verdict(panel, row["command"])]
+            for row in rows_of(page, "one-node") if row["command"] in README_COMMANDS]
+
+
+def cluster_rates(page: str) -> list[list[str]]:
+    rows = {row["three nodes"]: row for row in rows_of(page, "etcd")}
+    ours, etcd = rows[f"{CAIRN}, {tables.ON_ONE_NODE}"], rows[ETCD]
+    rate, latency = tables.MANY_CLIENTS_RATE, tables.ONE_CLIENT_LATENCY
+    lines = [["three nodes, 64 clients that write", "k ops/s", ours[rate], f"{ETCD}: {etcd[rate]}", verdict(writes(page, ""), "all on one node")]]
+    if ours.get(latency):
+        lines.append(["three nodes, one client's write", "median ms", ours[latency], f"{ETCD}: {etcd[latency]}", cost_verdict(ours[latency], etcd[latency])])
+    return lines
+
+
+def cost_verdict(ours: str, theirs: str) -> str:
+    return "win" if float(ours.replace(",", "")) < float(theirs.replace(",", "")) else "loss"
+
+
+def application_costs(page: str) -> list[list[str]]:
+    queue = {row["Ranges"]: row["Jobs per second"] for row in first_table(page.partition("`scripts/bench grown-queue`")[2])}
+    mean = first_table(page.partition("`scripts/bench workloads`")[2])[0]
+    ours, redis = mean["Cairn, CPU µs"], mean["Redis, CPU µs"]
+    return [["three nodes, BullMQ on 16 ranges", "jobs/s", queue["16"], f"{CAIRN} with one range: {queue['1']}", cost_verdict(queue["1"], queue["16"])],
+            ["application workloads, geometric mean", "CPU µs", ours, f"{REDIS_8}: {redis}", cost_verdict(ours, redis)]]
 
 
 def rates(page: str) -> str:
-    """A few absolute rates and latencies from the benchmarks page."""
-    sides = (CAIRN, REDIS_8, VALKEY_9)
-    one_node = [[row["command"], *(row.get(tables.rate_heading(side)) for side in sides)]
-                for row in rows_of(page, "one-node") if row["command"] in README_COMMANDS]
-    three_nodes = [[row["three nodes"], row.get(tables.MANY_CLIENTS_RATE), row.get(tables.ONE_CLIENT_LATENCY)]
-                   for row in rows_of(page, "etcd") if row["three nodes"] in (ETCD, f"{CAIRN}, {tables.ON_ONE_NODE}")]
-    return "\n\n".join([table(["one node, thousands of commands per second", *sides], one_node),
-                        table(["three nodes", "thousands of writes per second, 64 clients", "median latency in ms, one client"], three_nodes)])
+    """The table of the README: rates, latency, the grown state and the cost in CPU time."""
+    return table(["Load", "Unit", CAIRN, "Compared with", "Result"], [*one_node_rates(page), *cluster_rates(page), *application_costs(page)])
 
 
 def summaries(page: str, readme: str) -> dict[str, str]:
-    """The README and its chart, with the figures of the benchmarks page. There are none if a panel of the chart lacks figures."""
+    """The page with its summary, and the README and the chart with its figures. There are none if a panel of the chart lacks figures."""
     three, one = "three nodes, 64 clients that write", "one node, 50 clients, pipeline 16; every write is synced"
     drawn = [package if package.ratios else plain for package, plain in (
         (writes(page, f"The package on {three}", PACKAGE), writes(page, three.capitalize())),
         (commands(page, ("one-node",), f"The package on {one}", tables.PACKAGE_RATIO), commands(page, ("one-node",), one.capitalize())))]
     if not all(panel.ratios for panel in drawn):
         return {}
-    readme = with_block(readme, "rates", rates(page))
-    return {README: with_block(readme, "headline", headline(page)), CHART: chart(TITLE, drawn)}
+    return {PERFORMANCE: with_block(page, "headline", headline(page)), README: with_block(readme, "rates", rates(page)), CHART: chart(TITLE, drawn)}
 
 
 def published(result: Result) -> Result:

@@ -61,9 +61,10 @@ def writing(workspace):
     expect("| before, all" in tables.table_of(kept[1]) and "| before, all" not in page, "an older build is printed, but not written")
     expect("| Cairn, clients that know the leaders | 56.0 | 17.86 | 7.00 |\n" in page, "the row of cluster clients")
     expect(page.partition("<!-- bench cluster -->")[2] == old.partition("<!-- bench cluster -->")[2], "other sections have changed")
-    expect("| 1.25 | 1.25 | SET | 1.25 | SET | 0 | 3 | 0 |" in readme, "a ratio whose spread reaches 1 is a tie")
-    expect("| etcd | 5.29 | 4.00 | all on one node | 7.00 | cluster clients | 2 | 0 | 0 |" in readme, "the headline")
-    expect("| SET | 300 | 100 | 200 |\n" in readme and "| Cairn, all clients on one node | 32.0 |" in readme, "the absolute rates")
+    expect("| 1.25 | 1.25 | SET | 1.25 | SET | 0 | 3 | 0 |" in page, "a ratio whose spread reaches 1 is a tie")
+    expect("| etcd | 5.29 | 4.00 | all on one node | 7.00 | cluster clients | 2 | 0 | 0 |" in page, "the headline")
+    expect("| one node, SET | k ops/s | 300 | Redis 8: 100, Valkey 9: 200 | tie |\n" in readme, "the rate of one node")
+    expect("| k ops/s | 32.0 | etcd: 8.0 | win |\n" in readme and readme.count("| loss |\n") == 2, "the rate of three nodes, and the losses")
     widths = [int(bar.get("width")) for bar in ElementTree.parse(tree / pages.CHART).findall("{*}rect")[1:]]
     expect(len(widths) == 5 and abs(widths[1] / widths[0] - 7 / 4) < 0.01, "the bars of the chart: %s" % widths)
     pages.write(tree, kept)
@@ -86,10 +87,11 @@ def headline_has_the_range(workspace):
 
     pages.write(tree, [measured("one-node", REDIS_8, VALKEY_9)])
     pages.write(tree, [measured("more", VALKEY_9)])
-    readme = (tree / pages.README).read_text()
+    page, readme = ((tree / name).read_text() for name in (pages.PERFORMANCE, pages.README))
     spread = " | 1.10 | 0.40 | ZADD | 3.00 | SET, no pipeline | 2 | 1 | 2 |\n"
-    expect(readme.count("| the faster of Redis 8 and Valkey 9" + spread) == 1 and "further commands | Valkey 9" + spread in readme, "the ranges")
-    expect("the median of the rounds' ratios" in readme, "what a ratio is")
+    expect(page.count("| the faster of Redis 8 and Valkey 9" + spread) == 1 and "further commands | Valkey 9" + spread in page, "the ranges")
+    expect("the median of the rounds' ratios" in page, "what a ratio is")
+    expect("| one node, SET, no pipeline | k ops/s | 300 | Redis 8: 100, Valkey 9: 100 | win |" in readme, "a win in the README")
     said = pages.write(tree, [measured("one-node", REDIS_7)])
     expect("README.md is not written" in said[0] and (tree / pages.README).read_text() == readme, "a headline without a rival: %s" % said)
 
@@ -101,14 +103,14 @@ def package_comes_first(workspace):
         rates.update(cell({PACKAGE: [100, 150, 150]}))
     etcd.cells[cell_name(MANY, 1)].update(cell({PACKAGE: [48]}))
     pages.write(tree, [one_node, etcd, dataclasses.replace(one_node, section="more")])
-    rows = markdown.rows_of((tree / pages.README).read_text(), "headline")
+    rows = markdown.rows_of((tree / pages.PERFORMANCE).read_text(), "headline")
     expect([(row["geometric mean"], row["wins"], row["ties"], row["losses"]) for row in rows[:2]] == [("6.00", "1", "0", "0"), ("0.50", "0", "0", "3")], rows)
 
 
 def readme_follows_the_tables(_):
     root = pathlib.Path(ROOT)
     files = pages.summaries((root / pages.PERFORMANCE).read_text(), (root / pages.README).read_text())
-    for name in (pages.README, pages.CHART):
+    for name in (pages.PERFORMANCE, pages.README, pages.CHART):
         expect(files.get(name) == (root / name).read_text(), "%s does not have the figures of %s" % (name, pages.PERFORMANCE))
 
 
