@@ -116,7 +116,7 @@ TEST_CASE("a low job goes on while long high jobs want every thread") {
   CHECK(high_slices_on_first <= kLowSlices);
 }
 
-TEST_CASE("jobs that must rest, for others use the processors, go on all the same") {
+TEST_CASE("jobs of both priorities finish although the pool rests to leave the CPUs to other threads") {
   constexpr double kAlmostAll = 0.9;
   BackgroundPool pool(2, kAlmostAll);
   std::atomic<int> low = 0, high = 0;
@@ -130,9 +130,12 @@ TEST_CASE("jobs that must rest, for others use the processors, go on all the sam
   };
   pool.submit(JobPriority::kLow, job(low));
   pool.submit(JobPriority::kHigh, job(high));
-  while (low < 20 || high < 20) {  // here is whoever is served
+  while (low < 20 || high < 20) {  // This thread keeps a CPU busy, as an event loop would.
   }
-  pool.submit(JobPriority::kHigh, [] { return true; });  // stopped while it rests
+  pool.submit(JobPriority::kHigh, [] { return true; });  // An endless job must not prevent the stop.
+  pool.stop();
+  CHECK(low == 20);  // A job that has ended is not called again after a rest.
+  CHECK(high == 20);
 }
 
 TEST_CASE("threads that wait for jobs at rest take those and nothing else") {
