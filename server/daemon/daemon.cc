@@ -1,16 +1,13 @@
 #include "server/daemon/daemon.h"
 #include "config/memory_budget.h"
-#include "config/node_name.h"
 
 #include <fmt/format.h>
 #include <sys/random.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <boost/asio/signal_set.hpp>
-#include <climits>
 #include <csignal>
 #include <cstdio>
 #include <optional>
@@ -18,8 +15,7 @@
 
 #include "server/admin/admin_api.h"
 #include "server/backup/job/backup_service.h"
-#include "server/daemon/audit_log.h"
-#include "server/daemon/cluster_port.h"
+#include "server/daemon/configured_options.h"
 #include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
@@ -27,12 +23,11 @@
 #include "server/daemon/node_locks.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
-#include "server/daemon/user_file.h"
+#include "server/daemon/user_records.h"
 #include "server/http/http_server.h"
 #include "server/net/client_server.h"
 #include "server/net/endpoints.h"
 #include "server/net/loading_server.h"
-#include "server/net/own_addresses.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
 #include "server/node/membership/cluster_join.h"
@@ -91,106 +86,8 @@ uint64_t entropy() {
   return seed;
 }
 
-ClusterPort cluster_port(const config::NodeConfig& config) {
-  const std::string& address = config.first_client_advertise();
-  return {config, is_own_host(address.substr(0, address.rfind(':')))};
-}
-
-// These ports are bound at the start and listen only later. Meanwhile the kernel would let the cluster port take them.
-std::array<std::pair<PortKind, std::string>, 3> late_ports(const config::NodeConfig& config) {
-  return {{{PortKind::kSentinel, config.client_sentinel_listen},
-           {PortKind::kInternal, config.internal.listen},
-           {PortKind::kInternalCluster, config.internal.cluster_listen}}};
-}
-
-bool is_bound_before_listening(const config::NodeConfig& config, const std::string& address) {
-  return std::ranges::any_of(late_ports(config), [&](const auto& port) { return port.second == address; });
-}
-
-std::string name_of_node(const config::NodeConfig& config) {
-  if (!config.node_name.empty()) return config.node_name;
-  std::array<char, HOST_NAME_MAX + 2> host{};  // The last byte stays 0.
-  return config::default_node_name(::gethostname(host.data(), host.size() - 1) == 0 ? host.data() : "");
-}
-
-InternalAddresses internal_addresses(const config::NodeConfig& config) {
-  if (!config.has_internal_ports()) return {};
-  const std::string &client = config.internal.advertise, &cluster = config.internal.cluster_listen;
-  return {client, client.substr(0, client.rfind(':')) + cluster.substr(cluster.rfind(':'))};
-}
-
-Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
-  boost::asio::io_context context;
-  return cluster_port(config).offer([&](const std::string& address) -> Result<void> {
-    if (address == config.peer_listen || address == config.admin_listen || address == config.client_tls_listen ||
-        is_bound_before_listening(config, address))
-      return Error{ErrorCode::kInUse, address};
-    boost::asio::ip::tcp::acceptor acceptor(context);
-    return bind_to(acceptor, address);
-  });
-}
-
-NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags, std::string cluster_address) {
-  NodeOptions options;
-  options.cluster_address = std::move(cluster_address);
-  static_cast<config::NodeSettings&>(options) = config.node;
-  options.open_tables_at_start = descriptors_for_tables(config.connections.clients_max);
-  options.data_dir = config.data_dir;
-  for (uint64_t* bytes : {&options.log.first_segment_bytes, &options.log.segment_bytes})
-    *bytes = std::min(*bytes, config.node.log_segment_bytes_max);
-  options.log.batch_bytes_max = std::min(options.log.batch_bytes_max, config.node.log_segment_bytes_max / 2);
-  options.asks_for_users = true;
-  options.addresses = {config.peer_advertise, config.has_plain_port() ? config.client_advertise : "",
-                       config.admin_advertise, config.client_tls_advertise};
-  options.name = name_of_node(config);
-  options.internal = internal_addresses(config);
-  options.bootstrap = flags.bootstrap;
-  options.initial_nodes = flags.initial_nodes;
-  options.ranges_named = config.is_stated("cluster.ranges");
-  options.join = flags.join;
-  options.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
-  return options;
-}
-
-// The keys for the creation of a cluster that are set, and say neither how this cluster began nor how it is now.
-std::vector<std::string_view> unheeded_keys(const config::NodeConfig& config, const Directory& directory) {
-  const ClusterRecord& cluster = *directory.cluster();
-  const config::NodeSettings& set = config.node;
-  const std::pair<std::string_view, bool> heeded[] = {
-      {"cluster.sharding", set.whole == cluster.whole},
-      {"cluster.ranges", cluster.whole || set.ranges == directory.ranges_min() ||
-                             (set.ranges == cluster.ranges && cluster.ranges_min == 0)},
-      {"cluster.rebalancing", set.rebalancing == cluster.rebalancing || set.rebalancing == directory.rebalancing()},
-      {"cluster.replication_factor", set.replication_factor == cluster.replication_factor ||
-                                         set.replication_factor == directory.replication_factor()}};
-  std::vector<std::string_view> keys;
-  for (const auto& [key, holds] : heeded) {
-    if (!holds && config.is_stated(key)) keys.push_back(key);
-  }
-  return keys;
-}
-
 void log_unheeded(std::string_view key) {
   log_line(LogLevel::kWarn, "configuration: this has no effect here: " + config::creation_only_text(key));
-}
-
-double processors_of(const config::NodeConfig& config) {
-  return config.runtime.processors != 0 ? static_cast<double>(config.runtime.processors) : usable_processors();
-}
-
-ClientServer::Options client_options(const config::NodeConfig& config) {
-  ClientServer::Options options;
-  static_cast<config::ConnectionSettings&>(options) = config.connections;
-  options.clients_max = std::min(config.connections.clients_max, descriptors_for_clients());
-  options.limits.parser.command_bytes_max = config.limits_command_bytes;
-  options.limits.parser.value_bytes_max = config.limits_value_max;
-  options.socket_threads = config.runtime.socket_threads;
-  return options;
-}
-
-std::string client_ports_text(const config::NodeConfig& config) {
-  if (!config.has_tls_port()) return config.client_listen;
-  return (config.has_plain_port() ? config.client_listen + " and " : "") + config.client_tls_listen + " with TLS";
 }
 
 // A change of users was judged at the node that took it. What it means here depends on this node's configuration.
@@ -200,28 +97,6 @@ void log_opened_access(const acl::AccessSettings& before, const acl::AccessSetti
     return log_line(LogLevel::kWarn, "users: this node would have refused the change: " + remarks.error().message);
   for (const std::string& remark : *remarks) log_line(LogLevel::kWarn, "users: " + remark);
 }
-
-// What a node writes about its users, beside its data.
-struct UserRecords {
-  UserRecords(const std::string& data_dir, const Clock& clock) : file(data_dir), audit_log(clock) {}
-
-  Result<void> start(const std::string& audit_file) {
-    at_start = file.load();
-    if (audit_file.empty()) return {};
-    audit = [this](const AuditEvent& event) { audit_log.note(event); };
-    return audit_log.start(audit_file);
-  }
-  void prepare(Users& users) const {
-    users.starts = true;
-    if (at_start != nullptr) users.adopt(at_start);
-    users.audit = audit;
-  }
-
-  UserFile file;
-  Users::Table at_start;  // Null if the users are unknown.
-  AuditLog audit_log;
-  std::function<void(const AuditEvent&)> audit;  // null: there is no audit.file
-};
 
 struct Signals {
   boost::asio::signal_set stop, early_stop, hang_up;
@@ -549,15 +424,6 @@ class Daemon {
     if (!config_.audit_file.empty())
       s.audit = [this](const AuditEvent& event, bool often) { records_.audit_log.note(event, often); };
     return s;
-  }
-
-  static GuardOptions guard_options(const config::NodeConfig& config) {
-    GuardOptions options{config.admin_token, config::items_of(config.admin_hosts)};
-    for (const std::string& address : {config.admin_advertise, config.admin_listen}) {
-      options.hosts.push_back(host_of(address));
-    }
-    if (config.has_internal_ports()) options.hosts.push_back(host_of(config.internal.advertise));
-    return options;
   }
 
   void named(const Identity& identity) {
