@@ -30,8 +30,11 @@ struct WindowExpiry {
   RowExpiry expiry = nullptr;
 
   // A compaction can drop only a row that holds its whole key. A row with a short TTL would outlive it many times.
+  // A row has the time of its log entry, which can be later than the time from which its command counted the TTL.
   bool covers(std::string_view key, std::string_view value, uint64_t expiry_ms, uint64_t written_ms) const {
-    return window_ms != 0 && expiry_ms >= written_ms + window_ms && expiry(key, value) == expiry_ms;
+    constexpr uint64_t kSlackShare = 16;
+    const uint64_t ttl_ms_min = window_ms - window_ms / kSlackShare;
+    return window_ms != 0 && expiry_ms >= written_ms + ttl_ms_min && expiry(key, value) == expiry_ms;
   }
 };
 

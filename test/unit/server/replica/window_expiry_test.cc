@@ -48,6 +48,14 @@ TEST_CASE_METHOD(WindowedKeys, "twcs drops a window of expired keys unread, and 
   CHECK(replica(leader()).applied() == applied);
 }
 
+TEST_CASE_METHOD(WindowedKeys, "a TTL of one window needs no deletion, even if its log entry has a later time") {
+  run({"SET", "k", "value", "PX", "990"});
+  h.run_for(1500 * kMillisecond);
+  CHECK(run({"DBSIZE"}) == ":1\r\n");
+  h.run_for(10 * kSecond);
+  check_key_count(0);
+}
+
 TEST_CASE_METHOD(WindowedKeys, "an older version of a key does not return when the window of the newer one goes") {
   run(GENERATE(Words{"SET", "k", "old"}, Words{"SET", "k", "old", "EX", "1000"}));
   write_for(3, 2);
