@@ -24,6 +24,13 @@ constexpr Duration kDueSweepPause = 5 * kMillisecond;
 constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
 
 KeyspaceId database_of_due_row(const std::string& row_key) { return {get_big_u32(row_key.data())}; }
+
+// Whether the wall clock has advanced much further than the monotonic clock since the range's newest entry. After a
+// restart, the time for which the node was down looks the same.
+bool has_jumped_forward(const RangeClock& clock, uint64_t wall_ms, Instant now) {
+  const uint64_t slow_ms = clock.time_ms(0, now) - clock.newest_ms();  // This has run at four fifths of the pace.
+  return clock.newest_ms() != 0 && wall_ms > clock.newest_ms() + slow_ms * 5 / 4 + RangeClock::kFarAheadMs;
+}
 }  // namespace
 
 bool DueKeys::refill_from_tablet_if_empty(uint64_t time_ms, size_t keys_max) {
@@ -55,8 +62,12 @@ bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(
 
 // Only a deletion reaches feeds, indexes, subscribers and client caches, and frees room under a size limit in time. A
 // range whose clock is far ahead needs deletions too, because its expired keys would reappear when the clock goes back.
+// That also holds after a jump of all clocks, which may be corrected before an absent replica has dropped its files.
 bool DueKeys::needs_each_deletion() const {
   const uint64_t wall_ms = replica_.loop.wall_ms();
+  if (is_leader() && replica_.shape.members.size() > 1 &&
+      has_jumped_forward(replica_.clock, wall_ms, replica_.loop.now()))
+    return true;
   const SubscriberCounts* audience = replica_.audience.get();
   return has_feed() || replica_.shape.has_indexes() || replica_.retention.cache.limited ||
          (audience != nullptr && ((audience->events() & kExpiredEvent) != 0 || audience->any(Topic::kChanges))) ||

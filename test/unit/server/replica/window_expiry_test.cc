@@ -107,6 +107,40 @@ TEST_CASE_METHOD(WindowedKeys, "a watched key that has gone with its window abor
   CHECK(last_reply(*nodes[0]->session, {{"MULTI"}, {"SET", "k", "other"}, {"EXEC"}}) == "*-1\r\n");
 }
 
+struct SteppedClock : Clock {
+  Instant now() const override { return steady->now(); }
+  uint64_t wall_ms() const override { return steady->wall_ms() + ahead_ms; }
+  const Clock* steady = nullptr;
+  uint64_t ahead_ms = 0;
+};
+
+// The clock comes first, because it has to outlive the nodes.
+struct WindowedKeysWithClock : SteppedClock, WindowedKeys {
+  WindowedKeysWithClock() {
+    steady = &h.machine.clock;
+    for (size_t node = 0; node < nodes.size(); ++node) {
+      h.clocks[nodes[node]->options.data_dir] = this;
+      restart(node);
+    }
+    REQUIRE(run({"SELECT", "16"}) == "+OK\r\n");
+  }
+};
+
+TEST_CASE_METHOD(WindowedKeysWithClock, "keys that expired while all clocks were ahead are gone on an absent replica") {
+  write_for(3, 1000);
+  const server::NodeOptions absent = nodes[2]->options;
+  h.stop(absent.addresses.peer);
+  h.run_for(3 * kSecond);
+  REQUIRE(replica(*nodes[0]).tablet().expiry_window_ms() != 0);
+  ahead_ms = 3'600'000;
+  h.run_for(15 * kSecond);
+  REQUIRE(run({"GET", "key:1"}) == "$-1\r\n");
+  ahead_ms = 0;
+  nodes[2] = &h.start(absent);
+  h.run_for(40 * kSecond);
+  check_key_count(0);
+}
+
 TEST_CASE_METHOD(WindowedKeys, "under twcs all replicas end with the exact count, whatever was overwritten") {
   const uint64_t seed = GENERATE(Catch::Generators::range(1U, 25U));
   CAPTURE(seed);
