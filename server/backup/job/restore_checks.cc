@@ -92,9 +92,11 @@ class RestoreChecks : Restoration {
   }
 
   Result<void> check_replacement_despite(const KeyspaceGap& gap) const {
-    if (!order_.replace || gap.missing_ranges.empty() || !live_.keyspace_named(name_of(gap.keyspace))) return {};
+    if (!order_.replace || gap.missing_ranges.empty()) return {};
+    const bool exists = live_.keyspace_named(name_of(gap.keyspace)).has_value();
+    if (!exists && !stand_in(gap.keyspace)) return {};
     const auto is_of_keyspace = [&](const CutPart& part) { return part.range.keyspace_id == gap.keyspace; };
-    if (std::ranges::none_of(chosen_parts(), is_of_keyspace)) {
+    if (exists && std::ranges::none_of(chosen_parts(), is_of_keyspace)) {
       return restore_rejected_error(
           "backup {} has nothing of the keyspace {}, and would only empty it. With --keyspace you can replace the "
           "other keyspaces",

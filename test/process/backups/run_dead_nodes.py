@@ -175,6 +175,22 @@ def after_a_backup_without_ranges(workspace):
     expect(site.call("LASTSAVE") > last_save, "LASTSAVE after a complete backup")
 
 
+def missing_ranges_and_a_reused_number(workspace):
+    """Clients have gone on writing to the number of a deleted keyspace, and --replace would delete their keys."""
+    site = zones(workspace, {})
+    site.run("keyspace create single --number 1 --ranges 6 --replication-factor 1")
+    site.fill("single", strings(100))
+    site.kill_node(site.nodes[2])
+    site.run("backup create", 1, "is incomplete")
+    site.revive(site.nodes[2])
+    site.run("keyspace delete single --yes")
+    site.send([("SELECT", 1), *strings(100, seed=2)])
+    written = site.contents(1)
+    site.run("backup restore --keyspace single --replace --yes", 1, "--allow-missing-ranges")
+    expect_equal(written, site.contents(1), "database 1 after the refusal")
+    site.run("backup restore --keyspace single --replace --yes --allow-missing-ranges", 1, "is restored")
+
+
 def the_last_copy_stays(workspace):
     """Two nodes are down one after the other, so each of two incomplete backups has ranges that the other lacks."""
     site = zones(workspace, {})
@@ -250,7 +266,7 @@ def main():
     for index in range(3 if runner.arguments.full else 1):
         runner.check("dead_node_%d_and_all_protocols" % (index + 1), functools.partial(all_protocols, index=index))
     checks = [unavailable_ranges, the_last_copy_stays, a_deleted_keyspace_returns, a_full_disk_under_one_replica, a_hint_on_a_dead_node,
-              after_a_backup_without_ranges]
+              after_a_backup_without_ranges, missing_ranges_and_a_reused_number]
     for check in checks + [a_schedule_goes_on] * runner.arguments.full:
         runner.check("dead_node_" + check.__name__, check)
     runner.finish()
