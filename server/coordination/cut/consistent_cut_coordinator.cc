@@ -217,7 +217,9 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     loop_.cancel(timer_);
     cuts_.open(cut_.id, cut_.parts.front(), in_phase([this](const Result<Image>& image) {
                  directory_ = cuts_.directory(cut_);
-                 if (!image || !directory_) return fail("this node lags behind the system range");
+                 if (!image || !directory_)
+                   return fail(cuts_.node_.full.own ? "the disk of this node is full"
+                                                    : "this node lags behind the system range");
                  covers_keyspaces() ? copy_convergent() : fail("ranges or keyspaces have changed");
                }));
   }

@@ -230,6 +230,7 @@ def a_full_disk_under_one_replica(workspace):
     wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
     site.run("backup create", 1, "is incomplete")
     expect(site.gaps() == {"single": True, "lone": True} and site.get("backups")[0]["keys"] == 4200, "the backup: %s" % site.get("backups"))
+    site.run("export %s --for cairn %s" % (source(site.nodes[2]), Path(workspace.sub("files"), "dump.rdb")), 1, "the disk of this node is full")
 
 
 def a_hint_on_a_dead_node(workspace):
