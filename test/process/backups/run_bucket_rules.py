@@ -162,7 +162,8 @@ def lock_outlasts_retention(workspace):
     site.send([("SAVE",)] * 13)
     bucket.requests.clear()
     site.run("backup create", says="and 13 more")
-    expect(sum(method == "DELETE" for method, _ in bucket.requests) <= 18, "each locked object costs a request")
+    # Of 44 locked objects in two folders: in each the first one, four or five by halving, and the eight oldest.
+    expect(sum(method == "DELETE" for method, _ in bucket.requests) <= 27, "each locked object costs a request")
     site.run("backup delete %s --yes" % site.ids()[-1], 1, "ObjectLockedByBucketPolicy")
     for _ in range(21):  # Other jobs must not push the reason out of the cluster's memory.
         site.run("backup verify --store other", 1)
