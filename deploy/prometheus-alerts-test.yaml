@@ -94,6 +94,7 @@ tests:
       - {series: 'cairn_status_messages{instance="c",name="import_blocks_writes"}', values: '0x40 1x10'}
       - {series: 'cairn_backup_stores_overdue{instance="c"}', values: '1x50'}
       - {series: 'cairn_status_messages{instance="c",name="backup_incomplete"}', values: '0x25 1x25'}
+      - {series: 'cairn_status_messages{instance="c",name="backup_retention_failing"}', values: '0x25 1x25'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="peer",certificate="node"}', values: '1210000-60x50'}
       - {series: 'cairn_tls_expiry_seconds{instance="c",use="client",certificate="node"}', values: '1210000-60x50'}
     promql_expr_test:
@@ -115,4 +116,5 @@ tests:
           - {labels: '{alertname="CairnWritesBlocked"}', value: 1}
           - {labels: '{alertname="CairnBackupTooOld"}', value: 1}
           - {labels: '{alertname="CairnBackupIncomplete"}', value: 1}
+          - {labels: '{alertname="CairnBackupRetentionFails"}', value: 1}
           - {labels: '{alertname="CairnCertificateExpires"}', value: 1}

@@ -235,6 +235,13 @@ groups:
         annotations:
           summary: "The newest backup lacks keys, or may lack recent writes"
           action: "`cairnd status` says what is missing. Bring the nodes back or repair the keys, and run `cairnd backup create`."
+      - alert: CairnBackupRetentionFails
+        expr: max by (job) (cairn_status_messages{name="backup_retention_failing"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Expired backups cannot be deleted, so the store keeps growing"
+          action: "`cairnd status` gives the store's reason. Allow deletions, or keep backups longer than the bucket's lock."
       - alert: CairnBackupTooOld
         expr: max by (job) (cairn_backup_stores_overdue) > 0
         for: 5m

@@ -111,6 +111,7 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
                            "keyspace_full",
                            "backup_failing",
                            "backup_incomplete",
+                           "backup_retention_failing",
                            "disk_low",
                            "feed_lags",
                            "feed_gap",
