@@ -10,6 +10,7 @@
 #include "server/admin/node_names.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
+#include "server/node/membership/recovery_effect.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
 
@@ -95,10 +96,7 @@ AdminReply preview_or_start_recovery(NodeAdmin& node, const RouteCall& call) {
   for (const RangeLoss& loss : losses->ranges) ranges.push_back(range_loss_json(node, loss));
   const auto empty = static_cast<size_t>(
       std::ranges::count_if(losses->ranges, [](const auto& loss) { return loss.survivors.empty(); }));
-  const std::string effect = fmt::format(
-      "{} ranges continue with their surviving replicas, and lose the writes that these had not received. {} ranges "
-      "have no surviving replica, and lose all their keys",
-      losses->ranges.size() - empty, empty);
+  const std::string effect = recovery_effect_text(losses->ranges.size(), empty);
   json identities = json::array(), others = json::array();
   for (const NodeId id : losses->other_nodes) others.push_back(id.value);
   for (const NodeId id : lost) identities.push_back(node_identity_text(node.directory(), id));

@@ -3,10 +3,13 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
+#include "server/node/membership/recovery_effect.h"
 
 namespace cairn::server {
 namespace {
@@ -38,9 +41,40 @@ std::string recovery_view(const json& plan) {
          terminal_text(plan.at("effect").get<std::string>()) + "\n";
 }
 
-// Returns the surviving nodes, after each has accepted a dry run. Nodes that have started the recovery in an earlier
-// run are included, because repeating it is harmless.
-Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorCall& call, const json& plan,
+size_t count_ranges_without_survivor(const json& plan) {
+  const json& ranges = plan.at("ranges");
+  return static_cast<size_t>(
+      std::count_if(ranges.begin(), ranges.end(), [](const json& range) { return range.at("survivors").empty(); }));
+}
+
+// Only a node itself knows whether its replicas hold data, so its own plan decides where it counts as a survivor.
+void correct_plan_for_node(json& plan, uint64_t node, const json& plan_of_node) {
+  std::map<uint64_t, bool> survives;
+  for (const json& range : plan_of_node.at("ranges"))
+    survives[range.at("range").get<uint64_t>()] = range.at("survivors").get<std::set<uint64_t>>().contains(node);
+  for (json& range : plan.at("ranges")) {
+    const auto known = survives.find(range.at("range").get<uint64_t>());
+    if (known == survives.end()) continue;
+    auto nodes = range.at("survivors").get<std::set<uint64_t>>();
+    nodes.erase(node);
+    if (known->second) nodes.insert(node);
+    range["survivors"] = nodes;
+  }
+  plan["effect"] = recovery_effect_text(plan.at("ranges").size(), count_ranges_without_survivor(plan));
+}
+
+std::string confirmation_text(const OperatorCall& call, const json& plan) {
+  std::string text = fmt::format("the nodes {} are abandoned permanently, and acknowledged writes may be lost",
+                                 named_nodes_text(call));
+  if (const size_t empty = count_ranges_without_survivor(plan); empty != 0)
+    text += fmt::format("; {} all keys", empty == 1 ? "1 range loses" : fmt::format("{} ranges lose", empty));
+  const std::string lost = lost_nodes_text(plan);
+  return lost.empty() ? text : text + "; " + lost;
+}
+
+// Returns the surviving nodes, after each has accepted a dry run and has corrected `plan`. Nodes that have started the
+// recovery in an earlier run are included, because repeating it is harmless.
+Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorCall& call, json& plan,
                                                                  const std::string& path) {
   CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
   std::vector<ClusterMember> survivors{ClusterMember{cluster.at("node").get<uint64_t>(), call.client}};
@@ -61,8 +95,9 @@ Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorC
     const auto id = there->at("node").get<uint64_t>();
     if (there->at("id") != cluster.at("id") || std::ranges::count(survivors, id, &ClusterMember::id) > 0)
       return unreached(fmt::format("the admin address {} of a survivor leads to another node from here", address));
-    if (const Result<json> agreed = other.call("POST", path); !agreed)
-      return Error{agreed.error().code, fmt::format("node {}: {}", id, agreed.error().message)};
+    const Result<json> agreed = other.call("POST", path);
+    if (!agreed) return Error{agreed.error().code, fmt::format("node {}: {}", id, agreed.error().message)};
+    correct_plan_for_node(plan, id, *agreed);
     survivors.push_back({id, other});
   }
   return survivors;
@@ -77,10 +112,7 @@ Result<void> recover_cluster(const OperatorCall& call) {
   const bool dry_run = call.input.has("--dry-run");
   if (dry_run || !call.input.has("--json")) call.print_response(plan, recovery_view);
   if (dry_run) return {};
-  const std::string lost = lost_nodes_text(plan);
-  CAIRN_TRY_VOID(
-      call.confirm(fmt::format("the nodes {} are abandoned permanently, and acknowledged writes may be lost{}{}",
-                               named_nodes_text(call), lost.empty() ? "" : "; ", lost)));
+  CAIRN_TRY_VOID(call.confirm(confirmation_text(call, plan)));
   for (const ClusterMember& survivor : survivors) {
     if (const Result<json> told = survivor.client->call("POST", path + "&apply=true"); !told) {
       return Error{told.error().code, fmt::format("the recovery is half done: run this command again. Node {}: {}",

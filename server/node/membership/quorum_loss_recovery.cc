@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/node/membership/cluster_join.h"
@@ -54,6 +56,15 @@ std::set<NodeId> nodes_of_lost_zone(const Directory& directory, std::string_view
   }
   return nodes;
 }
+
+// A replica that has missed a split or a merge holds the range's keys under another id.
+bool holds_keys_of_range(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
+  const Replica* own = data_plane.ranges().find(row.id);
+  if (own != nullptr && own->applier().sound()) return true;
+  return std::ranges::any_of(data_plane.replicas(), [&](const auto& entry) {
+    return entry.first != kSystemRange && entry.second->applier().sound() && entry.second->shape().overlaps(row);
+  });
+}
 }  // namespace
 
 Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, std::string_view zone,
@@ -74,6 +85,13 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
   all.insert(lost.begin(), lost.end());
   CAIRN_TRY(Losses losses, server::assess_permanent_node_loss(all, facts, damaged));
   if (std::string why = catch_up_.obstacle(); !why.empty()) return Error{ErrorCode::kUnavailable, std::move(why)};
+  // The metadata also lists a replica that is corrupt, or that still waits for its first snapshot.
+  for (RangeLoss& loss : losses.ranges) {
+    const sharding::RangeDescriptor* row = facts.directory->find_range(loss.range);
+    const auto self = std::ranges::find(loss.survivors, state_.identity.node);
+    if (row == nullptr || self == loss.survivors.end() || consensus::is_convergent(row->keyspace_id)) continue;
+    if (!holds_keys_of_range(data_plane_, *row)) loss.survivors.erase(self);
+  }
   losses.named = std::move(lost);
   return losses;
 }

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """A primary zone serves without its standby, hands its role over, and is replaced by the standby after a disaster."""
+import json
+import os
 import shlex
 import signal
 
-from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.cluster import Cluster, expect, metrics, slot_of, wait_for
 from harness.command_line import cairnd_at
 from harness.health import said
-from harness.operations import call, create_keyspace, get, id_of, join, wait_whole
+from harness.operations import call, compact_all, create_keyspace, get, id_of, join, order, wait_whole
 from harness.paced_load import PacedLoad
 from harness.recipes import RECIPES
 from harness.runner import Runner
@@ -22,8 +24,8 @@ def follow_manual(node, section):
         cairnd_at(node, *words, *["--yes"] * (words[0] == "recover"))
 
 
-def start(workspace):
-    cluster = Cluster(workspace.path, 4, SETTINGS)
+def start(workspace, settings=SETTINGS):
+    cluster = Cluster(workspace.path, 4, settings)
     for node, zone in zip(cluster.nodes, ("west", "west", "east", "east")):
         node.flags.append("--cluster.zone=" + zone)
     wait_whole(cluster.start())
@@ -161,9 +163,50 @@ def promotion_with_a_stale_voter(workspace):
         increment(node, count)
 
 
+def plan_names_a_half_that_never_arrived(workspace):
+    """The standby misses a split, and gets a snapshot of only the left half. The metadata lists it for both."""
+    cluster, east, west = start(workspace, {"cluster.ranges": 1, "cluster.snapshot_bytes_per_second": "64KiB",
+                                            "storage.log_budget_bytes": "32MiB"})
+    left, right = (next(key for key in KEYS if (slot_of(key.encode()) < 8192) == is_left) for is_left in (True, False))
+    with east[0].client_connection() as client:
+        client("SET", right, os.urandom(4 << 20))
+        cluster.wait_caught_up(lag=0)
+        for node in west:
+            node.kill()
+            cluster.nodes.remove(node)
+        order(cluster, "/v1/ranges/1/split?slot=8192")
+        split_at = get(cluster, "/v1/ranges/1")["commit"]
+
+        def has_forgotten_split():
+            client("SET", left, os.urandom(1 << 20))
+            return get(cluster, "/v1/ranges/1")["log_first"] > split_at
+        wait_for(has_forgotten_split, "a log that begins behind the split", 60)
+        client("SET", left, "small")
+    for node in east:
+        compact_all(node)
+    cluster.nodes += [node.start() for node in west]
+
+    def has_left_half():
+        row = get(cluster, "/v1/ranges/1")
+        return all(replica["match"] >= row["commit"] for replica in row["replicas"])
+    wait_for(has_left_half, "the snapshot of the left half", 40, 0.1)
+    missing = cluster.range_of(right)["id"]
+    for node in east:
+        node.kill()
+    for node in west:
+        await_promotable(node, "east")
+    for node in west:
+        plan = json.loads(cairnd_at(node, "recover", "--lost-zone", "east", "--dry-run", "--json"))
+        expect([loss["range"] for loss in plan["ranges"] if not loss["survivors"]] == [missing], str(plan))
+        expect("1 range loses all keys" in cairnd_at(node, "recover", "--lost-zone", "east", code=None), "the confirmation")
+    follow_manual(west[0], "Promote the standby")
+    with west[0].client_connection() as client:
+        expect([client("GET", left), client("EXISTS", right)] == [b"small", 0], "the plan has foretold the result")
+
+
 if __name__ == "__main__":
     runner = Runner(__doc__)
     for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, node_without_a_zone_is_named,
-                  promotion_there_and_back, promotion_with_a_stale_voter):
+                  promotion_there_and_back, promotion_with_a_stale_voter, plan_names_a_half_that_never_arrived):
         runner.check(check.__name__, check)
     runner.finish()
