@@ -34,6 +34,12 @@ std::string encoded_range_descriptor(const sharding::RangeDescriptor& range) {
   return out;
 }
 
+bool has_sites_keyspace(const Directory& directory) {
+  return std::ranges::any_of(directory.keyspaces(), [](const auto& keyspace) {
+    return consensus::protocol_of(keyspace.first) == consensus::Protocol::kSites;
+  });
+}
+
 // Whether the message is a reply. Replies count only from the configured replica, whereas other messages may come from
 // a newer replica on the same node.
 bool is_consensus_reply(const consensus::Message& message) {
@@ -409,6 +415,9 @@ void Ranges::drop_removed_replicas_tablets() {
 void Ranges::reconcile_with_directory() {
   if (!node_.directory_loaded || reconciled_ == node_.directory.ranges_version()) return;
   reconciled_ = node_.directory.ranges_version();
+  // A node that restarts in an isolated site has only the flushed rows, and they must say where the replicas are now.
+  if (Replica* system = find(kSystemRange); system != nullptr && has_sites_keyspace(node_.directory))
+    system->tablet().flush();
   std::vector<RangeId> needless;
   for (const auto& [id, replica] : replicas_) {
     if (!is_obsolete(*replica)) {

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """A site of a `sites` keyspace works without the other sites, and without a dead node."""
+import time
+
 from harness.cluster import Cluster, expect, http_request, wait_for
 from harness.command_line import cairnd_at
 from harness.health import said
-from harness.operations import create_keyspace, get, id_of, post, wait_whole
+from harness.operations import create_keyspace, get, id_of, order, post, wait_whole
 from harness.runner import Runner
 
 KEYS = ["cart:%d" % i for i in range(40)]
@@ -50,6 +52,23 @@ def isolated_site_keeps_its_clients(workspace):
     wait_for(lambda: len({master_port(node) for node in cluster.nodes}) == 1, "one master for all", pause=0.1)
 
 
+def isolated_site_restarts_after_moves(workspace):
+    cluster, number = start(workspace, "aaabb", replication_factor=2)
+    site = cluster.nodes[3:]
+    old, new = map(id_of, site)
+    expect(run_on_keys(site[0], number, "SET", "book") == {b"OK"}, "the writes")
+    for row in get(cluster, "/v1/ranges?keyspace=carts"):
+        if old in [replica["node"] for replica in row["replicas"]]:
+            order(cluster, "/v1/ranges/%d/move?from=%d&to=%d" % (row["id"], old, new))
+    time.sleep(2)  # The nodes flush the metadata in the background.
+    cluster.kill()
+    for node in site:
+        node.start()
+    wait_for(lambda: [readiness(node) for node in site] == [200, 200], "a ready site", pause=0.1)
+    for node in site:
+        wait_for(lambda node=node: run_on_keys(node, number, "GET") == {b"book"}, "all keys in the site", pause=0.1)
+
+
 def site_without_write_quorum_is_unready(workspace):
     cluster, _ = start(workspace, "abc", write_quorum=2)
     for node in cluster.nodes[:2]:
@@ -83,6 +102,7 @@ def dead_node_of_two_sites_leaves(workspace):
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
-    for check in (isolated_site_keeps_its_clients, site_without_write_quorum_is_unready, unused_sites_keyspace_keeps_no_clients, dead_node_of_two_sites_leaves):
+    for check in (isolated_site_keeps_its_clients, isolated_site_restarts_after_moves, site_without_write_quorum_is_unready,
+                  unused_sites_keyspace_keeps_no_clients, dead_node_of_two_sites_leaves):
         runner.check(check.__name__, check)
     runner.finish()
