@@ -53,7 +53,10 @@ std::optional<HealthMessage> unmet_leader_zone_message(const PlannerFacts& facts
   const std::string name = is_default(id) ? "default" : record.name;
   for (const std::string& zone : record.leader_zones) {
     const auto has_it = [&](const auto& node) { return node.second.zone == zone; };
-    if (std::ranges::none_of(directory.nodes(), has_it)) return unknown_leader_zone_message(name, zone);
+    // A recovery lists the lost zone behind the promoted one, which is no typing mistake.
+    const bool may_be_lost = zone != record.leader_zones.front();
+    if (std::ranges::none_of(may_be_lost ? directory.all_nodes() : directory.nodes(), has_it))
+      return unknown_leader_zone_message(name, zone);
   }
   const std::string& zone = record.leader_zones.front();
   const auto spans = directory.range_map().spans(id);

@@ -161,6 +161,8 @@ def promotion_with_a_stale_voter(workspace):
         keyspace = call(node, "GET", "/v1/keyspaces/default")[1]
         expect("zstd" in str(keyspace) and keyspace["leader_zones"] == ["west", "east"], str(keyspace))
         increment(node, count)
+    wait_for(lambda: "2 of 2 nodes" in cairnd_at(voter, "status", code=None), "that the lost nodes have left", pause=0.1)
+    expect("which no node has" not in cairnd_at(voter, "status", code=None), "the status takes the lost zone for a mistake")
 
 
 def plan_names_a_half_that_never_arrived(workspace):
