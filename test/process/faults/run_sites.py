@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A site of a `sites` keyspace works without the other sites, and without a dead node."""
-import time
+import json
 
-from harness.cluster import Cluster, expect, http_request, wait_for
+from harness.cluster import Cluster, expect, http_get, http_request, wait_for
 from harness.command_line import cairnd_at
 from harness.health import said
 from harness.operations import create_keyspace, get, id_of, order, post, wait_whole
@@ -60,7 +60,10 @@ def isolated_site_restarts_after_moves(workspace):
     for row in get(cluster, "/v1/ranges?keyspace=carts"):
         if old in [replica["node"] for replica in row["replicas"]]:
             order(cluster, "/v1/ranges/%d/move?from=%d&to=%d" % (row["id"], old, new))
-    time.sleep(2)  # The nodes flush the metadata in the background.
+    moved_at = get(cluster, "/v1/ranges/0")["commit"]
+    order(cluster, "/v1/ranges/1/split")  # The nodes flush in the background. This change shows when they have done so.
+    for node in site:
+        wait_for(lambda node=node: json.loads(http_get(node.admin, "/v1/storage/levels?range=0"))[0]["flushed"] > moved_at, "the flush")
     cluster.kill()
     for node in site:
         node.start()
