@@ -43,11 +43,10 @@ bool has_no_replica_yet(NodeId node, const PlannerFacts& facts) {
 
 // Whether the surviving replicas' view of a range (`survivor_descriptor`) differs from its stored descriptor in a way
 // that no ordinary order could reconcile.
-bool contradicts_stored_descriptor(const RangeDescriptor& survivor_descriptor, const RangeDescriptor* row) {
-  if (row == nullptr || row->generation != survivor_descriptor.generation || row->serial < survivor_descriptor.serial)
-    return true;
+bool contradicts_stored_descriptor(const RangeDescriptor& survivor_descriptor, const RangeDescriptor& row) {
+  if (row.generation != survivor_descriptor.generation || row.serial < survivor_descriptor.serial) return true;
   return std::ranges::any_of(survivor_descriptor.members,
-                             [&](const auto& member) { return row->replica_on(member.first) != member.second; });
+                             [&](const auto& member) { return row.replica_on(member.first) != member.second; });
 }
 
 // A cancelled move may have to give a replica back to an old member, which never ends if that one is lost.
@@ -90,7 +89,8 @@ class Rebuild {
         if (state == HeldAs::kUseless || !directory_.keyspaces().contains(shape.keyspace_id)) continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
         if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
-        if (state == HeldAs::kLeads && (contradicts_stored_descriptor(shape, row) || was_moving(shape, *row)))
+        if (state != HeldAs::kLeads) continue;
+        if (row == nullptr || contradicts_stored_descriptor(shape, *row) || was_moving(shape, *row))
           newer_.push_back(&shape);
       }
     }
