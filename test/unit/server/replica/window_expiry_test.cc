@@ -127,15 +127,16 @@ struct WindowedKeysWithClock : SteppedClock, WindowedKeys {
 };
 
 TEST_CASE_METHOD(WindowedKeysWithClock, "keys that expired while all clocks were ahead are gone on an absent replica") {
-  write_for(3, 1000);
   const server::NodeOptions absent = nodes[2]->options;
   h.stop(absent.addresses.peer);
   h.run_for(3 * kSecond);
+  write_for(3, 1000);
   REQUIRE(replica(*nodes[0]).tablet().expiry_window_ms() != 0);
   ahead_ms = 3'600'000;
   h.run_for(15 * kSecond);
   REQUIRE(run({"GET", "key:1"}) == "$-1\r\n");
   ahead_ms = 0;
+  h.run_for(GENERATE(8, 30) * kSecond);  // The range's time goes back between these two moments.
   nodes[2] = &h.start(absent);
   h.run_for(40 * kSecond);
   check_key_count(0);
