@@ -62,12 +62,8 @@ bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(
 
 // Only a deletion reaches feeds, indexes, subscribers and client caches, and frees room under a size limit in time. A
 // range whose clock is far ahead needs deletions too, because its expired keys would reappear when the clock goes back.
-// That also holds after a jump of all clocks, which may be corrected before an absent replica has dropped its files.
 bool DueKeys::needs_each_deletion() const {
   const uint64_t wall_ms = replica_.loop.wall_ms();
-  if (is_leader() && replica_.shape.members.size() > 1 &&
-      has_jumped_forward(replica_.clock, wall_ms, replica_.loop.now()))
-    return true;
   const SubscriberCounts* audience = replica_.audience.get();
   return has_feed() || replica_.shape.has_indexes() || replica_.retention.cache.limited ||
          (audience != nullptr && ((audience->events() & kExpiredEvent) != 0 || audience->any(Topic::kChanges))) ||
@@ -79,7 +75,14 @@ void DueKeys::choose_expiry_method() {
   const uint64_t before_ms = replica_.tablet.expiry_window_ms();
   if (window_ms == 0 && before_ms == 0) return;
   const Instant now = replica_.loop.now();
-  const bool must_delete = window_ms == 0 || replica_.host.level() < kWindowExpiryLevel || needs_each_deletion();
+  // All clocks may be wrong, and be corrected before an absent replica has dropped the same files. So after a jump the
+  // leader keeps the expired keys until it has deleted them.
+  const bool has_jumped = is_leader() && replica_.shape.members.size() > 1 &&
+                          has_jumped_forward(replica_.clock, replica_.loop.wall_ms(), now);
+  if (has_jumped) keep_expired_rows_for(kKeepsDeletingFor);
+  if (keeps_due_until_ != 0 && !has_feed()) keep_expired_rows_for_feed(0);
+  const bool must_delete =
+      window_ms == 0 || replica_.host.level() < kWindowExpiryLevel || has_jumped || needs_each_deletion();
   if (before_ms != 0) window_backlog_ms_ = replica_.clock.time_ms(replica_.loop.wall_ms(), now);
   // Each change costs a leader a scan, so it must not follow clients that listen only for a moment.
   if (must_delete && window_backlog_ms_ != 0) deletes_each_until_ = now + kKeepsDeletingFor;
@@ -140,8 +143,9 @@ void DueKeys::recheck_due_keys_on_follower() {
 // deletion of a key may be overdue.
 void DueKeys::keep_expired_rows_for_feed(uint64_t time_ms) {
   if (!has_feed()) {
-    if (std::exchange(keeps_due_until_, 0) != 0) replica_.tablet.keep_expired(replica_.retention.import != 0);
-    return;
+    if (keeps_due_until_ == 0) return;
+    if (replica_.loop.now() >= keeps_due_until_) keeps_due_until_ = 0;
+    return replica_.tablet.keep_expired(keeps_due_until_ != 0 || replica_.retention.import != 0);
   }
   const Instant now = replica_.loop.now();
   const bool is_checking = now < keeps_due_until_;
