@@ -80,9 +80,11 @@ TEST_CASE_METHOD(WindowedKeys, "a client that begins to listen hears of a key th
 }
 
 TEST_CASE_METHOD(WindowedKeys, "expired keys that wait for their window evict no live key under a new size limit") {
-  for (int i = 0; i < 2000; ++i) run({"SET", "expired:" + std::to_string(i), std::string(1000, 'v'), "EX", "20"});
   const Words live = numbered({"EXISTS"}, 50);
-  for (size_t i = 1; i < live.size(); ++i) run({"SET", live[i], "value", "EX", "1000"});
+  for (size_t i = 1; i < live.size(); ++i) {  // Each window gets a live key, so that none can be dropped.
+    run({"SET", live[i], "value", "EX", "1000"});
+    for (size_t k = 0; k < 40; ++k) run({"SET", live[i] + ":" + std::to_string(k), std::string(1000, 'v'), "EX", "20"});
+  }
   h.run_for(23 * kSecond);
   REQUIRE(rows() > 1000);
   REQUIRE(run({"CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", "200000"}) == "+OK\r\n");
