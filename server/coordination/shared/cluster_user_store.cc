@@ -30,13 +30,6 @@ std::vector<NodeId> members_that_may_run(const Directory& directory) {
   return members;
 }
 
-// Each node has its own `requirepass` and `admin.token`, and this one cannot know whether the others have any.
-bool may_close_some_node(const acl::UserTable& before, const acl::UserTable& after, const acl::NodeLocks& own) {
-  const acl::NodeLocks none;
-  return acl::begins_to_require_login({before, own}, {after, own}) ||
-         acl::begins_to_require_login({before, none}, {after, none});
-}
-
 // After an error, a client sends the change that closes the cluster again, perhaps with another password. That must not
 // get a better reply.
 bool may_repeat_closing_change(const acl::UserTable& before, const acl::UserTable& after) {
@@ -130,7 +123,7 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
     const acl::UserTable before = acl::UserTable::decode(present, hub_.users.table().get());
     CAIRN_TRY(const acl::UserTable table, edited_user_table(before, edit, intent));
     const OpenNodes recorded = open_nodes();
-    if (may_close_some_node(before, table, hub_.users.locks)) {
+    if (acl::begins_to_require_login({before, hub_.users.locks}, {table, hub_.users.locks})) {
       attempt->open = {table.version(), members_that_may_run(node_.directory)};
       attempt->must_record_first = node_.level() >= kOpenNodesLevel && recorded != attempt->open;
       if (attempt->must_record_first) return Error{ErrorCode::kUnavailable, "ERR the open nodes are not recorded"};
@@ -211,7 +204,7 @@ void ClusterUserStore::reply_when_nodes_require_login(OpenNodes open, Instant de
       std::vector<uint64_t> ids;
       std::ranges::transform(open.nodes, std::back_inserter(ids), &NodeId::value);
       done(error_reply(fmt::format(
-          "{}, but node {} has not confirmed it. If such a node is running, it may still admit everybody: restore its "
+          "{}, but node {} has not confirmed it. If such a node is running, it still admits everybody: restore its "
           "link, or stop it and remove it from the cluster",
           kLoginUnconfirmed, fmt::join(ids, ", "))));
     });

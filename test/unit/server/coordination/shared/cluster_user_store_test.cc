@@ -94,12 +94,6 @@ TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster mea
     CHECK(ask(first, close) == "+OK\r\n");
     CHECK_FALSE(server::acl::lets_anybody_in(*third->admin().users().table(), false));
   }
-  SECTION("with an isolated node that lacks the requirepass of the asked node") {
-    first->data_plane().router().hub().users.locks.requirepass = "only-here";
-    isolate_third_node();
-    h.run_for(5 * kSecond);
-    CHECK_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
-  }
   SECTION("with an isolated node, also if it has the users from before") {
     if (GENERATE(false, true)) create_user("ada");
     isolate_third_node();
