@@ -160,7 +160,8 @@ TEST_CASE("no leader changes while all disks are slow, or after all have hung") 
   for (TardyWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
   c.disks[2].takes = 300 * kMillisecond;
   // The log of the slowest node is never idle. Its own ranges must get their writes in all the same.
-  CHECK(c.write_for(10 * kSecond) >= 9 * kSecond / TardyNodes::kPause);
+  const size_t acknowledged = c.write_for(10 * kSecond);
+  CHECK(c.written - acknowledged <= 600 * kMillisecond / TardyNodes::kPause);  // That is two of its log writes.
   CHECK(c.status().empty());
   for (TardyWriter& disk : c.disks) disk.hangs = true;
   c.write_for(8 * kSecond);
