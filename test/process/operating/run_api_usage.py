@@ -83,7 +83,7 @@ def invalid_input(workspace):
     node = single(workspace, {"cluster.ranges": 2})
     new = [({"name": name}, "name") for name in ("my orders", "", "x" * 65, "system", "cursors")] + [
         ({"sharding": "whole", "ranges": 2}, "ranges"), ({"sharding": "whole", "rebalancing": "dynamic"}, "rebalancing"),
-        ({"prefixes": [""]}, "prefixes"), ({"leader_zones": ["a", "a"]}, "leader_zones"), ({"consensus": "zab", "ranges_min": 2}, "ranges_min"),
+        ({"prefixes": [""]}, "prefixes"), ({"leader_zones": ["a", "a"]}, "leader_zones"), ({"consensus": "quorum", "ranges_min": 2}, "ranges_min"),
         ({"consensus": "quorum", "retention": "1d"}, "retention"), ({"consensus": "quorum", "max_bytes": "1MiB"}, "max_bytes"),
         ({"consensus": "quorum", "sharding": "range"}, "consensus"), ({"read_quorum": 2}, "read_quorum"), ({"siblings": True}, "siblings"),
         ({"consensus": "quorum", "write_quorum": 4}, "write_quorum"), ({"consensus": "quorum", "durability": "memory"}, "durability")]

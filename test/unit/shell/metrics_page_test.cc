@@ -35,6 +35,7 @@ std::set<std::string> documented_metrics() {
   }
   names.erase("cairn_library");                         // of CMake
   names.erase("cairn_consensus_follower_lag_entries");  // of leaders with followers; this node is alone
+  names.erase("cairn_standby_lag_seconds");             // of a cluster with two zones
   std::erase_if(names,
                 [](const std::string& one) { return one.starts_with("cairn_feed_"); });  // This node has no feed.
   REQUIRE(names.size() > 50);
