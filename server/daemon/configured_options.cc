@@ -6,7 +6,6 @@
 #include <climits>
 
 #include "config/node_name.h"
-#include "server/cluster/state/directory.h"
 #include "server/net/endpoints.h"
 #include "server/net/own_addresses.h"
 #include "server/observe/process_facts.h"
@@ -75,23 +74,6 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   options.join = flags.join;
   options.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
   return options;
-}
-
-std::vector<std::string_view> unheeded_keys(const config::NodeConfig& config, const Directory& directory) {
-  const ClusterRecord& cluster = *directory.cluster();
-  const config::NodeSettings& set = config.node;
-  const std::pair<std::string_view, bool> heeded[] = {
-      {"cluster.sharding", set.whole == cluster.whole},
-      {"cluster.ranges", cluster.whole || set.ranges == directory.ranges_min() ||
-                             (set.ranges == cluster.ranges && cluster.ranges_min == 0)},
-      {"cluster.rebalancing", set.rebalancing == cluster.rebalancing || set.rebalancing == directory.rebalancing()},
-      {"cluster.replication_factor", set.replication_factor == cluster.replication_factor ||
-                                         set.replication_factor == directory.replication_factor()}};
-  std::vector<std::string_view> keys;
-  for (const auto& [key, holds] : heeded) {
-    if (!holds && config.is_stated(key)) keys.push_back(key);
-  }
-  return keys;
 }
 
 double processors_of(const config::NodeConfig& config) {

@@ -3,9 +3,7 @@
 
 #include <array>
 #include <string>
-#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "server/cluster/state/node_options.h"
 #include "server/daemon/cluster_port.h"
@@ -27,8 +25,5 @@ Result<std::string> offered_cluster_address(const config::NodeConfig& config);
 std::array<std::pair<PortKind, std::string>, 3> late_ports(const config::NodeConfig& config);
 bool is_bound_before_listening(const config::NodeConfig& config, const std::string& address);
 std::string client_ports_text(const config::NodeConfig& config);
-
-// The keys for the creation of a cluster that are set, and say neither how this cluster began nor how it is now.
-std::vector<std::string_view> unheeded_keys(const config::NodeConfig& config, const Directory& directory);
 
 }  // namespace cairn::server

@@ -86,6 +86,24 @@ uint64_t entropy() {
   return seed;
 }
 
+// The keys for the creation of a cluster that are set, and say neither how this cluster began nor how it is now.
+std::vector<std::string_view> unheeded_keys(const config::NodeConfig& config, const Directory& directory) {
+  const ClusterRecord& cluster = *directory.cluster();
+  const config::NodeSettings& set = config.node;
+  const std::pair<std::string_view, bool> heeded[] = {
+      {"cluster.sharding", set.whole == cluster.whole},
+      {"cluster.ranges", cluster.whole || set.ranges == directory.ranges_min() ||
+                             (set.ranges == cluster.ranges && cluster.ranges_min == 0)},
+      {"cluster.rebalancing", set.rebalancing == cluster.rebalancing || set.rebalancing == directory.rebalancing()},
+      {"cluster.replication_factor", set.replication_factor == cluster.replication_factor ||
+                                         set.replication_factor == directory.replication_factor()}};
+  std::vector<std::string_view> keys;
+  for (const auto& [key, holds] : heeded) {
+    if (!holds && config.is_stated(key)) keys.push_back(key);
+  }
+  return keys;
+}
+
 void log_unheeded(std::string_view key) {
   log_line(LogLevel::kWarn, "configuration: this has no effect here: " + config::creation_only_text(key));
 }
