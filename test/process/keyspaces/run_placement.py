@@ -284,10 +284,10 @@ def comes_together(workspace):
 def floors(workspace):
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": None}).start()
     node = cluster.nodes[0]
-    for body, floor in (({}, 1), ({"ranges": 16}, 16), ({"ranges": 4, "ranges_min": 2}, 2), ({"consensus": "zab", "ranges": 1}, None)):
+    for body, floor in (({}, 1), ({"ranges": 16}, 16), ({"ranges": 4, "ranges_min": 2}, 2), ({"consensus": "quorum", "ranges": 1}, None)):
         status, keyspace, _ = call(node, "POST", "/v1/keyspaces", {"name": "k%s" % floor, "number": 100 + (floor or 0), **body})
         expect((status, keyspace["ranges_min"]) == (201, floor), "%s gives %s" % (body, keyspace))
-    for body in ({"sharding": "whole"}, {"consensus": "zab"}):
+    for body in ({"sharding": "whole"}, {"consensus": "quorum"}):
         expect(call(node, "POST", "/v1/keyspaces", {"name": "refused", "ranges_min": 2, **body})[0] == 400, "a floor with %s" % body)
     with node.client_connection() as client:
         client.pipeline([("SELECT", 3), ("SET", "k", 1)])
