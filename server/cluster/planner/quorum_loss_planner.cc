@@ -280,9 +280,13 @@ bool has_unrecorded_lost_nodes(const std::set<NodeId>& given_up, const Directory
 
 // Every range with a surviving voter has a leader, and none is about to split or merge.
 bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) const {
-  std::set<RangeId> followed, led;
+  std::set<RangeId> followed, led, seen;
   for (const auto& [node, replicas] : held_) {
     for (const auto& [state, shape] : replicas) {
+      // The vote of a moving range can pass from one survivor to another between their reports. Then neither report
+      // shows a voter, and the range would begin empty.
+      const RangeDescriptor* row = directory.find_range(shape.id);
+      if (!seen.insert(shape.id).second && row != nullptr && !row->joining.empty()) followed.insert(shape.id);
       if (state == HeldAs::kFollows) followed.insert(shape.id);
       if (state == HeldAs::kLeads && shape.order.kind != sharding::RangeOrder::Kind::kSplit) led.insert(shape.id);
       if (state == HeldAs::kLeads) followed.insert(shape.id);

@@ -2,10 +2,13 @@
 
 #include <catch2/catch.hpp>
 
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
 #include "server/cluster/zones/standby_lag.h"
 #include "server/cluster/zones/system_voters.h"
+#include "sharding/range_orders.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -102,4 +105,31 @@ TEST_CASE("a health report carries the lag of the standby", "[zones]") {
   HealthReport report;
   report.standby = {{{0}, {3}, {9}}, 70'000};
   CHECK(HealthReport::decode(report.encode()) == report);
+}
+
+TEST_CASE("a recovery waits while the vote of a moving range passes between two survivors", "[zones]") {
+  using State = SurvivingReplica::State;
+  Directory directory = directory_with_zones({"west", "east", "east", "west"});
+  const sharding::Members members{{NodeId{1}, ReplicaId{1}}, {NodeId{2}, ReplicaId{2}}, {NodeId{3}, ReplicaId{3}}};
+  const std::vector<NodeId> wanted{NodeId{2}, NodeId{3}, NodeId{4}};
+  const sharding::RangeDescriptor moving =
+      sharding::order_move(sharding::make_slot_range(RangeId{1}, "default", {}, 0, 16383, members), wanted);
+  std::string row;
+  sharding::encode(row, moving);
+  REQUIRE(directory.apply(range_row_key(moving.id), row));
+  const std::set<NodeId> lost{NodeId{2}, NodeId{3}};
+  const config::NodeSettings settings;
+  PlannerFacts facts;
+  facts.directory = &directory;
+  facts.settings = &settings;
+  facts.given_up = &lost;
+
+  QuorumLossPlanner planner;
+  planner.told(NodeId{4}, {{State::kUseless, moving}});  // It is still a learner.
+  planner.told(NodeId{1}, {{State::kUseless, moving}});  // A moment later, this node has handed its vote over.
+  CHECK(planner.plan_recovery_step(facts).events.empty());
+
+  planner.told(NodeId{4}, {{State::kLeads, sharding::after_move(moving)}});
+  const DirectoryChange change = planner.plan_recovery_step(facts);
+  CHECK(sharding::nodes_of(change.ranges.at(moving.id).value().order.members) == std::vector{NodeId{4}});
 }
