@@ -76,6 +76,8 @@ cairn_seeds(directed 101 300 25 DEEP)
 cairn_seeds(backups 13 100 20 DEEP)
 cairn_seeds(steady 2 12 30 DEEP)
 cairn_seeds(zones 7 100 60 DEEP)
+cairn_lives(zones_behind_narrow_link 30 DEEP FLAGS --mode zones --seeds 2027101021..2027101061 --only nodes=2+2
+  --only "incident=narrow link")
 cairn_seeds(stays 7 66 45 DEEP)
 cairn_seeds(keyspaces 2 41 150 DEEP)
 cairn_seeds(feed 2 20 60 DEEP)

@@ -42,21 +42,28 @@ bool all_peers_reported_links(const NodeState& state) {
   });
 }
 
-// The diagnosis blames the smaller side of a slow link. If that is a whole primary zone, its leaders would move to the
-// standby, and every write would cross the slow link. So that link is taken for mere distance.
-std::map<NodeId, LinkView> without_slowness_of_small_primary(std::map<NodeId, LinkView> views,
-                                                             const Directory& directory) {
+// The diagnosis blames the smaller side of a slow link, or puts both ends on probation. Unless the primary zone has
+// most nodes, its leaders could then move to the standby, and every write would cross the slow link. So that link is
+// taken for mere distance, as long as the slowness is not that of one node.
+std::map<NodeId, LinkView> without_slowness_between_zones(std::map<NodeId, LinkView> views,
+                                                          const Directory& directory) {
   if (std::ranges::all_of(views, [](const auto& view) { return view.second.slow.empty(); })) return views;
   const TwoZones zones(directory);
   const std::string primary = zones.quotas().primary;
   if (primary.empty()) return views;
   size_t primaries = 0;
+  bool is_slow_within_standby = false;
   for (const auto& [node, view] : views) {
-    if (!zones.is_in(node, primary)) continue;
-    if (zones.count_in(view.slow, primary) != 0) return views;
-    ++primaries;
+    const size_t slow_primaries = zones.count_in(view.slow, primary);
+    if (zones.is_in(node, primary)) {
+      if (slow_primaries != 0) return views;
+      ++primaries;
+    } else if (slow_primaries != view.slow.size()) {
+      is_slow_within_standby = true;
+    }
   }
-  if (primaries < 2 || 2 * primaries >= views.size()) return views;
+  if (primaries < 2 || 2 * primaries > views.size() || (2 * primaries == views.size() && is_slow_within_standby))
+    return views;
   for (auto& [node, view] : views) {
     const bool is_primary = zones.is_in(node, primary);
     std::erase_if(view.slow, [&](NodeId other) { return zones.is_in(other, primary) != is_primary; });
@@ -69,9 +76,9 @@ void NetworkMonitor::tick(Instant now) {
   if (!links_) return;
   // Only reports of peers can clear a node's slow state, so the sole survivor of a recovery has to reset it.
   if (!has_peers(state_)) state_.network = {};
-  state_.network.update_faults_and_probations(
-      now, without_slowness_of_small_primary(collect_link_reports(), state_.directory),
-      state_.options.failures.probation_time);
+  state_.network.update_faults_and_probations(now,
+                                              without_slowness_between_zones(collect_link_reports(), state_.directory),
+                                              state_.options.failures.probation_time);
   if (!state_.directory.ranges().empty())
     state_.network.track_initial_link_reports(now, state_.identity.node,
                                               state_.network.briefed() || all_peers_reported_links(state_));
