@@ -514,7 +514,8 @@ def upgrade_with_queues(workspace, released):
         expect(ask(first, "EVAL", hide, 2, STREAM, "feed:hidden") == b"OK", "the stream is not hidden")
         write_each(first, keys)
         order(cluster, "/v1/ranges/%d/split" % get(cluster, "/v1/ranges?keyspace=default")[0]["id"])
-        expect(isinstance(ask(first, "FLUSHDB"), Error), "a flush is allowed beside an older build")
+        if get(cluster, "/v1/cluster")["level"] < 24:  # From that level on, a feed can report a flush.
+            expect(isinstance(ask(first, "FLUSHDB"), Error), "a flush is allowed beside an older build")
         node.terminate()
         node.binary = BINARY
         node.start()
