@@ -137,6 +137,7 @@ inline std::vector<std::string_view> plants() {
           "late-answers-ignored",
           "shared-delays-blamed",
           "compaction-lag-ignored",
+          "status-hides-imports",
           "feed-without-mark",
           "feed-split-forgets-queue",
           "feed-counts-own-queue-twice",
