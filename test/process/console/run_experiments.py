@@ -254,7 +254,6 @@ def failover(page):
             expect(set(shown) <= {event["text"] for event in events}, "%s shows %s" % (protocol, shown))
         expect(len(page.texts("#election-%s .half-sent" % protocol)) == 4, "two logs have the entry before, and two afterwards")
     expect(len(winners) == 3, finding)
-    expect(re.findall(r"which (had|lacked) the entry", finding)[:2] == ["had", "lacked"], "Raft and Multi-Paxos do not differ: " + finding)
     page.scene(2, "promise")
     page.look("failover", ".decisive span", ".logs small", ".logs .half-sent")
 

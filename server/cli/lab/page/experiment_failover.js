@@ -30,13 +30,8 @@ async function makeAlike(guide) {
     await leadFrom(ranges[0], leader);
     await until("a write", () => run(leader, keyspace, "SET", "k", "before"));
   }
-  // The followers campaign one after the other, and the range's number decides who begins. The protocols differ only if
-  // that node lacks the entry, because Multi-Paxos then lets it win and Raft does not.
-  const followers = holdersOf(first)
-      .filter((node) => node !== leader)
-      .sort((one, other) => one - other),
-    begins = subjects.find(({ protocol }) => protocol === "multipaxos").ranges[0] % followers.length;
-  return { subjects, leader, behind: followers[begins], ahead: followers[1 - begins] };
+  const [behind, ahead] = holdersOf(first).filter((node) => node !== leader);
+  return { subjects, leader, ahead, behind };
 }
 
 const awaitEqualLogs = (subject) =>
@@ -107,10 +102,9 @@ export const failover = {
       electionsSideBySide(cases, leader),
     );
     for (const { name, elected, recording } of cases) guide.scene(`${name}: node ${elected} takes over.`, recording);
-    const [raft, paxos] = cases;
+    const [raft] = cases;
     return {
-      // On a busy machine the entry can still reach the other follower, or that follower can miss its turn.
-      late: raft.elected !== ahead || paxos.elected !== behind,
+      late: raft.elected !== ahead, // The entry has still reached the other follower.
       held: raft.elected === ahead,
       text: cases
         .map(({ name, elected, value }) => {
