@@ -242,7 +242,8 @@ def conflicts(page):
 def failover(page):
     finding = page.experiment("failover")
     winners = re.findall(r"node (\d+) took over", finding)
-    for protocol, winner, kinds in zip(("raft", "multipaxos", "zab"), winners, (("vote-granted",), ("promise", "accept"), ("synchronization", "broadcast"))):
+    steps = (("pre-vote-refused", "vote-granted"), ("promise", "accept"), ("pre-vote-refused", "synchronization", "broadcast"))
+    for protocol, winner, kinds in zip(("raft", "multipaxos", "zab"), winners, steps):
         keyspace = "lab-failover-" + protocol
         events = page.events(page.admin("/v1/ranges?keyspace=" + keyspace)[0]["id"])
         expect(page.client(keyspace, "GET", "k") == b"half-sent", "%s has lost the write" % protocol)
@@ -254,6 +255,10 @@ def failover(page):
             expect(set(shown) <= {event["text"] for event in events}, "%s shows %s" % (protocol, shown))
         expect(len(page.texts("#election-%s .half-sent" % protocol)) == 4, "two logs have the entry before, and two afterwards")
     expect(len(winners) == 3, finding)
+    expect(winners[0] == winners[2] != winners[1], "only Multi-Paxos elects the node that lacks the entry: " + finding)
+    expect(re.findall(r"node (\d+) was refused", finding) == [winners[1]] * 2, "Raft and ZAB refuse that node: " + finding)
+    adopted = page.texts("#election-multipaxos [data-kind=accept] span")
+    expect(re.search(r"with [1-9]\d* adopted value", adopted[0]), "the proposer has adopted nothing: %s" % adopted)
     page.scene(2, "promise")
     page.look("failover", ".decisive span", ".logs small", ".logs .half-sent")
 

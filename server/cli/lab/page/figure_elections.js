@@ -20,8 +20,8 @@ function logRow({ node, last, terms, role }, protocol, halfSent, dead) {
   return holding("li", "", nodeDot(node), ...cells, make("small", "", note));
 }
 
-// A refused pre-vote decides too, if its reason is the log.
-const isDecisive = ({ kind, text }) => DECISIVE.includes(kind) || (kind === "pre-vote-refused" && text.includes("log"));
+export const isRefusalForLog = ({ kind, text }) => kind === "pre-vote-refused" && text.includes("log");
+const isDecisive = (step) => DECISIVE.includes(step.kind) || isRefusalForLog(step);
 
 function electionPanel({ subject: { protocol }, name, way, index, before, after, recording }, dead) {
   const logs = ({ replicas }) =>
