@@ -6,8 +6,10 @@
 #include <utility>
 
 #include "base/assert.h"
+#include "base/paranoid_checks.h"
 #include "storage/compaction/full.h"
 #include "storage/compaction/pickers.h"
+#include "storage/compaction/plan_invariants.h"
 #include "storage/compaction/strategy.h"
 #include "storage/sstable/key_sketch.h"
 #include "storage/tablet/tablet_impl.h"
@@ -203,6 +205,7 @@ bool chain_fits(const TabletImpl& tablet, const CompactionPlan& plan, const Clai
 }
 
 void TabletImpl::start_compaction(CompactionPlan plan) {
+  assert_if_paranoid([&] { return check_invariants(plan, tables()); });
   compacting_ = true;
   store_.jobs().backlog().note(range_, count_unmerged_runs(*version_, choice_, reshaped_));
   compaction_began_ = store_.env().clock->now();

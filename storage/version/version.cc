@@ -5,9 +5,11 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "base/paranoid_checks.h"
 #include "storage/cache/page_cache_policy.h"
 #include "storage/version/blocks_ahead.h"
 #include "storage/version/page_reads.h"
+#include "storage/version/version_invariants.h"
 
 namespace cairn::storage {
 
@@ -109,6 +111,7 @@ std::shared_ptr<const Version> make_version(Tables tables, const RowFamilies& fa
   if (version->block_runs > 0) version->runs[version->block_runs - 1].memory.is_oldest = true;
   if (!version->runs.empty()) version->runs.back().memory.is_oldest = true;
   version->families = families;
+  assert_if_paranoid([&] { return check_invariants(*version); });
   return version;
 }
 

@@ -1,6 +1,7 @@
 #include "test/sim/sim_node.h"
 
 #include "base/assert.h"
+#include "base/paranoid_checks.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/output_job.h"
 #include "storage/tablet.h"
@@ -116,6 +117,7 @@ void SimMachine::end_turn() {
 bool SimMachine::start() {
   CAIRN_ASSERT(!life_);
   if (retired) return false;
+  paranoid_checks = true;
   died_ = false;
   dead_disk_ = false;
   life_ = std::make_unique<Life>();
