@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "consensus/log_invariants.h"
 #include "server/commands/rows/row_format.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/commit/feed_queue.h"
@@ -52,6 +53,10 @@ void Invariants::after_turn(SimMachine& machine) {
       fail(fmt::format("{}: applied index of range {} went back", machine.address(), id.value));
     if (tablet.flushed().index > tablet.applied().index)
       fail(fmt::format("{}: flushed > applied in range {}", machine.address(), id.value));
+    // A copy of the status takes too long for the turns in which a replica is idle.
+    const bool is_idle = !first_look && core.term() == seen.term && core.last_index() == seen.applied;
+    if (const char* broken = is_idle ? nullptr : consensus::check_invariants(core.status()))
+      fail(fmt::format("{}: log of range {}: {}", machine.address(), id.value, broken));
     seen = {core.term(),
             core.commit_index(),
             tablet.applied().index,
