@@ -1,8 +1,10 @@
 // Opening a data directory: identity, log, manifest, replicas; then joining or bootstrapping if it is new.
 #include <algorithm>
 
+#include "base/paranoid_checks.h"
 #include "server/node/node.h"
 #include "server/replica/replica.h"
+#include "sharding/range_map_invariants.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -139,6 +141,10 @@ void Node::system_applied(std::string_view operations) {
     changed = true;
   }
   if (!changed) return;
+  assert_if_paranoid([&] {
+    return state_.directory_loaded ? sharding::check_invariants(directory().range_map(), directory().ranges())
+                                   : nullptr;
+  });
   if (state_.directory_loaded) admin_.job_history().observe(state_.directory);
   // At once: the next command is routed by this map, and its client would seem to ignore a map that it has.
   data_plane_.router().hub().cluster_clients.set_map(state_.directory.slot_map().version);
