@@ -1,0 +1,261 @@
+// Frames, replies between nodes and stored records keep their bytes, and their decoders keep accepting the same inputs.
+// A line of a file in test/data/golden has a sample's name, its bytes, and a hash of what the decoder makes of each
+// truncation and of seeded mutations of them. With CAIRN_REWRITE=1 the files are written anew.
+#include <fmt/format.h>
+
+#include <catch2/catch.hpp>
+#include <cstdlib>
+#include <fstream>
+#include <functional>
+
+#include "base/checksum.h"
+#include "base/random.h"
+#include "server/call/read_index.h"
+#include "server/cluster/state/index_record.h"
+#include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/peer_frames.h"
+#include "server/cluster/wire/probe_frames.h"
+#include "server/cluster/wire/range_sizes.h"
+#include "server/cluster/wire/replica_report.h"
+#include "server/commands/index/maintenance_step.h"
+#include "server/commands/index/query_pages.h"
+#include "server/commands/index/status_page.h"
+#include "server/commands/series/search/delivery.h"
+#include "server/commands/series/search/key_page.h"
+#include "server/commands/series/search/plot.h"
+#include "server/commands/series/search/search.h"
+#include "server/ranges/convergent/values/notes.h"
+#include "test/support/source_tree.h"
+
+namespace cairn::server {
+namespace {
+
+class GoldenFormats {
+ public:
+  template <class T>
+  void add(std::string_view name, const T& sample) {
+    add(name, sample, std::mem_fn(&T::encode), &T::decode);
+  }
+  void add(std::string_view name, const auto& sample, auto encode, auto decode) {
+    add_line(name, encode(sample), [&](std::string_view bytes) {
+      const auto decoded = decode(bytes);
+      return decoded ? std::optional(encode(*decoded)) : std::nullopt;
+    });
+  }
+
+  void compare_with(const std::string& name) const {
+    const std::string path = cairn::test::in_source_tree("test/data/golden/" + name);
+    if (std::getenv("CAIRN_REWRITE") != nullptr) {
+      std::ofstream file(path);
+      for (const std::string& line : lines_) file << line << '\n';
+    }
+    std::vector<std::string> stored;
+    std::ifstream file(path);
+    for (std::string line; std::getline(file, line);) stored.push_back(line);
+    REQUIRE(stored.size() == lines_.size());
+    for (size_t i = 0; i < stored.size(); ++i) CHECK(lines_[i] == stored[i]);
+  }
+
+ private:
+  static constexpr int kMutations = 1000;
+  static constexpr size_t kShownBytesMax = 512;
+  // Decodes the bytes and encodes the result. Returns nullopt if the decoder refuses them.
+  using Recode = std::function<std::optional<std::string>(std::string_view)>;
+
+  // Replaces, inserts or removes up to three bytes. Half of the new ones are at the edges of counts, flags and varints.
+  static std::string mutated(std::string bytes, Random& random) {
+    constexpr std::array<uint8_t, 8> kEdges{0, 1, 2, 3, 0x7f, 0x80, 0xfe, 0xff};
+    for (uint64_t left = random.between(1, 3); left > 0; --left) {
+      const auto byte = static_cast<char>(random.chance(0.5) ? kEdges.at(random.below(kEdges.size())) : random.next());
+      const uint64_t at = random.below(bytes.size() + 1), removed = random.below(2);
+      bytes.replace(at, removed, removed == 0 || random.chance(0.8) ? 1 : 0, byte);
+    }
+    return bytes;
+  }
+
+  void add_line(std::string_view name, const std::string& bytes, const Recode& recode) {
+    INFO(name);
+    CHECK(recode(bytes) == bytes);
+    uint64_t hash = 0;
+    const auto note = [&](std::string_view input) {
+      const auto output = recode(input);
+      hash = hash64(output ? "accepted " + *output : "refused", hash);
+    };
+    for (size_t size = 0; size < bytes.size(); ++size) note(std::string_view(bytes).substr(0, size));
+    SeededRandom random(1);
+    for (int i = 0; i < kMutations; ++i) note(mutated(bytes, random));
+    std::string shown;
+    for (const char byte : bytes.substr(0, kShownBytesMax)) shown += fmt::format("{:02x}", static_cast<uint8_t>(byte));
+    if (bytes.size() > kShownBytesMax) shown = fmt::format("{}-bytes-with-hash-{:016x}", bytes.size(), hash64(bytes));
+    lines_.push_back(fmt::format("{} {} {:016x}", name, shown, hash));
+  }
+
+  std::vector<std::string> lines_;
+};
+
+void add_link_frames(GoldenFormats& golden) {
+  golden.add("heartbeat", HeartbeatFrame{301, 302, {3}, false, {{4}, {305}}, 6});
+  golden.add("heartbeat/timed", HeartbeatFrame{301, 302, {3}, true, {{4}, {305}}, 6, 307});
+  golden.add("heartbeat-reply", HeartbeatReplyFrame{301, 302, {3}, {4}});
+  golden.add("heartbeat-reply/timed", HeartbeatReplyFrame{301, 302, {3}, {4}, 305});
+  golden.add("findings", Findings{true, false, {true, false, true, false, true}, {{1}, {2}}, {{3}}, {{4}}, {{305}}});
+  golden.add("findings/delay", Findings{true, true, {false, true, true, false, false}, {}, {}, {}, {}, 301});
+  golden.add("findings/flushes", Findings{false, true, {false, false, true, true, true}});
+  golden.add("findings/commands", Findings{false, false, {true, true, false, true, false}});
+  golden.add("probe", ProbeFrame{Channel::kLarge, 301, 302});
+  golden.add("probe/padded", ProbeFrame{Channel::kData, 301, 302, true});
+  golden.add("probe-answer", ProbeAnswerFrame{Channel::kBulk, 301, true});
+}
+
+void add_membership_frames(GoldenFormats& golden) {
+  const std::string uuid(16, 'u'), cluster(16, 'c');
+  JoinFrame join{uuid, "", {"peer", "client", "admin"}};
+  golden.add("join", join);
+  join.cluster = cluster;
+  join.level = kClusterPortsLevel - 1;
+  golden.add("join/level", join);
+  join.level = kClusterPortsLevel;
+  join.cluster_address = "port";
+  golden.add("join/cluster-port", join);
+  join.level = kTlsPortsLevel;
+  join.addresses.tls = "tls";
+  golden.add("join/tls", join);
+  join.cluster_address.reset();
+  golden.add("join/tls-without-cluster-port", join);
+  join.name = "name";
+  join.internal = {"inner-client", "inner-cluster"};
+  golden.add("join/name-below-its-level", join);
+  join.level = kNodeNamesLevel;
+  join.addresses.tls.clear();
+  golden.add("join/name", join);
+  using enum JoinReplyFrame::Status;
+  golden.add("join-reply/accepted", JoinReplyFrame{kAccepted, "", cluster, {1}, {302}, {{{3}, "a"}, {{304}, "b"}}});
+  golden.add("join-reply/refused", JoinReplyFrame{kRefused, "why", "", {}, {}, {}});
+  golden.add("life", LifeFrame{uuid, cluster, {1}, {302}, 303, true, "address"});
+  golden.add("life-reply", LifeReplyFrame{{1}, uuid, cluster, {302}, 303});
+  golden.add("leaving", LeavingFrame{LeavingFrame::Stage::kClosing});
+  golden.add("understands", UnderstandsFrame{301});
+}
+
+void add_health_reports(GoldenFormats& golden) {
+  HealthReport report;
+  golden.add("health/empty", report);
+  report.has_room = false;
+  report.log_full = true;
+  report.disk = DiskPace{2};
+  report.tls = {config::PeerTls{1}, true};
+  report.wall_ms = 301;
+  report.led = {{{{{1}, CopyState::kWhole}, {{2}, CopyState::kHalted}}, {{0}, {3}, {6}, {7}}}};
+  report.lags = {{{2}, 302, 303}};
+  report.unhealthy = {{CopyState::kFull, {{9}}}};
+  golden.add("health/ranges", report);
+  report = {};
+  report.draining = true;
+  report.feeds = {{"keyspace", 301, 302, true, false, "trouble"}};
+  report.waits = {{{3}, {4}}};
+  report.standby = {{{5}, {6}}, 307};
+  NodeFacts& facts = report.facts.emplace(NodeFacts{"1.2.3", 11, 12, 13, 14, 15, 316, 17});
+  golden.add("health/marked-parts", report);
+  report.feeds = {};
+  report.standby = {};
+  facts.transactions = {21, 22, 23, 24, 25, 26, 27, 28, 29, 330, {31, 332}, {{"keyspace", "key", 33}}};
+  golden.add("health/transactions", report);
+  facts.transactions->hot_locks.resize(TransactionFacts::kHotLocksMax);
+  facts.users = {41, true};
+  golden.add("health/users", report);
+  facts.transactions.reset();
+  facts.users = {};
+  facts.load = {51, 52, 53, 54, 55, 356, {57}, {58, 359}};
+  golden.add("health/load", report);
+  facts.disk = {61, 362, DiskFacts::Part::kHeldFiles, 63};
+  golden.add("health/disk", report);
+  facts.compactions_lag = true;
+  golden.add("health/compactions", report);
+  facts.compactions_lag = false;
+  report.tls.client_certificate_expired = true;
+  golden.add("health/certificate", report);
+  report.tls.client_certificate_expired = false;
+  facts.table_indexes = {71, 72, 373};
+  golden.add("health/table-indexes", report);
+}
+
+void add_range_frames(GoldenFormats& golden) {
+  golden.add("known-log", KnownLogFrame{{1}, {2}, {303}});
+  golden.add("withdraw", WithdrawFrame{301, true});
+  golden.add("cluster-client", ClusterClientFrame{"host", "library"});
+  golden.add("cluster-client/map", ClusterClientFrame{"host", "library", 301});
+  golden.add("range-sizes", RangeSizesFrame{{301}, {{{2}, {3, 304, 5, 6, true}}, {{3}, {7, 8, 9, 10, false}}}});
+  golden.add("eviction-ranks", EvictionRanksFrame{{301}, 202, {303, {4, 305}}});
+  golden.add("traced-entry", TracedEntryFrame{1, {2}, {303}, {4}});
+  golden.add("report/none", ReportFrame{301, {}});
+  golden.add("report/denials",
+             ReportFrame{301, {}, {{2, 3, 304, "reason", "context", "object", "user", "client"}, {}}});
+  ReplicaReport report{{1}, "leader", 2, 3, 4, 305, 6, 7, {{11, 12, 13, 14, 15, 16, 317, "kind", "text"}}};
+  golden.add("report/events", ReportFrame{301, report});
+  report.events.push_back({21, 22, 23, 24, 25, 26, 27, "", "", 28, 29, 30, 331});
+  report.terms = {41, 342};
+  report.clock = 43;
+  report.dropped = 44;
+  report.under_way = true;
+  golden.add("report/details", ReportFrame{301, report});
+}
+
+TEST_CASE("the frames between nodes have their golden bytes, and damaged ones are decoded as ever") {
+  GoldenFormats golden;
+  add_link_frames(golden);
+  add_membership_frames(golden);
+  add_health_reports(golden);
+  add_range_frames(golden);
+  golden.compare_with("frames.txt");
+}
+
+TEST_CASE(
+    "the requests and replies of internal commands have their golden bytes, and damaged ones are decoded as ever") {
+  GoldenFormats golden;
+  golden.add("read-index", ReadIndex{{301}, 302});
+  golden.add("marks", Marks{{{1}, {{2}, 303}}, {{2}, {{4}, 5}}}, encode_node_sequence_marks,
+             decode_node_sequence_marks);
+  golden.add("key-rows", KeyRows{{"key", "row"}, {"", "other"}}, encode_key_rows, decode_key_rows);
+  golden.add("query-page", indexing::QueryPage{"next", 1, 2, 303, true, "result"});
+  golden.add("status-page", indexing::StatusPage{"next", 1, 2, 3, 4, 305, "key", "failure"});
+  golden.add("maintenance-step", indexing::MaintenanceStep{"next", {"a", "", "c"}});
+  golden.add("series-refusals", series::Refusals{301, "why"});
+  golden.add("series-keys", series::KeyPage{"next", {"a", "", "c"}});
+  golden.add("series-plot", series::Plot{{{"name", "value"}}, 301, {{1, 2, 3, 4, 5, 306, -0.5, 7.25, 1e9}, {}}});
+  using enum series::Reading::Kind;
+  golden.add("series-reading/samples", series::Reading{kSamples, {"-", "+"}, true, true, false, false, {"label"}});
+  golden.add("series-reading/newest", series::Reading{kNewest, {}, true, false, true, false});
+  golden.compare_with("internal-commands.txt");
+}
+
+TEST_CASE("the stored definitions of indexes have their golden bytes, and damaged ones are decoded as ever") {
+  using enum search::FieldType;
+  GoldenFormats golden;
+  search::Definition first{301, "first", search::Scope::kGlobal, {"a:", "b:"}};
+  first.fields = {{"tag", "t", kTag, ';', true, false, true, false, true, false, true, false},
+                  {"text", "x", kText, ',', true, true, false, false, true, true, false, false},
+                  {"vector", "v", kVector, ',', true, true, true, true}};
+  first.fields.back().vector = {302, sizeof(double), search::Metric::kCosine, true};
+  golden.add("definition/first", first);
+  search::Definition json{2, "json", search::Scope::kLocal, {}, {{"a", "the"}}, {{"$.n", "n", kNumeric}}, true};
+  json.fields.front().whole_tags = true;
+  json.filter_text = "@n > 1";
+  golden.add("definition/documents", json);
+  search::Definition options = json;
+  options.folding = search::CaseFolding::kUnicode;
+  options.inert = {{"A", "1"}, {"B", ""}};
+  options.fields.front().compares_several = true;
+  options.fields.front().inert = {{"WEIGHT", "2"}};
+  golden.add("definition/options", options);
+
+  IndexRecord record{301, 302, {{first, 100}, {json, 3, "failure"}}};
+  golden.add("index-record/first", record);
+  record.indexes = {{json, 50, "", {"alias", "other"}, search::Definition{1, "json"}, 303}};
+  golden.add("index-record/aliases", record);
+  record.indexes = {{json, 50, "", {}, {}, 1, "undone"}};
+  golden.add("index-record/undone-change", record);
+  golden.compare_with("indexes.txt");
+}
+
+}  // namespace
+}  // namespace cairn::server
