@@ -1,59 +1,44 @@
 #include "server/cluster/wire/peer_frames.h"
 
-#include "base/codec.h"
+#include "base/fields.h"
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
-
-std::string HeartbeatFrame::encode() const {
-  std::string out = begin(promise == 0 ? FrameKind::kHeartbeat : FrameKind::kTimedHeartbeat);
-  put_varint(out, sequence);
-  put_u64(out, sent_at);
-  put_varint(out, to_incarnation.value);
-  put_u8(out, healthy ? 1 : 0);
-  put_varint(out, reachable.size());
-  for (NodeId node : reachable) put_varint(out, node.value);
-  put_varint(out, write_delay_ps);
-  if (promise != 0) put_varint(out, promise);
-  return out;
+namespace {
+// Heartbeats and their replies have a second kind, which ends with a promise. Returns whether the frame is of that one.
+bool kind_has_promise(auto& io, FrameKind plain, FrameKind timed, Duration promise) {
+  FrameKind kind = promise == 0 ? plain : timed;
+  io(as_fixed(kind));
+  io.require(kind == plain || kind == timed);
+  return kind == timed;
 }
+
+void nonzero_field(auto& io, uint64_t& number) {
+  io(number);
+  io.require(number != 0);
+}
+}  // namespace
+
+void fields(auto& io, HeartbeatFrame& f) {
+  const bool timed = kind_has_promise(io, FrameKind::kHeartbeat, FrameKind::kTimedHeartbeat, f.promise);
+  io(f.sequence, as_fixed(f.sent_at), f.to_incarnation, as_fixed(f.healthy));
+  io.at_most(kListMax, f.reachable);
+  io(f.write_delay_ps);
+  if (timed) nonzero_field(io, f.promise);
+}
+std::string HeartbeatFrame::encode() const { return to_bytes(*this); }
 std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  const bool timed = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kTimedHeartbeat);
-  if (!expect(in, timed ? FrameKind::kTimedHeartbeat : FrameKind::kHeartbeat)) return std::nullopt;
-  HeartbeatFrame f;
-  f.sequence = in.varint();
-  f.sent_at = in.u64();
-  f.to_incarnation = in.number<IncarnationTag>();
-  f.healthy = in.u8() != 0;
-  for (uint64_t n = count(in); n > 0; --n) f.reachable.push_back(in.number<NodeIdTag>());
-  f.write_delay_ps = in.varint();
-  if (timed) f.promise = in.varint();
-  if (timed && f.promise == 0) return std::nullopt;
-  return finish(in, std::move(f));
+  return from_bytes<HeartbeatFrame>(frame);
 }
 
-std::string HeartbeatReplyFrame::encode() const {
-  std::string out = begin(promise == 0 ? FrameKind::kHeartbeatReply : FrameKind::kTimedHeartbeatReply);
-  put_varint(out, sequence);
-  put_u64(out, sent_at);
-  put_varint(out, epoch.value);
-  put_varint(out, to_incarnation.value);
-  if (promise != 0) put_varint(out, promise);
-  return out;
+void fields(auto& io, HeartbeatReplyFrame& f) {
+  const bool timed = kind_has_promise(io, FrameKind::kHeartbeatReply, FrameKind::kTimedHeartbeatReply, f.promise);
+  io(f.sequence, as_fixed(f.sent_at), f.epoch, f.to_incarnation);
+  if (timed) nonzero_field(io, f.promise);
 }
+std::string HeartbeatReplyFrame::encode() const { return to_bytes(*this); }
 std::optional<HeartbeatReplyFrame> HeartbeatReplyFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  const bool timed = frame_kind(frame) == static_cast<uint8_t>(FrameKind::kTimedHeartbeatReply);
-  if (!expect(in, timed ? FrameKind::kTimedHeartbeatReply : FrameKind::kHeartbeatReply)) return std::nullopt;
-  HeartbeatReplyFrame f;
-  f.sequence = in.varint();
-  f.sent_at = in.u64();
-  f.epoch = in.number<SupportEpochTag>();
-  f.to_incarnation = in.number<IncarnationTag>();
-  if (timed) f.promise = in.varint();
-  if (timed && f.promise == 0) return std::nullopt;
-  return finish(in, f);
+  return from_bytes<HeartbeatReplyFrame>(frame);
 }
 
 void ConsensusFrame::encode_header(std::string& out, RangeId range, ReplicaId from, ReplicaId to) {
@@ -146,17 +131,12 @@ bool ForwardFrame::read(std::string_view frame) {
   return !argv.empty() && (proto == 2 || proto == 3) && in.ok() && in.at_end();
 }
 
-std::string KnownLogFrame::encode() const {
-  std::string out = begin(FrameKind::kKnownLog);
-  for (const uint64_t part : {uint64_t{range.value}, term.value, commit.value}) put_varint(out, part);
-  return out;
+void fields(auto& io, KnownLogFrame& f) {
+  io.constant(FrameKind::kKnownLog);
+  io(f.range, f.term, f.commit);
 }
-std::optional<KnownLogFrame> KnownLogFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kKnownLog)) return std::nullopt;
-  const KnownLogFrame f{in.number<RangeIdTag>(), in.number<TermTag>(), in.number<LogIndexTag>()};
-  return finish(in, f);
-}
+std::string KnownLogFrame::encode() const { return to_bytes(*this); }
+std::optional<KnownLogFrame> KnownLogFrame::decode(std::string_view frame) { return from_bytes<KnownLogFrame>(frame); }
 
 size_t ForwardReplyFrame::bytes_max() const { return 2 + 3 * kVarintBytesMax + reply.size(); }
 std::string ForwardReplyFrame::encode() const { return written_frame(*this); }
@@ -197,197 +177,88 @@ std::optional<ForwardPieceFrame> ForwardPieceFrame::decode(std::string_view fram
   return finish(in, f);
 }
 
-std::string UnderstandsFrame::encode() const {
-  std::string out = begin(FrameKind::kUnderstands);
-  put_varint(out, features);
-  return out;
+void fields(auto& io, UnderstandsFrame& f) {
+  io.constant(FrameKind::kUnderstands);
+  io(f.features);
 }
+std::string UnderstandsFrame::encode() const { return to_bytes(*this); }
 std::optional<UnderstandsFrame> UnderstandsFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kUnderstands)) return std::nullopt;
-  UnderstandsFrame f;
-  f.features = in.varint();
-  return finish(in, f);
+  return from_bytes<UnderstandsFrame>(frame);
 }
 
-std::string WithdrawFrame::encode() const {
-  std::string out = begin(FrameKind::kWithdraw);
-  put_varint(out, session);
-  put_u8(out, gone ? 1 : 0);
-  return out;
+void fields(auto& io, WithdrawFrame& f) {
+  io.constant(FrameKind::kWithdraw);
+  io(f.session, as_fixed(f.gone));
 }
-std::optional<WithdrawFrame> WithdrawFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kWithdraw)) return std::nullopt;
-  WithdrawFrame f;
-  f.session = in.varint();
-  f.gone = in.u8() != 0;
-  return finish(in, f);
-}
+std::string WithdrawFrame::encode() const { return to_bytes(*this); }
+std::optional<WithdrawFrame> WithdrawFrame::decode(std::string_view frame) { return from_bytes<WithdrawFrame>(frame); }
 
-std::string LeavingFrame::encode() const {
-  std::string out;
-  put_u8(out, static_cast<uint8_t>(FrameKind::kLeaving));
-  put_u8(out, static_cast<uint8_t>(stage));
-  return out;
+void fields(auto& io, LeavingFrame& f) {
+  io.constant(FrameKind::kLeaving);
+  io(as_fixed(f.stage));
+  io.require(f.stage >= LeavingFrame::Stage::kDraining && f.stage <= LeavingFrame::Stage::kNoted);
 }
-std::optional<LeavingFrame> LeavingFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (in.u8() != static_cast<uint8_t>(FrameKind::kLeaving)) return std::nullopt;
-  const uint8_t stage = in.u8();
-  if (!in.ok() || !in.at_end() || stage < 1 || stage > 3) return std::nullopt;
-  return LeavingFrame{static_cast<Stage>(stage)};
-}
+std::string LeavingFrame::encode() const { return to_bytes(*this); }
+std::optional<LeavingFrame> LeavingFrame::decode(std::string_view frame) { return from_bytes<LeavingFrame>(frame); }
 
-std::string ClusterClientFrame::encode() const {
-  std::string out = begin(FrameKind::kClusterClient);
-  put_bytes(out, host);
-  put_bytes(out, library);
-  if (map != 0) put_varint(out, map);
-  return out;
+void fields(auto& io, ClusterClientFrame& f) {
+  io.constant(FrameKind::kClusterClient);
+  io(f.host, f.library);
+  if (io.continues(f.map != 0)) nonzero_field(io, f.map);
 }
+std::string ClusterClientFrame::encode() const { return to_bytes(*this); }
 std::optional<ClusterClientFrame> ClusterClientFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kClusterClient)) return std::nullopt;
-  ClusterClientFrame f;
-  f.host = in.bytes();
-  f.library = in.bytes();
-  if (!in.at_end()) {
-    f.map = in.varint();
-    if (f.map == 0) return std::nullopt;
-  }
-  return finish(in, f);
+  return from_bytes<ClusterClientFrame>(frame);
 }
 
-std::string JoinFrame::encode() const {
-  std::string out = begin(FrameKind::kJoin);
-  put_bytes(out, uuid);
-  put_bytes(out, cluster);
-  put_bytes(out, addresses.peer);
-  put_bytes(out, addresses.client);
-  put_bytes(out, addresses.admin);
-  if (level > kFirstLevel) put_varint(out, level);
-  const bool has_name = level >= kNodeNamesLevel && !name.empty();
-  const bool names_tls = has_name || (level >= kTlsPortsLevel && !addresses.tls.empty());
-  if (names_tls || (level >= kClusterPortsLevel && cluster_address)) put_bytes(out, cluster_address.value_or(""));
-  if (names_tls) {
-    put_u8(out, cluster_address ? 1 : 0);
-    put_bytes(out, addresses.tls);
-  }
-  if (has_name) {
-    put_bytes(out, name);
-    put_bytes(out, internal.client);
-    put_bytes(out, internal.cluster);
-  }
-  return out;
+void fields(auto& io, JoinFrame& f) {
+  io.constant(FrameKind::kJoin);
+  io(f.uuid, f.cluster, f.addresses.peer, f.addresses.client, f.addresses.admin);
+  io.require(f.uuid.size() == 16 && (f.cluster.empty() || f.cluster.size() == 16));
+  if (!io.continues(f.level > kFirstLevel)) return;
+  io(f.level);
+  io.require(f.level > kFirstLevel);
+  const bool has_name = f.level >= kNodeNamesLevel && !f.name.empty();
+  const bool names_tls = has_name || (f.level >= kTlsPortsLevel && !f.addresses.tls.empty());
+  bool has_cluster_address = f.cluster_address.has_value();
+  if (f.level < kClusterPortsLevel || !io.continues(names_tls || has_cluster_address)) return;
+  io(as_present(f.cluster_address));
+  if (f.level < kTlsPortsLevel || !io.continues(names_tls)) return;
+  io(as_fixed(has_cluster_address), f.addresses.tls);
+  if (io.kReads && !has_cluster_address) f.cluster_address.reset();
+  if (f.level < kNodeNamesLevel || !io.continues(has_name)) return io.require(!f.addresses.tls.empty());
+  io(f.name, f.internal.client, f.internal.cluster);
+  io.require(!f.name.empty());
 }
-std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kJoin)) return std::nullopt;
-  JoinFrame f;
-  f.uuid = in.bytes();
-  f.cluster = in.bytes();
-  f.addresses.peer = in.bytes();
-  f.addresses.client = in.bytes();
-  f.addresses.admin = in.bytes();
-  if (!in.at_end()) {
-    f.level = static_cast<uint32_t>(in.varint());
-    if (f.level <= kFirstLevel) return std::nullopt;
-    if (f.level >= kClusterPortsLevel && !in.at_end()) f.cluster_address = in.bytes();
-    if (f.level >= kTlsPortsLevel && in.ok() && !in.at_end()) {
-      if (in.u8() == 0) f.cluster_address.reset();
-      f.addresses.tls = in.bytes();
-      if (f.level >= kNodeNamesLevel && in.ok() && !in.at_end()) {
-        f.name = in.bytes();
-        f.internal.client = in.bytes();
-        f.internal.cluster = in.bytes();
-        if (f.name.empty()) return std::nullopt;
-      } else if (f.addresses.tls.empty()) {
-        return std::nullopt;
-      }
-    }
-  }
-  if (f.uuid.size() != 16 || (!f.cluster.empty() && f.cluster.size() != 16)) return std::nullopt;
-  return finish(in, std::move(f));
-}
+std::string JoinFrame::encode() const { return to_bytes(*this); }
+std::optional<JoinFrame> JoinFrame::decode(std::string_view frame) { return from_bytes<JoinFrame>(frame); }
 
-std::string JoinReplyFrame::encode() const {
-  std::string out = begin(FrameKind::kJoinReply);
-  put_u8(out, static_cast<uint8_t>(status));
-  put_bytes(out, detail);
-  put_bytes(out, cluster);
-  put_varint(out, node.value);
-  put_varint(out, system_replica.value);
-  put_varint(out, peers.size());
-  for (const auto& [id, address] : peers) {
-    put_varint(out, id.value);
-    put_bytes(out, address);
-  }
-  return out;
+void fields(auto& io, JoinReplyFrame& f) {
+  using enum JoinReplyFrame::Status;
+  io.constant(FrameKind::kJoinReply);
+  io(as_fixed(f.status), f.detail, f.cluster, f.node, f.system_replica);
+  io.at_most(kListMax, f.peers);
+  io.require(f.status == kAccepted ? f.cluster.size() == 16 && f.node.value != 0 : f.status <= kRefused);
 }
+std::string JoinReplyFrame::encode() const { return to_bytes(*this); }
 std::optional<JoinReplyFrame> JoinReplyFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kJoinReply)) return std::nullopt;
-  JoinReplyFrame f;
-  const uint8_t status = in.u8();
-  if (status > 2) return std::nullopt;
-  f.status = static_cast<Status>(status);
-  f.detail = in.bytes();
-  f.cluster = in.bytes();
-  f.node = in.number<NodeIdTag>();
-  f.system_replica = in.number<ReplicaIdTag>();
-  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
-    const NodeId id = in.number<NodeIdTag>();
-    f.peers.emplace_back(id, in.bytes());
-  }
-  if (f.status == Status::kAccepted && (f.cluster.size() != 16 || f.node.value == 0)) return std::nullopt;
-  return finish(in, std::move(f));
+  return from_bytes<JoinReplyFrame>(frame);
 }
 
-std::string LifeFrame::encode() const {
-  std::string out = begin(FrameKind::kLife);
-  put_bytes(out, uuid);
-  put_bytes(out, cluster);
-  put_varint(out, node.value);
-  put_varint(out, incarnation.value);
-  put_u64(out, life);
-  put_u8(out, takes_part ? 1 : 0);
-  put_bytes(out, address);
-  return out;
+void fields(auto& io, LifeFrame& f) {
+  io.constant(FrameKind::kLife);
+  io(f.uuid, f.cluster, f.node, f.incarnation, as_fixed(f.life), as_fixed(f.takes_part), f.address);
 }
-std::optional<LifeFrame> LifeFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kLife)) return std::nullopt;
-  LifeFrame f;
-  f.uuid = in.bytes();
-  f.cluster = in.bytes();
-  f.node = in.number<NodeIdTag>();
-  f.incarnation = in.number<IncarnationTag>();
-  f.life = in.u64();
-  f.takes_part = in.u8() != 0;
-  f.address = in.bytes();
-  return finish(in, std::move(f));
-}
+std::string LifeFrame::encode() const { return to_bytes(*this); }
+std::optional<LifeFrame> LifeFrame::decode(std::string_view frame) { return from_bytes<LifeFrame>(frame); }
 
-std::string LifeReplyFrame::encode() const {
-  std::string out = begin(FrameKind::kLifeReply);
-  put_varint(out, newer.value);
-  put_bytes(out, uuid);
-  put_bytes(out, cluster);
-  put_varint(out, node.value);
-  put_u64(out, life);
-  return out;
+void fields(auto& io, LifeReplyFrame& f) {
+  io.constant(FrameKind::kLifeReply);
+  io(f.newer, f.uuid, f.cluster, f.node, as_fixed(f.life));
 }
+std::string LifeReplyFrame::encode() const { return to_bytes(*this); }
 std::optional<LifeReplyFrame> LifeReplyFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kLifeReply)) return std::nullopt;
-  LifeReplyFrame f;
-  f.newer = in.number<IncarnationTag>();
-  f.uuid = in.bytes();
-  f.cluster = in.bytes();
-  f.node = in.number<NodeIdTag>();
-  f.life = in.u64();
-  return finish(in, std::move(f));
+  return from_bytes<LifeReplyFrame>(frame);
 }
 
 }  // namespace cairn::server

@@ -1,48 +1,31 @@
 #include "server/cluster/wire/range_sizes.h"
 
+#include "base/fields.h"
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
 
-std::string RangeSizesFrame::encode() const {
-  std::string out = begin(FrameKind::kRangeSizes);
-  put_u32(out, keyspace.value);
-  put_varint(out, ranges.size());
-  for (const auto& [range, size] : ranges) {
-    for (const uint64_t number : {range.value, size.generation, size.bytes, size.keys, size.expiring})
-      put_varint(out, number);
-    put_u8(out, size.exhausted ? 1 : 0);
-  }
-  return out;
+void fields(auto& io, RangeSize& size) {
+  io(size.generation, size.bytes, size.keys, size.expiring, as_fixed(size.exhausted));
 }
-
+void fields(auto& io, RangeSizesFrame& f) {
+  io.constant(FrameKind::kRangeSizes);
+  io(as_fixed(f.keyspace.value));
+  io.at_most(kListMax, f.ranges);
+}
+std::string RangeSizesFrame::encode() const { return to_bytes(*this); }
 std::optional<RangeSizesFrame> RangeSizesFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kRangeSizes)) return std::nullopt;
-  RangeSizesFrame sizes{{in.u32()}, {}};
-  for (uint64_t left = count(in); left > 0 && in.ok(); --left) {
-    RangeSize& size = sizes.ranges[in.number<RangeIdTag>()];
-    size = {in.varint(), in.varint(), in.varint(), in.varint(), in.u8() != 0};
-  }
-  return finish(in, std::move(sizes));
+  return from_bytes<RangeSizesFrame>(frame);
 }
 
-std::string EvictionRanksFrame::encode() const {
-  std::string out = begin(FrameKind::kEvictionRanks);
-  put_u32(out, keyspace.value);
-  put_u8(out, policy);
-  put_varint(out, node.bytes);
-  put_varint(out, node.ranks.size());
-  for (const uint64_t rank : node.ranks) put_varint(out, rank);
-  return out;
+void fields(auto& io, EvictionRanksFrame& f) {
+  io.constant(FrameKind::kEvictionRanks);
+  io(as_fixed(f.keyspace.value), as_fixed(f.policy), f.node.bytes);
+  io.at_most(kListMax, f.node.ranks);
 }
-
+std::string EvictionRanksFrame::encode() const { return to_bytes(*this); }
 std::optional<EvictionRanksFrame> EvictionRanksFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kEvictionRanks)) return std::nullopt;
-  EvictionRanksFrame told{{in.u32()}, in.u8(), {in.varint(), {}}};
-  for (uint64_t left = count(in); left > 0 && in.ok(); --left) told.node.ranks.push_back(in.varint());
-  return finish(in, std::move(told));
+  return from_bytes<EvictionRanksFrame>(frame);
 }
 
 }  // namespace cairn::server
