@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/codec.h"
+#include "base/fields.h"
 
 namespace cairn::server {
 namespace {
@@ -12,6 +12,14 @@ constexpr uint8_t kIndexRowVersion = 1, kIndexRowVersionWithAliases = 2, kIndexR
 uint8_t row_version_for(const IndexRecord::Index& index) {
   if (!index.failure_of_change.empty()) return kIndexRowVersionWithUndoneChanges;
   return !index.aliases.empty() || index.id_before_changes != 0 ? kIndexRowVersionWithAliases : kIndexRowVersion;
+}
+
+// A definition is nested as a string, which is empty if there is none.
+void nested_definition_field(auto& io, std::optional<search::Definition>& definition) {
+  std::string bytes = definition ? definition->encode() : "";
+  io(bytes);
+  if (io.kReads) definition = search::Definition::decode(bytes);
+  io.require(bytes.empty() || definition);
 }
 }  // namespace
 
@@ -37,46 +45,25 @@ indexing::Catalog IndexRecord::catalog() const {
   return live;
 }
 
-std::string IndexRecord::encode() const {
+void fields(auto& io, IndexRecord& record) {
   uint8_t format = kIndexRowVersion;
-  for (const Index& index : indexes) format = std::max(format, row_version_for(index));
-  std::string out;
-  put_u8(out, format);
-  put_varint(out, version);
-  put_varint(out, last_id);
-  for (const Index& index : indexes) {
-    put_bytes(out, index.definition.encode());
-    put_u8(out, index.percent);
-    put_bytes(out, index.failure);
-    if (format == kIndexRowVersion) continue;
-    put_varint(out, index.aliases.size());
-    for (const std::string& alias : index.aliases) put_bytes(out, alias);
-    put_bytes(out, index.predecessor ? index.predecessor->encode() : "");
-    put_varint(out, index.id_before_changes);
-    if (format == kIndexRowVersionWithUndoneChanges) put_bytes(out, index.failure_of_change);
-  }
-  return out;
+  for (const IndexRecord::Index& index : record.indexes) format = std::max(format, row_version_for(index));
+  io(as_fixed(format), record.version, record.last_id);
+  io.require(format >= kIndexRowVersion && format <= kIndexRowVersionWithUndoneChanges);
+  io.until_end(record.indexes, [&](IndexRecord::Index& index) {
+    std::optional definition = index.definition;
+    nested_definition_field(io, definition);
+    io.require(definition.has_value());
+    if (io.kReads && definition) index.definition = std::move(*definition);
+    io(as_fixed(index.percent), index.failure);
+    if (format == kIndexRowVersion) return;
+    io(index.aliases);
+    nested_definition_field(io, index.predecessor);
+    io(index.id_before_changes);
+    if (format == kIndexRowVersionWithUndoneChanges) io(index.failure_of_change);
+  });
 }
-
-std::optional<IndexRecord> IndexRecord::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  const uint8_t format = in.u8();
-  if (format < kIndexRowVersion || format > kIndexRowVersionWithUndoneChanges) return std::nullopt;
-  IndexRecord record{in.varint(), static_cast<uint32_t>(in.varint())};
-  while (!in.at_end()) {
-    auto definition = search::Definition::decode(in.bytes());
-    if (!definition) return std::nullopt;
-    record.indexes.push_back({std::move(*definition), in.u8(), std::string(in.bytes())});
-    if (format == kIndexRowVersion) continue;
-    Index& index = record.indexes.back();
-    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) index.aliases.emplace_back(in.bytes());
-    const std::string_view predecessor = in.bytes();
-    index.predecessor = search::Definition::decode(predecessor);
-    index.id_before_changes = static_cast<uint32_t>(in.varint());
-    if (format == kIndexRowVersionWithUndoneChanges) index.failure_of_change = in.bytes();
-    if (!predecessor.empty() && !index.predecessor) return std::nullopt;
-  }
-  return in.ok() ? std::optional(std::move(record)) : std::nullopt;
-}
+std::string IndexRecord::encode() const { return to_bytes(*this); }
+std::optional<IndexRecord> IndexRecord::decode(std::string_view bytes) { return from_bytes<IndexRecord>(bytes); }
 
 }  // namespace cairn::server

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/fields.h"
 #include "server/commands/search/document_filter.h"
 #include "server/commands/search/json_access.h"
 #include "server/commands/transaction.h"
@@ -11,57 +12,11 @@ namespace {
 
 // A definition has the first format whenever that can express it, so that older builds read it.
 constexpr uint8_t kFirstDefinitionFormat = 1, kDocumentsDefinitionFormat = 2, kOptionsDefinitionFormat = 3;
-// Stored as the bits of one byte, from the lowest.
-constexpr bool Field::*kStoredFlags[] = {&Field::case_sensitive, &Field::sortable,      &Field::unnormalized,
-                                         &Field::no_index,       &Field::index_missing, &Field::index_empty,
-                                         &Field::unique,         &Field::whole_tags};
 
-void encode_index_field(std::string& out, const Field& field) {
-  put_bytes(out, field.name);
-  put_bytes(out, field.alias);
-  put_u8(out, static_cast<uint8_t>(field.type));
-  out += field.separator;
-  unsigned flags = 0;
-  for (size_t bit = 0; bit < std::size(kStoredFlags); ++bit) flags |= unsigned{field.*kStoredFlags[bit]} << bit;
-  put_u8(out, static_cast<uint8_t>(flags));
-  if (field.type != FieldType::kVector) return;
-  put_u32(out, field.vector.dimensions);
-  put_u8(out, field.vector.element_bytes);
-  put_u8(out, static_cast<uint8_t>(field.vector.metric));
-  put_u8(out, field.vector.hnsw ? 1 : 0);
-}
-
-Field decode_index_field(Decoder& in) {
-  Field field{std::string(in.bytes()), std::string(in.bytes()), FieldType{in.u8()}, in.fixed<char>()};
-  unsigned flags = in.u8();
-  for (const auto flag : kStoredFlags) {
-    field.*flag = (flags & 1) != 0;
-    flags >>= 1;
-  }
-  if (field.type > FieldType::kVector) in.fail();
-  if (field.type != FieldType::kVector) return field;
-  const VectorFormat& format = field.vector = {in.u32(), in.u8(), Metric{in.u8()}, in.u8() != 0};
-  if (format.dimensions == 0 || format.dimensions > kDimensionsMax || format.metric > Metric::kCosine ||
-      (format.element_bytes != sizeof(float) && format.element_bytes != sizeof(double)))
-    in.fail();
-  return field;
-}
-
-void encode_inert_options(std::string& out, const InertOptions& options) {
-  put_varint(out, options.size());
-  for (const auto& [word, value] : options) {
-    put_bytes(out, word);
-    put_bytes(out, value);
-  }
-}
-
-InertOptions decode_inert_options(Decoder& in) {
-  InertOptions options;
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    const std::string_view word = in.bytes();
-    options.emplace(word, in.bytes());
-  }
-  return options;
+void inert_options_field(auto& io, InertOptions& options) {
+  std::vector<std::pair<std::string_view, std::string_view>> list(options.begin(), options.end());
+  io(list);
+  if (io.kReads) options = InertOptions(list.begin(), list.end());
 }
 
 uint8_t required_definition_format(const Definition& index) {
@@ -121,60 +76,44 @@ Result<void> Definition::compile_paths_and_filter() {
   return {};
 }
 
-std::string Definition::encode() const {
-  const uint8_t format = required_definition_format(*this);
-  std::string out;
-  put_u8(out, format);
-  put_u32(out, id);
-  put_bytes(out, name);
-  put_u8(out, static_cast<uint8_t>(scope));
-  put_strings(out, prefixes);
-  put_u8(out, stop_words.has_value());
-  if (stop_words) put_strings(out, *stop_words);
-  put_varint(out, fields.size());
-  for (const Field& field : fields) encode_index_field(out, field);
-  if (format == kFirstDefinitionFormat) return out;
-  put_u8(out, on_json ? 1 : 0);
-  put_u8(out, static_cast<uint8_t>(folding));
-  put_bytes(out, filter_text);
-  if (format == kDocumentsDefinitionFormat) return out;
-  encode_inert_options(out, inert);
-  for (const Field& field : fields) {
-    put_u8(out, field.compares_several ? 1 : 0);
-    encode_inert_options(out, field.inert);
-  }
-  return out;
+void fields(auto& io, VectorFormat& f) {
+  io(as_fixed(f.dimensions), as_fixed(f.element_bytes), as_fixed(f.metric), as_fixed(f.hnsw));
+  io.require(f.dimensions != 0 && f.dimensions <= kDimensionsMax && f.metric <= Metric::kCosine &&
+             (f.element_bytes == sizeof(float) || f.element_bytes == sizeof(double)));
 }
 
-std::optional<Definition> Definition::decode(std::string_view bytes) {
-  if (bytes.size() > kStoredDefinitionBytesMax) return std::nullopt;
-  Decoder in(bytes);
-  const uint8_t format = in.u8();
-  Definition index{
-      .id = in.u32(), .name = std::string(in.bytes()), .scope = Scope{in.u8()}, .prefixes = take_strings(in)};
-  const uint8_t own_stop_words = in.u8();
-  if (own_stop_words != 0) index.stop_words = take_strings(in);
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    if (index.fields.size() == kFieldsMax) in.fail();
-    index.fields.push_back(decode_index_field(in));
-  }
-  if (format >= kDocumentsDefinitionFormat) {
-    index.on_json = in.u8() != 0;
-    index.folding = CaseFolding{in.u8()};
-    index.filter_text = in.bytes();
-  }
+void fields(auto& io, Field& f) {
+  io(f.name, f.alias, as_fixed(f.type), as_fixed(f.separator),
+     as_bits<uint8_t>(f.case_sensitive, f.sortable, f.unnormalized, f.no_index, f.index_missing, f.index_empty,
+                      f.unique, f.whole_tags));
+  io.require(f.type <= FieldType::kVector);
+  if (f.type == FieldType::kVector) io(f.vector);
+}
+
+void fields(auto& io, Definition& index) {
+  uint8_t format = required_definition_format(index);
+  uint8_t has_stop_words = index.stop_words ? 1 : 0;
+  io(as_fixed(format), as_fixed(index.id), index.name, as_fixed(index.scope));
+  io.at_most(kPrefixesMax, index.prefixes);
+  io(as_fixed(has_stop_words));
+  if (has_stop_words != 0) io(as_present(index.stop_words));
+  io.at_most(kFieldsMax, index.fields);
+  if (format >= kDocumentsDefinitionFormat) io(as_fixed(index.on_json), as_fixed(index.folding), index.filter_text);
   if (format == kOptionsDefinitionFormat) {
-    index.inert = decode_inert_options(in);
+    inert_options_field(io, index.inert);
     for (Field& field : index.fields) {
-      field.compares_several = in.u8() != 0;
-      field.inert = decode_inert_options(in);
+      io(as_fixed(field.compares_several));
+      inert_options_field(io, field.inert);
     }
   }
-  if (!in.ok() || !in.at_end() || index.scope > Scope::kAsync || index.prefixes.size() > kPrefixesMax ||
-      own_stop_words > 1 || (index.stop_words && !std::ranges::is_sorted(*index.stop_words)) ||
-      format != required_definition_format(index) || index.folding > CaseFolding::kUnicode ||
-      !index.compile_paths_and_filter())
-    return std::nullopt;
+  io.require(format == required_definition_format(index) && index.scope <= Scope::kAsync &&
+             index.folding <= CaseFolding::kUnicode && has_stop_words <= 1 &&
+             (!index.stop_words || std::ranges::is_sorted(*index.stop_words)));
+}
+std::string Definition::encode() const { return to_bytes(*this); }
+std::optional<Definition> Definition::decode(std::string_view bytes) {
+  auto index = bytes.size() <= kStoredDefinitionBytesMax ? from_bytes<Definition>(bytes) : std::nullopt;
+  if (index && !index->compile_paths_and_filter()) index.reset();
   return index;
 }
 
