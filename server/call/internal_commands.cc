@@ -3,7 +3,7 @@
 #include <array>
 
 #include "base/checksum.h"
-#include "base/codec.h"
+#include "base/fields.h"
 #include "server/call/convergent_row_steps.h"
 #include "server/call/cut_steps.h"
 #include "server/call/internal_commands.h"
@@ -113,21 +113,9 @@ const CommandSpec* find_client_or_internal_command(std::string_view name) {
   return find_queued_command(name);
 }
 
-std::string ReadIndex::encode() const {
-  std::string out;
-  put_varint(out, index.value);
-  put_varint(out, time_ms);
-  return out;
-}
-
-std::optional<ReadIndex> ReadIndex::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  ReadIndex read;
-  read.index = in.number<LogIndexTag>();
-  read.time_ms = in.varint();
-  if (!in.ok() || !in.at_end()) return std::nullopt;
-  return read;
-}
+void fields(auto& io, ReadIndex& read) { io(read.index, read.time_ms); }
+std::string ReadIndex::encode() const { return to_bytes(*this); }
+std::optional<ReadIndex> ReadIndex::decode(std::string_view bytes) { return from_bytes<ReadIndex>(bytes); }
 
 const char* call_noun(const CommandSpec& spec) {
   if (&spec == &kReadIndexCommand) return "the request for a read index";

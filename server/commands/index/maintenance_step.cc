@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/fields.h"
 #include "base/plant.h"
 #include "server/commands/index/global_index_writer.h"
 #include "sharding/range_descriptor.h"
@@ -225,18 +226,13 @@ class IndexMaintainer {
 };
 }  // namespace
 
-std::string MaintenanceStep::encode() const {
-  std::string out;
-  put_bytes(out, next);
-  for (const std::string& key : keys) put_bytes(out, key);
-  return out;
+void fields(auto& io, MaintenanceStep& step) {
+  io(step.next);
+  io.until_end(step.keys);
 }
-
+std::string MaintenanceStep::encode() const { return to_bytes(*this); }
 std::optional<MaintenanceStep> MaintenanceStep::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  MaintenanceStep step{std::string(in.bytes())};
-  while (!in.at_end()) step.keys.emplace_back(in.bytes());
-  return in.ok() ? std::optional(std::move(step)) : std::nullopt;
+  return from_bytes<MaintenanceStep>(bytes);
 }
 
 void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDescriptor& ordered) {

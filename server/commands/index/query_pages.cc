@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/fields.h"
 #include "server/commands/index/candidates.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
@@ -241,19 +242,12 @@ std::string encode_search_request(const search::Definition& index, Argv argv) {
   return out;
 }
 
-std::string QueryPage::encode() const {
-  std::string out;
-  put_bytes(out, next);
-  for (const uint64_t number : {keys, range, documents}) put_varint(out, number);
-  put_u8(out, by_scan ? 1 : 0);
-  return out += result;
+void fields(auto& io, QueryPage& page) {
+  io(page.next, page.keys, page.range, page.documents, as_fixed(page.by_scan));
+  io.rest(page.result);
 }
-
-std::optional<QueryPage> QueryPage::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  QueryPage page{std::string(in.bytes()), in.varint(), in.varint(), in.varint(), in.u8() != 0, std::string(in.rest())};
-  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
-}
+std::string QueryPage::encode() const { return to_bytes(*this); }
+std::optional<QueryPage> QueryPage::decode(std::string_view bytes) { return from_bytes<QueryPage>(bytes); }
 
 const CommandSpec kQueryPageCommand =
     internal_command("\x01QUERYPAGE", 5, kReadOnly | kWorksLong, &evaluate_query_page<false>);

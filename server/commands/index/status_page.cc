@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/fields.h"
 #include "server/commands/index/candidates.h"
 #include "server/commands/index/global_index_writer.h"
 #include "server/resp/number.h"
@@ -181,24 +182,13 @@ void StatusPage::merge_from(const StatusPage& other) {
   failure = other.failure;
 }
 
-std::string StatusPage::encode() const {
-  std::string out;
-  put_bytes(out, next);
-  for (const uint64_t number : {slots_built, slots_passed, documents, failures, lag_ms}) put_varint(out, number);
-  put_bytes(out, failed_key);
-  put_bytes(out, failure);
-  return out;
+void fields(auto& io, StatusPage& page) {
+  io(page.next, page.slots_built, page.slots_passed, page.documents, page.failures, page.lag_ms, page.failed_key,
+     page.failure);
+  io.ignore_rest();
 }
-
-std::optional<StatusPage> StatusPage::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  StatusPage page{std::string(in.bytes())};
-  for (uint64_t* number : {&page.slots_built, &page.slots_passed, &page.documents, &page.failures, &page.lag_ms})
-    *number = in.varint();
-  page.failed_key = in.bytes();
-  page.failure = in.bytes();
-  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
-}
+std::string StatusPage::encode() const { return to_bytes(*this); }
+std::optional<StatusPage> StatusPage::decode(std::string_view bytes) { return from_bytes<StatusPage>(bytes); }
 
 const CommandSpec kIndexStatusCommand = internal_command("\x01INDEXSTATUS", 5, kReadOnly, &evaluate_index_status);
 

@@ -1,5 +1,6 @@
 #include "server/commands/series/search/delivery.h"
 
+#include "base/fields.h"
 #include "server/commands/series/search/packed.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
@@ -39,17 +40,12 @@ void Refusals::count_refused_samples(uint64_t count, std::string_view reason) {
   samples += count;
 }
 
-std::string Refusals::encode() const {
-  std::string out;
-  put_varint(out, samples);
-  return out + why;
+void fields(auto& io, Refusals& refusals) {
+  io(refusals.samples);
+  io.rest(refusals.why);
 }
-
-std::optional<Refusals> Refusals::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  Refusals refusals{in.varint(), std::string(in.rest())};
-  return in.ok() ? std::optional(std::move(refusals)) : std::nullopt;
-}
+std::string Refusals::encode() const { return to_bytes(*this); }
+std::optional<Refusals> Refusals::decode(std::string_view bytes) { return from_bytes<Refusals>(bytes); }
 
 const CommandSpec kDeliveryCommand = [] {
   CommandSpec spec = internal_command("\x01TSSTORE", -3, kWrite | kDenyOom | kWorksLong | kForRange | kFollowsRules,

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "base/codec.h"
+#include "base/fields.h"
 #include "server/commands/index/candidates.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
@@ -133,19 +133,12 @@ EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
 }
 }  // namespace
 
-std::string KeyPage::encode() const {
-  std::string out;
-  put_bytes(out, next);
-  for (const std::string& key : keys) put_bytes(out, key);
-  return out;
+void fields(auto& io, KeyPage& page) {
+  io(page.next);
+  io.until_end(page.keys);
 }
-
-std::optional<KeyPage> KeyPage::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  KeyPage page{std::string(in.bytes()), {}};
-  while (!in.at_end()) page.keys.emplace_back(in.bytes());
-  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
-}
+std::string KeyPage::encode() const { return to_bytes(*this); }
+std::optional<KeyPage> KeyPage::decode(std::string_view bytes) { return from_bytes<KeyPage>(bytes); }
 
 uint16_t first_slot(const Stretch& stretch) {
   const bool has_slot = stretch.from.size() >= kSlotAt + 2 && !is_ordered({get_big_u32(stretch.from.data())});

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "base/fields.h"
 #include "server/commands/series/search/packed.h"
 #include "server/resp/number.h"
 
@@ -73,31 +74,17 @@ void run_plot(Call& call) {
 }
 }  // namespace
 
-std::string Plot::encode() const {
-  std::string out, packed;
-  for (const auto& [name, value] : labels) pack_label(packed, name, value);
-  put_bytes(out, packed);
-  put_varint(out, bucket_ms);
-  for (const Column& column : columns) {
-    for (const uint64_t number :
-         {column.first_ms, column.last_ms, column.finite, column.nans, column.above, column.below})
-      put_varint(out, number);
-    for (const double value : {column.min, column.avg, column.max}) put_fixed(out, value);
-  }
-  return out;
+void fields(auto& io, Plot& plot) {
+  std::string packed;
+  for (const auto& [name, value] : plot.labels) pack_label(packed, name, value);
+  io(packed, plot.bucket_ms);
+  if (io.kReads) io.require(unpack_labels(packed, plot.labels));
+  io.until_end(plot.columns, [&](Plot::Column& c) {
+    io(c.first_ms, c.last_ms, c.finite, c.nans, c.above, c.below, as_fixed(c.min), as_fixed(c.avg), as_fixed(c.max));
+  });
 }
-
-std::optional<Plot> Plot::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  Plot plot;
-  if (!unpack_labels(in.bytes(), plot.labels)) in.fail();
-  plot.bucket_ms = in.varint();
-  while (!in.at_end()) {
-    plot.columns.push_back({in.varint(), in.varint(), in.varint(), in.varint(), in.varint(), in.varint(),
-                            in.fixed<double>(), in.fixed<double>(), in.fixed<double>()});
-  }
-  return in.ok() ? std::optional(std::move(plot)) : std::nullopt;
-}
+std::string Plot::encode() const { return to_bytes(*this); }
+std::optional<Plot> Plot::decode(std::string_view bytes) { return from_bytes<Plot>(bytes); }
 
 const CommandSpec kPlotCommand = [] {
   CommandSpec spec = internal_command("\x01TSPLOT", 5, kReadOnly | kWorksLong, &with_call<run_plot>, true);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/fields.h"
 #include "server/commands/transaction.h"
 
 namespace cairn::server::series {
@@ -100,25 +101,14 @@ class SeriesSearchParser {
 
 }  // namespace
 
-std::string Reading::encode() const {
-  std::string out;
-  put_u8(out, static_cast<uint8_t>(kind));
-  for (const bool flag : {reverse, skips_empty, latest, all_labels}) put_u8(out, flag ? 1 : 0);
-  put_strings(out, query);
-  put_strings(out, labels);
-  return out;
+void fields(auto& io, Reading& r) {
+  io(as_fixed(r.kind), as_fixed(r.reverse), as_fixed(r.skips_empty), as_fixed(r.latest), as_fixed(r.all_labels),
+     r.query, r.labels);
+  io.require(r.kind == Reading::Kind::kSamples ? r.query.size() >= 2 : r.kind < Reading::Kind::kSamples);
+  io.ignore_rest();
 }
-
-std::optional<Reading> Reading::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  Reading reading{static_cast<Kind>(in.u8())};
-  for (bool* flag : {&reading.reverse, &reading.skips_empty, &reading.latest, &reading.all_labels})
-    *flag = in.u8() != 0;
-  reading.query = take_strings(in);
-  reading.labels = take_strings(in);
-  const bool has_times = reading.kind != Kind::kSamples || reading.query.size() >= 2;
-  return in.ok() && reading.kind <= Kind::kSamples && has_times ? std::optional(std::move(reading)) : std::nullopt;
-}
+std::string Reading::encode() const { return to_bytes(*this); }
+std::optional<Reading> Reading::decode(std::string_view bytes) { return from_bytes<Reading>(bytes); }
 
 std::string parse_multi_series_command(Argv argv, Search& search, ReplyShape& shape) {
   size_t bytes = 0;
