@@ -103,12 +103,12 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
     return skip_entry_and_fail_replica({ErrorCode::kCorruption, "an entry is malformed"});
   if (entry.type == consensus::EntryType::kData) {
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
+    if (!leadership_ || entry.term != leadership_->term())
+      replica_.clock.followed(position.time_ms, replica_.loop.now());
     if (replica_.retention.key_window_ms != 0) [[unlikely]]
       replica_.due_keys.choose_expiry_method();
     if (!replica_.shape.feed.empty()) [[unlikely]]
       replica_.due_keys.keep_expired_rows_for_feed(position.time_ms);
-    if (!leadership_ || entry.term != leadership_->term())
-      replica_.clock.followed(position.time_ms, replica_.loop.now());
   }
   position.version_counter = std::max(position.version_counter, data->version_counter);
   // The marker of a consistent snapshot is not stored as a row, so it causes no additional SSTable.
@@ -238,6 +238,7 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   replica_.receipts.missed_up_to(position.index);
   replica_.write_receipts.missed_up_to(position.index);
   replica_.clock.followed(position.time_ms, replica_.loop.now());
+  replica_.due_keys.choose_expiry_method();
   replica_.log.report_snapshot_installed(
       {.index = position.index, .term = position.term, .configuration = configuration, .time_ms = position.time_ms});
 }

@@ -24,13 +24,6 @@ constexpr Duration kDueSweepPause = 5 * kMillisecond;
 constexpr Duration kKeptForSweep = 10 * kSecond;  // This leaves time for the check of the rows that were taken.
 
 KeyspaceId database_of_due_row(const std::string& row_key) { return {get_big_u32(row_key.data())}; }
-
-// Whether the wall clock has advanced much further than the monotonic clock since the range's newest entry. After a
-// restart, the time for which the node was down looks the same.
-bool has_jumped_forward(const RangeClock& clock, uint64_t wall_ms, Instant now) {
-  const uint64_t slow_ms = clock.time_ms(0, now) - clock.newest_ms();  // This has run at four fifths of the pace.
-  return clock.newest_ms() != 0 && wall_ms > clock.newest_ms() + slow_ms * 5 / 4 + RangeClock::kFarAheadMs;
-}
 }  // namespace
 
 bool DueKeys::refill_from_tablet_if_empty(uint64_t time_ms, size_t keys_max) {
@@ -75,18 +68,24 @@ void DueKeys::choose_expiry_method() {
   const uint64_t before_ms = replica_.tablet.expiry_window_ms();
   if (window_ms == 0 && before_ms == 0) return;
   const Instant now = replica_.loop.now();
-  // All clocks may be wrong, and be corrected before an absent replica has dropped the same files. So after a jump the
-  // leader keeps the expired keys until it has deleted them.
-  const bool has_jumped = is_leader() && replica_.shape.members.size() > 1 &&
-                          has_jumped_forward(replica_.clock, replica_.loop.wall_ms(), now);
-  if (has_jumped) keep_expired_rows_for(kKeepsDeletingFor);
-  if (keeps_due_until_ != 0 && !has_feed()) keep_expired_rows_for_feed(0);
-  const bool must_delete =
-      window_ms == 0 || replica_.host.level() < kWindowExpiryLevel || has_jumped || needs_each_deletion();
+  keep_expired_rows_after_jump();
+  const bool must_delete = window_ms == 0 || replica_.host.level() < kWindowExpiryLevel || needs_each_deletion();
   if (before_ms != 0) window_backlog_ms_ = replica_.clock.time_ms(replica_.loop.wall_ms(), now);
   // Each change costs a leader a scan, so it must not follow clients that listen only for a moment.
   if (must_delete && window_backlog_ms_ != 0) deletes_each_until_ = now + kKeepsDeletingFor;
-  replica_.tablet.expire_by_window(must_delete || (is_leader() && now < deletes_each_until_) ? 0 : window_ms);
+  const bool keeps_deleting = is_leader() && (keeps_rows_after_jump_ || now < deletes_each_until_);
+  replica_.tablet.expire_by_window(must_delete || keeps_deleting ? 0 : window_ms);
+}
+
+// All clocks may be wrong, and be corrected before an absent replica has dropped the same files. So the keys that a
+// jump has expired must be deleted through the log. Every replica keeps their rows for that, because it may have to
+// lead.
+void DueKeys::keep_expired_rows_after_jump() {
+  const bool has_jumped = replica_.shape.members.size() > 1 &&
+                          replica_.clock.has_jumped_forward_within(kKeepsDeletingFor, replica_.loop.now());
+  const bool had_jumped = std::exchange(keeps_rows_after_jump_, has_jumped);
+  if ((has_jumped || had_jumped) && !has_feed())
+    replica_.tablet.keep_expired(has_jumped || replica_.retention.import != 0);
 }
 
 bool DueKeys::is_leader() const { return replica_.core().role() == consensus::Role::kLeader; }
@@ -143,9 +142,9 @@ void DueKeys::recheck_due_keys_on_follower() {
 // deletion of a key may be overdue.
 void DueKeys::keep_expired_rows_for_feed(uint64_t time_ms) {
   if (!has_feed()) {
-    if (keeps_due_until_ == 0) return;
-    if (replica_.loop.now() >= keeps_due_until_) keeps_due_until_ = 0;
-    return replica_.tablet.keep_expired(keeps_due_until_ != 0 || replica_.retention.import != 0);
+    if (std::exchange(keeps_due_until_, 0) != 0)
+      replica_.tablet.keep_expired(keeps_rows_after_jump_ || replica_.retention.import != 0);
+    return;
   }
   const Instant now = replica_.loop.now();
   const bool is_checking = now < keeps_due_until_;

@@ -44,6 +44,7 @@ class DueKeys {
 
  private:
   bool needs_each_deletion() const;
+  void keep_expired_rows_after_jump();
   bool has_feed() const;
   bool is_leader() const;
   void keep_expired_rows_for(Duration time);
@@ -56,6 +57,7 @@ class DueKeys {
   Instant keeps_due_until_ = 0;
   Instant deletes_each_until_ = 0;  // A leader does not return to time windows before this time.
   uint64_t window_backlog_ms_ = 0;
+  bool keeps_rows_after_jump_ = false;
 };
 
 }  // namespace cairn::server

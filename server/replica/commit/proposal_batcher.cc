@@ -258,8 +258,6 @@ bool ProposalBatcher::append_batch_to_log(std::string payload) {
   DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_unproposed(), stamp, receipts);
   const size_t bytes = payload.size();
   const Instant now = replica_.loop.now();
-  if (replica_.retention.key_window_ms != 0) [[unlikely]]
-    replica_.due_keys.choose_expiry_method();  // The next line would hide a jump of the wall clock from it.
   replica_.clock.led(turn_ms_, now);
   const auto index =
       replica_.log.propose(now, {consensus::EntryType::kData, turn_ms_, SharedBytes(std::move(payload))});

@@ -19,6 +19,7 @@ class RangeClock {
 
   // A leader reports the stamp of an entry that it proposes. The stamp may have been read a while before `now`.
   void led(uint64_t stamp_ms, Instant now) {
+    note_forward_jump(stamp_ms, now);
     newest_ms_ = std::max(newest_ms_, stamp_ms);
     if (stamp_ms > extrapolated_ms(now)) restart(stamp_ms, now);
   }
@@ -27,6 +28,7 @@ class RangeClock {
   void followed(uint64_t stamp_ms, Instant now) {
     ahead_since_ = kNever;
     if (stamp_ms <= newest_ms_ && newest_ms_ - stamp_ms <= kFarAheadMs) return;
+    note_forward_jump(stamp_ms, now);
     newest_ms_ = stamp_ms;
     restart(stamp_ms, now);
   }
@@ -34,6 +36,11 @@ class RangeClock {
     return std::max({wall_ms, newest_ms_, extrapolated_ms(now)});
   }
   uint64_t newest_ms() const { return newest_ms_; }
+  // Whether a recent stamp has advanced much further than the monotonic clock. To a replica that replays its log, a
+  // long pause between two entries looks the same.
+  bool has_jumped_forward_within(Duration time, Instant now) const {
+    return jumped_at_ != kNever && now < jumped_at_ + time;
+  }
 
   // A leader asks this from time to time. True: the range has been far ahead for so long that it shall go back to
   // `wall_ms`. `confirmed` says that most nodes agree with `wall_ms`.
@@ -50,6 +57,10 @@ class RangeClock {
  private:
   static constexpr Duration kSlowMillisecond = kMillisecond * 5 / 4;
 
+  void note_forward_jump(uint64_t stamp_ms, Instant now) {
+    if (stamp_ms <= from_ms_ + kFarAheadMs || from_ms_ == 0) return;
+    if (stamp_ms - from_ms_ - kFarAheadMs > (now - std::min(now, from_)) / kMillisecond) jumped_at_ = now;
+  }
   void restart(uint64_t stamp_ms, Instant now) {
     from_ms_ = stamp_ms;
     from_ = now;
@@ -62,6 +73,7 @@ class RangeClock {
   uint64_t from_ms_ = 0;
   Instant from_ = 0;
   Instant ahead_since_ = kNever;
+  Instant jumped_at_ = kNever;
 };
 
 }  // namespace cairn::server

@@ -55,3 +55,15 @@ TEST_CASE("time in a range that is ahead runs slower until it meets the wall clo
     clock.led(before = stamp, second * kSecond);
   }
 }
+
+TEST_CASE("leaders and followers notice a stamp that is far ahead of the monotonic clock") {
+  const auto report = GENERATE(&RangeClock::led, &RangeClock::followed);
+  RangeClock clock;
+  (clock.*report)(1'000'000, kSecond);
+  (clock.*report)(1'104'000, 101 * kSecond);
+  CHECK_FALSE(clock.has_jumped_forward_within(10 * kSecond, 101 * kSecond));
+  (clock.*report)(1'111'000, 102 * kSecond);
+  (clock.*report)(1'112'000, 103 * kSecond);
+  CHECK(clock.has_jumped_forward_within(10 * kSecond, 111 * kSecond));
+  CHECK_FALSE(clock.has_jumped_forward_within(10 * kSecond, 112 * kSecond));
+}

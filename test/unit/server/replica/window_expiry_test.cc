@@ -144,6 +144,32 @@ TEST_CASE_METHOD(WindowedKeysWithClock, "keys that expired while all clocks were
   check_key_count(0);
 }
 
+TEST_CASE_METHOD(WindowedKeysWithClock, "a new leader deletes the keys that a jump of all clocks has expired") {
+  const server::NodeOptions absent = follower().options;
+  HarnessNode &first = leader(), &second = follower(1);
+  server::NodeOptions former = first.options;
+  former.raft.election_timeout = 60 * kSecond;  // It returns as a follower.
+  std::erase(nodes, &follower());
+  h.stop(absent.addresses.peer);
+  h.run_for(3 * kSecond);
+  REQUIRE(run({"SELECT", "16"}) == "+OK\r\n");
+  for (int i = 0; i < 3000; ++i) run({"SET", std::to_string(i), "value", "EX", "1000"});
+  h.run_for(3 * kSecond);
+  const uint64_t before_ms = h.machine.clock.wall_ms();
+  ahead_ms = 3'600'000;
+  REQUIRE(h.run_until([&] { return replica(second).tablet().applied().time_ms > before_ms + ahead_ms; }));
+  h.stop(former.addresses.peer);
+  REQUIRE(replica(second).tablet().row_sum().rows > 0);
+  h.run_for(5 * kSecond);
+  nodes = {&second, &h.start(former)};
+  h.run_for(10 * kSecond);
+  ahead_ms = 0;
+  h.run_for(30 * kSecond);  // The range's time goes back.
+  nodes.push_back(&h.start(absent));
+  h.run_for(40 * kSecond);
+  for (HarnessNode* node : nodes) CHECK(replica(*node).tablet().row_sum().rows == 0);
+}
+
 TEST_CASE_METHOD(WindowedKeys, "under twcs all replicas end with the exact count, whatever was overwritten") {
   const uint64_t seed = GENERATE(Catch::Generators::range(1U, 25U));
   CAPTURE(seed);
