@@ -11,4 +11,7 @@ struct NodeState;
 // false for the system range, which every node needs.
 bool has_quorum_without_replica(const Replica& replica, const NodeState& node);
 
+// Whether this node is in the range's standby zone, and reaches no other healthy voter there.
+bool is_last_standby_replica(const Replica& replica, const NodeState& node);
+
 }  // namespace cairn::server

@@ -228,7 +228,8 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
                                                  : incoming.expected < own_bytes - own_bytes / kLargeGainShare;
   std::string text = fmt::format("a snapshot from node {} is refused: its {} bytes do not fit on the disk",
                                  incoming.from.value, incoming.expected);
-  if (own_bytes > 0 && has_quorum_without_replica(replica, node_) && gains &&
+  if (own_bytes > 0 && has_quorum_without_replica(replica, node_) && !is_last_standby_replica(replica, node_) &&
+      gains &&
       storage_.store().space()->discard_tablet_data(
           range, "this stale replica was dropped to free space for a snapshot on the full disk")) {
     replica.step(consensus::Damaged{});
