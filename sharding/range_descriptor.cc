@@ -77,7 +77,7 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
   d.begins_at = in.number<LogIndexTag>();
   d.begins_term = in.number<TermTag>();
   const uint64_t parents = in.varint();
-  if (d.order.kind > RangeOrder::Kind::kPrepareMerge || (parents != 0 && parents != 2)) return in.fail();
+  if (d.order.kind > RangeOrder::Kind::kPrepareMerge || parents > 2) return in.fail();
   for (uint64_t i = 0; i < parents; ++i) {
     const RangeId range = in.number<RangeIdTag>();
     d.made_from.emplace_back(range, in.varint());

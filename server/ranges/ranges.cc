@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/convergent/convergent_ranges.h"
 #include "server/ranges/replica_repairs.h"
+#include "server/ranges/retained_copies.h"
 #include "server/ranges/splits_and_merges.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
@@ -62,7 +63,8 @@ Ranges::Ranges(const DataPlanePart& part, NodeStorage& storage, ReplicaHost& hos
       events_(events),
       convergent_(convergent),
       repairs_(repairs),
-      splits_and_merges_(splits_and_merges) {}
+      splits_and_merges_(splits_and_merges),
+      retained_copies_(std::make_unique<RetainedCopies>(part, storage, *this)) {}
 Ranges::~Ranges() = default;
 
 Replica* Ranges::find(RangeId range) const {
@@ -279,7 +281,9 @@ void Ranges::campaign_until_leader_known(RangeId range, Instant until) {
 // Creates the local replica for a descriptor that the system range has applied. Does nothing if the log already has a
 // record or a tombstone of that replica.
 Result<void> Ranges::create_replica_if_needed(const sharding::RangeDescriptor& row) {
-  if (!may_create_replica(row) || splits_and_merges_.try_create_by_local_merge(row)) return {};
+  if (!may_create_replica(row)) return {};
+  if (retained_copies_->is_source_of(row)) return retained_copies_->create_replica(row);
+  if (splits_and_merges_.try_create_by_local_merge(row)) return {};
   // If the parent range is here, its split will create this replica without a snapshot.
   const auto is_parent = [&](const auto& entry) {
     const Replica& other = *entry.second;
@@ -366,7 +370,7 @@ bool Ranges::is_obsolete(const Replica& replica) const {
   const auto waits = [&](const auto& entry) {
     const sharding::RangeDescriptor& row = entry.second;
     if (!row.overlaps(replica.shape()) || row.replica_on(node_.identity.node).value == 0) return false;
-    return find(row.id) == nullptr || find(row.id)->blank();
+    return !retained_copies_->is_source_of(row) && (find(row.id) == nullptr || find(row.id)->blank());
   };
   return is_replaced_by_merge(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
 }
@@ -422,7 +426,7 @@ void Ranges::reconcile_with_directory() {
   for (const auto& [id, replica] : replicas_) {
     if (!is_obsolete(*replica)) {
       report_removed_members_to_core(*replica);
-    } else if (replica->applier().changes_tablet()) {
+    } else if (replica->applier().changes_tablet() || !retained_copies_->prepare_to_discard(*replica)) {
       reconciled_ = 0;
     } else {
       needless.push_back(id);
@@ -430,6 +434,7 @@ void Ranges::reconcile_with_directory() {
   }
   if (!needless.empty()) destroy_replicas(std::span(needless).first(std::min(needless.size(), kReplicasATurn)));
   if (needless.size() > kReplicasATurn) return rebuild_map_and_reconcile_later();
+  if (!retained_copies_->drop_needless_copies()) reconciled_ = 0;
   const auto prepared = create_initial_tablet_batch();
   if (!prepared && prepared.error().code != ErrorCode::kNoSpace) {
     return storage_.env().fatal(with_context(prepared.error(), "creating replicas"));

@@ -32,6 +32,7 @@ namespace cairn::server {
 class ConvergentRanges;
 class ReplicaRepairs;
 class ReplicaHost;
+class RetainedCopies;
 class SplitsAndMerges;
 struct ConsensusFrame;
 
@@ -66,6 +67,7 @@ class Ranges : DataPlanePart {
   const Replicas& all() const { return replicas_; }
   storage::TabletStore& store() const { return storage_.store(); }  // Requires: there is a replica.
   Replica* find(RangeId range) const;                               // Null: this node has no replica of the range.
+  RetainedCopies& retained_copies() const { return *retained_copies_; }
   // The bounds of all ranges: from the rows of the system range, or from local replicas that know newer ones.
   const sharding::RangeMap& map() const { return map_; }
   // The local replica that has the slot. Null: there is none, or the range is not known yet.
@@ -144,6 +146,7 @@ class Ranges : DataPlanePart {
   ConvergentRanges& convergent_;
   ReplicaRepairs& repairs_;
   SplitsAndMerges& splits_and_merges_;
+  std::unique_ptr<RetainedCopies> retained_copies_;
   Instant started_at_ = 0;
   // A faster index of `replicas_`, because a forwarded command looks up its replica several times.
   boost::unordered_flat_map<uint64_t, Replica*> by_id_;

@@ -4,6 +4,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/replica_repairs.h"
+#include "server/ranges/retained_copies.h"
 #include "server/ranges/snapshots.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
@@ -43,7 +44,7 @@ void Ranges::recover_splits_and_merges(storage::LogRecovery& recovery) {
   for (const RangeId id : storage_.store().tablets()) {
     const std::string& bytes = storage_.store().find(id)->state();
     const auto state = sharding::decode_range_descriptor(bytes);
-    if (!state) continue;
+    if (!state || RetainedCopies::is_copy(id)) continue;
     storage::RecoveredGroup& group = recovery.groups[id];
     if (const ReplicaId own = state->replica_on(node_.identity.node);
         group.descriptor.empty() && own > group.tombstone) {
@@ -143,9 +144,10 @@ Result<void> Ranges::recover_all_replicas(storage::LogRecovery& recovery) {
   for (RangeId id : storage_.store().tablets()) {
     // A tablet without a replica was being destroyed, or its creation never became durable. It is kept if a corrupt log
     // may have lost that record.
-    const bool kept = recovery.set_aside && !tombstones_.contains(id);
+    const bool kept = RetainedCopies::is_copy(id) || (recovery.set_aside && !tombstones_.contains(id));
     if (!replicas_.contains(id) && !kept) CAIRN_TRY_VOID(storage_.store().drop(id));
   }
+  CAIRN_TRY_VOID(retained_copies_->load());
   for (const std::string& name : leftovers)
     CAIRN_TRY_VOID(storage::remove_tree(*storage_.env().fs, join_path(snap_dir, name)));
   CAIRN_TRY_VOID(repairs_.find_quarantined_files());

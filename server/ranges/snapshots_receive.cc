@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/dispensable_copy.h"
 #include "server/ranges/ranges.h"
+#include "server/ranges/retained_copies.h"
 #include "server/ranges/snapshots.h"
 #include "server/ranges/stale_copy.h"
 #include "server/ranges/stranded_replica.h"
@@ -28,6 +29,7 @@ namespace {
 constexpr Duration kDiskStandstill = 60 * kSecond;
 constexpr Duration kTellEvery = kSecond;     // How often the sender is told that the files are still being verified.
 constexpr Duration kInstallPause = kSecond;  // The pause between two attempts to install on a full disk.
+constexpr Duration kRetainedCopyLook = 20 * kMillisecond;
 // Files are synced after this many bytes, because a larger sync would delay the writes of the log.
 constexpr uint64_t kSyncEvery = 1u << 20;
 constexpr uint64_t kLargeGainShare = 8;
@@ -322,6 +324,15 @@ void Snapshots::received_all(uint64_t key) {
   Replica* replica = ranges_.find(begin.range);
   if (replica == nullptr || replica->id() != begin.to || !replica->applier().may_install_snapshot(begin.position))
     return end_incoming(key, why_refused(begin));
+  const auto shape = sharding::decode_range_descriptor(storage::state_of_snapshot(begin.manifest));
+  if (shape && !ranges_.retained_copies().prepare_to_discard(*replica, shape->end_key)) {
+    loop_.run_after(kRetainedCopyLook, [this, key] {
+      if (const auto waiting = incoming_.find(key);
+          waiting != incoming_.end() && !waiting->second.writing && !waiting->second.installing)
+        received_all(key);
+    });
+    return;
+  }
   incoming.installing = true;
   incoming.claim.set(0);
   replica->applier().begin_install();

@@ -69,7 +69,7 @@ void SplitsAndMerges::split_local_replica(Replica& parent, const sharding::Range
 bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor& row) {
   if (const auto known = merges_.find(row.id); known != merges_.end()) return known->second == Merge::kUnderWay;
   // A local merge needs the new range's initial descriptor, from which the other replicas have started too.
-  if (row.made_from.empty() || row.serial != 0 || storage_.store().find(row.id) != nullptr) return false;
+  if (row.made_from.size() != 2 || row.serial != 0 || storage_.store().find(row.id) != nullptr) return false;
   std::vector<Replica*> parents;
   for (const auto& [range, serial] : row.made_from) {
     Replica* parent = ranges_.find(range);

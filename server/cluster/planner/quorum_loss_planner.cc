@@ -22,6 +22,7 @@ constexpr Duration kElectionsAwaited = 30 * kSecond;
 // Lost log entries may have allocated range ids, replica ids and serial numbers. A recovery skips this many of each to
 // avoid reusing one.
 constexpr uint64_t kIdsSkipped = 1000;
+constexpr uint8_t kHasAppliedIndex = 0x80;  // This bit of an encoded state says that the index follows.
 
 std::vector<NodeId> without_lost_nodes(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
   std::erase_if(nodes, [&](NodeId node) { return lost.contains(node); });
@@ -80,13 +81,18 @@ class Rebuild {
   }
 
  private:
+  using Source = std::pair<NodeId, const SurvivingReplica*>;
+
   void look_at_replicas(ClusterRecord& cluster) {
     cluster.last_range = edits_.allocate_range_id();
     for (const auto& [node, replicas] : held_) {
-      for (const auto& [state, shape] : replicas) {
+      for (const auto& [state, shape, applied] : replicas) {
         cluster.last_range = std::max({cluster.last_range, shape.id, shape.order.other});
         cluster.last_keyspace = std::max(cluster.last_keyspace, serial_of(shape.keyspace_id));
-        if (state == HeldAs::kUseless || !directory_.keyspaces().contains(shape.keyspace_id)) continue;
+        last_generation_ = std::max(last_generation_, shape.generation);
+        if (state == HeldAs::kUseless || state == HeldAs::kRetained ||
+            !directory_.keyspaces().contains(shape.keyspace_id))
+          continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
         if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
         if (state != HeldAs::kLeads) continue;
@@ -167,9 +173,65 @@ class Rebuild {
     edits_.plan_replica_move(shape, nodes, "its row did not match its surviving replicas");
   }
 
+  // Covers keys for which no current replica has survived, piece by piece, with the newest outdated rows that a node
+  // has.
   void fill(RangeDescriptor gap, ClusterRecord& cluster) {
-    if (gap.start_key >= gap.end_key) return;
-    gap.id = cluster.last_range = cluster.last_range.next();
+    while (gap.start_key < gap.end_key) {
+      const std::vector<Source> sources = outdated_rows_of(gap);
+      const auto newest = std::ranges::find_if(
+          sources, [&](const Source& source) { return source.second->shape.start_key <= gap.start_key; });
+      RangeDescriptor piece = gap;
+      const auto end_at = [&](const std::string& key, uint32_t slot) {
+        if (key >= piece.end_key) return;
+        piece.end_key = key;
+        if (!is_ordered(piece.keyspace_id)) piece.last_slot = slot - 1;
+      };
+      for (const auto& [node, newer] : std::span(sources.begin(), newest))
+        end_at(newer->shape.start_key, newer->shape.first_slot);
+      if (newest != sources.end()) end_at(newest->second->shape.end_key, newest->second->shape.last_slot + 1);
+      gap.start_key = piece.end_key;
+      if (!is_ordered(gap.keyspace_id)) gap.first_slot = piece.last_slot + 1;
+      piece.id = cluster.last_range = cluster.last_range.next();
+      newest != sources.end() ? begin_with_outdated_rows(std::move(piece), *newest) : begin_empty(std::move(piece));
+    }
+  }
+
+  // Returns the replicas and retained copies that have keys of the gap, the newest first.
+  std::vector<Source> outdated_rows_of(const RangeDescriptor& gap) const {
+    std::vector<Source> sources;
+    if (directory_.level() < kStandbyZonesLevel || !TwoZones(directory_).quotas(gap.keyspace_id).applies() ||
+        consensus::is_convergent(gap.keyspace_id))
+      return sources;
+    for (const auto& [node, replicas] : held_) {
+      for (const SurvivingReplica& replica : replicas) {
+        if (replica.state != HeldAs::kUseless && replica.shape.overlaps(gap)) sources.emplace_back(node, &replica);
+      }
+    }
+    std::ranges::stable_sort(sources, std::ranges::greater(), [](const Source& source) {
+      return std::pair(source.second->shape.generation, source.second->applied);
+    });
+    return sources;
+  }
+
+  // The source's node makes the first replica; see RetainedCopies. Repairs add the others.
+  void begin_with_outdated_rows(RangeDescriptor range, const Source& source) {
+    const RangeDescriptor& old = source.second->shape;
+    range.generation = last_generation_ + 1;
+    range.made_from = {{old.id, old.serial}};
+    range.members = {{source.first, ReplicaId{1}}};
+    range.preferred = source.first;
+    range.fenced = old.fenced;
+    range.index_version = old.index_version;
+    range.indexes = old.indexes;
+    range.feed = old.feed;
+    range.decision = {facts_.wall_ms, true,
+                      fmt::format("range {} begins with the {} of {} from an outdated copy on node {}", range.id.value,
+                                  sharding::bounds_text(range), range.keyspace, source.first.value)};
+    edits_.change.events.push_back(range.decision.text);
+    edits_.put(std::move(range));
+  }
+
+  void begin_empty(RangeDescriptor gap) {
     for (const auto& [node, replicas] : held_) {
       if (gap.members.size() < directory_.replication_factor(gap.keyspace_id))
         gap.members.emplace_back(node, ReplicaId{gap.members.size() + 1});
@@ -207,13 +269,15 @@ class Rebuild {
   RangeChangeOrders edits_;
   std::map<RangeId, RangeDescriptor> backed_;  // The descriptors of the ranges that have a surviving replica.
   std::vector<const RangeDescriptor*> newer_;  // The leaders' views that contradict the stored descriptors.
+  uint64_t last_generation_ = 1;               // The highest that a survivor has reported.
 };
 }  // namespace
 
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas) {
   std::string out, shape;
   for (const SurvivingReplica& replica : replicas) {
-    put_u8(out, static_cast<uint8_t>(replica.state));
+    put_u8(out, static_cast<uint8_t>(replica.state) | (replica.applied.value != 0 ? kHasAppliedIndex : 0));
+    if (replica.applied.value != 0) put_varint(out, replica.applied.value);
     shape.clear();
     sharding::encode(shape, replica.shape);
     put_bytes(out, shape);
@@ -224,10 +288,12 @@ std::string encode_survivors(const std::vector<SurvivingReplica>& replicas) {
 std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes) {
   std::vector<SurvivingReplica> replicas;
   for (Decoder in(bytes); !in.at_end();) {
-    const auto state = static_cast<HeldAs>(in.u8());
+    const uint8_t first = in.u8();
+    const auto state = static_cast<HeldAs>(first & ~kHasAppliedIndex);
+    const LogIndex applied{(first & kHasAppliedIndex) != 0 ? in.varint() : 0};
     auto shape = sharding::decode_range_descriptor(in.bytes());
-    if (!shape || state > HeldAs::kLeads) return std::nullopt;
-    replicas.push_back({state, std::move(*shape)});
+    if (!shape || state > HeldAs::kRetained) return std::nullopt;
+    replicas.push_back({state, std::move(*shape), applied});
   }
   return replicas;
 }
@@ -282,7 +348,8 @@ bool has_unrecorded_lost_nodes(const std::set<NodeId>& given_up, const Directory
 bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) const {
   std::set<RangeId> followed, led, seen;
   for (const auto& [node, replicas] : held_) {
-    for (const auto& [state, shape] : replicas) {
+    for (const auto& [state, shape, applied] : replicas) {
+      if (state == HeldAs::kRetained) continue;
       // The vote of a moving range can pass from one survivor to another between their reports. Then neither report
       // shows a voter, and the range would begin empty.
       const RangeDescriptor* row = directory.find_range(shape.id);

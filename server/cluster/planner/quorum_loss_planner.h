@@ -20,11 +20,12 @@ namespace cairn::server {
 class RangeChangeOrders;
 
 struct SurvivingReplica {
-  // kUseless: the replica is empty, is corrupt or has no vote.
-  enum class State : uint8_t { kUseless, kFollows, kLeads };
+  // kUseless: the replica is empty, is corrupt or has no vote. kRetained: it is only a copy; see RetainedCopies.
+  enum class State : uint8_t { kUseless, kFollows, kLeads, kRetained };
   State state = State::kUseless;
   // The range as this replica knows it. `members` are the voters, and `joining` are all other replicas.
   sharding::RangeDescriptor shape;
+  LogIndex applied = {};  // 0: the cluster's level is too low to report it.
 };
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas);
 std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes);

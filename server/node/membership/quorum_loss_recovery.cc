@@ -7,9 +7,12 @@
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/node/membership/cluster_join.h"
+#include "server/ranges/retained_copies.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
 #include "storage/rows/write_batch.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
 namespace {
@@ -88,9 +91,13 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
   // The metadata also lists a replica that is corrupt, or that still waits for its first snapshot.
   for (RangeLoss& loss : losses.ranges) {
     const sharding::RangeDescriptor* row = facts.directory->find_range(loss.range);
-    const auto self = std::ranges::find(loss.survivors, state_.identity.node);
-    if (row == nullptr || self == loss.survivors.end() || consensus::is_convergent(row->keyspace_id)) continue;
-    if (!holds_keys_of_range(data_plane_, *row)) loss.survivors.erase(self);
+    if (row == nullptr || consensus::is_convergent(row->keyspace_id)) continue;
+    const NodeId self = state_.identity.node;
+    const bool is_listed = std::erase(loss.survivors, self) != 0;
+    const auto has_its_keys = [&](const auto& copy) { return copy.second.overlaps(*row); };
+    if ((is_listed && holds_keys_of_range(data_plane_, *row)) ||
+        std::ranges::any_of(data_plane_.ranges().retained_copies().all(), has_its_keys))
+      loss.survivors.insert(std::ranges::upper_bound(loss.survivors, self), self);
   }
   losses.named = std::move(lost);
   return losses;
@@ -132,7 +139,16 @@ void QuorumLossRecovery::tick(Instant now) {
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
     } else if (id != kSystemRange) {
       replicas.push_back(describe_surviving_replica(*replica, state_.identity.node));
+      if (state_.level() < kStandbyZonesLevel) continue;
+      replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.
+      // A removed replica stays only until its copy is made, so its range must not continue with it.
+      if (row != nullptr && row->has_removed(state_.identity.node, replica->id()) && replica->applier().sound())
+        replicas.back().state = SurvivingReplica::State::kRetained;
     }
+  }
+  for (const auto& [tablet, shape] : data_plane_.ranges().retained_copies().all()) {
+    if (const storage::Tablet* copy = data_plane_.ranges().store().find(tablet))
+      replicas.push_back({SurvivingReplica::State::kRetained, shape, copy->applied().index});
   }
   tell_at_ = kNever;
   const Request report{

@@ -165,13 +165,14 @@ def promotion_with_a_stale_voter(workspace):
     expect("which no node has" not in cairnd_at(voter, "status", code=None), "the status takes the lost zone for a mistake")
 
 
-def plan_names_a_half_that_never_arrived(workspace):
-    """The standby misses a split, and gets a snapshot of only the left half. The metadata lists it for both."""
+def plan_names_a_half_that_is_outdated(workspace):
+    """The standby misses a split, and gets a snapshot of only the left half. It keeps its old rows of the right one."""
     cluster, east, west = start(workspace, {"cluster.ranges": 1, "cluster.snapshot_bytes_per_second": "64KiB",
                                             "storage.log_budget_bytes": "32MiB"})
     left, right = (next(key for key in KEYS if (slot_of(key.encode()) < 8192) == is_left) for is_left in (True, False))
     with east[0].client_connection() as client:
-        client("SET", right, os.urandom(4 << 20))
+        value = os.urandom(4 << 20)
+        client("SET", right, value)
         cluster.wait_caught_up(lag=0)
         for node in west:
             node.kill()
@@ -192,23 +193,23 @@ def plan_names_a_half_that_never_arrived(workspace):
         row = get(cluster, "/v1/ranges/1")
         return all(replica["match"] >= row["commit"] for replica in row["replicas"])
     wait_for(has_left_half, "the snapshot of the left half", 40, 0.1)
-    missing = cluster.range_of(right)["id"]
     for node in east:
         node.kill()
     for node in west:
         await_promotable(node, "east")
     for node in west:
         plan = json.loads(cairnd_at(node, "recover", "--lost-zone", "east", "--dry-run", "--json"))
-        expect([loss["range"] for loss in plan["ranges"] if not loss["survivors"]] == [missing], str(plan))
-        expect("1 range loses all keys" in cairnd_at(node, "recover", "--lost-zone", "east", code=None), "the confirmation")
+        expect(all(loss["survivors"] for loss in plan["ranges"]), str(plan))
+        expect("all keys" not in cairnd_at(node, "recover", "--lost-zone", "east", code=None), "the confirmation")
     follow_manual(west[0], "Promote the standby")
     with west[0].client_connection() as client:
-        expect([client("GET", left), client("EXISTS", right)] == [b"small", 0], "the plan has foretold the result")
+        expect([client("GET", left), client("GET", right)] == [b"small", value], "both halves have their keys")
+    expect(any("from an outdated copy" in node.tail(1000) for node in west), "the right half has arrived after all")
 
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
     for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, node_without_a_zone_is_named,
-                  promotion_there_and_back, promotion_with_a_stale_voter, plan_names_a_half_that_never_arrived):
+                  promotion_there_and_back, promotion_with_a_stale_voter, plan_names_a_half_that_is_outdated):
         runner.check(check.__name__, check)
     runner.finish()
