@@ -167,29 +167,10 @@ TwoZones two_zones_of(const PlannerFacts& facts) {
   return TwoZones(*facts.directory, std::ranges::any_of(facts.directory->nodes(), has_no_zone));
 }
 
-NodeId standby_behind_split(const PlannerFacts& facts, RangeId range, std::string_view standby) {
-  if (standby.empty()) return {};
-  const Directory& directory = *facts.directory;
-  const sharding::RangeDescriptor& left = *directory.find_range(range);
-  const auto* next = directory.range_map().span_behind(left);
-  if (next == nullptr || left.generation <= 1 || next->generation <= 1) return {};
-  const sharding::RangeDescriptor& right = *directory.find_range(next->range);
-  if (const RangeFacts* led = facts.led(right); led != nullptr && led->healthy) return {};
-  for (const auto& [node, replica] : left.members) {
-    if (is_in_zone(facts, node, standby) && right.replica_on(node) == replica) return node;
-  }
-  return {};
-}
-
 std::string why_move_breaks_zone_quotas(const PlannerFacts& facts, RangeId range, const std::vector<NodeId>& nodes) {
   const sharding::RangeDescriptor& row = *facts.directory->find_range(range);
   const TwoZones zones = two_zones_of(facts);
   const sharding::ZoneQuotas quotas = zones.quotas(row.keyspace_id);
-  if (const NodeId node = standby_behind_split(facts, range, quotas.standby);
-      node.value != 0 && std::ranges::count(nodes, node) == 0) {
-    return fmt::format("node {} may have missed a split of range {}; its right neighbour must be healthy or move first",
-                       node.value, range.value);
-  }
   std::vector<NodeId> working = sharding::nodes_of(row.members);
   // A standby replica that is merely cut off is still what a promotion would continue with.
   const auto has_failed = [&](NodeId node) {

@@ -16,10 +16,6 @@ std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts)
 
 TwoZones two_zones_of(const PlannerFacts& facts);
 
-// Returns a node of the zone `standby` that may not have applied the range's last split, or 0. Its replica then holds
-// that zone's only copy of the right half too, so it must stay.
-NodeId standby_behind_split(const PlannerFacts& facts, RangeId range, std::string_view standby);
-
 // Returns why the range must not move to `nodes`, or nothing. A move must not take a working replica from a primary or
 // standby zone that needs it.
 std::string why_move_breaks_zone_quotas(const PlannerFacts& facts, RangeId range, const std::vector<NodeId>& nodes);

@@ -100,7 +100,7 @@ void append_keyspace_range_conditions(const PlannerFacts& facts, KeyspaceId keys
          .preferred = row.preferred,
          .busy = row.order.kind != OrderKind::kNone || awaited.contains(row.id),
          .led = led != nullptr,
-         .healthy = last.healthy && standby_behind_split(facts, row.id, quotas.standby).value == 0 &&
+         .healthy = last.healthy &&
                     std::ranges::all_of(row.members, [&](const auto& member) { return facts.reaches(member.first); }),
          .pinned = row.decision.by_operator && !settled,
          .may_merge = settled,
