@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/cluster/zones/two_zones.h"
+#include "server/cluster/zones/slow_link.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/link_driver.h"
 #include "server/replica/replica.h"
@@ -40,35 +40,6 @@ bool all_peers_reported_links(const NodeState& state) {
     const auto report = state.liveness.find(node.first);
     return report != state.liveness.end() && report->second.findings && !report->second.reachable.empty();
   });
-}
-
-// The diagnosis blames the smaller side of a slow link, or puts both ends on probation. Unless the primary zone has
-// most nodes, its leaders could then move to the standby, and every write would cross the slow link. So that link is
-// taken for mere distance, as long as the slowness is not that of one node.
-std::map<NodeId, LinkView> without_slowness_between_zones(std::map<NodeId, LinkView> views,
-                                                          const Directory& directory) {
-  if (std::ranges::all_of(views, [](const auto& view) { return view.second.slow.empty(); })) return views;
-  const TwoZones zones(directory);
-  const std::string primary = zones.quotas().primary;
-  if (primary.empty()) return views;
-  size_t primaries = 0;
-  bool is_slow_within_standby = false;
-  for (const auto& [node, view] : views) {
-    const size_t slow_primaries = zones.count_in(view.slow, primary);
-    if (zones.is_in(node, primary)) {
-      if (slow_primaries != 0) return views;
-      ++primaries;
-    } else if (slow_primaries != view.slow.size()) {
-      is_slow_within_standby = true;
-    }
-  }
-  if (primaries < 2 || 2 * primaries > views.size() || (2 * primaries == views.size() && is_slow_within_standby))
-    return views;
-  for (auto& [node, view] : views) {
-    const bool is_primary = zones.is_in(node, primary);
-    std::erase_if(view.slow, [&](NodeId other) { return zones.is_in(other, primary) != is_primary; });
-  }
-  return views;
 }
 }  // namespace
 

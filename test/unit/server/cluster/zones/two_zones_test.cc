@@ -6,6 +6,7 @@
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
+#include "server/cluster/zones/slow_link.h"
 #include "server/cluster/zones/standby_lag.h"
 #include "server/cluster/zones/system_voters.h"
 #include "sharding/range_orders.h"
@@ -132,4 +133,64 @@ TEST_CASE("a recovery waits while the vote of a moving range passes between two 
   planner.told(NodeId{4}, {{State::kLeads, sharding::after_move(moving)}});
   const DirectoryChange change = planner.plan_recovery_step(facts);
   CHECK(sharding::nodes_of(change.ranges.at(moving.id).value().order.members) == std::vector{NodeId{4}});
+}
+
+TEST_CASE("a recovery fills the keys between current ranges from the newest outdated rows", "[zones]") {
+  using State = SurvivingReplica::State;
+  Directory directory = directory_with_zones({"west", "west", "east", "east", "east"});
+  const auto range = [](uint64_t id, uint32_t first_slot, uint32_t last_slot, uint64_t generation) {
+    sharding::RangeDescriptor made =
+        sharding::make_slot_range(RangeId{id}, "default", {}, first_slot, last_slot, {{NodeId{2}, ReplicaId{1}}});
+    made.generation = generation;
+    return made;
+  };
+  // Range 9 has come from a split of range 1, and a merge with a part of range 2.
+  for (const auto& row : {range(1, 0, 99, 2), range(9, 100, 299, 3), range(4, 300, 16383, 2)}) {
+    std::string bytes;
+    sharding::encode(bytes, row);
+    REQUIRE(directory.apply(range_row_key(row.id), bytes));
+  }
+  const std::set<NodeId> lost{NodeId{3}, NodeId{4}, NodeId{5}};
+  const config::NodeSettings settings;
+  PlannerFacts facts;
+  facts.directory = &directory;
+  facts.settings = &settings;
+  facts.given_up = &lost;
+
+  QuorumLossPlanner planner;
+  const auto tell = [&](NodeId node, const std::vector<SurvivingReplica>& replicas) {
+    planner.told(node, decode_survivors(encode_survivors(replicas)).value());
+  };
+  tell(NodeId{1}, {{State::kLeads, range(1, 0, 199, 1), {7}}, {State::kRetained, range(2, 200, 999, 1), {5}}});
+  tell(NodeId{2}, {{State::kLeads, range(9, 100, 299, 3), {20}},
+                   {State::kRetained, range(1, 0, 199, 1), {6}},
+                   {State::kRetained, range(3, 500, 599, 2), {9}}});
+  std::map<uint32_t, std::string> pieces;
+  for (const auto& [id, row] : planner.plan_recovery_step(facts).ranges) {
+    if (!row) continue;
+    const std::string source = row->made_from.empty() ? "empty" : "node " + std::to_string(row->preferred.value);
+    pieces[row->first_slot] = sharding::bounds_text(*row) + ": " + source;
+  }
+  CHECK(pieces == std::map<uint32_t, std::string>{{0, "slots 0-99: node 1"},
+                                                  {300, "slots 300-499: node 1"},
+                                                  {500, "slots 500-599: node 2"},
+                                                  {600, "slots 600-999: node 1"},
+                                                  {1000, "slots 1000-16383: empty"}});
+}
+
+TEST_CASE("a slow link to the standby puts no node of a larger primary on probation", "[zones]") {
+  const Directory directory = directory_with_zones({"east", "east", "east", "west", "west"});
+  std::map<NodeId, LinkView> views;
+  for (const auto& [id, record] : directory.nodes()) {
+    for (const auto& [other, unused] : directory.nodes()) {
+      if (other != id) views[id].reaches.push_back(other);
+    }
+  }
+  views[NodeId{1}].slow = {NodeId{4}};  // Only a loaded link looks slow.
+  const bool is_one_node_slow = GENERATE(false, true);
+  if (is_one_node_slow) views[NodeId{2}].slow = views[NodeId{3}].slow = views[NodeId{5}].slow = {NodeId{4}};
+  NetworkDiagnosis diagnosis;
+  for (Instant now = kSecond; now < 10 * kSecond; now += 100 * kMillisecond)
+    diagnosis.update_faults_and_probations(now, without_slowness_between_zones(views, directory), 5 * kSecond);
+  for (const auto& [id, view] : views) CHECK(diagnosis.on_probation(id) == (is_one_node_slow && id == NodeId{4}));
 }
