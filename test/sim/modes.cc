@@ -64,8 +64,9 @@ std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
     return {dimensions::kSteadyClients, dimensions::kLeaderProtocol, yes_or_no("splits"), yes_or_no("workers"),
             yes_or_no("mostly-crossing")};
   if (mode == "zones")
-    return {dimensions::kZoneSizes, dimensions::kZoneReplicas, dimensions::kLeaderProtocol, dimensions::kIncident,
-            yes_or_no("flexible"),  yes_or_no("reshapes"),     yes_or_no("late-switchover")};
+    return {dimensions::kZoneSizes,       dimensions::kZoneReplicas,   dimensions::kLeaderProtocol,
+            dimensions::kIncident,        yes_or_no("flexible"),       yes_or_no("reshapes"),
+            yes_or_no("late-switchover"), yes_or_no("larger-primary"), yes_or_no("outdated-standby")};
   return {};
 }
 

@@ -30,7 +30,7 @@ struct ZonesPlan {
   consensus::Protocol protocol = consensus::Protocol::kRaft;
   Incident incident = Incident::kNone;
   Duration delay = 0;
-  bool reshapes = false, switches_in_disaster = false, primary_keeps_running = false;
+  bool reshapes = false, switches_in_disaster = false, primary_keeps_running = false, outdates_standby = false;
 
   ZonesPlan(uint64_t seed, const Aim& aim) {
     SeededRandom random(seed);
@@ -51,6 +51,8 @@ struct ZonesPlan {
     reshapes = aim.choose("reshapes", random.chance(0.7));
     switches_in_disaster = aim.choose("late-switchover", random.chance(0.25)) && west > 1;
     primary_keeps_running = random.chance(0.5);
+    if (aim.choose("larger-primary", random.chance(0.4)) && west == 2 && incident != Incident::kSwitchover) east = 3;
+    outdates_standby = aim.choose("outdated-standby", random.chance(0.4)) && !is_synchronous();
   }
 
   bool is_synchronous() const { return write_quorum == 4 || (replicas == 4 && write_quorum == 0); }
@@ -64,26 +66,28 @@ struct ZonesPlan {
     return all;
   }
 
-  static server::NodeOptions options() {
+  server::NodeOptions options() const {
     server::NodeOptions options = crossing::Cluster::quiet_options();
     options.link = {};
     options.balance = true;
     options.follow_clients = false;
     options.replace_after = kReplaceAfter;
+    if (outdates_standby) options.replica.catchup_bytes = 1 << 10;  // It then catches up by snapshots.
     return options;
   }
 
   std::string text() const {
-    return fmt::format("{} + {} nodes {} ms apart, {} with {} replicas and the write quorum {}, incident: {}{}{}", east,
-                       west, delay / kMillisecond, to_string(protocol), replicas, write_quorum, incident_name(),
-                       reshapes ? ", reshapes" : "", switches_in_disaster ? ", a late switchover" : "");
+    return fmt::format("{} + {} nodes {} ms apart, {} with {} replicas and the write quorum {}, incident: {}{}{}{}",
+                       east, west, delay / kMillisecond, to_string(protocol), replicas, write_quorum, incident_name(),
+                       reshapes ? ", reshapes" : "", switches_in_disaster ? ", a late switchover" : "",
+                       outdates_standby ? ", an outdated standby" : "");
   }
 };
 
 class ZonesLife {
  public:
   ZonesLife(uint64_t seed, const LifeOptions& options)
-      : plan_(seed, options.aim), cluster_(seed, ZonesPlan::options(), plan_.zones(), options.verbose) {
+      : plan_(seed, options.aim), cluster_(seed, plan_.options(), plan_.zones(), options.verbose) {
     report_.seed = seed;
     for (const auto& machine : cluster_.machines())
       (machine->options().zone == "east" ? primary_ : standby_).push_back(machine.get());
@@ -320,6 +324,27 @@ class ZonesLife {
     ledger_->connect(primary_);
   }
 
+  bool knows_standby_voter(SimMachine* machine) {
+    const consensus::Configuration& known = cluster_.replica(*machine, server::kSystemRange)->core().configuration();
+    const auto is_standby = [&](const consensus::Member& voter) { return count_in(standby_, {voter.node}) != 0; };
+    SimMachine* leader = cluster_.leader_of(server::kSystemRange);
+    return leader != nullptr && known == cluster_.replica(*leader, server::kSystemRange)->core().configuration() &&
+           std::ranges::any_of(known.voters, is_standby);
+  }
+
+  // The standby misses reshapes or is replaced, and has only begun to catch up when this returns.
+  void outdate_standby() {
+    set_link(standby_, true);
+    pass(random().chance(0.6) ? 8 * kSecond : kReplaceAfter + 8 * kSecond);
+    set_link(standby_, false);
+    // A standby that has lost its votes in the system range cannot be promoted until it has one again.
+    await([&] {
+      const auto knows = [&](SimMachine* machine) { return knows_standby_voter(machine); };
+      return std::ranges::all_of(standby_, knows) ? "" : "the standby gets no vote in the system range";
+    });
+    pass(random().between(0, 2000) * kMillisecond);
+  }
+
   // The standby's nodes lose the link one after another, so they know different parts of each log. Returns the time
   // before which no acknowledged write may be lost.
   Instant lose_primary() {
@@ -332,6 +357,7 @@ class ZonesLife {
     }
     ledger_->tolerates_errors = true;
     Instant safe_before = now() - kSecond;
+    if (plan_.outdates_standby && !plan_.switches_in_disaster) outdate_standby();
     if (!cluster_.directory().with_orders().empty()) count("disaster during a reshape");
     std::ranges::rotate(standby_, standby_.begin() + static_cast<ptrdiff_t>(random().below(standby_.size())));
     for (SimMachine* machine : standby_) {
@@ -389,6 +415,7 @@ class ZonesLife {
   void judge_recovery(Instant safe_before) {
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
       if (decision.text.contains("begins empty")) throw Violation(decision.text);
+      if (decision.text.contains("outdated copy")) count("range from an outdated copy");
     }
     if (ledger_->check_survivors(*any_of(standby_), safe_before) != 0) count("writes within the lag lost");
     const int64_t total = ledger_->bank_total(*any_of(standby_));
