@@ -10,6 +10,7 @@
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/node/data_plane/data_plane_facts.h"
+#include "server/node/duties/planner_driver.h"
 #include "server/node/node.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/strategy.h"
@@ -32,7 +33,14 @@ const Directory& NodeAdmin::directory() const { return state_.directory; }
 const ReadinessCheck& NodeAdmin::readiness() const { return node_.readiness(); }
 bool NodeAdmin::cluster_ready(std::string* why) const { return node_.cluster_ready(why); }
 const HealthSummary& NodeAdmin::health() const { return health_.summary(); }
-std::vector<PeerView> NodeAdmin::peers() const { return node_.peers(); }
+
+std::vector<PeerView> NodeAdmin::peers() const {
+  std::vector<PeerView> peers = node_.peers();
+  if (std::ranges::all_of(peers, &PeerView::reachable)) return peers;
+  const PlannerFacts facts = planner_.build_planner_input();
+  for (PeerView& peer : peers) peer.is_dead = facts.is_dead(peer.record.id);
+  return peers;
+}
 
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
   const NodeFacts* facts = health_.last_reported_stats(node);

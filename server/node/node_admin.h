@@ -55,6 +55,7 @@ struct PeerView {
   NodeRecord record;
   bool reachable = false;
   Incarnation incarnation;
+  bool is_dead = false;  // It has been silent for cluster.replace_after. Only NodeAdmin::peers() sets this.
 };
 
 // What a member has reported about itself.

@@ -19,14 +19,17 @@ using nlohmann::json;
 
 double fraction_of_hash_ring(uint64_t hashes) { return std::ldexp(static_cast<double>(hashes), -64); }
 
-// Where the ring alone places replicas, a drained node keeps its place on it.
-std::vector<sharding::NodeCondition> nodes_on_ring(const Directory& directory, bool ring_only) {
+// Where the ring alone places replicas, a drained node keeps its place on it. A node whose replicas are replaced has
+// none.
+std::vector<sharding::NodeCondition> nodes_on_ring(const NodeAdmin& node, bool ring_only) {
   std::vector<sharding::NodeCondition> nodes;
-  for (const auto& [id, record] : directory.nodes()) {
+  for (const PeerView& peer : node.peers()) {
+    if (peer.is_dead) continue;
+    const NodeRecord& record = peer.record;
     if (ring_only && !record.leaves()) {
-      nodes.push_back({.id = id, .zone = record.zone, .machine = record.machine});
+      nodes.push_back({.id = record.id, .zone = record.zone, .machine = record.machine});
     } else if (record.membership == Membership::kUp) {
-      nodes.push_back({.id = id});
+      nodes.push_back({.id = record.id});
     }
   }
   return nodes;
@@ -84,7 +87,7 @@ void reply_with_hash_ring(const NodeAdmin& node, const std::string& name, const 
   const auto keyspace = directory.keyspace_named(name);
   if (!keyspace) return done(no_keyspace("keyspace").reply());
   const bool ring_only = is_placed_by_ring_only(directory.keyspace(*keyspace));
-  const std::vector<sharding::NodeCondition> conditions = nodes_on_ring(directory, ring_only);
+  const std::vector<sharding::NodeCondition> conditions = nodes_on_ring(node, ring_only);
   std::vector<sharding::RingNode> members;
   std::vector<const sharding::NodeCondition*> nodes;
   for (const sharding::NodeCondition& condition : conditions) {

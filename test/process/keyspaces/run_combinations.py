@@ -152,6 +152,13 @@ def ring_hints(workspace):
     expect(used, "no key had a replica on the dead node")
 
 
+def ring_without_a_replaced_node(workspace):
+    cluster = Cluster(workspace.path, 4, {"cluster.replace_after": "2s"}).start()
+    keyspace = create_keyspace(cluster, name="carts", consensus="quorum", rebalancing="proportional", ranges=8)
+    cluster.nodes.pop().kill()
+    wait_for(lambda: follows_ring(cluster, keyspace, 3), "a ring of the three other nodes", pause=0.1)
+
+
 def flexible_quorum(workspace):
     """After a split and after a merge, two of five Multi-Paxos replicas still commit, and three still elect nobody."""
     cluster = Cluster(workspace.path, 5, {"cluster.balance": False, "cluster.wait_for_leader": "2s"}).start()
@@ -203,7 +210,7 @@ def commands_of_the_page(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (all_under_a_join, ring_join, ring_hints, flexible_quorum, commands_of_the_page):
+    for check in (all_under_a_join, ring_join, ring_hints, ring_without_a_replaced_node, flexible_quorum, commands_of_the_page):
         runner.check("combinations_" + check.__name__, check)
     runner.finish()
 
