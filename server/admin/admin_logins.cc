@@ -14,6 +14,7 @@
 #include "server/http/arguments.h"
 #include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
+#include "server/replica/range_status.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
@@ -157,6 +158,21 @@ bool has_peer_reported_users(const NodeAdmin& node) {
   });
 }
 
+// Whether the node reaches neither a leader of the system range, nor enough voters to elect one.
+bool lacks_system_quorum(const NodeAdmin& node) {
+  const std::optional<RangeStatus> system = node.replica(kSystemRange);
+  if (!system) return false;
+  size_t voters = 0, reached = 0;
+  for (const PeerView& peer : node.peers()) {
+    const NodeId id = peer.record.id;
+    if (peer.reachable && id == system->consensus.leader) return false;
+    if (!system->consensus.configuration.is_voter(id) || node.identity().given_up.contains(id)) continue;
+    ++voters;
+    reached += peer.reachable ? 1 : 0;
+  }
+  return voters != 0 && 2 * reached <= voters;
+}
+
 // Thread safety: any thread.
 bool are_users_too_old(const AdminSources& sources) {
   return sources.node->users().exceeds_staleness_limit(RealClock().now());
@@ -231,7 +247,11 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
   const Duration limit = lacks_lease ? kLeaseAwaited : users.stored() ? kUsersAwaited : kFirstUsersAwaited;
   // Callers without the role must not occupy the connections for that long, and kOutdated comes only after a long wait.
   const bool awaits_lease = lacks_lease && !admission->lacks_role && standing != kOutdated;
-  if ((standing == kAsking || awaits_lease) && (admission->waited += kUsersLook) < limit) {
+  // Nobody could tell of first users within the wait. A node that has just started does not know its peers' state yet.
+  const bool asks_in_vain = standing == kAsking && !users.stored() && users.loaded() &&
+                            lacks_system_quorum(*sources_.node) &&
+                            sources_.node->now() >= sources_.started + kFirstUsersAwaited;
+  if (((standing == kAsking && !asks_in_vain) || awaits_lease) && (admission->waited += kUsersLook) < limit) {
     sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }

@@ -101,7 +101,7 @@ def switchover(run: Run) -> Figures:
 
 
 def promotion(run: Run, has_token: bool) -> Figures:
-    """Without a token, each request of the command first waits a second to learn whether users have been created."""
+    """Without a token, each request of the command has to decide whether it can wait for news of the first users."""
     run.servers.end_servers()
     token = secrets.token_hex()
     settings: dict[str, Any] = {"cluster.ranges": MANY_RANGES, "cluster.moves_per_node": 16}
