@@ -175,9 +175,11 @@ def plan_names_a_half_that_is_outdated(workspace):
         client("SET", right, value)
         cluster.wait_caught_up(lag=0)
         for node in west:
-            node.kill()
+            node.process.send_signal(signal.SIGSTOP)  # A killed node is missed at once, and then the split is refused.
             cluster.nodes.remove(node)
         order(cluster, "/v1/ranges/1/split?slot=8192")
+        for node in west:
+            node.kill()
         split_at = get(cluster, "/v1/ranges/1")["commit"]
 
         def has_forgotten_split():
