@@ -1,4 +1,4 @@
-# A tag such as v0.32.0 makes a draft release with the tarball, the Debian package and the image, for amd64 and arm64.
+# A tag such as v0.33.0 makes a draft release with the tarball, the Debian package and the image, for amd64 and arm64.
 name: release
 on:
   push:

@@ -15,7 +15,7 @@
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/jobs.h"
-#include "server/cluster/planner/write_blocks.h"
+#include "server/cluster/status/write_blocks.h"
 #include "server/commands/rows/feed.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"

@@ -18,6 +18,7 @@
 #include "server/commands/index/query_pages.h"
 #include "server/commands/index/status_page.h"
 #include "server/commands/inner_commands.h"
+#include "server/commands/key_move/key_move_commands.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/once.h"
 #include "server/commands/scripting/script_call.h"
@@ -103,11 +104,13 @@ const CommandSpec* find_client_or_internal_command(std::string_view name) {
                                           &indexing::kIndexDrainCommand,  &indexing::kQueryRanksCommand};
   static constexpr std::array kOfFeeds{&feeds::kTakeCommand, &feeds::kAppendCommand, &feeds::kTendCommand,
                                        &feeds::kEndCommand};
+  static constexpr std::array kOfKeyMoves{&kKeyMoveReadCommand, &kKeyMovePutCommand, &kKeyMoveDeleteCommand};
   static constexpr std::array kOfNodes{&kCoordinateWritesCommand, &kCoordinateReadsCommand, &kReadKeysCommand};
   if (!is_internal(name)) return find_command(name);
   using Family = std::span<const CommandSpec* const>;
-  for (const Family family : std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfNodes, kOfRanges,
-                                                           kOfKeys, kOfSeries, kOfIndexing, kCutSteps, kOfFeeds}) {
+  for (const Family family :
+       std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfNodes, kOfRanges, kOfKeys, kOfSeries,
+                                     kOfIndexing, kCutSteps, kOfFeeds, kOfKeyMoves}) {
     if (const auto found = std::ranges::find(family, name, &CommandSpec::name); found != family.end()) return *found;
   }
   return find_queued_command(name);

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,16 @@ struct KeyspaceChoices {
     std::vector<std::string> prefixes, fields = {};
     bool unique = false;  // One of the fields is UNIQUE.
   };
+  // The keys of a running key move, until the pause of its switch has ended.
+  struct Moving {
+    uint64_t serial = 0;
+    KeyspaceId source, target;
+    std::vector<std::string> prefixes;
+  };
+  std::optional<Moving> moving;
+  bool holds_moving_keys = false;               // Commands on those keys wait. KeyMovePause decides this.
+  uint64_t switches = 0;                        // How many key moves have switched.
+  std::map<KeyspaceId, KeyspaceId> successors;  // For each converted keyspace, the one that has replaced it.
   std::vector<Published> published;
   // The key prefixes of each index, by its keyspace and name.
   std::map<std::pair<KeyspaceId, std::string>, std::vector<std::string>> index_prefixes;
@@ -47,6 +58,10 @@ struct KeyspaceChoices {
   std::vector<Rule> rules;  // Sorted by prefix, so a longer prefix comes after the one that it refines.
   bool known = true;        // False while a node that has started has not read its keyspaces yet.
 
+  KeyspaceId successor_of(KeyspaceId keyspace) const {
+    const auto found = successors.find(keyspace);
+    return found != successors.end() ? found->second : keyspace;
+  }
   KeyspaceId keyspace_of(const Selection& selected, std::string_view key) const {
     KeyspaceId keyspace = selected.keyspace;
     for (const Rule& rule : rules) {

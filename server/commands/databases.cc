@@ -162,6 +162,10 @@ EvalStatus reject_key_of_other_keyspace(EvalContext& ctx) {
 }
 }  // namespace
 
+bool has_lost_all_keys(const sharding::RangeDescriptor& range) {
+  return !range.fenced.empty() && range.fenced.front().empty();
+}
+
 bool is_key_routed_to_other_keyspace(const EvalContext& ctx, std::string_view key) {
   return ctx.database == 0 && ctx.rows.range != nullptr &&
          std::ranges::any_of(ctx.rows.range->fenced,
@@ -188,7 +192,7 @@ Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view comma
 
 Answered admit(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
   if (ctx.rows.range != nullptr && !ctx.rows.range->fenced.empty() && spec.place != CommandPlace::kHome) {
-    bool fenced = false;
+    bool fenced = has_lost_all_keys(*ctx.rows.range) && (spec.flags & (kUpkeep | kForOneReplica)) == 0;
     for_each_key(spec, argv,
                  [&](std::string_view key) { fenced = fenced || is_key_routed_to_other_keyspace(ctx, key); });
     if (fenced) return reject_key_of_other_keyspace(ctx);

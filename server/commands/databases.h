@@ -33,6 +33,8 @@ uint32_t selected_database_number(const EvalContext& ctx);
 Answered enter_database(EvalContext& ctx, uint8_t database);
 // Enters a database by the number that a client has sent. A keyspace without databases takes only its own number.
 Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view command);
+// Whether the range's keyspace is being converted, and its successor serves all keys or is about to.
+bool has_lost_all_keys(const sharding::RangeDescriptor& range);
 // Whether a prefix rule gives the key to another keyspace.
 bool is_key_routed_to_other_keyspace(const EvalContext& ctx, std::string_view key);
 // Checks a client's command before it runs, also in a script or transaction. The command is refused if a prefix rule

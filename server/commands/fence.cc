@@ -14,6 +14,7 @@ constexpr auto kExemptCommands = std::to_array<std::string_view>({
     "\001EXPIREDUE", "\001EVICT",  // They find nothing to delete.
     "\001INDEXPASS", "\001INDEXDRAIN", "\001TERMS",  // They change only indexes.
     "\001PROBE", "\001FEEDTAKE",                     // They change no key.
+    "\001MOVEPUT", "\001MOVEDELETE",                 // They check the fence themselves.
 });
 }  // namespace
 

@@ -26,7 +26,9 @@ void Coordination::tick(Instant now) {
   transactions_.tick();
   index_builds_.poll_unfinished_index_builds();
   system_rows_.import_watch().update_fences_once_caught_up();
-  if (!hub_.keyspaces.imports.empty()) {
+  key_move_pause_.follow_directory();
+  key_mover_.advance_later();
+  if (!hub_.keyspaces.imports.empty() || hub_.keyspaces.moving) {
     system_rows_.import_watch().confirm_import_for_leaders();
     // This keeps the lease, without which leased_import() refuses the import's writes.
     (void)system_rows_.check_freshness_and_renew_lease();
@@ -61,7 +63,10 @@ void Coordination::on_directory_changed() {
   system_rows_.reload_settings_from_directory();
   store_.apply_keyspace_settings();
   size_limits_.sync_limits_with_directory();
-  if (!hub_.keyspaces.imports.empty()) system_rows_.import_watch().confirm_import_for_leaders();
+  key_move_pause_.follow_directory();
+  key_mover_.advance_later();
+  if (!hub_.keyspaces.imports.empty() || hub_.keyspaces.moving)
+    system_rows_.import_watch().confirm_import_for_leaders();
   // Persist the change, so that after a restart the node knows at once whether compactions must keep expired rows.
   if (imports != hub_.keyspaces.imports) store_.flush_system_range();
 }

@@ -10,6 +10,8 @@
 #include "server/coordination/cut/rdb_exports.h"
 #include "server/coordination/indexes/index_build_monitor.h"
 #include "server/coordination/indexes/index_maintenance.h"
+#include "server/coordination/moves/key_move_pause.h"
+#include "server/coordination/moves/key_mover.h"
 #include "server/coordination/shared/cluster_pub_sub.h"
 #include "server/coordination/shared/cluster_user_store.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -46,13 +48,13 @@ class Coordination : DataPlanePart {
   CommandRouter& router() { return router_; }
   ClusterPubSub& pub_sub() { return pub_sub_; }
   SystemRowStore& system_rows() { return system_rows_; }
-  const ClusterUserStore& user_store() const { return user_store_; }
   ClusterUserStore& user_store() { return user_store_; }
   SizeLimits& size_limits() { return size_limits_; }
   TransactionCoordinator& transactions() { return transactions_; }
   IndexMaintenance& index_maintenance() { return index_maintenance_; }
   CutImages& cut_images() { return cut_images_; }
   ConsistentCutCoordinator& cuts() { return cuts_; }
+  KeyMover& key_mover() { return key_mover_; }
   AdminCommandRunner& admin_commands() { return admin_commands_; }
 
  private:
@@ -71,6 +73,8 @@ class Coordination : DataPlanePart {
   IndexBuildMonitor index_builds_{*this, store_.ranges(), range_router_, system_rows_};
   ConsistentCutCoordinator cuts_{*this, store_.ranges(), range_router_, cut_images_};
   RdbExports exports_{*this, cuts_, hub_};
+  KeyMover key_mover_{*this, store_.ranges(), range_router_, cuts_};
+  KeyMovePause key_move_pause_{*this, range_router_, hub_};
   CommandRouter router_;
   AdminCommandRunner admin_commands_{loop_, router_};
 };

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/cluster/planner/job_history.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/state/identity.h"
+#include "server/cluster/status/job_history.h"
 #include "server/cluster/wire/health_report.h"
 #include "server/cluster/wire/node_facts.h"
 #include "server/coordination/clients/prefix_search.h"

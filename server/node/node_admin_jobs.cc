@@ -11,7 +11,7 @@
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/leader_zones.h"
-#include "server/cluster/planner/write_blocks.h"
+#include "server/cluster/status/write_blocks.h"
 #include "server/coordination/cache/size_limits.h"
 #include "server/node/node.h"
 #include "server/node/node_admin.h"

@@ -2,12 +2,14 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/rows/feed.h"
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_families.h"
 #include "server/commands/rows/row_format.h"
+#include "server/replica/commit/change_log.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/tablet.h"
@@ -157,6 +159,7 @@ void RangeStore::apply_settings_to_new_replica(Replica& replica) {
   apply_retention_and_windows(replica);
   if (!is_default(replica.keyspace())) apply_strategy_and_compression(replica);
   apply_durability(replica);
+  apply_key_move(replica);
 }
 
 void RangeStore::drop_state_of_removed_replica(RangeId range) {
@@ -181,7 +184,10 @@ void RangeStore::destroy_replica_for_rebuild(RangeId range) {
 void RangeStore::reconcile_with_directory() {
   ranges_.stir();
   if (node_.directory_loaded) {
-    for (const auto& [id, replica] : ranges_.all()) apply_durability(*replica);
+    for (const auto& [id, replica] : ranges_.all()) {
+      apply_durability(*replica);
+      apply_key_move(*replica);
+    }
   }
   if (node_.directory_loaded && keyspaces_ != node_.directory.keyspaces()) {
     const bool first = std::exchange(keyspaces_, node_.directory.keyspaces()).empty();
@@ -222,6 +228,22 @@ void RangeStore::apply_keyspace_settings() {
 
 void RangeStore::apply_durability(Replica& replica) {
   if (replica.range() != kSystemRange && !replica.convergent()) replica.set_gate(node_.gate(replica.keyspace()));
+}
+
+void RangeStore::apply_key_move(Replica& replica) {
+  const std::optional<KeyMove>& move = node_.directory.key_moves().running;
+  const ChangeLog* log = replica.applier().change_log();
+  if (!move || move->has_switched() || move->source != replica.keyspace() || replica.range() == kSystemRange) {
+    if (log != nullptr) replica.applier().set_change_log(nullptr);
+    return;
+  }
+  if (log != nullptr && log->move() == move->serial) return;
+  std::shared_ptr<ChangeLogMemory> memory = change_log_memory_.lock();
+  if (!memory) {
+    const uint64_t bytes_max = std::min(node_.options.change_log_bytes, node_.memory->total() / 8);
+    change_log_memory_ = memory = std::make_shared<ChangeLogMemory>(*node_.memory, bytes_max);
+  }
+  replica.applier().set_change_log(std::make_shared<ChangeLog>(move->serial, move->prefixes, std::move(memory)));
 }
 
 void RangeStore::apply_retention_and_windows(Replica& replica) {

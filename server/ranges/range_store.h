@@ -20,6 +20,8 @@ class DurableWriter;
 
 namespace cairn::server {
 
+class ChangeLogMemory;
+
 // What the parts of a RangeStore need of the folders above them.
 class RangeStoreHost : public RangeObserver, public ConvergentHost {
  public:
@@ -66,6 +68,7 @@ class RangeStore : DataPlanePart {
   void apply_strategy_and_compression(Replica& replica);
   void apply_retention_and_windows(Replica& replica);
   void apply_durability(Replica& replica);
+  void apply_key_move(Replica& replica);
 
   const DataPlaneEnvironment& env_;
   DataPlaneHost& node_host_;
@@ -79,7 +82,8 @@ class RangeStore : DataPlanePart {
   Ranges ranges_{*this, storage_, replica_host_, host_, convergent_, repairs_, splits_and_merges_};
   SplitsAndMerges splits_and_merges_{*this, storage_, ranges_, replica_host_};
   LogTruncation log_truncation_{ranges_};
-  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;  // The keyspaces as reconcile_with_directory() has last seen them.
+  std::weak_ptr<ChangeLogMemory> change_log_memory_;  // The change logs of the replicas own it.
+  std::map<KeyspaceId, KeyspaceRecord> keyspaces_;    // The keyspaces as reconcile_with_directory() has last seen them.
 };
 
 }  // namespace cairn::server

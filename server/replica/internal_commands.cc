@@ -9,6 +9,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
+#include "server/replica/commit/key_move_reads.h"
 #include "server/replica/leadership.h"
 #include "storage/tablet/tablet.h"
 
@@ -89,6 +90,10 @@ Handled count_database_keys(const Context& leader, const CommandCall& call, Resp
   return ReplyDelivery::kDeferred;
 }
 
+Handled answer_key_move_read(const Context& leader, const CommandCall& call, RespWriter& reply) {
+  return leader.commands.read_for_key_move(call, reply);
+}
+
 Handled submit_operator_request(const Context& leader, const CommandCall& call, RespWriter& /*reply*/) {
   leader.replica.host.request(call.argv.back(), call.target);
   return ReplyDelivery::kDeferred;
@@ -133,6 +138,7 @@ constexpr std::array kRows{
     Row{.spec = &kCountGenerationCommand, .handler = &count_range_keys, .checks_generation = true},
     Row{.spec = &kCountDatabaseCommand, .handler = &count_database_keys},
     Row{.spec = &kFlushGenerationCommand, .checks_generation = true},
+    Row{.spec = &kKeyMoveReadCommand, .handler = &answer_key_move_read},
     Row{.spec = &kRequestCommand, .handler = &submit_operator_request},
     Row{.spec = &kCoordinateWritesCommand, .handler = &hand_to_node},
     Row{.spec = &kCoordinateReadsCommand, .handler = &hand_to_node},
@@ -156,6 +162,10 @@ InternalCommands::Handled InternalCommands::execute(const CommandCall& call, Res
     reply.raw(kReshaped);
     return ReplyDelivery::kWritten;
   }
+  if (counts_keys(call) && has_lost_all_keys(leader_.replica.shape)) {
+    reply.error(kFenced);
+    return ReplyDelivery::kWritten;
+  }
   return row.handler != nullptr ? row.handler(leader_, call, reply) : std::nullopt;
 }
 
@@ -165,12 +175,12 @@ bool counts_keys(const CommandCall& call) {
 
 void InternalCommands::count_keys(const CommandCall& call) {
   const uint64_t order = leader_.batches.next_order();
-  counting_.emplace(order, call);
+  waiting_.emplace(order, call);
   (void)leader_.runner.expiry().delete_due_keys(kExpiredBeforeCount);
   // End the batch here, so that the count includes the earlier commands and none of the later ones.
   leader_.batches.propose_open();
   auto counted = life_.guard([this, order](Result<storage::RowSum> result) {
-    const OwnedCommand command = std::move(counting_.extract(order).mapped());
+    const OwnedCommand command = std::move(waiting_.extract(order).mapped());
     std::vector<std::string_view> argv;
     const CommandCall call = command.call(argv);
     if (!leader_.runner.leads()) return leader_.replica.replies.redispatch(call, leader_.replica.range);
@@ -184,8 +194,38 @@ void InternalCommands::count_keys(const CommandCall& call) {
   leader_.batches.after(leader_.batches.newest(), [this, counted] { leader_.replica.tablet.count(counted); });
 }
 
+// No quorum confirms the reply. Applied entries are committed, and the reply says up to which one it goes.
+ReplyDelivery InternalCommands::read_for_key_move(const CommandCall& call, RespWriter& reply) {
+  ReplicaState& replica = leader_.replica;
+  const std::optional<KeyMoveRead> read = KeyMoveRead::decode(call.argv.back());
+  if (!read || !replica.self.applier().sound() || !can_answer_key_move_read(replica, *read)) {
+    reply.error("TRYAGAIN the leader of a range is catching up");
+    return ReplyDelivery::kWritten;
+  }
+  KeyMoveReply answer = begin_key_move_reply(replica, replica.self.applier().change_log(), *read);
+  if (answer.is_lost || read->kind == KeyMoveRead::Kind::kChanges) {
+    reply.bulk(answer.encode());
+    return ReplyDelivery::kWritten;
+  }
+  const uint64_t order = leader_.batches.next_order();
+  waiting_.emplace(order, call);
+  storage::FetchRequest request = rows_for_key_move_read(replica, *read);
+  const storage::RowPage page = request.prefixes.empty() ? storage::RowPage() : request.prefixes.front();
+  auto fetched = [this, order, read = *read, page, answer](const Result<storage::FetchResult>& result) mutable {
+    const auto command = waiting_.extract(order);
+    if (result) add_rows_to_key_move_reply(read, page, *result, answer);
+    answer.version_counter = leader_.replica.tablet.applied().version_counter;
+    std::string bytes;
+    RespWriter writer(bytes, 2);
+    result ? writer.bulk(answer.encode()) : writer.error("ERR reading rows failed: " + result.error().message);
+    if (command) leader_.replica.replies.deliver(command.mapped().target(), bytes);
+  };
+  replica.tablet.fetch(std::move(request), life_.guard(std::move(fetched)));
+  return ReplyDelivery::kDeferred;
+}
+
 void InternalCommands::end(ReplyGate::Leftovers& left) {
-  for (auto& [order, command] : std::exchange(counting_, {})) left.again.push_back({order, std::move(command)});
+  for (auto& [order, command] : std::exchange(waiting_, {})) left.again.push_back({order, std::move(command)});
 }
 
 }  // namespace cairn::server

@@ -36,14 +36,16 @@ class InternalCommands {
   Handled execute(const CommandCall& call, RespWriter& reply);
   // Answers with the number of keys in the range (its part of DBSIZE), once all earlier writes are applied.
   void count_keys(const CommandCall& call);
+  // Answers a kKeyMoveReadCommand from the applied rows.
+  ReplyDelivery read_for_key_move(const CommandCall& call, RespWriter& reply);
   // Adds the unanswered commands to `left`, so that the next leader runs them.
   void end(ReplyGate::Leftovers& left);
 
  private:
   const Context leader_;
   const Lifetime& life_;
-  // The commands that wait for the tablet to count its keys, by their order of arrival.
-  std::map<uint64_t, OwnedCommand> counting_;
+  // The commands that wait for the tablet to count its keys or to read rows, by their order of arrival.
+  std::map<uint64_t, OwnedCommand> waiting_;
 };
 
 bool counts_keys(const CommandCall& call);  // Whether the tablet answers the call with its number of keys.

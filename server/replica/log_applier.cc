@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
+#include "server/replica/commit/change_log.h"
 #include "server/replica/leadership.h"
 
 namespace cairn::server {
@@ -126,6 +127,8 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
     return skip_entry_and_fail_replica(applied.error());
   }
   replica_.intents.update_from_applied_writes(part);
+  if (change_log_) [[unlikely]]
+    change_log_->record(entry.index, part);
   if (const auto expiring = replica_.expiring_keys.lock()) expiring->update_from_applied_writes(part);
   if (replica_.range.value == 0 && !part.empty()) replica_.host.applied(replica_.self, part);
   // The number of operations in a whole entry is estimated from its size.
@@ -178,6 +181,7 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
 // with.
 bool LogApplier::skip_entry_and_fail_replica(const Error& error) {
   skipped_ = true;
+  if (change_log_) change_log_->forget_up_to(replica_.core().commit_index());
   replica_.write_receipts.missed_up_to(replica_.core().commit_index());
   replica_.host.schedule_replica_repair(replica_.self, error);
   return true;
@@ -233,6 +237,7 @@ void LogApplier::end_install(bool ok, const storage::AppliedPosition& position, 
   parts_applied_ = part_place_ = 0;
   replica_.intents.reset_to_unloaded();
   skipped_ = false;
+  if (change_log_) change_log_->forget_up_to(position.index);
   load_descriptor_from_tablet();
   if (!replica_.shape.feed.empty()) replica_.due_keys.keep_expired_rows_for_feed(position.time_ms);
   replica_.receipts.missed_up_to(position.index);
@@ -253,6 +258,12 @@ void LogApplier::end_reshape() {
     if (leadership_) leadership_->give_up_pending();
   }
   apply_later();
+}
+
+void LogApplier::set_change_log(std::shared_ptr<ChangeLog> log) {
+  change_log_ = std::move(log);
+  const LogIndex applied = replica_.tablet.applied().index;
+  if (change_log_) change_log_->forget_up_to(parts_applied_ != 0 ? applied.next() : applied);
 }
 
 bool LogApplier::shape_flushed() const { return replica_.tablet.flushed().index >= shape_index_; }

@@ -7,6 +7,7 @@
 
 namespace cairn::server {
 
+class ChangeLog;
 class Leadership;
 
 // Commands wait during the final flush of a split or merge. Up to this many earlier flushes make that one small.
@@ -55,6 +56,10 @@ class LogApplier {
   void prepare_merge();
   bool is_prepared_for_merge() const { return merge_flushes_ == kPreparingFlushesMax && shape_flushed(); }
 
+  // From the next entry on, the changes of the keys that a key move copies go into `log`. Null ends that.
+  void set_change_log(std::shared_ptr<ChangeLog> log);
+  const ChangeLog* change_log() const { return change_log_.get(); }
+
  private:
   void apply_deferred_entries();
   void apply_next_slice();
@@ -70,6 +75,7 @@ class LogApplier {
   size_t deferred_ = 0;
   size_t parts_applied_ = 0;  // How many operations of the first waiting entry are applied.
   size_t part_place_ = 0;     // How many bytes of that entry's operations are applied.
+  std::shared_ptr<ChangeLog> change_log_;
   bool applying_later_ = false;
   bool blank_, installing_ = false, reshaping_ = false;
   bool skipped_ = false;  // An entry could not be applied.

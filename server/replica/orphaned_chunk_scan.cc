@@ -16,7 +16,9 @@ constexpr Duration kPauseBetweenScanPages = 20 * kMillisecond;  // All ranges of
 
 void OrphanedChunkScan::start_if_needed() {
   const uint64_t last_version = replica_.tablet.applied().version_counter;
-  if (has_given_versions(last_version) && !replica_.convergent()) finder_.emplace(last_version);
+  // A key move copies the chunks of a value before the row that refers to them.
+  if (has_given_versions(last_version) && !replica_.convergent() && replica_.retention.import == 0)
+    finder_.emplace(last_version);
 }
 
 // The scan waits for kListedChunksLevel. Until then, a later leader could leave new orphans in the part already

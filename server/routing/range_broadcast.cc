@@ -49,7 +49,7 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     CAIRN_ASSERT_MSG(open_ == 0, "a round begins only when the last one has ended");
     if (!writes_) replies_.clear();
     error_ = range_router_.has_complete_range_map(keyspace_) ? "" : kReshaped;
-    if (range_router_.is_keyspace_deleted(keyspace_)) error_ = kKeyspaceDeleted;
+    if (range_router_.is_keyspace_deleted(keyspace_)) error_ = range_router_.deleted_keyspace_error(keyspace_);
     std::vector<sharding::RangeMap::Span> spans;
     for (const sharding::RangeMap::Span& span : ranges_.map().spans(keyspace_)) {
       const WrittenRows::Share written = written_.share_of(keyspace_, span);
@@ -171,7 +171,8 @@ class Rounds : public std::enable_shared_from_this<Rounds> {
     if (--open_ > 0) return;
     if (error_.empty()) return question_.done(replies_, {});
     // The keyspace is gone, so partial effects do not matter.
-    if (range_router_.is_keyspace_deleted(keyspace_)) return question_.done(replies_, kKeyspaceDeleted);
+    if (range_router_.is_keyspace_deleted(keyspace_))
+      return question_.done(replies_, range_router_.deleted_keyspace_error(keyspace_));
     if (paged_ || outcome_of(error_) != Outcome::kRangeChanged || !learns_of_changes() ||
         !range_router_.awaited(question_.call.target))
       return question_.done(replies_,

@@ -7,6 +7,7 @@
 
 #include "server/call/outcome.h"
 #include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/eviction.h"
 #include "server/commands/inner_commands.h"
@@ -27,6 +28,11 @@ void record_indeterminate_metrics(std::string_view reply, IndeterminateMetrics& 
   const Outcome outcome = outcome_of(reply);
   if (outcome == Outcome::kShortOfCopies) metrics.durability.add_owned();
   if (outcome == Outcome::kUnknown) (tells_of_silence(reply) ? metrics.no_majority : metrics.cannot_tell).add_owned();
+}
+
+// The replica leads its range, even if it takes no commands just now.
+bool is_elected_leader(const Replica* replica) {
+  return replica != nullptr && !replica->convergent() && replica->is_elected();
 }
 }  // namespace
 
@@ -137,7 +143,7 @@ void RangeRouter::redispatch(const CommandCall& call, RangeId range) {
   if (target.kind == Kind::kPeer) {
     // A leader also returns commands while it logs a split or a similar change. It names itself, so that the origin
     // does not conclude that the range has no leader.
-    if (is_elected_leader(range)) return refuse_with_leader_hint(target, range, node_.identity.node);
+    if (is_elected_leader(ranges_.find(range))) return refuse_with_leader_hint(target, range, node_.identity.node);
     return refuse_with_leader_hint(target, range, is_convergent(range) ? NodeId{} : leader_of(range));
   }
   // No other leader can confirm what this one has read without locks.
@@ -176,11 +182,6 @@ bool RangeRouter::can_run_locally(const Replica* replica, const CommandCall& cal
   return call.target.kind == ReplyTarget::Kind::kPeer ? convergent_.can_coordinate(range) : leads(range);
 }
 
-bool RangeRouter::is_elected_leader(RangeId range) const {
-  const Replica* replica = ranges_.find(range);
-  return replica != nullptr && !replica->convergent() && replica->is_elected();
-}
-
 bool RangeRouter::is_behind(const OwnedCommand& command) const {
   std::vector<std::string_view> argv;
   return command.target().kind == ReplyTarget::Kind::kSession &&
@@ -188,7 +189,7 @@ bool RangeRouter::is_behind(const OwnedCommand& command) const {
 }
 
 bool RangeRouter::counts_as_led(RangeId range) const {
-  if (is_elected_leader(range)) return true;
+  if (is_elected_leader(ranges_.find(range))) return true;
   if (range == kSystemRange || range == kAnyRange || !node_.directory_loaded) return false;
   const sharding::RangeDescriptor* row = node_.directory.find_range(range);
   if (row == nullptr || row->order.kind == sharding::RangeOrder::Kind::kSplit || row->order.merges()) return true;
@@ -292,6 +293,10 @@ bool RangeRouter::is_keyspace_deleted(KeyspaceId keyspace) const {
   return !is_default(keyspace) && node_.directory_loaded && node_.directory.deleted(keyspace);
 }
 
+std::string_view RangeRouter::deleted_keyspace_error(KeyspaceId keyspace) const {
+  return node_.directory.key_moves().successors.contains(keyspace) ? kKeyspaceConverted : kKeyspaceDeleted;
+}
+
 bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {
   const auto spans = ranges_.map().spans(keyspace);
   if (spans.size() != 1 || sharding_bits(keyspace) != 0 || !has_complete_range_map(keyspace)) return false;
@@ -301,18 +306,19 @@ bool RangeRouter::is_single_range_keyspace(KeyspaceId keyspace) const {
 
 Destination RangeRouter::destination(const OwnedCommand& command, RangeId range) {
   if (range == kSystemRange) return {.range = range};
-  if (is_keyspace_deleted(command.place().keyspace)) return {Destination::Kind::kDeleted};
+  if (const KeyspaceId keyspace = command.place().keyspace; is_keyspace_deleted(keyspace))
+    return {Destination::Kind::kGone, {}, deleted_keyspace_error(keyspace)};
   if (!goes_by_slot(*command.spec())) {
     const bool gone = has_complete_range_map() && !ranges_.map().has(range);
-    return {gone ? Destination::Kind::kReshaped : Destination::Kind::kRange, range};
+    return {gone ? Destination::Kind::kGone : Destination::Kind::kRange, range, kReshaped};
   }
   const std::optional<RangeId> now = find_range_for_key(command.place(), command.key());
   if (!now) return {Destination::Kind::kUnknown};
   if (has_split(command.place()))
-    return {command.spec() == &kAttemptCommand ? Destination::Kind::kReshaped : Destination::Kind::kSplit, *now};
+    return {command.spec() == &kAttemptCommand ? Destination::Kind::kGone : Destination::Kind::kSplit, *now, kReshaped};
   // A transaction attempt is tied to a term and log index of its range, so it cannot follow its key to another range.
   const bool bound = now != range && command.spec() == &kAttemptCommand;
-  return {bound ? Destination::Kind::kReshaped : Destination::Kind::kRange, *now};
+  return {bound ? Destination::Kind::kGone : Destination::Kind::kRange, *now, kReshaped};
 }
 
 // ---- delivering replies ----

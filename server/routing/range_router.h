@@ -77,6 +77,8 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   }
   bool has_complete_range_map(KeyspaceId keyspace = {}) const;
   bool is_keyspace_deleted(KeyspaceId keyspace) const;
+  // The reply to a command for a deleted keyspace. If that was converted, the client may try again.
+  std::string_view deleted_keyspace_error(KeyspaceId keyspace) const;
   // Whether it is a hash keyspace in which one range has all slots.
   bool is_single_range_keyspace(KeyspaceId keyspace) const;
   // Whether the command needs all keys of its keyspace in one range, while the keyspace does not have a single range.
@@ -129,8 +131,6 @@ class RangeRouter final : DataPlanePart, public ReplicaReplies, private Forwardi
   // `replica` is the local one, or null.
   NodeId next_node_to_ask(RangeId range, const Replica* replica, const std::set<NodeId>* refusers) const;
   bool is_convergent(RangeId range) const;
-  // This node is the leader of the range, even if it takes no commands just now.
-  bool is_elected_leader(RangeId range) const;
 
   Ranges& ranges_;
   ConvergentRanges& convergent_;

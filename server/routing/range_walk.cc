@@ -89,6 +89,10 @@ void RangeWalk::find_position(uint64_t cursor, ReplyDone next) {
   send(argv, {kCursorKeyspace, sharding::key_slot(key)}, [this, next = std::move(next)](std::string_view reply) {
     const ReplyHead position = take_head(reply);
     if (position.type == '$' && position.number >= 0) return next(position.text);
+    if (moves_.was_converted) {
+      rewind();
+      return ask();
+    }
     fail(is_ordered(place_.keyspace) ? "ERR invalid cursor: in an ordered keyspace a cursor holds for an hour"
                                      : "ERR invalid cursor: within a tag a cursor holds for an hour");
   });

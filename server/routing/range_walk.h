@@ -28,6 +28,13 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   RangeWalk(const Loop& loop, Ask ask, const CommandCall& call, ReplyDone done, MemoryBudget* memory = nullptr);
   virtual ~RangeWalk() = default;
 
+  // What key moves have done to the keyspace.
+  struct Moves {
+    bool was_converted = false;  // A cursor may be one of its predecessor. SCAN then starts over.
+    bool has_old_rows = false;   // Some of its rows belong to keys that are in another keyspace now.
+  };
+  void set_moves(Moves moves) { moves_ = moves; }
+
  protected:
   static constexpr uint64_t kReplyMax = 256U << 20;  // The largest reply, in bytes.
   static constexpr std::string_view kBadPage = "ERR internal error: the keys of a range could not be read";
@@ -46,7 +53,8 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   // Stores a position that does not fit into a cursor's number, for an hour, in the keyspace `cursors`. `next` gets a
   // cursor of that slot which names it.
   void keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t cursor)> next);
-  // Gives `next` the position that keep_position() has stored for the cursor. If there is none, the walk fails.
+  // Gives `next` the position that keep_position() has stored for the cursor. If there is none, the walk fails or
+  // starts over.
   void find_position(uint64_t cursor, ReplyDone next);
   void filter_by(const ScanOptions& options);
   bool scan_goes_on(uint64_t keys_left, uint64_t bytes);
@@ -58,6 +66,7 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   const int proto_;
   const ReplyDone done_;
   std::string pattern_ = "*", type_;
+  Moves moves_;
 
  private:
   std::string cursor_storage_key(uint64_t cursor) const;

@@ -124,6 +124,7 @@ auto CommandAdmission::check(IncomingCommand& incoming) -> Verdict {
   if (verdict == kRun) verdict = check_client_pause(incoming);
   if (verdict == kRun) verdict = check_metadata_is_current(incoming);
   if (verdict == kRun) verdict = check_database_has_keyspace(incoming);
+  if (verdict == kRun) verdict = check_keys_are_not_switching(incoming);
   if (verdict == kRun) verdict = begin_trace_or_refuse(incoming);
   return verdict == kRun ? check_syntax_and_permissions(incoming) : verdict;
 }
@@ -232,6 +233,11 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   return lazy_keyspaces_.concern(*incoming.command.spec) ? ensure_keyspace_or_postpone(incoming) : kRun;
 }
 
+[[gnu::always_inline]] inline auto CommandAdmission::check_keys_are_not_switching(const IncomingCommand& incoming)
+    -> Verdict {
+  return moving_keys_.is_needed() ? follow_key_move_or_postpone(incoming.command) : kRun;
+}
+
 // This comes after all checks that wait, because a command that is checked again would begin a second trace.
 [[gnu::always_inline]] inline auto CommandAdmission::begin_trace_or_refuse(IncomingCommand& incoming) -> Verdict {
   if (!sender_.prefixes().traces) [[likely]]
@@ -305,17 +311,28 @@ auto CommandAdmission::ensure_keyspace_or_postpone(const IncomingCommand& incomi
   if (!passes_arity_auth_port_checks(incoming.command) || !has_lazy_keyspaces(sink_) || hub_.shared == nullptr)
     return kRun;
   if (client_.login.restricted && guard_of(client_, sink_).find_denial(incoming.received)) return kRun;
-  lazy_keyspaces_.switch_to_created_keyspaces([this](const Invocation& queued) {
-    replies_.set_muted(true);  // The client has received QUEUED for it already.
-    transactions_.queue(queued);
-    replies_.set_muted(client_.replies_off);
-  });
+  lazy_keyspaces_.switch_to_created_keyspaces([this](const Invocation& queued) { queue_again_without_reply(queued); });
   const LazyKeyspaces::Input input{input_.consumed() + incoming.input_bytes, input_.consumed() + input_.size(),
                                    client_ended_, incoming.has_token};
   const std::optional<std::string_view> error = lazy_keyspaces_.ensure_keyspace_for(
       incoming.command, input, *hub_.shared, [&hub = hub_, id = client_.id] { hub.resume(id); });
   if (!error) return postpone();
   return error->empty() ? kRun : record_refusal(kUnavailable, *error);
+}
+
+[[gnu::noinline]] auto CommandAdmission::follow_key_move_or_postpone(const Invocation& command) -> Verdict {
+  moving_keys_.follow_switches([this](const Invocation& queued) { queue_again_without_reply(queued); });
+  const bool is_concerned = passes_arity_auth_port_checks(command) && moving_keys_.concerns(command);
+  if (is_concerned && hub_.keyspaces.holds_moving_keys) return postpone();
+  moving_keys_.note_admitted(is_concerned);
+  return kRun;
+}
+
+// The client has received QUEUED for the command already.
+void CommandAdmission::queue_again_without_reply(const Invocation& queued) {
+  replies_.set_muted(true);
+  transactions_.queue(queued);
+  replies_.set_muted(client_.replies_off);
 }
 
 // A command that will be refused whatever the state of the cluster is gets its error at once.

@@ -9,6 +9,7 @@
 #include "server/session/lazy_keyspaces.h"
 #include "server/session/login_check.h"
 #include "server/session/parts/input_buffer.h"
+#include "server/session/parts/moving_key_gate.h"
 #include "server/session/session_transaction.h"
 
 namespace cairn::server {
@@ -75,6 +76,11 @@ class CommandAdmission {
     client_gave_up_ = client_gave_up_ || gave_up;
   }
   bool client_ended() const { return client_ended_; }
+  // See Session::uses_moving_keys(). A blocked command follows its keys by itself.
+  bool uses_moving_keys() const {
+    return sender_.barrier() != Barrier::Kind::kBlocked &&
+           moving_keys_.has_unanswered(sender_.barrier() == Barrier::Kind::kHeld);
+  }
 
  private:
   using enum Verdict;
@@ -88,6 +94,7 @@ class CommandAdmission {
   Verdict check_client_pause(const IncomingCommand& incoming);
   Verdict check_metadata_is_current(const IncomingCommand& incoming);
   Verdict check_database_has_keyspace(const IncomingCommand& incoming);
+  Verdict check_keys_are_not_switching(const IncomingCommand& incoming);
   Verdict begin_trace_or_refuse(IncomingCommand& incoming);
   Verdict check_syntax_and_permissions(const IncomingCommand& incoming);
   Verdict check_subcommand_and_arity(const Invocation& command);
@@ -99,6 +106,8 @@ class CommandAdmission {
   Verdict check_once_and_trace_usage(const IncomingCommand& incoming);
 
   Verdict ensure_keyspace_or_postpone(const IncomingCommand& incoming);
+  Verdict follow_key_move_or_postpone(const Invocation& command);
+  void queue_again_without_reply(const Invocation& queued);
   bool passes_arity_auth_port_checks(const Invocation& command);
   Verdict postpone();
   Verdict record_refusal(Refusal::Cause cause, std::string_view error);
@@ -112,6 +121,7 @@ class CommandAdmission {
   TransactionCommands& transactions_;
   LoginCheck& login_;
   LazyKeyspaces lazy_keyspaces_{client_, hub_.keyspaces};
+  MovingKeyGate moving_keys_{client_, replies_, hub_.keyspaces};
   Refusal refusal_;
   bool postponed_ = false;
   bool client_ended_ = false;

@@ -121,6 +121,8 @@ class Session {
   bool postponed() const { return admission_.postponed(); }
   void resume();
   bool blocked() const { return sender_.barrier() == Barrier::Kind::kBlocked || postponed(); }
+  // Whether a command has begun and is not answered yet that may use the keys of a running key move.
+  bool uses_moving_keys() const { return admission_.uses_moving_keys(); }
   // The node stops: blocking commands end as if their time was over.
   void stop_blocking() { dispatcher_.stop_blocking(); }
 

@@ -12,7 +12,8 @@ function cancelJob(job) {
 
 function jobLine(job) {
   const { done, total, unit } = job.progress;
-  const amount = unit === "bytes" ? sizeText(done) + " of " + sizeText(total) : `${done} of ${count(total, "range")}`;
+  const amounts = { bytes: sizeText(done) + " of " + sizeText(total), percent: done + " %" },
+    amount = amounts[unit] ?? `${done} of ${count(total, "range")}`;
   const what = holding("span", "", make("span", "tag " + job.state, job.state), " " + sentence(job.text));
   what.append(...job.blocked_by.map((why) => make("small", "", sentence(why))));
   const cancel = action("Cancel…", "Cancel " + job.id, () => cancelJob(job));

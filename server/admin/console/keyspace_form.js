@@ -1,4 +1,4 @@
-// Makes a keyspace, or changes one. The node judges the choices.
+// Makes a keyspace, changes one, or converts one. The node judges the choices.
 import { ask, askJson, explained } from "./api.js";
 import { $, holding, isConvergent as convergent, make, state } from "./page.js";
 import { exactSize, sentence, SIZE_UNITS } from "./text.js";
@@ -22,13 +22,22 @@ function parseSize(text) {
 }
 
 // `name`: the member of the request. `fixed`: it is chosen at the creation only. `applies`: to a keyspace with these
-// choices. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node; only one
+// choices. `converts`: a conversion changes it. `read`: from the keyspace. `write`: for the request. An empty field leaves the choice to the node; only one
 // that is `nullable` can be emptied later.
 const FIELDS = [
   { name: "name", label: "Name", fixed: true, required: true },
-  { name: "consensus", label: "Consensus", fixed: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
-  { name: "sharding", label: "Sharding", fixed: true, choices: ["hash", "whole", "range", "compound"] },
+  { name: "consensus", label: "Consensus", fixed: true, converts: true, choices: ["raft", "multipaxos", "zab", ...CONVERGENT] },
+  { name: "sharding", label: "Sharding", fixed: true, converts: true, choices: ["hash", "whole", "range", "compound"] },
   { name: "ranges", label: "Ranges", fixed: true, most: 1024, usual: "16, or 64 on a leaderless ring", applies: (k) => ["hash", "compound"].includes(k.sharding) },
+  { name: "prefixes", label: "Key prefix", fixed: true, usual: "none, or page:", read: (k) => k.prefixes.join(" "), write: (text) => [text] },
+  {
+    name: "move_keys",
+    label: "Move existing keys",
+    fixed: true,
+    choices: ["false", "true"],
+    write: JSON.parse,
+    applies: (k) => !convergent(k) && k.prefixes !== "" && !controlOf({ name: "prefixes" }).disabled,
+  },
   { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
   { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster" },
   {
@@ -119,7 +128,7 @@ const FIELDS = [
 const form = $("keyspace-form");
 const controlOf = (field) => form.elements.namedItem(field.name);
 
-function control(field, keyspace) {
+function control(field, keyspace, converts) {
   const element = make(field.choices ? "select" : "input");
   if (field.choices) element.append(...field.choices.map((choice) => new Option(choice || field.usual, choice)));
   else Object.assign(element, { placeholder: field.usual ?? "", required: !!field.required, autocomplete: "off" });
@@ -127,7 +136,7 @@ function control(field, keyspace) {
   if (keyspace) element.value = (field.read ? field.read(keyspace) : keyspace[field.name]) ?? "";
   if (keyspace && !field.nullable && element.value !== "") element.required = true;
   element.dataset.before = element.value;
-  return Object.assign(element, { name: field.name, disabled: !!(keyspace && field.fixed) });
+  return Object.assign(element, { name: field.name, disabled: converts ? !field.converts : !!(keyspace && field.fixed) });
 }
 
 function hideWhatDoesNotApply() {
@@ -156,8 +165,20 @@ async function mayChange(path, body) {
   return wasAsked;
 }
 
+// False: the operator has not yet read what the job will change.
+async function moveKeys(path, body) {
+  const { effect, consequences } = await askJson(path + "?dry_run=true", "POST", body),
+    lines = [sentence(effect) + ".", ...consequences, `Choose ${$("keyspace-yes").textContent} again to begin.`],
+    wasShown = $("keyspace-effects").textContent === lines.join("");
+  $("keyspace-effects").replaceChildren(...lines.map((line) => make("p", "", line)));
+  if (wasShown) await ask(path, "POST", body);
+  return wasShown;
+}
+
 // False: the form stays open.
-async function send(keyspace, body) {
+async function send(keyspace, body, converts) {
+  if (converts) return moveKeys(`/v1/keyspaces/${encodeURIComponent(keyspace.name)}/convert`, body);
+  if (body.move_keys) return moveKeys("/v1/keyspaces", body);
   if (!keyspace) {
     await ask("/v1/keyspaces", "POST", body);
   } else if (Object.keys(body).length > 0) {
@@ -168,10 +189,10 @@ async function send(keyspace, body) {
   return true;
 }
 
-async function save(keyspace) {
+async function save(keyspace, converts) {
   $("keyspace-yes").disabled = true;
   try {
-    if (await send(keyspace, request())) {
+    if (await send(keyspace, request(), converts)) {
       state.stale = true;
       $("keyspace-dialog").close();
     }
@@ -182,22 +203,27 @@ async function save(keyspace) {
   $("keyspace-yes").disabled = false;
 }
 
+function clearMessages() {
+  for (const id of ["keyspace-wrong", "keyspace-effects"]) $(id).replaceChildren();
+}
+
 // Null: a new one.
-export function editKeyspace(keyspace) {
-  $("keyspace-title").textContent = keyspace ? "Change keyspace " + keyspace.name : "New keyspace";
-  $("keyspace-yes").textContent = keyspace ? "Change" : "Create";
-  $("keyspace-wrong").textContent = "";
+export function editKeyspace(keyspace, converts = false) {
+  const verb = converts ? "Convert" : keyspace ? "Change" : "Create";
+  $("keyspace-title").textContent = keyspace ? `${verb} keyspace ${keyspace.name}` : "New keyspace";
+  $("keyspace-yes").textContent = verb;
+  clearMessages();
   $("keyspace-fields").replaceChildren(
-    ...FIELDS.map((field) => holding("label", "", field.label, control(field, keyspace))),
+    ...FIELDS.map((field) => holding("label", "", field.label, control(field, keyspace, converts))),
   );
   hideWhatDoesNotApply();
   form.onsubmit = (event) => {
     event.preventDefault();
-    save(keyspace);
+    save(keyspace, converts);
   };
   $("keyspace-dialog").showModal();
 }
 
 form.addEventListener("change", hideWhatDoesNotApply);
-form.addEventListener("input", () => $("keyspace-wrong").replaceChildren());
+form.addEventListener("input", clearMessages);
 $("keyspace-no").addEventListener("click", () => $("keyspace-dialog").close());

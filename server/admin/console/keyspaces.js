@@ -63,6 +63,8 @@ function keyspaceRow(k) {
     "acts",
     action("Change", "Change keyspace " + k.name, () => editKeyspace(k), "admin"),
   );
+  if (k.name !== "default" && !isConvergent(k))
+    acts.append(action("Convert", "Convert keyspace " + k.name, () => editKeyspace(k, true), "admin"));
   if (k.name !== "default")
     acts.append(action("Delete", "Delete keyspace " + k.name, () => deleteKeyspace(k), "admin"));
   acts.hidden = k.number === null; // the node keeps such a one for itself

@@ -33,7 +33,7 @@ std::optional<NodeId> owner_of_job(std::string_view id) {
 // Whether other nodes may know this job if this one does not, because it lags or has restarted.
 bool is_cluster_wide_job_id(std::string_view id) {
   return !id.contains('@') && (id.starts_with("range-") || id.starts_with("decommission-") ||
-                               id.starts_with("backup-") || id.starts_with("index-"));
+                               id.starts_with("backup-") || id.starts_with("index-") || id.starts_with("key-move-"));
 }
 
 std::vector<Job> jobs_of_directory(const NodeAdmin& node) {
@@ -71,7 +71,7 @@ json job_json(const Directory& directory, const Job& job) {
           {"range", job.range.value},
           {"node", job.node.value},
           {"node_name", node_name(directory, job.node)},
-          {"progress", {{"done", job.done}, {"total", job.total}, {"unit", job.counts_bytes() ? "bytes" : "ranges"}}},
+          {"progress", {{"done", job.done}, {"total", job.total}, {"unit", job.progress_unit()}}},
           {"text", job.text},
           {"reason", job.reason.empty() ? json(nullptr) : json(job.reason)},
           {"blocked_by", job.blocked_by}};
@@ -220,7 +220,8 @@ void cancel_job(const AdminSources& s, const RouteCall& call, const AdminDone& d
   }
   if (job->kind == Job::Kind::kScrub && !job->has_ended()) return cancel_scrub_job(s, *job, dry_run, done);
   const Result<Request> request = cancellation_request_for(*job);
-  if (request && request->kind != Request::Kind::kDropIndex) return submit_request_as_job(s, *request, dry_run, done);
+  if (request && job->kind != Job::Kind::kIndex && job->kind != Job::Kind::kKeyMove)
+    return submit_request_as_job(s, *request, dry_run, done);
   s.node->cancel_job(*job, dry_run,
                      [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); });
 }

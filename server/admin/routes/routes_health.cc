@@ -9,7 +9,7 @@
 #include "server/admin/catch_up_check.h"
 #include "server/admin/loop_watchdog.h"
 #include "server/call/internal_commands.h"
-#include "server/cluster/planner/write_blocks.h"
+#include "server/cluster/status/write_blocks.h"
 #include "server/cluster/wire/node_links.h"
 #include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"

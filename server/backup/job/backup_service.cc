@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "server/cluster/state/key_move.h"
 #include "server/commands/rows/level_message.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
@@ -94,6 +95,8 @@ void BackupService::start_job(BackupOrder order, std::function<void(Result<uint6
   if (!store) return done(store.error());
   if (order.replace && node_.admin.cluster_level() < kUndoLevel)
     return done(cluster_level_too_low_error("--replace", kUndoLevel));
+  if (const KeyMoves& moves = node_.admin.directory().key_moves(); moves.running)
+    return done(Error{ErrorCode::kInUse, moves.running_job_text()});
   order.store = store->name;
   const auto serial = std::make_shared<uint64_t>();
   const auto edit = [this, order, serial](BackupCatalog& catalog) {
@@ -156,6 +159,8 @@ void BackupService::save(bool waits, ReplyDone done) {
 
 void BackupService::reload_catalog_if_changed() {
   const Directory::Shared& row = node_.admin.directory().shared(static_cast<char>(ClusterWideValues::Name::kBackups));
+  const uint64_t moved_ms = node_.admin.directory().key_moves().last_done_ms;
+  if (std::exchange(moved_ms_, moved_ms) != moved_ms) node_.loop.post([this] { advance_jobs_and_schedules(); });
   if (row.bytes.empty() || row.hash == catalog_hash_) return;
   // On the first call, delete the scratch files that a killed process may have left.
   if (std::exchange(catalog_hash_, row.hash) == 0) {
@@ -184,8 +189,9 @@ void BackupService::advance_jobs_and_schedules() {
   }
   advance_local_task();
   if (node_.leads()) coordinate_job_as_leader();
-  const bool scheduled =
-      std::ranges::any_of(catalog_.stores, [](const auto& one) { return one.second.next_backup_due_ms() != 0; });
+  const bool scheduled = std::ranges::any_of(catalog_.stores, [this](const auto& one) {
+    return one.second.next_backup_due_ms() != 0 || one.second.is_outdated_by(moved_ms_);
+  });
   if (timer_ == 0 && (catalog_.job || backup_task_ || scheduled))
     timer_ = node_.loop.run_after(catalog_.job || backup_task_ ? kJobLook : kScheduleLook,
                                   [this] { advance_jobs_and_schedules(); });
@@ -204,11 +210,13 @@ void BackupService::coordinate_job_as_leader() {
   if (!catalog_.job) {
     silent_since_.clear();
     const bool all_answer = std::ranges::all_of(peers, &PeerView::reachable);
-    if (catalog_.most_overdue_store(node_.clock.wall_ms(), all_answer) == nullptr) return;
+    if (node_.admin.directory().key_moves().running ||
+        catalog_.most_overdue_store(node_.clock.wall_ms(), all_answer, moved_ms_) == nullptr)
+      return;
     writing_ = true;
     const auto edit = [this, all_answer](BackupCatalog& catalog) {
       const uint64_t now_ms = node_.clock.wall_ms();
-      const std::string* store = catalog.most_overdue_store(now_ms, all_answer);
+      const std::string* store = catalog.most_overdue_store(now_ms, all_answer, moved_ms_);
       if (store == nullptr) return Result<void>();
       const bool skips_census =
           node_.admin.cluster_level() >= kKeptBackupsLevel && catalog.can_skip_key_counting(*store, now_ms);

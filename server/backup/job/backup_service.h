@@ -53,6 +53,7 @@ class BackupService final : public SaveCommands {
 
   const NodeParts node_;
   BackupCatalog catalog_;
+  uint64_t moved_ms_ = 0;  // When the last key move has ended.
   uint64_t catalog_hash_ = 0;
   TimerId timer_ = 0;
   bool writing_ = false;

@@ -7,6 +7,7 @@
 #include "server/backup/job/restore_client.h"
 #include "server/backup/object_removal.h"
 #include "server/cluster/backups/retention_failure.h"
+#include "server/cluster/state/key_move.h"
 #include "server/commands/databases.h"
 #include "server/node/node_admin.h"
 
@@ -29,17 +30,23 @@ Result<KeysByDatabase> fetch_key_counts(BackupTask& backup_task, const Cut& cut)
   return sizes;
 }
 
+// The keys of a keyspace that a key move has filled since the previous backup count for the keyspace that they have
+// left.
 Result<uint64_t> count_mass_deleted_keys_since(const BackupTask& backup_task, const Manifest& previous,
                                                const KeysByDatabase& keys) {
-  CAIRN_TRY(const std::set<uint64_t> caches,
-            backup_task.on_loop<std::set<uint64_t>>([](const NodeParts& node, auto done) {
-              std::set<uint64_t> numbers;
-              for (const auto& [id, record] : node.admin.directory().keyspaces()) {
-                if (id != kCursorKeyspace && is_cache(record.limit)) numbers.insert(record.number);
-              }
-              done(numbers);
-            }));
-  return keys_lost_in_mass_deletion(previous.key_counts_by_database(), keys, caches);
+  return backup_task.on_loop<uint64_t>([earlier = previous.key_counts_by_database(), earlier_ms = previous.cut.wall_ms,
+                                        keys](const NodeParts& node, auto done) {
+    const Directory& directory = node.admin.directory();
+    std::set<uint64_t> caches;
+    KeysByDatabase later = keys;
+    for (const auto& [id, record] : directory.keyspaces()) {
+      if (id != kCursorKeyspace && is_cache(record.limit)) caches.insert(record.number);
+      if (directory.key_moves().last_done_ms > earlier_ms && !record.rules.empty() &&
+          !earlier.contains(record.number) && keys.contains(record.number))
+        later[directory.keyspace(record.rules.front().from).number] += keys.at(record.number);
+    }
+    done(keys_lost_in_mass_deletion(earlier, later, caches));
+  });
 }
 
 // Records its progress in `cleared`, because it can fail half way.

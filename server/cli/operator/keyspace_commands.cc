@@ -12,6 +12,7 @@
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/commands/rows/size_limit.h"
+#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {
@@ -172,9 +173,64 @@ Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std
   return {};
 }
 
+const CliArgument kMaxPauseOption{"--max-pause", "TIME", "longest wait of commands at the switch, such as 500ms (2s)"};
+
+// Shows what the job will change, asks for confirmation, begins the job, and waits for its end.
+Result<void> run_key_move(const OperatorCall& call, const std::string& path, json body) {
+  if (call.input.has("--max-pause")) {
+    const std::optional<uint64_t> ms = parse_duration_with_unit_ms(call.input.text("--max-pause"));
+    if (!ms)
+      return Error{ErrorCode::kInvalidArgument, "--max-pause takes a whole number and a unit, such as 500ms or 5s"};
+    body["max_pause_ms"] = *ms;
+  }
+  const bool is_dry_run = call.input.has("--dry-run");
+  const auto view = [is_dry_run](const json& plan) {
+    std::string text = terminal_text((is_dry_run ? "dry run: " : "") + plan.at("effect").get<std::string>()) + "\n";
+    for (const json& line : plan.at("consequences")) text += "  - " + terminal_text(line.get<std::string>()) + "\n";
+    return text;
+  };
+  CAIRN_TRY(const json plan, call.client.call("POST", path + "?dry_run=true", body));
+  if (is_dry_run) {
+    call.print_response(plan, view);
+    return {};
+  }
+  fmt::print(stderr, "{}", view(plan));
+  CAIRN_TRY_VOID(call.confirm(plan.at("effect").get<std::string>()));
+  CAIRN_TRY(const json begun, call.client.call("POST", path, body));
+  const auto id = begun.at("job").get<std::string>();
+  if (call.input.has("--no-wait")) {
+    call.print_response(begun, [&](const json&) { return fmt::format("the job {} has begun\n", id); });
+    return {};
+  }
+  CAIRN_TRY_VOID(wait_for_job_result(call, call.client, id));
+  return call.list("/v1/jobs/" + id,
+                   [](const json& job) { return terminal_text(job.at("text").get<std::string>()) + "\n"; });
+}
+
+Result<void> convert_a_keyspace(const OperatorCall& call) {
+  json body = keyspace_request_from_options(call.input, true);
+  if (body.empty()) return Error{ErrorCode::kInvalidArgument, "nothing is chosen. Name --sharding or --consensus"};
+  return run_key_move(call, keyspace_api_path(call, "/convert"), std::move(body));
+}
+
+std::vector<CliArgument> conversion_arguments(const CliArgument& name) {
+  std::vector<CliArgument> arguments{name};
+  for (const KeyspaceOption& option : keyspace_options(true)) {
+    constexpr std::array kChoices{"--consensus", "--sharding", "--ranges", "--rebalancing", "--write-quorum"};
+    if (std::ranges::count(kChoices, option.argument.name) != 0) arguments.push_back(option.argument);
+  }
+  arguments.insert(arguments.end(), {kMaxPauseOption, kDryRunOption, kYesOption, kNoWaitOption, kTimeoutOption});
+  return arguments;
+}
+
 Result<void> create_a_keyspace(const OperatorCall& call) {
   json body = keyspace_request_from_options(call.input, true);
   body["name"] = call.input.text("name");
+  if (call.input.has("--move-keys")) {
+    body["move_keys"] = true;
+    return run_key_move(call, "/v1/keyspaces", std::move(body));
+  }
+  if (call.input.has("--max-pause")) return Error{ErrorCode::kInvalidArgument, "--max-pause needs --move-keys"};
   return send_keyspace_request_and_print(call, "POST", "/v1/keyspaces", body);
 }
 
@@ -292,8 +348,14 @@ void add_keyspace_commands(CliTable& table) {
   const auto choices = [&](bool of_new) {
     std::vector<CliArgument> arguments{name};
     for (const KeyspaceOption& option : keyspace_options(of_new)) arguments.push_back(option.argument);
-    arguments.push_back(kDryRunOption);
-    if (!of_new) arguments.push_back(kYesOption);
+    if (of_new) {
+      arguments.insert(arguments.end(),
+                       {{"--move-keys", "", "move the existing keys with the prefixes, while they are in use"},
+                        kMaxPauseOption,
+                        kNoWaitOption,
+                        kTimeoutOption});
+    }
+    arguments.insert(arguments.end(), {kDryRunOption, kYesOption});
     return arguments;
   };
   CliCommand set = operator_command("keyspace set", "change a keyspace's settings, persistently and on all nodes",
@@ -304,7 +366,7 @@ void add_keyspace_commands(CliTable& table) {
       set.fixed.push_back(option.argument.name);
   }
   table.insert(table.end(),
-               {{.name = "keyspace", .summary = "inspect keyspaces, and create, change and delete them"},
+               {{.name = "keyspace", .summary = "inspect keyspaces, and create, change, convert and delete them"},
                 operator_command("keyspace list", "list the keyspaces and their settings", {},
                                  [](const OperatorCall& call) { return call.list("/v1/keyspaces", keyspaces_view); }),
                 operator_command("keyspace show", "show the details of one keyspace", {name},
@@ -315,6 +377,8 @@ void add_keyspace_commands(CliTable& table) {
                                  }),
                 operator_command("keyspace create", "create a keyspace", choices(true), create_a_keyspace),
                 set,
+                operator_command("keyspace convert", "change a keyspace's sharding or consensus while it is in use",
+                                 conversion_arguments(name), convert_a_keyspace),
                 operator_command("keyspace delete", "delete a keyspace with all its keys",
                                  {name, kDryRunOption, kYesOption}, delete_a_keyspace),
                 operator_command("keyspace keys", "list keys of an ordered keyspace, or of one tag",

@@ -117,8 +117,9 @@ std::string pretty_json_text(const json& value) {
 }
 
 std::string progress_text(uint64_t done, uint64_t total, const std::string& unit, bool with_bar) {
-  std::string text =
-      unit == "bytes" ? size_text(done) + " of " + size_text(total) : fmt::format("{} of {} {}", done, total, unit);
+  std::string text = unit == "bytes"     ? size_text(done) + " of " + size_text(total)
+                     : unit == "percent" ? fmt::format("{} %", done)
+                                         : fmt::format("{} of {} {}", done, total, unit);
   if (!with_bar) return text;
   const double share = total == 0 ? 0 : static_cast<double>(std::min(done, total)) / static_cast<double>(total);
   return fmt::format("[{:-<{}}] {}", std::string(static_cast<size_t>(share * kBarWidth), '#'), kBarWidth, text);

@@ -173,12 +173,13 @@ bool BackupCatalog::can_skip_key_counting(const std::string& store, uint64_t now
   return counted_ms != 0 && counted_ms <= now_ms && now_ms - counted_ms < kCensusEveryMs;
 }
 
-const std::string* BackupCatalog::most_overdue_store(uint64_t now_ms, bool all_nodes_answer) const {
+const std::string* BackupCatalog::most_overdue_store(uint64_t now_ms, bool all_nodes_answer, uint64_t moved_ms) const {
   const std::string* longest = nullptr;
   for (const auto& [name, store] : stores) {
     uint64_t due_ms = store.next_backup_due_ms();
     if (all_nodes_answer && notes.contains(name) && notes.at(name).awaits_node)
       due_ms = std::min(due_ms, store.retry_ms());
+    if (store.is_outdated_by(moved_ms)) due_ms = moved_ms;
     if (due_ms == 0 || due_ms > now_ms) continue;
     longest = &name;
     now_ms = due_ms;

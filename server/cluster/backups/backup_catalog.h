@@ -27,6 +27,8 @@ struct BackupCatalog {
     std::optional<uint64_t> all_ranges_ms = {};
 
     uint64_t last_save_ms() const { return all_ranges_ms.value_or(good_ms); }
+    // Whether keys have moved at this time, after the store's newest backup, and no backup was tried since.
+    bool is_outdated_by(uint64_t moved_ms) const { return good_ms != 0 && std::max(good_ms, tried_ms) < moved_ms; }
     uint64_t next_backup_due_ms() const;  // When the next scheduled backup is due. 0: never.
     uint64_t retry_ms() const;            // When a failed or incomplete backup may be repeated.
     // Whether a scheduled backup has failed. A manual one between two scheduled ones says nothing about the schedule.
@@ -85,8 +87,9 @@ struct BackupCatalog {
   bool can_skip_key_counting(const std::string& store, uint64_t now_ms) const;
   bool has_ended(uint64_t serial) const { return serial <= last_serial && !(job && job->serial == serial); }
   // The store whose scheduled backup has been due for longest, or null if none is due. Once all nodes answer, a backup
-  // that is incomplete because one did not is repeated before its period ends.
-  const std::string* most_overdue_store(uint64_t now_ms, bool all_nodes_answer = false) const;
+  // that is incomplete because one did not is repeated before its period ends. A key move that has ended at `moved_ms`
+  // makes a backup due in each store that has one.
+  const std::string* most_overdue_store(uint64_t now_ms, bool all_nodes_answer = false, uint64_t moved_ms = 0) const;
   const Ended* find_ended_job(uint64_t serial) const;
   uint64_t good_ms() const;  // The moment of the newest backup with all ranges in any store.
   bool has_backups_in(const std::string& store, const std::string& place) const;

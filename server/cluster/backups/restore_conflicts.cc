@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/cluster/state/directory.h"
 #include "server/commands/databases.h"
 
 namespace cairn::server {

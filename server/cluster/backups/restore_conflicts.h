@@ -9,9 +9,10 @@
 #include <vector>
 
 #include "server/cluster/backups/backup_job.h"
-#include "server/cluster/state/directory.h"
 
 namespace cairn::server {
+
+class Directory;
 
 // Returns the stand-in of the saved keyspace `id`: the keyspace that the cluster has made by itself when a client used
 // the number of `id` after its deletion. There is none if the cluster has a keyspace with the saved name.

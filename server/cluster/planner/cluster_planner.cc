@@ -385,6 +385,7 @@ SystemRows Planner::encode_change_with_slot_maps(DirectoryChange change, const P
   }
   for (const NodeRecord& node : change.nodes) step.rows.emplace_back(node_row_key(node.id), node.encode());
   if (change.cluster) step.rows.emplace_back(cluster_row_key(), change.cluster->encode());
+  if (change.key_moves) step.rows.emplace_back(key_moves_row_key(), *change.key_moves);
   for (const auto& [id, record] : change.keyspaces) {
     if (record) step.rows.emplace_back(keyspace_row_key(id), record->encode());
     if (!record) step.removed.insert(step.removed.end(), {keyspace_row_key(id), slot_map_row_key(id)});

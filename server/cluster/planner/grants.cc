@@ -9,6 +9,7 @@
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
+#include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/range_change_orders.h"
@@ -89,6 +90,10 @@ class Grant {
       case Request::Kind::kTellOfIndex: return plan_index_request(request_, *facts_.directory);
       case Request::Kind::kSetFeed: return plan_feed_request(request_, facts_);
       case Request::Kind::kNoteMinorityWrites: note_minority_writes(); break;
+      case Request::Kind::kBeginKeyMove: return plan_key_move_start(request_, facts_);
+      case Request::Kind::kAdvanceKeyMove:
+      case Request::Kind::kCancelKeyMove: return plan_key_move_step(request_, facts_);
+      case Request::Kind::kClientsPaused:
       case Request::Kind::kSurvivors:
       case Request::Kind::kCarriedOut: return operator_request_error("that is no request of an operator");
     }
@@ -417,11 +422,13 @@ class Grant {
 }  // namespace
 
 Result<DirectoryChange> plan_operator_request(const Request& request, const PlannerFacts& facts) {
-  return Grant(request, facts).decide();
+  CAIRN_TRY(DirectoryChange change, Grant(request, facts).decide());
+  if (!change.key_moves) CAIRN_TRY_VOID(check_change_beside_key_move(change, *facts.directory));
+  return change;
 }
 
 std::string plan_result_to_resp_reply(const Result<DirectoryChange>& granted) {
-  std::string text = granted ? "+" + granted->events.front()
+  std::string text = granted ? "+" + (granted->events.empty() ? "OK" : granted->events.front())
                              : std::string(granted.error().code == ErrorCode::kNotFound ? kNoSuchThing : kCannotBe) +
                                    granted.error().message;
   // A zone name may contain line breaks.

@@ -11,13 +11,6 @@
 namespace cairn::server {
 namespace {
 
-bool index_overlaps_prefix(const search::Definition& index, std::string_view prefix) {
-  const auto refines = [&](const std::string& own) { return own.starts_with(prefix); };
-  const bool takes_terms = indexing::kTermKey.starts_with(prefix) || prefix.starts_with(indexing::kTermKey);
-  if (takes_terms && index.scope != search::Scope::kLocal) return true;
-  return !index.of_labels() && (index.has_prefix_matching(prefix) || std::ranges::any_of(index.prefixes, refines));
-}
-
 class IndexGrant {
  public:
   IndexGrant(const Request& request, const Directory& directory)
@@ -228,6 +221,13 @@ Request make_index_change_request(KeyspaceId keyspace, search::Words words) {
   Request request{.kind = Request::Kind::kChangeIndex, .slot = keyspace.value};
   for (const std::string_view word : words) put_bytes(request.text, word);
   return request;
+}
+
+bool index_overlaps_prefix(const search::Definition& index, std::string_view prefix) {
+  const auto refines = [&](const std::string& own) { return own.starts_with(prefix); };
+  const bool takes_terms = indexing::kTermKey.starts_with(prefix) || prefix.starts_with(indexing::kTermKey);
+  if (takes_terms && index.scope != search::Scope::kLocal) return true;
+  return !index.of_labels() && (index.has_prefix_matching(prefix) || std::ranges::any_of(index.prefixes, refines));
 }
 
 const search::Definition* index_conflicting_with_prefix(const Directory& directory, KeyspaceId keyspace,

@@ -18,6 +18,8 @@ Request make_index_change_request(KeyspaceId keyspace, search::Words words);
 // As plan_operator_request(), for the requests about an index. The message of an error is the text of a client's reply.
 Result<DirectoryChange> plan_index_request(const Request& request, const Directory& directory);
 
+// Whether the index would lose keys if a rule sent this prefix to another keyspace.
+bool index_overlaps_prefix(const search::Definition& index, std::string_view prefix);
 // Returns an index of the keyspace that would lose keys if a rule sent this prefix to another keyspace, or null.
 const search::Definition* index_conflicting_with_prefix(const Directory& directory, KeyspaceId keyspace,
                                                         std::string_view prefix);

@@ -9,6 +9,7 @@
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/key_move.h"
 
 namespace cairn::server {
 namespace {
@@ -70,6 +71,37 @@ Job describe_ended_backup_job(const BackupCatalog::Ended& ended) {
   return job;
 }
 
+Job describe_key_move_job(const KeyMove& move, const PlannerFacts& facts) {
+  constexpr std::array kStageTexts{"preparing", "copying",  "comparing the copy", "catching up",          "pausing",
+                                   "pausing",   "resuming", "switching",          "deleting the old rows"};
+  Job job{.id = key_move_job_id(move.serial),
+          .kind = Job::Kind::kKeyMove,
+          .text = fmt::format("{}: {}", move.description, kStageTexts.at(static_cast<size_t>(move.stage))),
+          .serial = move.serial,
+          .done = move.progress.percent,
+          .total = KeyMove::kAllPercent};
+  for (const KeyspaceId keyspace : {move.source, move.target}) {
+    if (job.blocked_by.empty()) job.blocked_by = ranges_without_quorum(keyspace, facts);
+  }
+  if (job.blocked_by.empty() && !move.progress.waits_for.empty()) job.blocked_by = {move.progress.waits_for};
+  if (job.blocked_by.empty() && move.stage == KeyMove::Stage::kCatchingUp && move.pauses != 0)
+    job.blocked_by = {"the last try has ended without a switch, because " + move.reason};
+  return with_blocked_state(std::move(job));
+}
+
+Job describe_ended_key_move_job(const KeyMoves::Ended& ended) {
+  Job job{.id = key_move_job_id(ended.serial),
+          .kind = Job::Kind::kKeyMove,
+          .text = ended.description,
+          .serial = ended.serial,
+          .total = KeyMove::kAllPercent};
+  job.mark_ended(ended.outcome == KeyMove::Outcome::kDone        ? Job::State::kDone
+                 : ended.outcome == KeyMove::Outcome::kCancelled ? Job::State::kCancelled
+                                                                 : Job::State::kFailed,
+                 ended.reason);
+  return job;
+}
+
 }  // namespace
 
 Job::State state_from_backup_failure_reason(std::string_view reason) {
@@ -108,10 +140,10 @@ Job describe_decommission_job(const NodeRecord& node) {
 }
 
 std::string_view to_string(Job::Kind kind) {
-  constexpr std::array kNames{"recovery",      "decommission",     "move",         "split",  "merge",
-                              "snapshot_send", "snapshot_receive", "index",        "backup", "transfer",
-                              "drain",         "resume",           "cancellation", "scrub",  "flush",
-                              "compaction",    "keyspace_deletion"};
+  constexpr std::array kNames{
+      "recovery",         "decommission", "move",   "split",    "merge",      "snapshot_send",
+      "snapshot_receive", "index",        "backup", "key_move", "transfer",   "drain",
+      "resume",           "cancellation", "scrub",  "flush",    "compaction", "keyspace_deletion"};
   return kNames.at(static_cast<size_t>(kind));
 }
 
@@ -147,6 +179,8 @@ std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool is_recovering) {
       jobs.push_back(with_blocked_state(std::move(job)));
     }
   }
+  if (const std::optional<KeyMove>& move = directory.key_moves().running)
+    jobs.push_back(describe_key_move_job(*move, facts));
   return jobs;
 }
 
@@ -165,6 +199,7 @@ std::vector<Job> ended_jobs_in_directory(const Directory& directory, const std::
   }
   const BackupCatalog catalog = BackupCatalog::of(directory);
   for (const BackupCatalog::Ended& ended : catalog.ended) jobs.push_back(describe_ended_backup_job(ended));
+  for (const KeyMoves::Ended& ended : directory.key_moves().ended) jobs.push_back(describe_ended_key_move_job(ended));
   return jobs;
 }
 
@@ -182,6 +217,7 @@ Result<Request> cancellation_request_for(const Job& job) {
           "without them. `cairnd recover` ends the recovery");
     case Job::Kind::kIndex:
       return Request{.kind = Request::Kind::kDropIndex, .slot = job.keyspace.value, .serial = job.serial};
+    case Job::Kind::kKeyMove: return Request{.kind = Request::Kind::kCancelKeyMove, .serial = job.serial};
     case Job::Kind::kDecommission:
     case Job::Kind::kDrain: return Request{.kind = Request::Kind::kResume, .node = job.node};
     case Job::Kind::kMove:

@@ -34,6 +34,7 @@ struct Job {
     kSnapshotReceive,
     kIndex,
     kBackup,
+    kKeyMove,
     // The node that has accepted one of the following jobs is the only one that knows it.
     kTransfer,
     kDrain,
@@ -51,14 +52,18 @@ struct Job {
   std::string text = {};
   RangeId range = {};
   NodeId node = {};
-  // The serial number of a range's move, split or merge, or the id of the snapshot, index or backup job.
+  // The serial number of a range's move, split or merge, or the id of the snapshot, index, backup job or key move.
   uint64_t serial = 0;
-  uint64_t done = 0, total = 1;  // Progress: bytes of a snapshot or backup, percent of an index, otherwise ranges.
+  // Progress: bytes of a snapshot or backup, percent of an index or a key move, otherwise ranges.
+  uint64_t done = 0, total = 1;
   std::vector<std::string> blocked_by = {};
   KeyspaceId keyspace = {};  // Only the job of an index has a keyspace.
   std::string reason = {};   // Why the job has failed or was cancelled.
 
   bool counts_bytes() const { return is_snapshot() || kind == Kind::kBackup || kind == Kind::kScrub; }
+  std::string_view progress_unit() const {
+    return counts_bytes() ? "bytes" : kind == Kind::kKeyMove ? "percent" : "ranges";
+  }
   bool has_ended() const { return state >= State::kDone; }
   void mark_ended(State result, std::string why = {});  // Requires: `result` is kDone, kFailed or kCancelled.
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
@@ -79,12 +84,12 @@ std::string cancelled_job_suffix(std::string_view job);
 Job describe_range_change_job(const sharding::RangeDescriptor& row);  // Requires: the range has an order.
 Job describe_decommission_job(const NodeRecord& node);
 
-// Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, and the indexes
-// that are being built.
+// Lists a recovery, the nodes that leave or have left, the planned moves, splits and merges of ranges, the indexes that
+// are being built, and a key move.
 std::vector<Job> cluster_jobs(const PlannerFacts& facts, bool is_recovering);
 
-// Lists the other results that the directory holds: the last jobs on backups, the indexes that are built, and the
-// recovery, if this node has given up the nodes in `given_up` and the cluster has followed.
+// Lists the other results that the directory holds: the last key moves and jobs on backups, the indexes that are built,
+// and the recovery, if this node has given up the nodes in `given_up` and the cluster has followed.
 std::vector<Job> ended_jobs_in_directory(const Directory& directory, const std::set<NodeId>& given_up);
 
 // The request to the leader of the system range that cancels a job. An error says why no request does.

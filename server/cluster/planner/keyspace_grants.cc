@@ -10,6 +10,7 @@
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/wire/requests.h"
@@ -174,14 +175,9 @@ class KeyspaceGrant {
   Result<DirectoryChange> remove() {
     CAIRN_TRY(const KeyspaceId id, existing());
     if (id == kCursorKeyspace) return keyspace_request_error("SCAN needs the keyspace {}", kCursorsName);
-    edits_.change.cluster.emplace(*directory_.cluster());
     CAIRN_TRY_VOID(drop(id));
-    uint64_t bytes = 0;
-    for (const auto& span : directory_.range_map().spans(id)) {
-      if (const RangeFacts* led = facts_.led(*directory_.find_range(span.range))) bytes += led->bytes;
-    }
     return done(fmt::format("keyspace {} is deleted with all its keys: {} ranges with about {} bytes", wanted_.name,
-                            edits_.change.ranges.size(), bytes));
+                            edits_.change.ranges.size(), facts_.bytes_of(id)));
   }
 
  private:
@@ -206,10 +202,11 @@ class KeyspaceGrant {
     return !import_fence_error(directory_.import_of(id), {FencedWriter::Kind::kWriter, restore_}).empty();
   }
 
-  // Requires: the pending change already contains the ClusterRecord.
   Result<void> drop(KeyspaceId id) {
     if (const std::string why = check_feeds_allow_deletion(directory_, id); !why.empty())
       return keyspace_request_error("{}", why);
+    if (directory_.key_moves().is_unfinished(id))
+      return keyspace_request_error("{}", directory_.key_moves().running_job_text());
     if (is_closed(id))
       return keyspace_request_error(
           "it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");
@@ -220,9 +217,7 @@ class KeyspaceGrant {
                                       record.name, sharding::quoted(inner->prefix));
       }
     }
-    if (edits_.change.cluster) edits_.change.cluster->last_range = edits_.allocate_range_id();
-    edits_.change.keyspaces[id] = std::nullopt;
-    for (const auto& span : directory_.range_map().spans(id)) edits_.change.ranges[span.range] = std::nullopt;
+    remove_keyspace_and_ranges(directory_, id, edits_);
     return {};
   }
 
@@ -376,6 +371,11 @@ std::map<KeyspaceId, std::vector<std::string>> fenced_prefixes_by_keyspace(const
       if (rule.state != PrefixRule::State::kAsked) fences[rule.from].push_back(rule.prefix);
     }
   }
+  if (const std::optional<KeyMove>& move = directory.key_moves().running; move && !move->has_switched()) {
+    if (move->is_conversion()) fences[move->target] = fences[move->source];
+    if (move->stage == KeyMove::Stage::kFencing)
+      std::ranges::copy(move->prefixes, std::back_inserter(fences[move->source]));
+  }
   for (auto& [id, prefixes] : fences) std::ranges::sort(prefixes);
   return fences;
 }
@@ -442,6 +442,11 @@ Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const Planne
     return keyspace_request_error("the number {} gets no keyspace automatically", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;
+    // A conversion's target shares the number of its source, which has the lower serial but not always the lower id.
+    if (const KeyMoves& moves = directory.key_moves(); moves.is_unfinished(id)) {
+      if (moves.running && moves.running->is_conversion()) continue;
+      return keyspace_request_error("{}", moves.running_job_text());
+    }
     DirectoryChange nothing;
     nothing.events = {fmt::format("keyspace {} has the number {}", record.name, number)};
     return nothing;
@@ -456,6 +461,17 @@ Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const Planne
   if (record.ranges_min == 0) record.ranges_min = directory.cluster()->ranges_min;
   record.rebalancing = directory.rebalancing();
   return KeyspaceGrant(facts, std::move(record)).create();
+}
+
+void remove_keyspace_and_ranges(const Directory& directory, KeyspaceId keyspace, RangeChangeOrders& edits) {
+  if (!edits.change.cluster) edits.change.cluster = directory.cluster();
+  if (edits.change.cluster) edits.change.cluster->last_range = edits.allocate_range_id();
+  edits.change.keyspaces[keyspace] = std::nullopt;
+  for (const auto& span : directory.range_map().spans(keyspace)) edits.change.ranges[span.range] = std::nullopt;
+}
+
+std::vector<std::string> fenced_prefixes_of(const Directory& directory, KeyspaceId keyspace) {
+  return fenced_prefixes_by_keyspace(directory)[keyspace];
 }
 
 void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits) {
@@ -474,7 +490,7 @@ void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeO
 }
 
 bool are_rules_applied_to_all_ranges(const Directory& directory, KeyspaceId keyspace) {
-  const std::vector<std::string> wanted = fenced_prefixes_by_keyspace(directory)[keyspace];
+  const std::vector<std::string> wanted = fenced_prefixes_of(directory, keyspace);
   return std::ranges::all_of(directory.range_map().spans(keyspace), [&](const auto& span) {
     const sharding::RangeDescriptor& row = *directory.find_range(span.range);
     return row.fenced == wanted && row.feed == directory.feed(keyspace) && !row.order.fences;

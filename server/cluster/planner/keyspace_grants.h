@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "base/result.h"
 #include "server/cluster/state/keyspace_record.h"
@@ -41,6 +42,11 @@ Result<DirectoryChange> plan_size_limit_change(const Request& request, const Dir
 // number has one.
 Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts);
 
+// Adds the deletion of a keyspace to the change, without any check.
+void remove_keyspace_and_ranges(const Directory& directory, KeyspaceId keyspace, RangeChangeOrders& edits);
+
+// The sorted key prefixes that the ranges of the keyspace have to refuse.
+std::vector<std::string> fenced_prefixes_of(const Directory& directory, KeyspaceId keyspace);
 // Plans an update of each range that does not yet refuse exactly the key prefixes which rules send to other keyspaces,
 // or whose indexes or feed differ from those of its keyspace.
 void propagate_keyspace_rules_to_ranges(const Directory& directory, RangeChangeOrders& edits);

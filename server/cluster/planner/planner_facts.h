@@ -83,6 +83,14 @@ struct PlannerFacts {
         found != ranges->end() && found->second.generation == row.generation && reaches(found->second.leader);
     return holds ? &found->second : nullptr;
   }
+  // The size of one copy of the keyspace, as far as the leaders of its ranges have reported it.
+  uint64_t bytes_of(KeyspaceId keyspace) const {
+    uint64_t bytes = 0;
+    for (const auto& span : directory->range_map().spans(keyspace)) {
+      if (const RangeFacts* known = led(*directory->find_range(span.range))) bytes += known->bytes;
+    }
+    return bytes;
+  }
   // Classifies the keyspace's recent workload. None: the cluster's format level is too low for ranges to report it.
   std::optional<WorkloadHistory::Verdict> traffic_of(KeyspaceId keyspace) const {
     if (traffic == nullptr || directory->level() < kCrossingMergesLevel) return std::nullopt;
@@ -98,9 +106,11 @@ struct DirectoryChange {
   std::map<KeyspaceId, IndexRecord> indexes;
   std::map<KeyspaceId, std::string> feeds;  // Each is an encoded Feed.
   std::optional<ClusterRecord> cluster;
-  std::vector<std::string> events;  // Sentences that describe the change, for the log and for the operator.
+  std::optional<std::string> key_moves;  // It is an encoded KeyMoves.
+  std::vector<std::string> events;       // Sentences that describe the change, for the log and for the operator.
   bool empty() const {
-    return ranges.empty() && nodes.empty() && keyspaces.empty() && indexes.empty() && feeds.empty() && !cluster;
+    return ranges.empty() && nodes.empty() && keyspaces.empty() && indexes.empty() && feeds.empty() && !cluster &&
+           !key_moves;
   }
 };
 

@@ -199,7 +199,7 @@ class Rebuild {
   // Returns the replicas and retained copies that have keys of the gap, the newest first.
   std::vector<Source> outdated_rows_of(const RangeDescriptor& gap) const {
     std::vector<Source> sources;
-    if (directory_.level() < kStandbyZonesLevel || !TwoZones(directory_).quotas(gap.keyspace_id).applies() ||
+    if (directory_.level() < kRetainedCopiesLevel || !TwoZones(directory_).quotas(gap.keyspace_id).applies() ||
         consensus::is_convergent(gap.keyspace_id))
       return sources;
     for (const auto& [node, replicas] : held_) {

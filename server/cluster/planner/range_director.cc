@@ -12,6 +12,7 @@
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "sharding/range_orders.h"
@@ -139,9 +140,11 @@ sharding::PlannerOptions planner_options(const PlannerFacts& facts, KeyspaceId k
   const ClusterRecord& cluster = *facts.directory->cluster();
   const uint32_t founders = std::max(cluster.initial_nodes, 1u);
   const uint32_t ranges = facts.directory->first_ranges(keyspace);
-  return {.policy = facts.directory->rebalancing(keyspace),
+  // The source of a key move is only repaired: a new replica has no record of earlier changes.
+  const bool is_copied = facts.directory->key_moves().is_source(keyspace);
+  return {.policy = is_copied ? sharding::Rebalancing::kFixed : facts.directory->rebalancing(keyspace),
           .copies = facts.directory->replication_factor(keyspace),
-          .balance = facts.settings->balance,
+          .balance = facts.settings->balance && !is_copied,
           .split_bytes = facts.settings->split_bytes,
           .split_load = facts.settings->split_load,
           .ranges_min = facts.directory->ranges_min(keyspace),
@@ -199,6 +202,10 @@ void plan_node_exit_or_location_update(const PlannerFacts& facts, DirectoryChang
 void apply_placement_order(const sharding::Order& order, const PlannerFacts& facts, RangeChangeOrders& edits) {
   const RangeDescriptor& row = *facts.directory->find_range(order.range);
   const bool by_key = is_ordered(row.keyspace_id);
+  if (const std::optional<KeyMove>& move = facts.directory->key_moves().running;
+      move && move->source == row.keyspace_id && order.kind != sharding::Order::Kind::kLead &&
+      (order.kind != sharding::Order::Kind::kMove || move->holds_clients()))
+    return;
   switch (order.kind) {
     case sharding::Order::Kind::kMove: return edits.plan_replica_move(row, order.nodes, order.reason);
     case sharding::Order::Kind::kSplit:

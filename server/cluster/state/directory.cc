@@ -6,6 +6,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/restore_fence.h"
 #include "server/cluster/wire/address.h"
 #include "server/commands/import.h"
@@ -26,6 +27,7 @@ constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u', kOpenNodesRow = 'o';
 constexpr char kBackupsRow = 'b';
 constexpr char kRedisVersionRow = 'v';
+constexpr char kKeyMovesRow = 'm';
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -49,6 +51,7 @@ std::string slot_map_row_key(KeyspaceId keyspace) {
 std::string keyspace_row_key(KeyspaceId keyspace) { return numbered(kKeyspaceRow, keyspace.value); }
 
 std::string redis_version_row_key() { return {kRedisVersionRow}; }
+std::string key_moves_row_key() { return {kKeyMovesRow}; }
 std::string indexes_row_key(KeyspaceId keyspace) { return numbered(kIndexesRow, keyspace.value); }
 std::string feed_row_key(KeyspaceId keyspace) { return numbered(kFeedRow, keyspace.value); }
 
@@ -227,6 +230,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kSlotMapRow: return apply_slot_map({static_cast<uint32_t>(id)}, value);
     case kKeyspaceRow: return apply_keyspace({static_cast<uint32_t>(id)}, value);
     case kIndexesRow: return apply_indexes({static_cast<uint32_t>(id)}, value);
+    case kKeyMovesRow: return apply_key_moves(value.value_or(""));
     case kFeedRow:
       ++ranges_version_;
       feeds_.erase({static_cast<uint32_t>(id)});
@@ -254,6 +258,22 @@ bool Directory::apply_indexes(KeyspaceId id, std::optional<std::string_view> val
   const auto catalog = std::make_shared<const indexing::Catalog>(record->catalog());
   indexes_[id] = {std::move(*record), catalog, catalog->encode()};
   return true;
+}
+
+bool Directory::apply_key_moves(std::string_view value) {
+  std::optional<KeyMoves> moves = KeyMoves::decode(value);
+  if (!moves) return false;
+  const auto stage_of = [](const KeyMoves& all) {
+    return all.running ? std::optional(all.running->stage) : std::nullopt;
+  };
+  if (stage_of(*moves) != stage_of(key_moves())) ++ranges_version_;
+  key_moves_ = std::make_shared<const KeyMoves>(std::move(*moves));
+  return true;
+}
+
+const KeyMoves& Directory::key_moves() const {
+  static const KeyMoves kNone;
+  return key_moves_ ? *key_moves_ : kNone;
 }
 
 const KnownIndexes& Directory::indexes(KeyspaceId id) const {
@@ -380,6 +400,8 @@ Imports Directory::imports() const {
 }
 
 uint64_t Directory::import_of(KeyspaceId keyspace) const {
+  if (const KeyMoves& moves = key_moves(); moves.running && moves.is_unfinished(keyspace))
+    return moves.running->import();
   const Imports all = imports();
   const auto found = all.find(keyspace);
   return found != all.end() ? import_number(found->second) : 0;

@@ -5,22 +5,26 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 
 #include "base/listener_kind.h"
+#include "base/node_addresses.h"
 #include "base/types.h"
 #include "server/cluster/state/index_record.h"
 #include "server/cluster/state/keyspace_record.h"
-#include "server/cluster/wire/peer_frames.h"
+#include "server/commands/rows/level.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
 #include "sharding/rebalancing.h"
 #include "sharding/slot_map.h"
 
 namespace cairn::server {
+
+struct KeyMoves;
 
 inline constexpr RangeId kSystemRange{0};
 
@@ -91,6 +95,7 @@ std::string numbered_name(const std::string& name, NodeId node);  // Such as "db
 // Keys of the system range's rows.
 std::string cluster_row_key();
 std::string redis_version_row_key();
+std::string key_moves_row_key();
 std::string node_row_key(NodeId node);
 std::string range_row_key(RangeId range);
 std::string keyspace_row_key(KeyspaceId keyspace = {});
@@ -151,7 +156,9 @@ class Directory {
   };
   const Shared& shared(char key) const;
   std::map<KeyspaceId, std::string> imports() const;  // the id of the import or restore that each keyspace follows
-  uint64_t import_of(KeyspaceId keyspace) const;      // as in RowView
+  // As in RowView. The target of a key move follows that move until the switch, although imports() does not list it.
+  uint64_t import_of(KeyspaceId keyspace) const;
+  const KeyMoves& key_moves() const;  // The reference is valid until the next row is applied.
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // The name that is recorded for a node that asks for `wanted`. If another member has that name, it is
   // numbered_name(). Below kReplacedNodesLevel the node then keeps that name. From that level on, it keeps it by asking
@@ -171,6 +178,7 @@ class Directory {
   bool apply_slot_map(KeyspaceId id, std::optional<std::string_view> value);
   bool apply_keyspace(KeyspaceId id, std::optional<std::string_view> value);
   bool apply_indexes(KeyspaceId id, std::optional<std::string_view> value);
+  bool apply_key_moves(std::string_view value);
   std::string own_cluster_;
   std::optional<ClusterRecord> cluster_;
   std::map<NodeId, NodeRecord> recorded_;  // nodes as their rows have them
@@ -184,6 +192,7 @@ class Directory {
   std::map<KeyspaceId, KnownIndexes> indexes_;
   std::map<KeyspaceId, std::string> feeds_;
   std::map<char, Shared> shared_;
+  std::shared_ptr<const KeyMoves> key_moves_;            // Null: no keys have ever moved.
   std::map<RangeId, NodeId> owners_;                     // of slot_maps_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made
 };

@@ -46,7 +46,9 @@ struct NodeOptions : config::NodeSettings {
   uint64_t snapshot_window_bytes = 4u << 20;  // sent and not confirmed by the receiver
   uint64_t snapshot_chunk_bytes = 256u << 10;
   uint64_t export_page_bytes = 1u << 20;
-  size_t open_tables_at_start = SIZE_MAX;  // The most SSTable files that are open, until the shell says otherwise.
+  uint64_t key_move_page_bytes = 256U << 10U;
+  uint64_t change_log_bytes = 256U << 20U;  // The limit for the changes that a key move has yet to copy.
+  size_t open_tables_at_start = SIZE_MAX;   // The most SSTable files that are open, until the shell says otherwise.
 };
 
 struct DataPlaneEnvironment : LoopEnvironment {

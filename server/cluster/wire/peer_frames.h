@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/node_addresses.h"
 #include "base/trace_id.h"
 #include "base/types.h"
 #include "server/commands/consistency.h"
@@ -197,18 +198,6 @@ struct ClusterClientFrame {
   static std::optional<ClusterClientFrame> decode(std::string_view frame);
 };
 
-struct NodeAddresses {
-  std::string peer, client, admin;  // "host:port" to advertise; `client` is empty if clients need TLS
-  std::string tls = {};             // The address for TLS clients, or empty. It is sent from kTlsPortsLevel on.
-  const std::string& any_client() const { return client.empty() ? tls : client; }  // for people
-  friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
-};
-// Where clients in the network of the nodes reach a node's client port and cluster port. Both take the kinds of
-// connection, with or without TLS, that the node's other ports take. Both are empty if it has no such ports.
-struct InternalAddresses {
-  std::string client = {}, cluster = {};
-  friend bool operator==(const InternalAddresses&, const InternalAddresses&) = default;
-};
 // Asks to become a member, or to change the addresses of a member.
 struct JoinFrame {
   std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it

@@ -43,6 +43,11 @@ struct Request {
     kChangeIndex,
     kSetFeed,  // The keyspace with the id `slot` takes the Feed in `text`. One without a stream ends its feed.
     kNoteMinorityWrites,  // Adds the keyspace with the id `slot` to ClusterRecord::minority_writes.
+    // In the requests about a key move, `serial` is its serial number.
+    kBeginKeyMove,    // `text` is a KeyMoveOrder.
+    kAdvanceKeyMove,  // `text` is a KeyMoveReport of `node`.
+    kCancelKeyMove,
+    kClientsPaused,  // `node` runs no command on the moving keys in the pause of the epoch `slot`.
   };
   Kind kind = Kind::kCarriedOut;
   RangeId range = {};
@@ -54,7 +59,7 @@ struct Request {
 
   bool of_keyspace() const {
     return (kind >= Kind::kCreateKeyspace && kind <= Kind::kDeleteKeyspace) || kind == Kind::kLimitKeyspace ||
-           kind == Kind::kSetFeed;
+           kind == Kind::kSetFeed || kind == Kind::kBeginKeyMove || kind == Kind::kCancelKeyMove;
   }
   bool names_index() const {
     return kind == Kind::kCreateIndex || kind == Kind::kDropIndex || kind == Kind::kChangeIndex;
@@ -78,7 +83,7 @@ struct Request {
       *number = in.varint();
     }
     if (!in.at_end()) r.text = in.bytes();
-    return in.ok() && r.kind <= Kind::kNoteMinorityWrites ? std::optional(r) : std::nullopt;
+    return in.ok() && r.kind <= Kind::kClientsPaused ? std::optional(r) : std::nullopt;
   }
 };
 

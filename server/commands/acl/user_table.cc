@@ -139,10 +139,12 @@ void UserTable::revoke_database_from_all_users(uint32_t number) {
   }
 }
 
-bool UserTable::revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number) {
+bool UserTable::revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number,
+                                         const std::map<KeyspaceId, KeyspaceId>& successors) {
   for (const auto& [number, keyspace] : keyspaces_) {
     const auto now = by_number.find(number);
-    if (now == by_number.end() || now->second != keyspace) revoke_database_from_all_users(number);
+    const KeyspaceId present = successors.contains(keyspace) ? successors.at(keyspace) : keyspace;
+    if (now == by_number.end() || now->second != present) revoke_database_from_all_users(number);
   }
   std::map<uint32_t, KeyspaceId> named;
   for (const auto& [name, user] : users_) {

@@ -41,7 +41,9 @@ class UserTable {
   // Keeps the `db=` rules tied to keyspaces, whose database numbers can be reused. The table notes which keyspace has
   // each named number, and removes the numbers of deleted keyspaces from all rules. Returns false if nothing has
   // changed.
-  bool revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number);
+  // A keyspace that was converted lives on in its entry of `successors`.
+  bool revoke_deleted_databases(const std::map<uint32_t, KeyspaceId>& by_number,
+                                const std::map<KeyspaceId, KeyspaceId>& successors = {});
 
  private:
   void revoke_database_from_all_users(uint32_t number);

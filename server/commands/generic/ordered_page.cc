@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
 #include "server/resp/number.h"
@@ -31,6 +32,7 @@ class OrderedPage {
     RowView::PageEnd page_end;
     const auto take = [this](std::string_view key, std::string_view value) { return add(key, value); };
     if (ctx_.rows.page(page_of(start, end), take, page_end) != RowState::kFound) return EvalStatus::kNeedsRows;
+    if (has_moved_value_) return fail(ctx_, kFenced);
 
     std::optional<std::string> next;
     if (looked_at_ == wanted_ || !page_end.complete) {
@@ -73,8 +75,11 @@ class OrderedPage {
     if (!sharding::is_meta_row(row_key)) return true;
     if (++looked_at_ == wanted_) last_ = row_key;
     if (is_shown(ctx_, options_, row_key, value, key_) && (tag_.empty() || sharding::hash_tag(key_) == tag_)) {
+      const bool is_fenced = is_key_routed_to_other_keyspace(ctx_, key_);
+      if (is_fenced && interval_.skips_moved_keys) return looked_at_ < wanted_;
       writer_.bulk(key_);
       if (interval_.values) add_value(value);
+      has_moved_value_ = has_moved_value_ || (interval_.values && is_fenced);
       shown_ += interval_.values ? 2 : 1;
     }
     return looked_at_ < wanted_;
@@ -93,6 +98,7 @@ class OrderedPage {
   const ScanOptions& options_;
   const uint64_t wanted_ = rows_to_look_at(options_);
   uint64_t looked_at_ = 0, shown_ = 0;
+  bool has_moved_value_ = false;  // The page has the old value of a key that lives in another keyspace now.
   std::string items_, key_, last_;
   RespWriter writer_;
 };
@@ -104,6 +110,7 @@ EvalStatus evaluate_ordered_page(EvalContext& ctx, Argv argv) {
   if (tag.empty() && !is_ordered(ctx.keyspace)) return fail(ctx, kSyntaxError);
   KeyInterval interval{std::string(argv[2]), std::nullopt, argv[4].contains('r'), argv[4].contains('v')};
   if (argv[4].contains('e')) interval.end = argv[3];
+  interval.skips_moved_keys = argv[4].contains('m');
   ScanOptions options{.count = static_cast<uint64_t>(count), .pattern = argv[6], .type = {}, .slot = {}};
   if (!argv[7].empty()) options.type = argv[7];
   return OrderedPage(ctx, tag, interval, options).read();
@@ -149,7 +156,8 @@ std::vector<std::string> make_ordered_page_command(std::string_view routing_key,
           std::string(routing_key),
           interval.start,
           interval.end.value_or(""),
-          std::string(interval.end ? "e" : "") + (interval.reverse ? "r" : "") + (interval.values ? "v" : ""),
+          std::string(interval.end ? "e" : "") + (interval.reverse ? "r" : "") + (interval.values ? "v" : "") +
+              (interval.skips_moved_keys ? "m" : ""),
           std::to_string(std::min(interval.limit, kScanPageKeysMax)),
           std::string(pattern),
           std::string(type)};

@@ -18,6 +18,8 @@ struct KeyInterval {
   bool reverse = false;
   bool values = false;
   uint64_t limit = ~uint64_t{0};
+  // The node knows that the fenced keys have moved. Otherwise they may be moving, and a page with their values fails.
+  bool skips_moved_keys = false;
 
   bool empty() const { return limit == 0 || (end && *end <= start); }
 };

@@ -65,7 +65,8 @@ void force_entry_for_feed_events(RowView& rows) {
 }
 
 void emit_keyspace_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key) {
-  if (ctx.keyspace == kCursorKeyspace) return;
+  // The old rows of a key that has moved may expire before they are deleted.
+  if (ctx.keyspace == kCursorKeyspace || is_key_routed_to_other_keyspace(ctx, key)) return;
   if (ctx.rows.range != nullptr && !ctx.rows.range->feed.empty()) {
     send_feed_event(ctx, event_class, event, key);
     if ((ctx.rows.audience->events() & event_class) == 0) return;

@@ -107,7 +107,9 @@ inline constexpr uint32_t kStandbyZonesLevel = 32;
 inline constexpr uint32_t kWindowExpiryLevel = 32;
 inline constexpr uint32_t kMissingRangesLevel = 32;
 inline constexpr uint32_t kCairnExportsLevel = 32;
+inline constexpr uint32_t kKeyMovesLevel = 33;
+inline constexpr uint32_t kRetainedCopiesLevel = 33;
 
-inline constexpr uint32_t kBuildLevel = 32;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 33;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server

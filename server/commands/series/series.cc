@@ -9,10 +9,8 @@
 
 namespace cairn::server::series {
 namespace {
-constexpr char kOpenRow = 'o', kSettingsRow = 'l';
 constexpr size_t kTrimmedBySeal = 8;
 constexpr uint64_t kFirstBlocks = 8;  // The number of blocks that a scan reads at first.
-constexpr uint64_t kWindowsOfRetention = 16;
 
 // All limits follow from RowLimits::block_samples_min; the comments have their values for 240.
 size_t block_samples_max(const RowView& rows) {  // 1,024; a sealed block is halved above twice that
@@ -139,14 +137,9 @@ void Series::update_next_bucket_close() {
   }
 }
 
-// The time is rounded up to a window, so that the key seldom moves in the order of expiry.
 void Series::extend_idle_expiry() {
   const RowView& rows = call_.ctx.rows;
-  if (rows.retention_ms == 0) return;
-  const uint64_t idle_ms = std::max(rows.now_ms(), head_.newest ? head_.newest->ms : 0) + rows.retention_ms;
-  if (idle_ms <= head_.idle_ms) return;
-  const uint64_t window_ms = std::max(rows.retention_ms / kWindowsOfRetention, rows.block_period_ms);
-  head_.idle_ms = idle_ms + (window_ms - idle_ms % window_ms) % window_ms;
+  if (rows.retention_ms != 0) head_.extend_idle_expiry(rows.now_ms(), rows.retention_ms, rows.block_period_ms);
 }
 
 // ---- Reading ----

@@ -39,6 +39,15 @@ void Options::decode(Decoder& in) {
   if (!valid) in.fail();
 }
 
+// The time is rounded up to a window, so that the key seldom moves in the order of expiry.
+void Head::extend_idle_expiry(uint64_t now_ms, uint64_t retention_ms, uint64_t block_period_ms) {
+  constexpr uint64_t kWindowsOfRetention = 16;
+  const uint64_t least_ms = std::max(now_ms, newest ? newest->ms : 0) + retention_ms;
+  if (least_ms <= idle_ms) return;
+  const uint64_t window_ms = std::max(retention_ms / kWindowsOfRetention, block_period_ms);
+  idle_ms = least_ms + (window_ms - least_ms % window_ms) % window_ms;
+}
+
 // Times are stored as distances from the newest one, modulo 2^64.
 void Head::encode(std::string& out) const {
   put_u64(out, version);

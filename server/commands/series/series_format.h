@@ -30,6 +30,8 @@ struct Options {
   void decode(Decoder& in);
 };
 
+inline constexpr char kOpenRow = 'o', kSettingsRow = 'l';  // The names of a series' two collection rows.
+
 // The payload of a series' meta row. It has all that appending a sample in time order needs to read and write.
 struct Head {
   uint64_t version = 0;
@@ -50,6 +52,8 @@ struct Head {
   std::string tail;            // The rest of the open block's stream.
   std::optional<Sample> newest;
 
+  // Keeps the series for a whole retention of its keyspace from now on, or from its newest sample if that is later.
+  void extend_idle_expiry(uint64_t now_ms, uint64_t retention_ms, uint64_t block_period_ms);
   void encode(std::string& out) const;
   bool decode(std::string_view payload);  // False: the payload is corrupt.
 };

@@ -44,8 +44,8 @@ void BlockedAcross::start_next_attempt() {
 
 void BlockedAcross::on_attempt_reply(std::string_view reply, const KeyMoments* moments) {
   under_way_ = false;
-  if (reply.starts_with(verdict_text(Verdict::kReply))) return unblock_with_reply(reply.substr(1));
-  if (moments == nullptr || reply.starts_with('-')) return unblock_with_reply(reply);
+  if (reply.starts_with(verdict_text(Verdict::kReply))) return unblock_or_follow_keys(reply.substr(1), words_);
+  if (moments == nullptr || reply.starts_with('-')) return unblock_or_follow_keys(reply, words_);
   if (end_) return finish_with_nil_or_error();
   if (std::vector<std::string_view> ids;
       reply.starts_with(verdict_text(Verdict::kIds)) && read_words(reply.substr(1), ids))
@@ -84,7 +84,7 @@ bool BlockedAcross::schedule_retry_on_key_change(uint64_t attempt, std::string_v
   if (end_ || has_left()) return false;
   if (attempt != attempts_ || changed_) return changed_;
   if (reply.starts_with('-')) {
-    unblock_with_reply(reply);
+    unblock_or_follow_keys(reply, words_);
     return false;
   }
   schedule_next_attempt(kNextTurn);

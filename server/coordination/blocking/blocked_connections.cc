@@ -1,6 +1,7 @@
 #include "server/coordination/blocking/blocked_connections.h"
 
 #include "base/assert.h"
+#include "server/commands/databases.h"
 #include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 
@@ -33,6 +34,14 @@ void BlockedCommand::unblock_with_reply(std::string_view reply) {
   if (is_error(reply, kClientClosed) && call_.spec != nullptr && call_.spec->name == "XREADGROUP")
     return range_router_.deliver(call_.target, error_reply(std::string(kClientClosed).append(kConsumerMayExist)));
   range_router_.deliver(call_.target, reply);
+}
+
+void BlockedCommand::unblock_or_follow_keys(std::string_view reply, const std::vector<std::string>& words) {
+  if (!is_error(reply, kFenced) && reply != kKeyspaceConverted) return unblock_with_reply(reply);
+  if (end_.value_or(Unblock::kTimeout) != Unblock::kTimeout) return finish_with_nil_or_error();
+  remove_from_table();
+  const std::vector<std::string_view> argv(words.begin(), words.end());
+  table_.on_refusal_({call_.spec, argv, call_.place, call_.proto, call_.target}, deadline_);
 }
 
 void BlockedCommand::finish_with_nil_or_error() {

@@ -33,6 +33,8 @@ class BlockedCommand : protected DataPlanePart, public std::enable_shared_from_t
   // Sets the time of the next attempt, in place of any earlier one. kNever cancels the attempt.
   void schedule_next_attempt(Instant due);
   void unblock_with_reply(std::string_view reply);
+  // The same, unless the reply says that the keys have moved. Then the command in `words` waits for them.
+  void unblock_or_follow_keys(std::string_view reply, const std::vector<std::string>& words);
   void finish_with_nil_or_error();  // Ends the command with a reply that tells why the wait is over, such as a timeout.
   // Wraps `callback` so that it does nothing once the command is no longer blocked.
   auto while_blocked(auto callback) {
@@ -73,6 +75,9 @@ class BlockedConnections : DataPlanePart {
   // Stops retrying blocked commands. A command with an attempt under way ends when that attempt is answered.
   void stop() { stopped_ = true; }
   bool stopped() const { return stopped_; }
+  // The handler blocks the connection again, with a command that its range has refused because the keys move.
+  using RefusalHandler = std::function<void(const CommandCall& call, Instant deadline)>;
+  void set_refusal_handler(RefusalHandler handler) { on_refusal_ = std::move(handler); }
 
  private:
   friend class BlockedCommand;
@@ -80,6 +85,7 @@ class BlockedConnections : DataPlanePart {
   void run_due_attempts();
 
   RangeRouter& range_router_;
+  RefusalHandler on_refusal_;
   std::map<uint64_t, std::shared_ptr<BlockedCommand>> by_session_;
   // The scheduled attempts, sorted by their time and then by the order in which the commands blocked.
   std::map<std::pair<Instant, uint64_t>, BlockedCommand*> due_;

@@ -5,10 +5,12 @@
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/databases.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/blocking/blocked_across.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
+#include "server/resp/messages.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {
@@ -22,15 +24,15 @@ constexpr std::string_view kLeaderNotAsked =
 bool is_verdict(std::string_view reply, Verdict verdict) { return reply.starts_with(static_cast<char>(verdict)); }
 }  // namespace
 
-BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait)
-    : BlockedCommand(table, call, kNever),
+BlockedInRange::BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait,
+                               Instant deadline)
+    : BlockedCommand(table, call, deadline),
       shared_(shared),
       words_(call.argv.begin(), call.argv.end()),
       key_(ordering_key(call)),
       range_(range_router_.range_at(call).value_or(kAnyRange)),
       takes_(wait.takes()),
       renew_every_(wait.recheck_interval().value_or(kRenewEvery)) {
-  deadline_ = deadline_in(wait.timeout_ms, loop_.now());
   // The clock has only millisecond resolution, so a counter keeps the arrival times distinct.
   shared.last_arrival_us = std::max(shared.last_arrival_us + 1, loop_.own_clock().wall_ms() * 1000);
   ticket_ = {.client = {node_.identity.node, node_.identity.incarnation.value, call.target.id},
@@ -165,16 +167,19 @@ void BlockedInRange::update_verdict_from_reply(uint64_t attempt, std::string_vie
     if (!read_words(reply.substr(1), ids) || ids.size() > words_.size() || std::exchange(ticket_.waited, true)) return;
     std::ranges::copy_backward(ids, words_.end());
   } else if (!withdrawn) {
+    // A leader looks at its fence only when it knows that no earlier attempt has taken an element.
+    if (attempt > last_before_loss_ && is_error(reply, kFenced)) unsure_ = false;
     verdict_ = reply;
   }
 }
 
 void BlockedInRange::finish_with_verdict() {
-  if (is_verdict(verdict_, Verdict::kReply)) return unblock_with_reply(std::string_view(verdict_).substr(1));
+  if (is_verdict(verdict_, Verdict::kReply))
+    return unblock_or_follow_keys(std::string_view(verdict_).substr(1), words_);
   if (outcome_of(verdict_) == Outcome::kShortOfCopies) return unblock_with_reply(verdict_);
   if (is_verdict(verdict_, Verdict::kNothing)) return finish_with_nil_or_error();
   if (unsure_ || is_verdict(verdict_, Verdict::kUnknown)) return unblock_with_reply(kNobodyTells);
-  unblock_with_reply(verdict_.empty() ? kLeaderNotAsked : verdict_);
+  unblock_or_follow_keys(verdict_.empty() ? kLeaderNotAsked : verdict_, words_);
 }
 
 void BlockedInRange::withdraw_wait_on_disconnect() {

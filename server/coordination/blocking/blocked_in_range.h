@@ -28,7 +28,8 @@ class BlockedInRange final : public BlockedCommand {
     uint64_t last_attempt = 0;
     uint64_t last_arrival_us = 0;
   };
-  BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait);
+  BlockedInRange(BlockedConnections& table, Shared& shared, const CommandCall& call, const Wait& wait,
+                 Instant deadline);
 
  private:
   void start_next_attempt() override;

@@ -8,6 +8,7 @@
 #include "server/cluster/wire/address.h"
 #include "server/commands/keys.h"
 #include "server/coordination/blocking/blocked_across.h"
+#include "server/coordination/blocking/blocked_on_moving_keys.h"
 #include "server/coordination/blocking/replication_wait.h"
 #include "server/coordination/clients/empty_database.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -61,6 +62,10 @@ CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ran
         hub_.notify_owner(session);  // Lets the server continue reading from the connection.
       }) {
   hub_.unblock = [this](uint64_t session, Unblock reason) { return blocked_.unblock(session, reason); };
+  blocked_.set_refusal_handler([this](const CommandCall& call, Instant deadline) {
+    blocked_.add_and_start_first_attempt(
+        std::make_shared<BlockedOnMovingKeys>(blocked_, blocked_in_range_, *this, call, deadline));
+  });
   const uint64_t sixteenth = std::max(node_.memory->total() / 16, MemoryBudget::kSmallBytes);
   hub_.listeners.tracking.set_bytes_max(sixteenth);
   hub_.slow_uploads.bytes_max = std::min<uint64_t>(kSlowUploadBytesMax, 2 * sixteenth);
@@ -152,7 +157,7 @@ CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call,
   }
   if (is_vacant(keyspace)) return Admission::kGoesOn;
   if (!is_default(keyspace) && range_router_.is_keyspace_deleted(keyspace)) {
-    reply.raw(kKeyspaceDeleted);
+    reply.raw(range_router_.deleted_keyspace_error(keyspace));
     return Admission::kRefused;
   }
   if (route == Way::kConvergent) {
@@ -209,7 +214,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
 bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant deadline) {
   const CommandCall call = reroute_by_prefix_rules(waited, hub_.keyspaces);
   if (range_router_.is_keyspace_deleted(call.place.keyspace)) {
-    range_router_.deliver(call.target, kKeyspaceDeleted);
+    range_router_.deliver(call.target, range_router_.deleted_keyspace_error(call.place.keyspace));
     return true;
   }
   if (call.spec->place == CommandPlace::kEverywhere || call.spec->place == CommandPlace::kWalk) {
@@ -232,11 +237,12 @@ bool CommandRouter::retry_unrouted_command(const CommandCall& waited, Instant de
 bool CommandRouter::start_blocking_command(const CommandCall& call) {
   const auto wait = parse_blocking_wait(*call.spec, call.argv);
   if (!wait) return false;
+  const Instant deadline = deadline_in(wait->timeout_ms, loop_.now());
   if (call.place.slot == kAcrossRanges) {
-    const Instant deadline = deadline_in(wait->timeout_ms, loop_.now());
     blocked_.add_and_start_first_attempt(std::make_shared<BlockedAcross>(blocked_, transactions_, call, deadline));
   } else {
-    blocked_.add_and_start_first_attempt(std::make_shared<BlockedInRange>(blocked_, blocked_in_range_, call, *wait));
+    blocked_.add_and_start_first_attempt(
+        std::make_shared<BlockedInRange>(blocked_, blocked_in_range_, call, *wait, deadline));
   }
   return true;
 }

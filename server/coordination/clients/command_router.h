@@ -113,6 +113,7 @@ class CommandRouter final : DataPlanePart, public CommandSink {
   // Finds out whether these keyspaces have keys or indexes that the flush would remove.
   void probe_if_flush_deletes_data(const CommandCall& flush, std::vector<KeyspaceId> keyspaces,
                                    std::function<void(bool)> done);
+  void confirm_flush_of_all_keyspaces(const ReplyTarget& target);
   void flush_after_backup(const CommandCall& call);
   void flush_or_count_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline, bool flushed,
                                 uint64_t import = 0);

@@ -6,6 +6,7 @@
 
 #include "base/plant.h"
 #include "server/call/outcome.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
 #include "server/commands/fence.h"
@@ -31,6 +32,13 @@ namespace cairn::server {
 namespace {
 std::string flush_with_feed_level_error() {
   return error_reply(needs_level("emptying a keyspace with a feed", kFeedGapsLevel));
+}
+
+RangeWalk::Moves key_moves_of(const KeyMoves& moves, KeyspaceId keyspace) {
+  const auto is_successor = [keyspace](const auto& entry) { return entry.second == keyspace; };
+  return {
+      .was_converted = std::ranges::any_of(moves.successors, is_successor),
+      .has_old_rows = moves.is_source(keyspace) && moves.running->has_switched() && !moves.running->is_conversion()};
 }
 
 KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
@@ -121,13 +129,17 @@ void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
       });
     });
   };
-  if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval)
-    return std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done), node_.memory.get())
-        ->start(call.argv, ranges_.map());
+  const RangeWalk::Moves moves = key_moves_of(node_.directory.key_moves(), call.place.keyspace);
+  if (is_ordered(call.place.keyspace) || call.spec->form == CommandForm::kKeyInterval) {
+    const auto walk = std::make_shared<OrderedWalk>(loop_, ask, call, std::move(done), node_.memory.get());
+    walk->set_moves(moves);
+    return walk->start(call.argv, ranges_.map());
+  }
   KeyspaceWalk::Slots slots{{0, sharding::kSlots - 1}};
   if (covers_only_own_slots(call)) slots = advertised_slots(node_.directory, node_.identity.node);
-  std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get())
-      ->start(call.argv, std::move(slots));
+  const auto walk = std::make_shared<KeyspaceWalk>(loop_, ask, call, std::move(done), node_.memory.get());
+  walk->set_moves(moves);
+  walk->start(call.argv, std::move(slots));
 }
 
 void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone done) {
@@ -228,6 +240,22 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
       });
 }
 
+// If this node has missed the pause of a key move, the flush may have reached the source only after its last changes
+// were copied. The keys then live on in a keyspace that the flush did not know.
+void CommandRouter::confirm_flush_of_all_keyspaces(const ReplyTarget& target) {
+  if (level() < kKeyMovesLevel) return range_router_.deliver(target, "+OK\r\n");
+  system_rows_.refresh_keyspaces([this, target](std::string_view reply) {
+    const Session* session = hub_.find(target.id);
+    const KeyMoves& moves = node_.directory.key_moves();
+    const bool may_switch =
+        moves.running && (reply.starts_with('-') || moves.running->stage == KeyMove::Stage::kFencing);
+    const bool has_switched = session != nullptr && session->client().known_switches != moves.switches;
+    range_router_.deliver(target, may_switch || has_switched ? "-INDETERMINATE keys have moved to another keyspace "
+                                                               "meanwhile, and may still exist; repeat the command\r\n"
+                                                             : "+OK\r\n");
+  });
+}
+
 // DBSIZE, FLUSHALL or FLUSHDB runs in one keyspace after another, from the last one. `flushed`: keys or indexes are
 // gone already. `import` is the number of the import or restore whose flush this is, or 0.
 void CommandRouter::flush_or_count_keyspaces(CommandCall call, std::vector<KeyspaceId> keyspaces, Instant deadline,
@@ -297,6 +325,7 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
       return range_router_.deliver(call.target, error_of_parts(error, some && error != kKeyspaceDeleted));
     int64_t sum = 0;
     for (std::string_view reply : replies) sum += take_head(reply).number;
+    if (call.spec->form == CommandForm::kAllKeyspaces) return confirm_flush_of_all_keyspaces(call.target);
     range_router_.deliver(call.target, counts ? ":" + std::to_string(sum) + "\r\n" : "+OK\r\n");
   };
   broadcast_to_ranges(loop_, ranges_, range_router_, std::move(all));

@@ -4,6 +4,7 @@
 
 #include "base/plant.h"
 #include "server/call/peers.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/resp/messages.h"
 
@@ -60,6 +61,8 @@ void FlushGuard::back_up_before_flush_if_needed(Flush flush, ReplyDone done) {
 }
 
 void FlushGuard::request_and_await_backup(const Flush& flush, const ReplyDone& done) {
+  if (const KeyMoves& moves = node_.directory.key_moves(); moves.running)
+    return done(backup_required_error(flush, "none can begin: " + moves.running_job_text()));
   const auto serial = std::make_shared<uint64_t>();
   const auto change = [this, serial, what = flush.what](std::string_view present) -> Result<std::string> {
     BackupCatalog next = BackupCatalog::decode(present);

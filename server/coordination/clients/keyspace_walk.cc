@@ -63,6 +63,7 @@ void KeyspaceWalk::set_out(Argv argv) {
     (void)parse_scan_cursor(argv[1], cursor_);
     (void)parse_scan_options(argv.subspan(2), true, options);
   }
+  if (moves_.was_converted && is_kept_cursor(cursor_) && !is_compound(place_.keyspace)) cursor_ = 0;
   // SCAN takes any number where none is kept.
   const bool any_number = form_ == CommandForm::kScan && !is_compound(place_.keyspace);
   if (any_number || !is_kept_cursor(cursor_)) cursor_ = from(std::min(cursor_, kScanCursorEnd - 1));

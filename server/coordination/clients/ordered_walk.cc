@@ -18,6 +18,7 @@ bool is_non_null_bulk_string(const ReplyHead& head) { return head.type == '$' &&
 void OrderedWalk::start(Argv argv, const sharding::RangeMap& map) {
   map_ = &map;
   parse_walk_arguments(argv);
+  left_.skips_moved_keys = moves_.has_old_rows;
   all_ = left_;
   if (cursor_ != 0)
     return find_position(cursor_, [this](std::string_view position) { resume_from_cursor_position(position); });

@@ -6,6 +6,7 @@
 
 #include "consensus/protocol.h"
 #include "server/call/outcome.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/series/search/delivery.h"
 #include "server/commands/series/search/key_page.h"
@@ -256,11 +257,12 @@ void TimeSeriesCommandRunner::execute_multi_series_command(const CommandCall& ca
 // A remote-write client drops its samples after a permanent error. So a node reports a missing keyspace only if its
 // directory is known to be current.
 void TimeSeriesCommandRunner::resolve_keyspace_when_current(const std::string& name, Done<KeyspaceId> done) {
-  if (hub_.keyspaces.known && node_.directory.keyspace_named(name)) return done(resolve_keyspace(name, true));
+  if (hub_.keyspaces.known && !hub_.keyspaces.holds_moving_keys && node_.directory.keyspace_named(name))
+    return done(resolve_keyspace(name, true));
   const auto is_current = [this] {
     return hub_.shared != nullptr &&
            hub_.shared->check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent &&
-           hub_.keyspaces.known;
+           hub_.keyspaces.known && !hub_.keyspaces.holds_moving_keys;
   };
   loop_.poll_until(loop_.now() + kKeyspacesAwaited, is_current,
                    [this, name, is_current, done = std::move(done)] { done(resolve_keyspace(name, is_current())); });
@@ -271,6 +273,8 @@ Result<KeyspaceId> TimeSeriesCommandRunner::resolve_keyspace(const std::string& 
   if (node_.level() < kSeriesLevel) return Error{ErrorCode::kUnavailable, needs_level("a time series", kSeriesLevel)};
   const std::optional<KeyspaceId> keyspace = node_.directory.keyspace_named(name);
   if (!keyspace) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
+  if (const KeyMoves& moves = node_.directory.key_moves(); moves.is_unfinished(*keyspace))
+    return Error{ErrorCode::kUnavailable, moves.running_job_text()};
   if (consensus::is_convergent(*keyspace)) return Error{ErrorCode::kUnsupported, std::string(kNoSeriesThere)};
   return *keyspace;
 }

@@ -6,6 +6,7 @@
 #include "base/plant.h"
 #include "server/call/cut_steps.h"
 #include "server/call/outcome.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/key_access.h"
 #include "server/coordination/cut/key_pages.h"
@@ -126,7 +127,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void choose_ranges_with_leaders() {
     const Directory& directory = cuts_.node_.directory;
     for (const auto& [keyspace, record] : directory.keyspaces()) {
-      if (consensus::is_convergent(keyspace) || !plan_.scope.includes(record.number)) continue;
+      if (consensus::is_convergent(keyspace) || !plan_.scope.includes(keyspace, record.number)) continue;
       const bool may_omit = keyspace == kCursorKeyspace ? plan_.scope.allowed_gaps == CutScope::Gaps::kAny
                                                         : plan_.scope.may_omit_ranges_of(record.number);
       for (const auto& span : cuts_.ranges_.map().spans(keyspace)) {
@@ -145,10 +146,17 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     }
   }
 
+  // While a key move runs, its keys are in two keyspaces. A backup or an export would not tell which one counts.
+  bool has_keys_twice(const Directory& directory) const {
+    return directory.key_moves().running && !plan_.scope.of_key_move;
+  }
+
   void drain() {
     const NodeState& node = cuts_.node_;
     if (node.level() != 0 && node.level() < kCutsLevel)
       return plan_.done(Error{ErrorCode::kUnsupported, level_too_low("one moment of the whole cluster", kCutsLevel)});
+    if (has_keys_twice(node.directory))
+      return plan_.done(Error{ErrorCode::kInUse, node.directory.key_moves().running_job_text()});
     if (node.level() == 0 || !cuts_.router_.has_complete_range_map())
       return fail("this node does not know the ranges yet");
     cut_.parts.emplace_back();
@@ -220,7 +228,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
                  if (!image || !directory_)
                    return fail(cuts_.node_.full.own ? "the disk of this node is full"
                                                     : "this node lags behind the system range");
-                 covers_keyspaces() ? copy_convergent() : fail("ranges or keyspaces have changed");
+                 covers_keyspaces() && !has_keys_twice(*directory_) ? copy_convergent()
+                                                                    : fail("ranges or keyspaces have changed");
                }));
   }
 
@@ -234,7 +243,8 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     const sharding::RangeMap map(ranges);
     return std::ranges::all_of(ranges, [&](const auto& range) { return map.has(range.first); }) &&
            std::ranges::all_of(keyspaces, [&](const auto& keyspace) {
-             if (!plan_.scope.includes(keyspace.second.number) || gaps_.contains(keyspace.first)) return true;
+             if (!plan_.scope.includes(keyspace.first, keyspace.second.number) || gaps_.contains(keyspace.first))
+               return true;
              return (consensus::is_convergent(keyspace.first) ? directory_->range_map() : map).covers(keyspace.first);
            });
   }
@@ -242,7 +252,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void copy_convergent() {
     begin_phase(0, &Attempt::finish);
     for (const auto& [keyspace, record] : directory_->keyspaces()) {
-      if (!consensus::is_convergent(keyspace) || !plan_.scope.includes(record.number)) continue;
+      if (!consensus::is_convergent(keyspace) || !plan_.scope.includes(keyspace, record.number)) continue;
       for (const auto& span : directory_->range_map().spans(keyspace)) {
         const CutPart part = cut_.parts.emplace_back(CutPart{*directory_->find_range(span.range), {}, {}});
         for (const auto* members : {&part.range.members, &part.range.joining}) {
@@ -343,11 +353,9 @@ void ConsistentCutCoordinator::take_cluster_snapshot(std::function<void(Result<C
 // eventually consistent ranges, whose rows are merged here. The callbacks of its pending requests own this object.
 class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Count> {
  public:
-  Count(ConsistentCutCoordinator& cuts, Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done)
-      : cuts_(cuts),
-        cut_(std::move(cut)),
-        page_requests_(cut_.parts.size(), make_count_and_digest_request(now_ms)),
-        done_(std::move(done)) {}
+  Count(ConsistentCutCoordinator& cuts, Cut cut, const ExportPageRequest& first_page,
+        std::function<void(Result<Census>)> done)
+      : cuts_(cuts), cut_(std::move(cut)), page_requests_(cut_.parts.size(), first_page), done_(std::move(done)) {}
 
   void begin() {
     constexpr size_t kPartsAtOnce = 4;
@@ -430,9 +438,12 @@ class ConsistentCutCoordinator::Count : public std::enable_shared_from_this<Coun
 };
 
 void ConsistentCutCoordinator::count_and_digest_snapshot_keys(Cut cut, uint64_t now_ms,
-                                                              std::function<void(Result<Census>)> done) {
+                                                              std::function<void(Result<Census>)> done,
+                                                              std::vector<std::string> prefixes) {
   CAIRN_ASSERT(!cut.parts.empty());
-  std::make_shared<Count>(*this, std::move(cut), now_ms, std::move(done))->begin();
+  ExportPageRequest first_page = make_count_and_digest_request(now_ms);
+  first_page.prefixes = std::move(prefixes);
+  std::make_shared<Count>(*this, std::move(cut), first_page, std::move(done))->begin();
 }
 
 }  // namespace cairn::server

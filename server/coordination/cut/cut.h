@@ -36,8 +36,12 @@ struct CutScope {
   // A restore is going to delete the keys of these keyspaces, so they must have no gap, whatever is allowed elsewhere.
   std::vector<uint64_t> replaced = {};
   std::vector<uint64_t> only = {};  // If this is not empty, no other keyspace takes part.
+  // A key move asks for only this keyspace. It may share its number with another one.
+  std::optional<KeyspaceId> of_key_move = {};
 
-  bool includes(uint64_t database) const { return only.empty() || std::ranges::count(only, database) != 0; }
+  bool includes(KeyspaceId keyspace, uint64_t database) const {
+    return of_key_move ? keyspace == *of_key_move : only.empty() || std::ranges::count(only, database) != 0;
+  }
   bool is_replaced(uint64_t database) const { return std::ranges::count(replaced, database) != 0; }
   bool may_omit_ranges_of(uint64_t database) const { return allowed_gaps == Gaps::kAny && !is_replaced(database); }
 };

@@ -26,7 +26,7 @@ using KeyClass = Census::KeyClass;
 constexpr uint64_t kVersionedPageBytes = 512U << 10;
 constexpr uint64_t kSurveyedPages = 8;
 // The flags of an encoded ExportPageRequest.
-constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4, kRetentionFlag = 8;
+constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4, kRetentionFlag = 8, kPrefixesFlag = 16;
 
 Error unreadable_key_error(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
@@ -145,11 +145,17 @@ class PageReader {
     return type == ValueType::kBloom ? page_request_.counts : type != ValueType::kSeries;
   }
 
+  bool is_wanted(std::string_view key) const {
+    const auto begins_key = [key](const std::string& prefix) { return key.starts_with(prefix); };
+    return page_request_.prefixes.empty() ||
+           (database_ == 0 && std::ranges::any_of(page_request_.prefixes, begins_key));
+  }
+
   // False: the page is full.
   Result<bool> add_keys(const PageRows& metas) {
     std::string name;
     for (const auto& [row, value] : metas) {
-      if (!sharding::user_key_of_meta_row(row, name)) continue;
+      if (!sharding::user_key_of_meta_row(row, name) || !is_wanted(name)) continue;
       MetaRow meta;
       const bool decoded = decode_meta_row(value, meta);
       if (decoded && meta.is_due(page_request_.now_ms)) continue;
@@ -404,9 +410,12 @@ std::string ExportPageRequest::encode() const {
   std::string out;
   put_bytes(out, dialect);
   const uint64_t flags = (survey ? kSurveyFlag : 0) | (skips_unreadable ? kSkipsUnreadableFlag : 0) |
-                         (only_counts ? kCensusFlag : 0) | (retention_ms != 0 ? kRetentionFlag : 0);
+                         (only_counts ? kCensusFlag : 0) | (retention_ms != 0 ? kRetentionFlag : 0) |
+                         (prefixes.empty() ? 0 : kPrefixesFlag);
   for (const uint64_t number : {flags, now_ms, bytes, checksum}) put_varint(out, number);
   if (retention_ms != 0) put_varint(out, retention_ms);
+  if (!prefixes.empty()) put_varint(out, prefixes.size());
+  for (const std::string& prefix : prefixes) put_bytes(out, prefix);
   return out += place;
 }
 
@@ -417,6 +426,8 @@ std::optional<ExportPageRequest> ExportPageRequest::decode(std::string_view enco
   ExportPageRequest page_request{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
                                  in.varint()};
   if ((flags & kRetentionFlag) != 0) page_request.retention_ms = in.varint();
+  for (uint64_t left = (flags & kPrefixesFlag) != 0 ? in.varint() : 0; left > 0 && in.ok(); --left)
+    page_request.prefixes.emplace_back(in.bytes());
   page_request.place = in.rest();
   page_request.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
   page_request.counts = page_request.only_counts = (flags & kCensusFlag) != 0;

@@ -35,6 +35,9 @@ struct ExportPageRequest {
   // For how long the keyspace keeps samples, which the record of a time series depends on. Only nodes that know the
   // dialect `cairn` understand it.
   uint64_t retention_ms = 0;
+  // If this is not empty, only the keys of the first database with one of these prefixes count. It exists from
+  // kKeyMovesLevel on.
+  std::vector<std::string> prefixes = {};
 
   std::string encode() const;
   static std::optional<ExportPageRequest> decode(std::string_view encoded);

@@ -2,16 +2,10 @@
 #pragma once
 
 #include "server/commands/index/status_page.h"
+#include "server/coordination/indexes/index_asker.h"
 #include "server/routing/range_broadcast.h"
 
 namespace cairn::server {
-
-// The parts of the data plane that are needed to ask ranges about an index.
-struct IndexAsker {
-  const Loop& loop;
-  const Ranges& ranges;
-  RangeRouter& router;
-};
 
 inline constexpr std::string_view kUnreadableIndexPage =
     "-ERR internal error: the answer of a range could not be read\r\n";

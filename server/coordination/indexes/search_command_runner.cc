@@ -15,6 +15,7 @@
 #include "server/commands/search/index_info.h"
 #include "server/commands/search/words.h"
 #include "server/coordination/indexes/index_query.h"
+#include "server/coordination/indexes/index_status.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/ranges/ranges.h"
 #include "server/resp/messages.h"

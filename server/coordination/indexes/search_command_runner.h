@@ -5,8 +5,9 @@
 
 #include "server/cluster/state/index_record.h"
 #include "server/cluster/wire/requests.h"
-#include "server/coordination/indexes/index_status.h"
+#include "server/coordination/indexes/index_asker.h"
 #include "server/coordination/indexes/search_cursors.h"
+#include "server/routing/range_router.h"
 
 namespace cairn::server {
 

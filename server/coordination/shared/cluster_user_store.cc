@@ -72,7 +72,7 @@ void ClusterUserStore::reload_users_from_directory() {
   acl::UserTable table = acl::UserTable::decode(row.bytes, hub_.users.table().get());
   behind_ = table.version() < hub_.users.table()->version() && !has_lease();
   if (behind_) return;
-  if (table.revoke_deleted_databases(by_number_)) revoke_deleted_database_rules();
+  if (table.revoke_deleted_databases(by_number_, hub_.keyspaces.successors)) revoke_deleted_database_rules();
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
   loop_.run_later([this] { hub_.follow_users(); });
 }
@@ -83,7 +83,8 @@ void ClusterUserStore::revoke_deleted_database_rules() {
   const auto done = [this](std::string_view reply) {
     loop_.run_after(reply.starts_with('-') ? kStaleAfter : 0, [this] {
       mending_ = false;
-      if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers)).revoke_deleted_databases(by_number_))
+      if (acl::UserTable::decode(shared_.value(ClusterWideValues::Name::kUsers))
+              .revoke_deleted_databases(by_number_, hub_.keyspaces.successors))
         revoke_deleted_database_rules();
     });
   };
@@ -96,9 +97,9 @@ Result<acl::UserTable> ClusterUserStore::edited_user_table(const acl::UserTable&
   acl::UserTable table = before;
   table.next_version();
   const std::string unchanged = table.encode();
-  table.revoke_deleted_databases(hub_.keyspaces.by_number);
+  table.revoke_deleted_databases(hub_.keyspaces.by_number, hub_.keyspaces.successors);
   CAIRN_TRY_VOID(edit(table));
-  table.revoke_deleted_databases(hub_.keyspaces.by_number);
+  table.revoke_deleted_databases(hub_.keyspaces.by_number, hub_.keyspaces.successors);
   const acl::NodeLocks& locks = hub_.users.locks;
   if (const auto judged = acl::check_access_change({before, locks}, {table, locks}, intent); !judged)
     return Error{judged.error().code, "ERR " + judged.error().message};

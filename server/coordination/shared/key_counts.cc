@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "base/codec.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
@@ -105,6 +106,7 @@ KeyCounts KeyCounter::sum_node_reports(std::span<const std::string> reports) con
     counts[found->second.number].with_expiring_fields += found->second.count.with_expiring_fields;
   };
   for (const auto& [range, row] : node_.directory.ranges()) {
+    if (node_.directory.key_moves().is_unfinished(row.keyspace_id)) continue;
     const auto is_reported = [&](const auto& parent) { return newest.contains(parent.first); };
     const uint64_t generation = newest.contains(range) ? newest.at(range).generation : 0;
     add(range);

@@ -7,6 +7,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/events.h"
 #include "server/commands/import.h"
@@ -50,8 +51,14 @@ void SystemRowStore::reload_settings_from_directory() {
   KeyspaceChoices choices;
   choices.imports = node_.directory.imports();
   std::erase_if(choices.imports, [this](const auto& one) { return node_.directory.deleted(one.first); });
+  const KeyMoves& moves = node_.directory.key_moves();
+  choices.holds_moving_keys = hub_.keyspaces.holds_moving_keys;
+  choices.switches = moves.switches;
+  choices.successors = moves.successors;
+  if (const std::optional<KeyMove>& move = moves.running; move && move->stage != KeyMove::Stage::kCleaning)
+    choices.moving = {move->serial, move->source, move->target, move->prefixes};
   for (const auto& [id, record] : node_.directory.keyspaces()) {
-    if (record.number != 0) choices.by_number[record.number] = id;
+    if (record.number != 0 && !moves.is_unfinished(id)) choices.by_number[record.number] = id;
     if (Feed::decode(node_.directory.feed(id)).is_on()) choices.with_feed.push_back(id);
     for (const PrefixRule& rule : record.rules) {
       if (rule.active()) choices.rules.push_back({rule.prefix, rule.from, id});

@@ -37,10 +37,10 @@ class DataPlane final : public TransportEvents, private RangeStoreHost {
   ConsistentCutCoordinator& cuts() { return coordination_.cuts(); }
   ReplicaRepairs& repairs() { return range_store_.repairs(); }
   Snapshots& snapshots() { return range_store_.snapshots(); }
-  const ClusterUserStore& user_store() const { return coordination_.user_store(); }
   ClusterUserStore& user_store() { return coordination_.user_store(); }
   SystemRowStore& system_rows() { return coordination_.system_rows(); }
   ReplicaReports& reports() { return reports_; }
+  KeyMover& key_mover() { return coordination_.key_mover(); }
   SizeLimits& size_limits() { return coordination_.size_limits(); }
   AdminCommandRunner& admin_commands() { return coordination_.admin_commands(); }
   FrameSender& sender() { return sender_; }

@@ -101,6 +101,10 @@ void PlannerDriver::request(std::string_view encoded, const ReplyTarget& target)
     planner_.record_order_completion(*request);
     return router.deliver(target, "+OK\r\n");
   }
+  if (request->kind == Request::Kind::kClientsPaused) {
+    data_plane_.key_mover().note_clients_paused(*request);
+    return router.deliver(target, "+OK\r\n");
+  }
   if (request->kind == Request::Kind::kSurvivors) {
     if (auto replicas = decode_survivors(request->text)) planner_.recovery().told(request->node, std::move(*replicas));
     return router.deliver(target, "+OK\r\n");

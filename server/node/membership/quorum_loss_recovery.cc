@@ -139,7 +139,7 @@ void QuorumLossRecovery::tick(Instant now) {
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
     } else if (id != kSystemRange) {
       replicas.push_back(describe_surviving_replica(*replica, state_.identity.node));
-      if (state_.level() < kStandbyZonesLevel) continue;
+      if (state_.level() < kRetainedCopiesLevel) continue;
       replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.
       // A removed replica stays only until its copy is made, so its range must not continue with it.
       if (row != nullptr && row->has_removed(state_.identity.node, replica->id()) && replica->applier().sound())

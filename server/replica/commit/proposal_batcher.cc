@@ -9,6 +9,7 @@
 #include "server/call/transaction_steps.h"
 #include "server/commands/databases.h"
 #include "server/commands/fence.h"
+#include "server/commands/key_move/key_move_commands.h"
 #include "server/commands/rows/row_class.h"
 #include "sharding/token_keys.h"
 
@@ -182,7 +183,7 @@ void ProposalBatcher::announce(const CommandCall& call, std::string_view operati
   if (replica_.shape.keyspace_id == kCursorKeyspace) return;  // Clients do not see the keys of this internal keyspace.
   if (!notices.empty()) feed_.extract_feed_events(notices);
   if (!notices.empty()) send_notices_if_only_stats(call, notices);
-  if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0)
+  if (replica_.audience->any(Topic::kChanges) && replica_.range.value != 0 && !is_key_move_write(*call.spec))
     add_cache_invalidations(operations, replica_.convergent(), writer_session_id(call), notices);
   if (!notices.empty())
     append_notices_to_outbox({evaluator_.pending().batch_number(), 0, call.target.node, std::move(notices)});

@@ -8,7 +8,7 @@
 #include "base/metrics.h"
 #include "base/result.h"
 #include "base/types.h"
-#include "consensus/replicated_log.h"
+#include "consensus/message.h"
 #include "server/call/command_call.h"
 #include "server/call/in_doubt_write.h"
 #include "server/call/loop.h"
@@ -23,6 +23,12 @@ class SharedLog;
 namespace cairn::sharding {
 struct RangeDescriptor;
 }  // namespace cairn::sharding
+
+namespace cairn::consensus {
+class LivenessView;
+struct Event;
+struct NeedSnapshot;
+}  // namespace cairn::consensus
 
 namespace cairn::server {
 

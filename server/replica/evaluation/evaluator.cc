@@ -11,6 +11,7 @@
 #include "server/commands/key_access.h"
 #include "server/commands/messages/subscriber_counts.h"
 #include "server/commands/rows/row_class.h"
+#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
 namespace {

@@ -4,6 +4,7 @@
 #include "base/plant.h"
 #include "server/replica/evaluation/evaluator.h"
 #include "server/replica/evaluation/pending_rows.h"
+#include "sharding/range_descriptor.h"
 
 namespace cairn::server {
 namespace {

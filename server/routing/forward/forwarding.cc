@@ -222,8 +222,9 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
     Item& next = stream.sent + 1 == stream.items.size() ? *stream.items.back() : *stream.items[stream.sent];
     CAIRN_ASSERT_MSG(next.request == 0, "a command that is under way would be sent again");
     if (connections_.follows_script(next.command.target())) break;
-    const auto [kind, range] = &next == std::exchange(located, nullptr) ? Destination{.range = key.second}
-                                                                        : host_.destination(next.command, key.second);
+    const auto [kind, range, error] = &next == std::exchange(located, nullptr)
+                                          ? Destination{.range = key.second}
+                                          : host_.destination(next.command, key.second);
     if (kind == Destination::Kind::kUnknown) break;
     const bool passed_by = next.doubted && next.overtaken;
     const bool gone = kind != Destination::Kind::kRange || passed_by;
@@ -245,7 +246,7 @@ void Forwarding::pump(Streams::iterator at, const Item* located) {
     } else if (kind == Destination::Kind::kSplit) {
       host_.deliver(item->command.target(), sent_back_reply(item->command.call(argv)));
     } else if (gone) {
-      host_.deliver(item->command.target(), kind == Destination::Kind::kDeleted ? kKeyspaceDeleted : kReshaped);
+      host_.deliver(item->command.target(), error);
     } else if (!here) {
       host_.deliver(item->command.target(), kTooLong);
     } else if (host_.execute_here(range, item->command.call(argv), reply)) {

@@ -45,6 +45,8 @@
 
 namespace cairn::server {
 
+inline constexpr std::string_view kKeyspaceConverted =
+    "-TRYAGAIN the keyspace has just been converted; the command was not applied\r\n";
 inline constexpr std::string_view kKeyspaceDeleted = "-ERR the keyspace has been deleted; SELECT another one\r\n";
 
 // Returns the reply that makes a session run this call as a transaction across ranges (leaving.h).

@@ -27,13 +27,13 @@ struct ForwardingMetrics {
 struct Destination {
   enum class Kind : uint8_t {
     kRange,
-    kUnknown,   // no range has its slot just now
-    kReshaped,  // it is bound to a range that has changed: the reply is kReshaped
-    kDeleted,   // Its keyspace was deleted: the reply is kKeyspaceDeleted
-    kSplit,     // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
+    kUnknown,  // no range has its slot just now
+    kGone,     // It is bound to a range that has changed, or its keyspace was deleted. It gets `error` as its reply.
+    kSplit,    // It needs a sole range, and that has split. So it goes back to its session, to run as a transaction.
   };
   Kind kind = Kind::kRange;
   RangeId range = {};
+  std::string_view error = {};
 };
 
 class ForwardingHost {

@@ -68,6 +68,8 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
     return done("-ERR an ordered or convergent keyspace cannot follow an import\r\n");
   if (std::ranges::count(hub.keyspaces.with_feed, keyspace) != 0)
     return done("-ERR a keyspace with a feed cannot follow an import\r\n");
+  if (const auto& moving = hub.keyspaces.moving; moving && (moving->source == keyspace || moving->target == keyspace))
+    return done("-ERR a keyspace cannot follow an import while a job moves its keys\r\n");
   if (std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
     return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
   if (const auto followed = hub.keyspaces.imports.find(keyspace);

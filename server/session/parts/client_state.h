@@ -50,6 +50,7 @@ struct ClientState {
 
   int proto = 2;
   Selection selected;
+  uint64_t known_switches = 0;  // KeyspaceChoices::switches as of the connection's last command.
   Login login;
   bool authenticated = false;
   bool of_node = false;  // The session does the node's own work. Its user is in no table, and it is never redirected.

@@ -1,4 +1,4 @@
-#include "server/cluster/planner/job_history.h"
+#include "server/cluster/status/job_history.h"
 
 #include <fmt/format.h>
 

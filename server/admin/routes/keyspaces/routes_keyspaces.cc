@@ -10,14 +10,15 @@
 #include "server/admin/local_jobs.h"
 #include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
-#include "server/admin/routes/feed_choice.h"
-#include "server/admin/routes/keyspace_mistakes.h"
+#include "server/admin/routes/keyspaces/feed_choice.h"
+#include "server/admin/routes/keyspaces/key_move_calls.h"
+#include "server/admin/routes/keyspaces/keyspace_mistakes.h"
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
-#include "server/cluster/planner/write_blocks.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
+#include "server/cluster/status/write_blocks.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/rows/level_message.h"
 #include "server/coordination/clients/flush_guard.h"
@@ -271,7 +272,7 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
     done_(conflict_reply(
         fmt::format("keyspace {} holds keys with the prefix {}, such as {}", giver.empty() ? "default" : giver,
                     sharding::quoted(rule.prefix), sharding::quoted(key)),
-        "prefixes", "A rule moves no keys. Delete them, or choose the keyspace with SELECT."));
+        "prefixes", "Move them into a new keyspace with `cairnd keyspace create --move-keys`, or delete them."));
   }
 
   void send() {
@@ -304,17 +305,35 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
   bool over_ = false;  // Results of the key searches are ignored from now on.
 };
 
+void apply_sharding_json(const json& body, KeyspaceRecord& record) {
+  for (const Sharding sharding : {Sharding::kHash, Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
+    if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
+  }
+}
+
+void convert_keyspace(const AdminSources& s, const std::string& name, const json& body, bool dry_run,
+                      const AdminDone& done) {
+  if (name == "system") return done(conflict_reply("the system's keyspace has no choices", "name"));
+  const auto id = s.node->directory().keyspace_named(name);
+  if (!id) return done(no_keyspace("name").reply());
+  const KeyspaceRecord& present = s.node->directory().keyspace(*id);
+  KeyspaceRecord wanted{.strategy = {}, .name = name, .sharding = present.sharding, .ranges = body.value("ranges", 0U)};
+  wanted.replication.protocol = present.replication.protocol;
+  apply_sharding_json(body, wanted);
+  apply_keyspace_settings_json(body, wanted);
+  begin_key_move(s, wanted, true, body, dry_run, done);
+}
+
 void create_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   if (auto mistake = invalid_duration_reply(body)) return done(std::move(*mistake));
   KeyspaceRecord record;
   record.name = body.at("name").get<std::string>();
   record.number = body.value("number", 0U);
   record.ranges = body.value("ranges", 0U);
-  for (const Sharding sharding : {Sharding::kWhole, Sharding::kRange, Sharding::kCompound}) {
-    if (body.value("sharding", "") == to_string(sharding)) record.sharding = sharding;
-  }
+  apply_sharding_json(body, record);
   apply_keyspace_settings_json(body, record);
   if (const auto mistake = check_new_keyspace_settings(record, s.node->directory())) return done(mistake->reply());
+  if (body.value("move_keys", false)) return begin_key_move(s, record, false, body, dry_run, done);
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
@@ -516,6 +535,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
                    .body = "NewKeyspace",
                    .answers = {{200, kJson, "Grant", "What would happen"},
                                {201, kJson, "Keyspace", "The keyspace, with its number; every node serves it"},
+                               {202, kJson, "Grant", "With move_keys: the job that moves the keys has begun"},
                                refused},
                    .run = [&s](const CallPointer& call, const AdminDone& done) {
                      create_keyspace(s, call->body, is_dry_run(*call), done);
@@ -547,6 +567,20 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
        .run = [&s](const CallPointer& call, const AdminDone& done) {
          change_keyspace(s, *call->text("name"), call->body, is_dry_run(*call), done);
        }});
+  table.push_back({.method = "POST",
+                   .path = "/v1/keyspaces/{name}/convert",
+                   .id = "convertKeyspace",
+                   .summary = "Changes the sharding or the consensus of a keyspace while clients use it",
+                   .access = Access::kAdmin,
+                   .parameters = {name, dry_run_parameter()},
+                   .body = "KeyspaceConversion",
+                   .answers = {{200, kJson, "Grant", "What would happen"},
+                               {202, kJson, "Grant", "The job that converts the keyspace has begun"},
+                               unknown,
+                               refused},
+                   .run = [&s](const CallPointer& call, const AdminDone& done) {
+                     convert_keyspace(s, *call->text("name"), call->body, is_dry_run(*call), done);
+                   }});
   table.push_back(
       {.method = "DELETE",
        .path = "/v1/keyspaces/{name}",

@@ -1,4 +1,4 @@
-#include "server/admin/routes/feed_choice.h"
+#include "server/admin/routes/keyspaces/feed_choice.h"
 
 #include <fmt/format.h>
 

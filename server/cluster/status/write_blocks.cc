@@ -1,4 +1,4 @@
-#include "server/cluster/planner/write_blocks.h"
+#include "server/cluster/status/write_blocks.h"
 
 #include <fmt/format.h>
 

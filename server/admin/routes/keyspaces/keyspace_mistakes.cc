@@ -1,4 +1,4 @@
-#include "server/admin/routes/keyspace_mistakes.h"
+#include "server/admin/routes/keyspaces/keyspace_mistakes.h"
 
 #include <algorithm>
 #include <utility>

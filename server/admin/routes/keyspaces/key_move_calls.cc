@@ -1,0 +1,172 @@
+#include "server/admin/routes/keyspaces/key_move_calls.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "server/admin/local_jobs.h"
+#include "server/cluster/backups/backup_catalog.h"
+#include "server/cluster/planner/grants.h"
+#include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/key_move.h"
+#include "server/commands/acl/user_table.h"
+#include "server/node/node_admin.h"
+#include "server/resp/messages.h"
+#include "server/session/users/users.h"
+
+namespace cairn::server {
+namespace {
+
+// Lists what a key move changes for the application and the operator, one sentence each.
+class KeyMoveConsequences {
+ public:
+  KeyMoveConsequences(const NodeAdmin& node, const KeyMove& move)
+      : node_(node),
+        directory_(node.directory()),
+        move_(move),
+        source_(directory_.keyspace(move.source)),
+        source_name_(is_default(move.source) ? "default" : source_.name),
+        target_(KeyspaceRecord::decode(move.settings).value_or(KeyspaceRecord())) {}
+
+  std::vector<std::string> list() {
+    if (move_.is_conversion()) {
+      add_effects_of_conversion();
+    } else {
+      add_effects_of_new_rule();
+      add_users_who_lose_keys();
+      add_weaker_guarantees();
+    }
+    lines_.push_back(
+        fmt::format("Commands on the keys wait for up to {} ms at the switch, and an EXEC returns nil if it "
+                    "watches one of them then.",
+                    move_.max_pause_ms));
+    add_downsampling_rules();
+    add_space();
+    add_backups();
+    return std::move(lines_);
+  }
+
+ private:
+  void add_effects_of_new_rule() {
+    lines_.push_back(fmt::format(
+        "A command that uses these keys together with other keys of {} will return CROSSSLOT: MULTI/EXEC, WATCH, EVAL, "
+        "FCALL, RENAME, COPY, LMOVE, SMOVE, MSET, BLPOP, XREAD, SUNION, ZUNIONSTORE, SORT and the like. MGET, DEL and "
+        "EXISTS will still work, but not atomically across the two keyspaces.",
+        source_name_));
+    lines_.push_back(
+        fmt::format("A script must name one of the keys in KEYS, and then cannot use other keys of {}.", source_name_));
+    lines_.push_back(
+        fmt::format("SCAN, KEYS, DBSIZE, RANDOMKEY and FLUSHDB will cover the keys only after SELECT {0}, "
+                    "and their keyspace notifications will name database {0}.",
+                    target_.number));
+  }
+
+  void add_effects_of_conversion() {
+    lines_.push_back(
+        fmt::format("Transactions, scripts and multi-key commands will not begin to return CROSSSLOT. The keyspace "
+                    "keeps its name, the number {}, "
+                    "its prefixes and its users.",
+                    source_.number));
+    lines_.emplace_back(is_compound(move_.source) == is_compound(move_.target)
+                            ? "A SCAN that is under way at the switch may return keys twice."
+                            : "A SCAN that is under way at the switch may miss keys with a hash tag.");
+    const auto has_order = [](Sharding kind) { return kind == Sharding::kRange || kind == Sharding::kCompound; };
+    if (has_order(source_.sharding) && source_.sharding != target_.sharding && target_.sharding != Sharding::kRange)
+      lines_.emplace_back(has_order(target_.sharding) ? "CAIRN.RANGE will work only within one hash tag."
+                                                      : "CAIRN.RANGE will no longer work.");
+  }
+
+  void add_users_who_lose_keys() {
+    constexpr size_t kNamesMax = 10;
+    const auto loses_keys = [this](const acl::Selector& selector) {
+      return selector.allows_database(source_.number) && !selector.allows_database(target_.number);
+    };
+    std::vector<std::string> names;
+    for (const auto& [name, user] : node_.users().table()->users()) {
+      if (std::ranges::any_of(user->selectors, loses_keys)) names.push_back(sharding::quoted(name));
+    }
+    if (names.empty()) return;
+    const size_t more = names.size() - std::min(names.size(), kNamesMax);
+    names.resize(names.size() - more);
+    lines_.push_back(fmt::format("These users will lose the keys, unless you add {} to their db= rules first: {}{}.",
+                                 target_.number, fmt::join(names, ", "),
+                                 more != 0 ? fmt::format(" and {} more", more) : ""));
+  }
+
+  void add_weaker_guarantees() {
+    if (target_.limit.max_bytes != 0) {
+      lines_.push_back(
+          fmt::format("If the keys take more than {} bytes, {} right after the switch.", target_.limit.max_bytes,
+                      target_.limit.policy == EvictionPolicy::kNoEviction ? "writes get OOM" : "some are evicted"));
+    }
+    if (target_.retention_ms != 0 && target_.retention_ms != source_.retention_ms)
+      lines_.emplace_back("Samples of time series that are older than the retention are dropped.");
+    if (is_weak(target_.replication.gate.value_or(AckGate()).mode))
+      lines_.emplace_back("With this durability, a failover can lose acknowledged writes.");
+  }
+
+  void add_downsampling_rules() {
+    const bool needs_slots = (is_default(move_.source) ? directory_.whole() : source_.sharding == Sharding::kWhole) &&
+                             target_.sharding != Sharding::kWhole;
+    const bool ends_rules = is_ordered(move_.target) && !is_ordered(move_.source);
+    if (ends_rules || needs_slots) {
+      lines_.push_back(fmt::format("TS.CREATERULE will return CROSSSLOT{}, and the job fails if it finds such a rule.",
+                                   ends_rules ? " for any two series" : " for series in two slots"));
+    }
+    if (!move_.is_conversion())
+      lines_.emplace_back("The job fails if only one of the two series of a downsampling rule would move.");
+  }
+
+  void add_space() {
+    constexpr double kMebibyte = 1U << 20U;
+    uint64_t bytes = 0;
+    for (const auto& span : directory_.range_map().spans(move_.source)) {
+      if (const RangeFacts* facts = node_.range_facts(span.range)) bytes += facts->bytes;
+    }
+    lines_.push_back(
+        fmt::format("Until the job ends, each replica of the new keyspace needs {} {:.1f} MiB, the size of {}.",
+                    move_.is_conversion() ? "about" : "at most", static_cast<double>(bytes) / kMebibyte, source_name_));
+  }
+
+  void add_backups() {
+    lines_.emplace_back("Backups and exports cannot begin while the job runs.");
+    if (BackupCatalog::of(directory_).good_ms() != 0)
+      lines_.push_back(
+          fmt::format("A backup follows the job. An earlier one can be restored into a new cluster, or here {}.",
+                      move_.is_conversion() ? fmt::format("with --keyspace {} --replace", target_.name)
+                                            : fmt::format("after keyspace {} is deleted", target_.name)));
+  }
+
+  const NodeAdmin& node_;
+  const Directory& directory_;
+  const KeyMove& move_;
+  const KeyspaceRecord& source_;
+  const std::string source_name_;
+  const KeyspaceRecord target_;
+  std::vector<std::string> lines_;
+};
+
+}  // namespace
+
+void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, bool converts,
+                    const nlohmann::json& body, bool dry_run, const AdminDone& done) {
+  NodeAdmin& node = *sources.node;
+  const KeyMoveOrder order{converts, wanted.encode(), body.value("max_pause_ms", KeyMove::kUsualPauseMs)};
+  const Request request{.kind = Request::Kind::kBeginKeyMove,
+                        .serial = node.directory().key_moves().last_serial + 1,
+                        .text = order.encode()};
+  // A leader of an older build would not know the request, so this node's refusal counts too.
+  const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
+  if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));
+  const KeyMove move = KeyMoves::decode(plan->key_moves.value_or("")).value_or(KeyMoves()).running.value_or(KeyMove());
+  nlohmann::json answer = {
+      {"dry_run", dry_run}, {"effect", move.description}, {"consequences", KeyMoveConsequences(node, move).list()}};
+  if (dry_run) return done(json_reply(answer));
+  node.submit_operator_request(
+      request, false, [answer = std::move(answer), serial = request.serial, done](const std::string& reply) {
+        done(reply.starts_with('+') ? accepted_reply(answer, key_move_job_id(serial)) : grant_of(reply, "/v1/jobs"));
+      });
+}
+
+}  // namespace cairn::server
