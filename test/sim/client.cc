@@ -263,7 +263,10 @@ void SimClient::settle_operation(Operation& op, Answer answer, std::string_view 
   (void)server::read_reply_head(reply, head);
   // nil: a watched key was changed
   const bool refused = (answer == Answer::kWriteBoth || answer == Answer::kReadBoth) && head.number < 0;
-  if (reply.front() == '-' || refused) {
+  // The leader of a range that keys have moved to refuses each write while its node lags behind the system range.
+  const bool is_read_only =
+      answer == Answer::kWriteBoth && reply.substr(head.bytes).starts_with("-READONLY") && !reply.contains("+OK");
+  if (reply.front() == '-' || refused || is_read_only) {
     if (reply.starts_with("-INDETERMINATE")) return;
     if (answer == Answer::kFlush) return;  // some ranges may have been cleared
     op.outcome = Outcome::kNotApplied;

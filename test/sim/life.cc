@@ -16,6 +16,7 @@
 #include "test/sim/client.h"
 #include "test/sim/collection_workload.h"
 #include "test/sim/invariants.h"
+#include "test/sim/key_move_orders.h"
 #include "test/sim/keyspace_workload.h"
 #include "test/sim/modes.h"
 #include "test/sim/nemesis.h"
@@ -64,8 +65,9 @@ class Life {
 
   bool with_keyspaces() const { return options_.mode == "keyspaces"; }
   bool with_addresses() const { return options_.mode == "addresses"; }
+  bool with_key_moves() const { return options_.mode == "moves"; }
   bool with_transactions() const {
-    return options_.mode == "transactions" || options_.mode == "one-slot" || options_.mode == "indexes";
+    return application_ == "transactions" || application_ == "one-slot" || application_ == "indexes";
   }
 
   bool run_until(Instant limit, const std::function<bool()>& done) {
@@ -142,7 +144,9 @@ class Life {
     }
     o.failures.lease_reads = aim.choose("lease-reads", world_.generator("reads").chance(0.75));
     mixed_promises_ = aim.choose("mixed-promises", r.chance(0.3));
-    choice_ = ProtocolChoice::draw(options_.mode, nodes, r, aim);
+    if (with_key_moves()) choose_application_for_key_moves(o);
+    choice_ = ProtocolChoice::draw(application_, nodes, r, aim);
+    if (choice_) choice_->is_converted = with_key_moves();
     if (choice_) {
       workload_.keyspace = ProtocolChoice::kNumber;
       o.ranges = 1;
@@ -177,7 +181,9 @@ class Life {
     emphasis_ = static_cast<Emphasis>(aim.choose(dimensions::kWorkload, 0));
     workload_.flush_all = r.chance(0.4) && !with_keyspaces() && emphasis_ == Emphasis::kUsual ? 0.02 : 0;
     if (aim.choose("eager-clients", false)) workload_.think_mean = 8 * kMillisecond;
-    if (workload_.flush_all == 0) workload_.stable = static_cast<uint32_t>(r.between(3, 8));
+    // A SCAN has to begin again after a conversion.
+    if (workload_.flush_all == 0 && !(with_key_moves() && choice_))
+      workload_.stable = static_cast<uint32_t>(r.between(3, 8));
     workload_.pairs = static_cast<uint32_t>(r.between(1, 2));
     workload_.watched = static_cast<uint32_t>(r.between(1, 2));
     workload_.expiring = static_cast<uint32_t>(r.between(0, 1));
@@ -195,6 +201,16 @@ class Life {
     }
   }
 
+  // With small pages and little memory for changes, every stage takes several steps, and some copies begin again.
+  void choose_application_for_key_moves(server::NodeOptions& options) {
+    constexpr std::array kModes{"mix", "multipaxos", "transactions"};  // In the order of dimensions::kMovedKeys.
+    Random& random = world_.setup;
+    application_ = kModes.at(options_.aim.choose(dimensions::kMovedKeys, random.below(kModes.size())));
+    if (random.chance(0.7)) options.key_move_page_bytes = random.between(100, 3000);
+    if (options_.aim.choose("small-change-logs", random.chance(0.2)))
+      options.change_log_bytes = random.between(500, 8000);
+  }
+
   SimMachine& add_machine(const std::string& address, server::NodeOptions options) {
     if (mixed_promises_ && world_.setup.chance(0.5)) options.link.short_promise = 0;
     if (choice_ && choice_->sites != 0) options.zone = fmt::format("site{}", machines_.size() % choice_->sites);
@@ -203,10 +219,12 @@ class Life {
     machine.after_turn = [this](SimMachine& m) {
       invariants_->after_turn(m);
       flush_under_fetches(m);
+      key_moves_.observe(m);
     };
     machine.before_end = [this](SimMachine& m) {
       invariants_->machine_gone(m);
       address_changes_.process_ends(m);
+      key_moves_.process_ends(m);
       if (protocol_) protocol_->process_ends(m);
       for (auto& client : clients_) client->machine_gone(m);
     };
@@ -351,7 +369,7 @@ class Life {
         machine->set_background_slowness(10);
       }
     }
-    const std::string faults = with_keyspaces() || with_addresses() ? "mix" : options_.mode;
+    const std::string faults = with_keyspaces() || with_addresses() || with_key_moves() ? "mix" : options_.mode;
     nemesis_ =
         choice_ ? std::make_unique<Nemesis>(world_, network_, machines_, choice_->faults, choice_->spared, options_)
                 : std::make_unique<Nemesis>(world_, network_, machines_, faults, std::vector<std::string>(), options_);
@@ -361,6 +379,8 @@ class Life {
       operator_.keep_members();
       address_changes_.start();
     }
+    if (with_key_moves() && choice_) key_moves_.start({});
+    if (with_key_moves() && !choice_) key_moves_.start({"r", "r1", "c", "h", "e", "{t", "{w", "{q}", "{z}"});
     const size_t style = options_.aim.choose(dimensions::kOperator, world_.setup.chance(0.85) ? 1 : 0);
     operator_.start(static_cast<Operator::Style>(style), !choice_ || choice_->loses_disks);
     const Instant end = world_.now() + world_.setup.between(30, 40) * kSecond / (choice_ || with_addresses() ? 2 : 1);
@@ -368,6 +388,7 @@ class Life {
     nemesis.stop();
     operator_.stop();
     keyspaces_.stop();
+    key_moves_.stop();
     address_changes_.stop();
     if (protocol_) protocol_->stop();
     for (const auto& [kind, count] : operator_.granted()) report_.faults["(" + kind + ")"] += count;
@@ -468,6 +489,7 @@ class Life {
       collections_.prepare_reading(*clients_.back());
       run_until(world_.now() + 10 * kSecond, [&] { return collections_.prepared(); });
       scripts_.read_back(*clients_.back());
+      if (with_key_moves()) key_moves_.look_for_old_keys(*clients_.back());
       collections_.read_back(*clients_.back());
     }
     run_until(world_.now() + 20 * kSecond, idle);
@@ -528,6 +550,8 @@ class Life {
     for (const std::string& problem : collections_.problems()) violation(problem);
     for (const std::string& problem : scripts_.problems()) violation(problem);
     for (const std::string& problem : keyspaces_.problems()) violation(problem);
+    for (const std::string& problem : key_moves_.problems()) violation(problem);
+    for (const auto& [kind, count] : key_moves_.counts()) report_.faults[kind] += count;
     for (const std::string& problem : address_changes_.problems()) violation(problem);
     for (const auto& [kind, count] : address_changes_.counts()) report_.faults[kind] += count;
     bool undecided = false;
@@ -582,6 +606,8 @@ class Life {
   Operator operator_{world_, machines_,
                      [this](const std::string& address) -> SimMachine& { return add_joiner(address); }};
   AddressChanges address_changes_{world_, network_, machines_};
+  KeyMoveOrders key_moves_{world_, machines_};
+  std::string application_ = options_.mode;  // The mode whose clients run.
   std::optional<ProtocolChoice> choice_;
   std::unique_ptr<ProtocolWorkload> protocol_;  // null: the history is linearizable
   server::NodeOptions node_options_;            // of those that join later

@@ -14,7 +14,7 @@ namespace cairn::sim {
 
 struct LifeOptions {
   // mix, or one of: network, process, clock, disk, power; keyspaces: mix with keyspaces; addresses: mix with
-  // nodes that get other addresses; or one of protocol_choice.h
+  // nodes that get other addresses; moves: mix with keys that move; or one of protocol_choice.h
   std::string mode = "mix";
   bool verbose = false;
   bool resting = false;  // The few nodes behave like those of a large cluster, whose links and reports rest.

@@ -11,7 +11,7 @@ namespace {
 constexpr auto kModeNames = std::to_array<std::string_view>(
     {"mix",  "network",    "process",  "clock",  "disk",    "power",        "keyspaces", "addresses", "multipaxos",
      "zab",  "durability", "quorum",   "sites",  "series",  "transactions", "one-slot",  "indexes",   "cuts",
-     "feed", "crossing",   "directed", "traces", "backups", "stays",        "steady",    "zones"});
+     "feed", "crossing",   "directed", "traces", "backups", "stays",        "steady",    "zones",     "moves"});
 
 bool is_one_of(std::string_view mode, std::initializer_list<std::string_view> modes) {
   return std::ranges::count(modes, mode) != 0;
@@ -42,6 +42,7 @@ std::vector<Aim::Dimension> dimensions_with_nemesis(std::string_view mode) {
   if (is_one_of(mode, {"durability", "feed"}))
     all.push_back({"durability", {server::kDurabilityNames.begin(), server::kDurabilityNames.end()}});
   if (is_one_of(mode, {"quorum", "sites"})) all.push_back(yes_or_no("ring"));
+  if (mode == "moves") all.insert(all.end(), {dimensions::kMovedKeys, yes_or_no("small-change-logs")});
   if (mode == "quorum") all.push_back(dimensions::kQuorums);
   if (mode == "feed") all.insert(all.end(), {dimensions::kFeedEnding, yes_or_no("small-queues")});
   return all;
@@ -58,8 +59,8 @@ std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
   if (has_nemesis(mode)) return dimensions_with_nemesis(mode);
   if (mode == "crossing") return dimensions_of_crossing();
   if (mode == "stays")
-    return {dimensions::kOddNodes, dimensions::kAnyProtocol, dimensions::kScope, yes_or_no("idle"),
-            yes_or_no("gathers")};
+    return {dimensions::kOddNodes, dimensions::kAnyProtocol, dimensions::kScope,
+            yes_or_no("idle"),     yes_or_no("gathers"),     yes_or_no("converts")};
   if (mode == "steady")
     return {dimensions::kSteadyClients, dimensions::kLeaderProtocol, yes_or_no("splits"), yes_or_no("workers"),
             yes_or_no("mostly-crossing")};

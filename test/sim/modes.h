@@ -23,6 +23,7 @@ inline const Aim::Dimension kLeaderProtocol{"protocol", {"raft", "multipaxos", "
 inline const Aim::Dimension kAnyProtocol{"protocol", {"raft", "multipaxos", "zab", "quorum", "sites"}};
 inline const Aim::Dimension kQuorums{"quorums", {"single", "sloppy", "majorities"}};
 inline const Aim::Dimension kFeedEnding{"ending", {"plain", "lost write", "overdue keys", "flush"}};
+inline const Aim::Dimension kMovedKeys{"moved", {"prefixes", "selected keyspace", "transactions"}};
 inline const Aim::Dimension kOddNodes{"nodes", {"3", "5"}};
 inline const Aim::Dimension kScope{"scope", {"node", "link"}};
 inline const Aim::Dimension kSteadyClients{

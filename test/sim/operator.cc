@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/state/key_move.h"
 #include "server/replica/commit/move_steps.h"
 #include "server/replica/replica.h"
 #include "test/sim/keyspace_workload.h"
@@ -118,6 +119,8 @@ std::string Operator::unrest_of(SimMachine& machine) const {
   server::Node& node = *machine.node();
   const server::Directory& directory = node.directory();
   const NodeId self = node.identity().node;
+  if (const auto& move = directory.key_moves().running)
+    return fmt::format("a key move is in stage {}: {}", std::to_underlying(move->stage), move->progress.waits_for);
   size_t spans = 0;
   uint32_t copies = 0;
   for (const auto& [id, record] : directory.keyspaces()) {

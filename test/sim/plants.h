@@ -161,6 +161,10 @@ inline std::vector<std::string_view> plants() {
           "write-passes-read",
           "read-passes-write",
           "receipt-passes-doubt",
+          "key-move-misses-deletion",
+          "key-move-trusts-incomplete-log",
+          "key-move-switches-early",
+          "key-move-reuses-versions",
           "start-collects-live-table"};
 }
 inline bool set_plant(std::string_view name) {

@@ -24,6 +24,7 @@ struct ProtocolChoice {
   bool linearizable = false;
   bool keeps_writes = true;   // that were acknowledged
   bool quorums_meet = false;  // a read sees every write that was acknowledged before it
+  bool is_converted = false;  // again and again, so a node that misses a pause may answer TRYAGAIN
   bool tagged = false;        // the keys of one request share a tag
 
   static std::optional<ProtocolChoice> draw(const std::string& mode, uint64_t nodes, Random& random, const Aim& aim);

@@ -265,9 +265,32 @@ def hot_key_under_load(workspace):
         shows(browser, "#value-facts", "string")
 
 
+def moves_keys(workspace):
+    """The form shows what a move or a conversion will change, and begins the job only at the second click."""
+    node = Cluster(workspace.path, 1).start().nodes[0]
+    with node.client_connection() as client, console_of(workspace, node, "#keyspaces") as browser:
+        def confirm(consequence, job):
+            browser.click("#keyspace-yes")
+            shows(browser, "#keyspace-effects", consequence)
+            look_at(browser, workspace, job, "#keyspace-effects p")
+            expect(job not in [one["id"] for one in get(node, "/v1/jobs?all=true")], "the job has begun without confirmation")
+            browser.click("#keyspace-yes")
+            wait_for(lambda: get(node, "/v1/jobs/" + job)["state"] == "done", "the end of " + job)
+        client("SET", "page:1", "html")
+        browser.click("#new-keyspace")
+        for name, value in (("name", "pages"), ("prefixes", "page:"), ("move_keys", "true")):
+            browser.enter("#keyspace-form [name=%s]" % name, value)
+        confirm("will return CROSSSLOT", "key-move-1")
+        browser.click("[aria-label='Convert keyspace pages']")
+        browser.enter("#keyspace-form [name=sharding]", "whole")
+        confirm("keeps its name", "key-move-2")
+        expect(get(node, "/v1/keyspaces/pages")["sharding"] == "whole" and client("GET", "page:1") == b"html", "the key has not moved")
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (configuration, api_reference, manual, keyspace_contents, sorts_and_changes_keys, range_menu, hot_key_states, hot_key_under_load):
+    for check in (configuration, api_reference, manual, keyspace_contents, sorts_and_changes_keys, range_menu, hot_key_states, hot_key_under_load,
+                  moves_keys):
         runner.check("console_pages_" + check.__name__, check)
     runner.finish()
 

@@ -28,7 +28,7 @@ bool feed_has_events(const Words& got, const Words& expected, size_t further_set
 }  // namespace
 
 bool FeedReader::fits(const Stage& stage) {
-  return !stage.convergent() && !stage.has_retention() && (!is_default(stage.keyspace()) || stage.stranger_has_rule());
+  return !stage.convergent() && !stage.has_retention() && (!stage.in_default() || stage.stranger_has_rule());
 }
 
 // The stream lies where the stranger's key does, and its name keeps the listeners from comparing its events.

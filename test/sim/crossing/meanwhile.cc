@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "test/sim/crossing/key_move_events.h"
 #include "test/sim/crossing/node_events.h"
 #include "test/sim/crossing/rival_events.h"
 #include "test/sim/crossing/slowness.h"
@@ -32,6 +33,8 @@ constexpr auto kMeanwhiles = std::to_array<Meanwhile>({
     {"expiry", &expire_keys, Meanwhile::kAddsKeys},
     {"rival writers", &race_writers, Meanwhile::kAddsKeys},
     {"renames and listings", &rename_and_list, Meanwhile::kAddsKeys, 2},
+    {"conversion", &convert_keyspace, Meanwhile::kReshapes | Meanwhile::kMovesRows, 5},
+    {"prefix move", &move_prefix, Meanwhile::kReshapes, 2},
 });
 }  // namespace
 

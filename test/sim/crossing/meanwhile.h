@@ -19,6 +19,7 @@ struct Scene {
   bool may_lose_writes = false;  // the trial demands less than a majority
   bool flushes = false;          // the commands may delete or move any key
   bool kills_scripts = false;    // the commands may end the scripts of other clients
+  bool goes_by_rule = false;     // The commands find their keys by a prefix rule, and nobody looks at their database.
 };
 
 struct Happening {

@@ -84,7 +84,7 @@ bool keeps_database(const Attempt& attempt) { return attempt.stage.stranger_has_
 bool is_redirected(const Attempt& attempt) {
   const Stage& stage = attempt.stage;
   const auto in_default = [&](const Command& command) {
-    return is_default(stage.keyspace()) || command.spec().name == "SPUBLISH" || command.spec().name == "SSUBSCRIBE";
+    return stage.in_default() || command.spec().name == "SPUBLISH" || command.spec().name == "SSUBSCRIBE";
   };
   return (attempt.trial.is(kDoor, "cluster client") || attempt.trial.is(kDoor, "READONLY")) && !stage.whole() &&
          (any_command(attempt, in_default) || (stage.by_rule() && concerns_other_keyspace(attempt)));

@@ -91,6 +91,9 @@ const std::vector<Exclusion> kExclusions{
     {kProtocol, "quorum|sites", kMeanwhile, "split|merge", "convergent ranges keep their bounds"},
     {kSharding, "!hash", kRanges, "one", "only a hash keyspace has a sole range"},
     {kProtocol, "quorum|sites", kRanges, "one", "a convergent keyspace has no sole range"},
+    {kMeanwhile, "conversion", kProtocol, "quorum|sites", "a convergent keyspace cannot be converted"},
+    {kMeanwhile, "conversion", kPlace, "default|database", "default cannot be converted"},
+    {kMeanwhile, "conversion", kIndex, "!none", "a keyspace with an index cannot be converted"},
     {kSharding, "whole", kMeanwhile, "split|merge", "a whole keyspace has one range"},
 };
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "server/cluster/state/key_move.h"
 #include "sharding/slot.h"
 
 namespace cairn::sim::crossing {
@@ -189,8 +190,13 @@ std::string Stage::key_with_tag(uint64_t tag, std::string_view name) const {
   return fmt::format("{}{{{}}}{}", by_rule() ? kOwnPrefix : "", tag, name);
 }
 
+KeyspaceId Stage::keyspace() {
+  const std::map<KeyspaceId, KeyspaceId>& successors = subject_.directory().key_moves().successors;
+  return successors.contains(keyspace_) ? successors.at(keyspace_) : keyspace_;
+}
+
 RangeId Stage::range_of(const std::string& key) {
-  return subject_.directory().range_map().find({keyspace_, sharding::key_slot(key)}, key);
+  return subject_.directory().range_map().find({keyspace(), sharding::key_slot(key)}, key);
 }
 
 RangeId Stage::stranger_range() {
@@ -233,7 +239,7 @@ void Stage::keep_index() {
 }
 
 void Stage::arrange_ranges() {
-  const auto spans = [&] { return subject_.directory().range_map().spans(keyspace_); };
+  const auto spans = [&] { return subject_.directory().range_map().spans(keyspace()); };
   while (life_.is(kRanges, "one") && spans().size() > 1)
     subject_.have_granted({.kind = server::Request::Kind::kMerge, .range = spans().front().range});
   SimMachine* first = gathers_leaders_ ? subject_.leader_of(spans().front().range) : nullptr;

@@ -33,9 +33,10 @@ class Stage {
   Cluster& plain();  // at the subject's time
 
   // Where the keys of the commands are.
-  KeyspaceId keyspace() const { return keyspace_; }
+  KeyspaceId keyspace();                       // A conversion changes it.
   uint32_t number() const { return number_; }  // for SELECT
   uint32_t plain_number() const { return has_databases() || has_retention() ? number_ : 0; }
+  bool in_default() const { return is_in_default(life_); }
   bool by_rule() const { return life_.is(kPlace, "prefix rule"); }
   bool whole() const { return life_.is(kSharding, "whole"); }
   bool ordered() const { return life_.is(kSharding, "range"); }
@@ -70,7 +71,6 @@ class Stage {
 
  private:
   std::string_view own_mark() const { return any_slots() ? "(t)" : "{t}"; }
-  bool in_default() const { return is_in_default(life_); }
   server::NodeOptions subject_options();
   CommandDraw::Setting setting() const;
   void open_place();

@@ -437,7 +437,8 @@ void Trial::run(bool with_feed) {
     }
     if (!choices_.is(kListener, "nobody")) listeners.emplace(stage_, choices_.is(kListener, "subscriber"));
     happening = meanwhile_->prepare(
-        {stage_, key_, door_, may_lose_writes(), flushes(), last_ != nullptr && last_->group == "scripting"});
+        {stage_, key_, door_, may_lose_writes(), flushes(), last_ != nullptr && last_->group == "scripting",
+         stage_.by_rule() && selected_ == 0 && !form_.selects && last_ == nullptr && choices_.is(kListener, "nobody")});
     if (!happening) {
       judge_.give_up(GiveUp::kNoEvent);
       choices_.set(kMeanwhile, "nothing");

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <optional>
 
+#include "server/cluster/state/key_move.h"
+#include "server/cluster/wire/requests.h"
 #include "test/sim/checker_adapter.h"
 #include "test/sim/modes.h"
 #include "test/sim/stays/conditions.h"
@@ -23,7 +25,7 @@ constexpr Duration kSettling = 10 * kSecond, kSettlingWhileResting = 15 * kSecon
 constexpr Duration kQueuesFill = 5 * kSecond;
 constexpr Duration kJudged = 10 * kSecond;
 constexpr Duration kMeasured = 3 * kSecond;  // The clients run so long to show their usual speed, or in an idle life.
-constexpr Duration kGathers = 8 * kSecond;
+constexpr Duration kGathers = 8 * kSecond, kConverts = 60 * kSecond;
 constexpr Duration kFallsIdle = 5 * kSecond;
 constexpr Duration kClientTimeout = 3 * kSecond;
 
@@ -34,6 +36,7 @@ struct Plan {
   const SharedCondition* condition = nullptr;  // With it, there are no faults.
   const LastingRefusal* refusal = nullptr;     // With it, there are no faults either.
   bool idle = false;
+  bool converts = false;  // At the end, the keyspace is converted into one with the same settings.
   Duration distance = 0;
   uint64_t slowness = 1;  // All disks and processors take so many times as long.
 
@@ -77,6 +80,8 @@ struct Plan {
     const bool is_busy = !idle && distance == 0 && slowness == 1;
     shape.gathers = aim.choose("gathers", seed % 3 == 0) && is_busy && !is_convergent(shape.protocol) &&
                     shape.wanted_leaders.empty();
+    converts = aim.choose("converts", seed % 4 == 1) && !is_convergent(shape.protocol) && !shape.has_feed &&
+               !faults.any(FaultKind::kMild);
   }
 
   // In half of these lives a fault hits the node on which the leaders are wanted first.
@@ -104,6 +109,7 @@ struct Plan {
       text += fmt::format(", {} n{}", shape.names_zones ? "leaders in the zone of" : "most clients at",
                           shape.wanted_leaders.front() + 1);
     if (shape.gathers) text += ", leaders together";
+    if (converts) text += ", with a conversion";
     if (shape.has_feed) text += ", with a feed";
     if (distance != 0) text += ", distance " + seconds_text(distance);
     if (slowness != 1) text += fmt::format(", all {} times slower", slowness);
@@ -167,6 +173,34 @@ class Life {
     await_replies(served);
     count_situations(judged);
     judge(before, judged, served);
+    if (plan_.converts) convert_keyspace();
+  }
+
+  // The fault lasts, and the clients of healthy nodes must not notice the job.
+  void convert_keyspace() {
+    size_t healthy = 0;
+    while (!plan_.faults.is_healthy(healthy)) ++healthy;
+    SimMachine& machine = cluster_.machine(healthy);
+    const server::Directory& directory = machine.node()->directory();
+    const KeyspaceId id = machine.node()->data_plane().router().hub().keyspaces.by_number.at(kKeyspaceNumber);
+    const server::Request request{.kind = server::Request::Kind::kBeginKeyMove,
+                                  .serial = 1,
+                                  .text = server::KeyMoveOrder{true, directory.keyspace(id).encode()}.encode()};
+    const Instant began = world_.now();
+    machine.run_on_loop([&machine, request] {
+      machine.node()->admin().submit_operator_request(request, false, [](const std::string& /*reply*/) {});
+    });
+    const auto& moves = [&directory]() -> const server::KeyMoves& { return directory.key_moves(); };
+    cluster_.run_until([&] { return !moves().ended.empty(); }, kConverts);
+    const Window window{began, pass(kSecond).to};
+    await_replies(window);
+    if (moves().switches == 0) {
+      return demands_.miss("conversion", moves().running         ? "it waits: " + moves().running->progress.waits_for
+                                         : moves().ended.empty() ? "it has not begun"
+                                                                 : moves().ended.back().reason);
+    }
+    ++report_.faults["(keyspace converted)"];
+    demands_.no_errors(window);
   }
 
   void endure(const SharedCondition& condition) {

@@ -26,7 +26,7 @@ constexpr auto kErrorsOfFaults =
 Outcome outcome_for_client(std::string_view reply, Requests::Kind kind) {
   if (reply.empty() || reply.starts_with("-INDETERMINATE")) return Outcome::kUnknown;
   const bool outrun = kind == Requests::Kind::kWatchedWrite && reply.starts_with("*-1");
-  return reply.starts_with('-') || outrun ? Outcome::kNotApplied : Outcome::kOk;
+  return reply.starts_with('-') || outrun || reply.contains("\n-READONLY ") ? Outcome::kNotApplied : Outcome::kOk;
 }
 
 std::string printable(std::string_view text, size_t most) {
@@ -112,8 +112,8 @@ void Requests::check_errors(size_t request, std::string_view reply) {
   const bool alone = reply.starts_with('-');
   for (auto head = server::take_head(reply); head.type != 0; head = server::take_head(reply)) {
     const auto begins = [&](std::string_view start) { return head.text.starts_with(start); };
-    if (head.type != '-' || std::ranges::any_of(kErrorsOfRaces, begins) ||
-        (alone && std::ranges::any_of(kErrorsOfFaults, begins)))
+    if (head.type != '-' || std::ranges::any_of(kErrorsOfRaces, begins) || (keys_move_ && begins("READONLY ")) ||
+        (alone && (std::ranges::any_of(kErrorsOfFaults, begins) || (keys_move_ && begins("TRYAGAIN ")))))
       continue;
     return complain(fmt::format("no fault explains the error '{}'\n    {}", head.text, describe(request)));
   }

@@ -25,7 +25,8 @@ class Requests {
     kWatchedWrite,  // an EXEC that may answer nil
   };
 
-  explicit Requests(const World& world) : world_(world) {}
+  // With `keys_move`, a fault may also cause TRYAGAIN, or READONLY for all writes of a request.
+  explicit Requests(const World& world, bool keys_move = false) : world_(world), keys_move_(keys_move) {}
 
   // The client must be connected. It does not wait for earlier replies.
   void send(SimClient& client, const Words& command, Kind kind, Done done);
@@ -58,6 +59,7 @@ class Requests {
   std::string describe(size_t request) const;
 
   const World& world_;
+  const bool keys_move_;
   std::vector<Entry> journal_;
   uint64_t answered_ = 0;
   bool healthy_ = false;

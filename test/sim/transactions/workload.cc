@@ -153,7 +153,7 @@ class TransactionWorkload final : public ProtocolWorkload {
 
   Stage stage_;
   Keys keys_{stage_.choice};
-  Requests requests_{stage_.world};
+  Requests requests_{stage_.world, stage_.choice.is_converted};
   std::vector<std::unique_ptr<Activity>> activities_;
   std::vector<Activity*> seats_;  // the clients take them by turns
   std::vector<SimClient*> clients_;

@@ -12,6 +12,7 @@
 #include "base/random.h"
 #include "server/call/read_index.h"
 #include "server/cluster/state/index_record.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/wire/health_report.h"
 #include "server/cluster/wire/peer_frames.h"
 #include "server/cluster/wire/probe_frames.h"
@@ -20,6 +21,7 @@
 #include "server/commands/index/maintenance_step.h"
 #include "server/commands/index/query_pages.h"
 #include "server/commands/index/status_page.h"
+#include "server/commands/key_move/key_move_commands.h"
 #include "server/commands/series/search/delivery.h"
 #include "server/commands/series/search/key_page.h"
 #include "server/commands/series/search/plot.h"
@@ -255,6 +257,21 @@ TEST_CASE("the stored definitions of indexes have their golden bytes, and damage
   record.indexes = {{json, 50, "", {}, {}, 1, "undone"}};
   golden.add("index-record/undone-change", record);
   golden.compare_with("indexes.txt");
+}
+
+TEST_CASE("the state and the commands of a key move have their golden bytes, and damaged ones are decoded as ever") {
+  using enum KeyMove::Outcome;
+  GoldenFormats golden;
+  const ChangePosition position{{301}, 2, {3}};
+  const KeyMove::Progress progress{{1}, {{{2}, 3, position, "cursor", true, 4}}, 5, 6, 7, "waits"};
+  const KeyMove move{1, {2}, {3}, {"a:", "b:"}, "text",   "settings", 304, 5, KeyMove::Stage::kReopening, {6},
+                     7, 8,   9,   progress,     kRestart, "why"};
+  golden.add("key-moves", KeyMoves{1, move, {{2, kFailed, "text", "why"}}, 3, 304, {{{5}, {6}}}});
+  golden.add("order", KeyMoveOrder{true, "keyspace", 301});
+  golden.add("report", KeyMoveReport{KeyMoveReport::Event::kFailed, 1, KeyMove::Stage::kCopying, progress, "why"});
+  golden.add("read", KeyMoveRead{KeyMoveRead::Kind::kRows, 1, {"a:"}, 2, 303, position, {4}, true, {5}, "cursor"});
+  golden.add("reply", KeyMoveReply{true, position, "cursor", false, "operations", 301, 2, true, {3}});
+  golden.compare_with("key-moves.txt");
 }
 
 }  // namespace

@@ -1,5 +1,5 @@
 // The results of jobs, as a node derives them from the changes of its directory.
-#include "server/cluster/planner/job_history.h"
+#include "server/cluster/status/job_history.h"
 
 #include <catch2/catch.hpp>
 

@@ -16,7 +16,7 @@ using namespace cairn::server;
 
 namespace {
 
-Directory directory_with_zones(const std::vector<std::string>& zones, uint32_t level = kStandbyZonesLevel) {
+Directory directory_with_zones(const std::vector<std::string>& zones, uint32_t level = kBuildLevel) {
   Directory directory;
   REQUIRE(directory.apply(cluster_row_key(), ClusterRecord{.uuid = std::string(16, 'c'), .level = level}.encode()));
   REQUIRE(directory.apply(keyspace_row_key(), KeyspaceRecord{.strategy = {}, .leader_zones = {"east"}}.encode()));

@@ -1,0 +1,96 @@
+#include "test/sim/key_move_orders.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "server/cluster/wire/requests.h"
+
+namespace cairn::sim {
+
+void KeyMoveOrders::start(std::vector<std::string> prefixes) {
+  prefixes_ = std::move(prefixes);
+  schedule_next_order();
+}
+
+void KeyMoveOrders::schedule_next_order() {
+  world_.after(draw_exponential(random_, 200 * kMillisecond), [this] {
+    if (is_stopped_) return;
+    SimMachine& machine = *machines_[random_.below(machines_.size())];
+    if (machine.running()) machine.run_on_loop([this, &machine] { give_order(*machine.node()); });
+    schedule_next_order();
+  });
+}
+
+server::KeyspaceRecord KeyMoveOrders::draw_keyspace(std::string name) {
+  using server::Sharding;
+  constexpr std::array kShardings{Sharding::kHash, Sharding::kWhole, Sharding::kRange, Sharding::kCompound};
+  server::KeyspaceRecord record{.strategy = {}, .name = std::move(name), .sharding = kShardings.at(random_.below(4))};
+  const bool has_slots = record.sharding == Sharding::kHash || record.sharding == Sharding::kCompound;
+  record.ranges = has_slots ? static_cast<uint32_t>(random_.between(1, 3)) : 1;
+  record.replication.protocol = static_cast<consensus::Protocol>(random_.below(3));
+  return record;
+}
+
+void KeyMoveOrders::give_order(server::Node& node) {
+  using server::Request;
+  constexpr size_t kKeyspacesMax = 6;
+  const server::Directory& directory = node.directory();
+  const server::KeyMoves& moves = directory.key_moves();
+  const auto submit = [&](const Request& request) {
+    node.admin().submit_operator_request(request, false, [](const std::string& /*reply*/) {});
+  };
+  if (moves.running) {
+    if (random_.chance(0.02)) submit({.kind = Request::Kind::kCancelKeyMove, .serial = moves.running->serial});
+    return;
+  }
+  std::vector<std::string> names;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (!is_default(id) && id != kCursorKeyspace) names.push_back(record.name);
+  }
+  server::KeyMoveOrder order;
+  order.converts = prefixes_.empty() || names.size() >= kKeyspacesMax || (!names.empty() && random_.chance(0.4));
+  if (order.converts && names.empty()) return;
+  server::KeyspaceRecord wanted =
+      draw_keyspace(order.converts ? names[random_.below(names.size())] : fmt::format("moved{}", moves.last_serial));
+  for (uint64_t left = order.converts ? 0 : random_.between(1, 3); left > 0; --left)
+    wanted.rules.push_back({prefixes_[random_.below(prefixes_.size())]});
+  order.keyspace = wanted.encode();
+  if (random_.chance(0.4)) order.max_pause_ms = random_.between(10, 200);
+  submit({.kind = Request::Kind::kBeginKeyMove, .serial = moves.last_serial + 1, .text = order.encode()});
+}
+
+void KeyMoveOrders::observe(SimMachine& machine) {
+  using Outcome = server::KeyMove::Outcome;
+  if (machine.node() == nullptr) return;
+  for (const server::KeyMoves::Ended& job : machine.node()->directory().key_moves().ended) {
+    if (job.serial <= last_ended_) continue;
+    last_ended_ = job.serial;
+    ++counts_[job.outcome == Outcome::kCancelled         ? "(key move cancelled)"
+              : job.outcome != Outcome::kDone            ? "(key move failed)"
+              : job.description.contains("is converted") ? "(keyspace converted)"
+                                                         : "(prefix moved)"];
+    if (job.reason.contains("the copy differs")) problems_.push_back(job.description + ": " + job.reason);
+  }
+}
+
+void KeyMoveOrders::process_ends(SimMachine& machine) {
+  if (machine.node() == nullptr) return;
+  if (const auto& move = machine.node()->directory().key_moves().running)
+    ++counts_[fmt::format("(process ends in stage {} of a key move)", std::to_underlying(move->stage))];
+}
+
+void KeyMoveOrders::look_for_old_keys(SimClient& client) {
+  const auto running = std::ranges::find_if(machines_, [](const auto& machine) { return machine->running(); });
+  if (running == machines_.end()) return;
+  for (const auto& [id, record] : (*running)->node()->directory().keyspaces()) {
+    for (const server::PrefixRule& rule : record.rules) {
+      client.ask({"KEYS", rule.prefix + "*"}, [this](std::string_view reply) {
+        if (reply != "*0\r\n")
+          problems_.push_back(fmt::format("default still has keys that have moved: {:.100}", reply));
+      });
+    }
+  }
+}
+
+}  // namespace cairn::sim
