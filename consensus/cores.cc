@@ -8,13 +8,13 @@ namespace cairn::consensus {
 std::unique_ptr<ReplicatedLog> make_core(Protocol protocol, NodeId self, ReplicaId replica, Incarnation incarnation,
                                          const RaftOptions& options, const LivenessView& liveness, Random& random,
                                          Instant now, RecoveredState recovered) {
-  const Seat seat{self, replica, incarnation, options, &liveness, &random, now};
+  const ReplicaSetup setup{self, replica, incarnation, options, &liveness, &random, now};
   switch (protocol) {
     case Protocol::kQuorum:
     case Protocol::kSites:  // the replica is the only voter of its own log
-    case Protocol::kRaft: return std::make_unique<Raft>(seat, std::move(recovered));
-    case Protocol::kMultiPaxos: return MultiPaxos::recover(seat, std::move(recovered));
-    case Protocol::kZab: return std::make_unique<Zab>(seat, std::move(recovered));
+    case Protocol::kRaft: return std::make_unique<Raft>(setup, std::move(recovered));
+    case Protocol::kMultiPaxos: return MultiPaxos::recover(setup, std::move(recovered));
+    case Protocol::kZab: return std::make_unique<Zab>(setup, std::move(recovered));
   }
   return nullptr;
 }

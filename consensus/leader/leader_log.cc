@@ -34,13 +34,13 @@ Term own_term(const Message& message) {
 }
 }  // namespace
 
-LeaderLog::LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept_quorum)
-    : self_(seat.self),
-      replica_(seat.replica),
-      incarnation_(seat.incarnation),
-      options_(seat.options),
-      liveness_(*seat.liveness),
-      random_(*seat.random),
+LeaderLog::LeaderLog(const ReplicaSetup& setup, RecoveredState recovered, uint32_t accept_quorum)
+    : self_(setup.self),
+      replica_(setup.replica),
+      incarnation_(setup.incarnation),
+      options_(setup.options),
+      liveness_(*setup.liveness),
+      random_(*setup.random),
       accepting_{accept_quorum, false},
       electing_{accept_quorum, true},
       hard_(recovered.hard_state),
@@ -75,7 +75,7 @@ LeaderLog::LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept
   commit_ = std::max(applied_, std::min(hard_.commit, log_.last_index()));
   delivered_ = applied_;
   durable_index_ = log_.last_index();
-  now_ = seat.now;
+  now_ = setup.now;
   find_survivors();
   // A suspect's configuration may be an old one.
   const bool alone = !state_lost_ && configuration().voters.size() == 1 && !configuration().joint() && self_is_voter();

@@ -21,7 +21,7 @@
 namespace cairn::consensus {
 
 // The constructor arguments that all consensus protocols share. `liveness` and `random` must outlive the protocol.
-struct Seat {
+struct ReplicaSetup {
   NodeId self;
   ReplicaId replica;
   Incarnation incarnation;
@@ -35,7 +35,7 @@ bool well_formed(const AppendRequest& request);
 
 class LeaderLog : public ReplicatedLog {
  public:
-  LeaderLog(const Seat& seat, RecoveredState recovered, uint32_t accept_quorum = 0);
+  LeaderLog(const ReplicaSetup& setup, RecoveredState recovered, uint32_t accept_quorum = 0);
 
   void step(Instant now, const Input& input, Output& out) override;
   Instant next_deadline() const override;

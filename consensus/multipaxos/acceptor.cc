@@ -10,7 +10,7 @@
 namespace cairn::consensus {
 
 // A slot is written before any record that calls it chosen, and never again with another value.
-std::unique_ptr<MultiPaxos> MultiPaxos::recover(const Seat& seat, RecoveredState recovered) {
+std::unique_ptr<MultiPaxos> MultiPaxos::recover(const ReplicaSetup& setup, RecoveredState recovered) {
   const LogIndex chosen = std::max(recovered.applied, recovered.hard_state.commit);
   Entry last{recovered.start_index, recovered.start_term, EntryType::kNoOp, 0, {}};
   Slots open;
@@ -22,11 +22,11 @@ std::unique_ptr<MultiPaxos> MultiPaxos::recover(const Seat& seat, RecoveredState
       open[slot.index] = slot;
     }
   }
-  return std::make_unique<MultiPaxos>(seat, std::move(recovered), std::move(open));
+  return std::make_unique<MultiPaxos>(setup, std::move(recovered), std::move(open));
 }
 
-MultiPaxos::MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open)
-    : LeaderLog(seat, std::move(chosen), seat.options.accept_quorum),
+MultiPaxos::MultiPaxos(const ReplicaSetup& setup, RecoveredState chosen, Slots open)
+    : LeaderLog(setup, std::move(chosen), setup.options.accept_quorum),
       chosen_(log_.last_index()),
       chosen_time_ms_(last_time_ms_),
       accepted_(std::move(open)) {}

@@ -21,8 +21,8 @@ class MultiPaxos final : public LeaderLog {
   static constexpr uint64_t kWindow = 256;  // An acceptor accepts at most this many slots after its first gap.
 
   using Slots = std::map<LogIndex, Entry>;
-  static std::unique_ptr<MultiPaxos> recover(const Seat& seat, RecoveredState recovered);
-  MultiPaxos(const Seat& seat, RecoveredState chosen, Slots open);
+  static std::unique_ptr<MultiPaxos> recover(const ReplicaSetup& setup, RecoveredState recovered);
+  MultiPaxos(const ReplicaSetup& setup, RecoveredState chosen, Slots open);
 
   std::vector<Entry> stored_entries() const override;
 

@@ -115,8 +115,8 @@ AdminForwarder::AdminForwarder(const AdminSources& sources, const AdminLogins& l
       [this](std::string_view bytes, Transport::CallDone done) { serve_forwarded_request(bytes, std::move(done)); });
 }
 
-void AdminForwarder::forward(Errand errand, AdminDone done) {
-  if (errand.is_stranger()) {
+void AdminForwarder::forward(IncomingRequest incoming, AdminDone done) {
+  if (incoming.is_stranger()) {
     if (*strangers_ >= kStrangersMax)
       return done(not_forwarded_reply("this node is forwarding too many requests without a login"));
     ++*strangers_;
@@ -126,8 +126,8 @@ void AdminForwarder::forward(Errand errand, AdminDone done) {
     };
   }
   sources_.range_executor->post(
-      [this, errand = std::make_shared<const Errand>(std::move(errand)), done = std::move(done)] {
-        errand->destination.is_all() ? forward_to_all_nodes(errand, done) : forward_to_named_node(errand, done);
+      [this, incoming = std::make_shared<const IncomingRequest>(std::move(incoming)), done = std::move(done)] {
+        incoming->destination.is_all() ? forward_to_all_nodes(incoming, done) : forward_to_named_node(incoming, done);
       });
 }
 
@@ -135,24 +135,24 @@ void AdminForwarder::forward_to(NodeId node, AdminRequest request, AdminDone don
   forward({std::move(request), nullptr, {std::to_string(node.value)}, RealClock().now()}, std::move(done));
 }
 
-void AdminForwarder::forward_to_named_node(const ErrandPointer& errand, const AdminDone& done) {
+void AdminForwarder::forward_to_named_node(const IncomingRequestPointer& incoming, const AdminDone& done) {
   const Directory& directory = sources_.node->directory();
-  auto node = node_named(directory, errand->destination.node, errand->destination.field());
+  auto node = node_named(directory, incoming->destination.node, incoming->destination.field());
   if (!node) {
-    if (errand->is_stranger()) node.error().detail = "no single node has that number or name";
+    if (incoming->is_stranger()) node.error().detail = "no single node has that number or name";
     return done(node.error().reply());
   }
   const auto is_down = [&](const PeerView& peer) { return peer.record.id == *node && !peer.reachable; };
   if (*node != sources_.node->identity().node && std::ranges::any_of(sources_.node->peers(), is_down))
     return done(node_down_reply(*node));
-  send_when_node_has_users(*node, errand, [id = *node, errand, done](AdminReply reply) {
-    if (errand->destination.in_query) add_node_to_link_headers(id, reply);
+  send_when_node_has_users(*node, incoming, [id = *node, incoming, done](AdminReply reply) {
+    if (incoming->destination.in_query) add_node_to_link_headers(id, reply);
     reply.headers.emplace_back("Cairn-Node", std::to_string(id.value));
     done(std::move(reply));
   });
 }
 
-void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const AdminDone& done) {
+void AdminForwarder::forward_to_all_nodes(const IncomingRequestPointer& incoming, const AdminDone& done) {
   struct Gathering {
     std::vector<NodeAnswer> answers;
     size_t missing = 0, bytes = 0;
@@ -163,7 +163,7 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
   const auto all = std::make_shared<Gathering>();
   all->missing = members.size();
   for (const PeerView& peer : members)
-    all->answers.push_back({peer.record.id, errand->is_stranger() ? "" : peer.record.name});
+    all->answers.push_back({peer.record.id, incoming->is_stranger() ? "" : peer.record.name});
   for (size_t i = 0; i < members.size(); ++i) {
     // The answers are gathered on the admin thread, so that the range loop never parses them.
     const AdminDone gather = [admin = sources_.admin_executor, all, i, done](AdminReply reply) {
@@ -177,7 +177,7 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
     // A node that is known to be down must not delay the answers of the others.
     const NodeId id = members[i].record.id;
     if (members[i].reachable || id == sources_.node->identity().node) {
-      send_when_node_has_users(id, errand, gather);
+      send_when_node_has_users(id, incoming, gather);
     } else {
       gather(node_down_reply(id));
     }
@@ -185,16 +185,17 @@ void AdminForwarder::forward_to_all_nodes(const ErrandPointer& errand, const Adm
 }
 
 // A caller who has used TLS expects that nobody on the network reads the secret.
-bool AdminForwarder::would_expose_secret(const NodeRecord& node, const Errand& errand) const {
-  return errand.request.tls && sources_.tls->dialling_context() == nullptr &&
-         !config::is_loopback(node.addresses.peer) && has_secret_in_body(errand.route, errand.request);
+bool AdminForwarder::would_expose_secret(const NodeRecord& node, const IncomingRequest& incoming) const {
+  return incoming.request.tls && sources_.tls->dialling_context() == nullptr &&
+         !config::is_loopback(node.addresses.peer) && has_secret_in_body(incoming.route, incoming.request);
 }
 
 // The target may run an older release, which ignores the verified role and takes anybody for an admin until it has
 // loaded the users. So this node checks the role too, and sends nothing to a node whose users are older than its own.
-void AdminForwarder::send_when_node_has_users(NodeId node, const ErrandPointer& errand, const AdminDone& done) {
-  const AdminRequest& request = errand->request;
-  const Route* route = errand->route;
+void AdminForwarder::send_when_node_has_users(NodeId node, const IncomingRequestPointer& incoming,
+                                              const AdminDone& done) {
+  const AdminRequest& request = incoming->request;
+  const Route* route = incoming->route;
   if (route != nullptr) {
     if (const auto missing = problem_if_role_is_missing(sources_, request, request.caller, route, route->access.least))
       return done(missing->reply());
@@ -203,45 +204,46 @@ void AdminForwarder::send_when_node_has_users(NodeId node, const ErrandPointer& 
   if (!members.contains(node)) return done(node_down_reply(node));
   const bool needs_users = node != sources_.node->identity().node &&
                            request.caller.proof != Caller::Proof::kAdminToken &&
-                           (route == nullptr || route->access.least != Access::kOpen) && !errand->is_stranger();
+                           (route == nullptr || route->access.least != Access::kOpen) && !incoming->is_stranger();
   const std::optional<NodeFacts> facts = sources_.node->report_of(node).facts;
   if (!needs_users || (facts ? facts->users.version : 0) >= sources_.node->users().table()->version())
-    return send_to_node(members.at(node), errand, done);
-  if (RealClock().now() >= errand->arrived + kUsersReportAwaited)
+    return send_to_node(members.at(node), incoming, done);
+  if (RealClock().now() >= incoming->arrived + kUsersReportAwaited)
     return done(not_forwarded_reply(fmt::format("node {} has not loaded the current users", node.value)));
   sources_.range_executor->run_after(kUsersReportLook,
-                                     [this, node, errand, done] { send_when_node_has_users(node, errand, done); });
+                                     [this, node, incoming, done] { send_when_node_has_users(node, incoming, done); });
 }
 
-void AdminForwarder::send_to_node(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done) {
+void AdminForwarder::send_to_node(const NodeRecord& node, const IncomingRequestPointer& incoming,
+                                  const AdminDone& done) {
   // The HTTP server may have given up on the request, and its caller may have repeated it.
-  const Duration limit = handle_limit_of(errand->request), spent = RealClock().now() - errand->arrived;
+  const Duration limit = handle_limit_of(incoming->request), spent = RealClock().now() - incoming->arrived;
   if (spent + 2 * kAnswerMargin >= limit)
     return done(not_forwarded_reply("this node was too busy to forward the request in time"));
   const Identity& self = sources_.node->identity();
   if (node.id == self.node)
-    return sources_.admin_executor->post([this, errand, done] { serve_(errand->request, done); });
+    return sources_.admin_executor->post([this, incoming, done] { serve_(incoming->request, done); });
   const size_t waits = limit > kHandleLimit ? 1 : 0;
   if (sources_.data_net == nullptr || sent_.size() >= kSentMax || sent_waits_ + waits > kSentWaitsMax)
     return done(not_forwarded_reply("this node is forwarding too many requests"));
-  if (would_expose_secret(node, *errand)) {
+  if (would_expose_secret(node, *incoming)) {
     return done(Problem{
         .status = 501,
         .detail = fmt::format("a secret that came with TLS is not sent on to node {} without TLS", node.id.value),
         .hint = "Switch peer.tls on, or ask that node at its own admin address."}
                     .reply());
   }
-  ForwardedRequest forwarded{self.cluster, self.node, errand->request.caller.proof != Caller::Proof::kNone,
-                             errand->request, errand->request.caller.role};
-  forwarded.request.login = hashed_login_of(errand->request);
+  ForwardedRequest forwarded{self.cluster, self.node, incoming->request.caller.proof != Caller::Proof::kNone,
+                             incoming->request, incoming->request.caller.role};
+  forwarded.request.login = hashed_login_of(incoming->request);
   const uint64_t call = ++last_call_;
   sent_.emplace(call, done);
   sent_waits_ += waits;
   sources_.data_net->call_admin(
       node.id, node.addresses.peer, forwarded.encode(), limit - spent - kAnswerMargin,
-      [this, id = node.id, call, waits, errand](const Result<std::string>& answer) {
+      [this, id = node.id, call, waits, incoming](const Result<std::string>& answer) {
         sent_waits_ -= waits;
-        sent_.extract(call).mapped()(reply_from_forwarding_result(id, answer, errand->is_stranger()));
+        sent_.extract(call).mapped()(reply_from_forwarding_result(id, answer, incoming->is_stranger()));
       });
 }
 

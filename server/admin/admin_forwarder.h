@@ -34,24 +34,24 @@ class AdminForwarder {
   using Serve = std::function<void(AdminRequest, AdminDone)>;
   AdminForwarder(const AdminSources& sources, const AdminLogins& logins, Serve serve);
 
-  struct Errand {
+  struct IncomingRequest {
     AdminRequest request;  // A caller without a role has asked for an open route, and learns no names or addresses.
     const Route* route = nullptr;
     AdminDestination destination;
     Instant arrived = 0;  // The HTTP server's time limit counts from here.
     bool is_stranger() const { return request.caller.role == Access::kOpen; }
   };
-  void forward(Errand errand, AdminDone done);  // `done` is called once, on any thread.
+  void forward(IncomingRequest incoming, AdminDone done);  // `done` is called once, on any thread.
   // For a handler that needs the answer of another node.
   void forward_to(NodeId node, AdminRequest request, AdminDone done);
 
  private:
-  using ErrandPointer = std::shared_ptr<const Errand>;
-  void forward_to_named_node(const ErrandPointer& errand, const AdminDone& done);
-  void forward_to_all_nodes(const ErrandPointer& errand, const AdminDone& done);
-  void send_when_node_has_users(NodeId node, const ErrandPointer& errand, const AdminDone& done);
-  void send_to_node(const NodeRecord& node, const ErrandPointer& errand, const AdminDone& done);
-  bool would_expose_secret(const NodeRecord& node, const Errand& errand) const;
+  using IncomingRequestPointer = std::shared_ptr<const IncomingRequest>;
+  void forward_to_named_node(const IncomingRequestPointer& incoming, const AdminDone& done);
+  void forward_to_all_nodes(const IncomingRequestPointer& incoming, const AdminDone& done);
+  void send_when_node_has_users(NodeId node, const IncomingRequestPointer& incoming, const AdminDone& done);
+  void send_to_node(const NodeRecord& node, const IncomingRequestPointer& incoming, const AdminDone& done);
+  bool would_expose_secret(const NodeRecord& node, const IncomingRequest& incoming) const;
   void serve_forwarded_request(std::string_view bytes, Transport::CallDone done);
   std::optional<Problem> problem_with_forwarded_request(const std::optional<ForwardedRequest>& forwarded) const;
 

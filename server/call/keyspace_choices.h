@@ -21,10 +21,10 @@ struct Selection {
   uint8_t database = 0;
 };
 
-// A database number from 1 to 15 is vacant while it has no keyspace. This returns its stand-in keyspace id, which never
+// A database number from 1 to 15 may have no keyspace yet. This returns its placeholder keyspace id, which never
 // leaves the node and which no range has.
-constexpr KeyspaceId vacant_keyspace(uint32_t number) { return {kDatabaseOfDefault | number}; }
-constexpr bool is_vacant(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
+constexpr KeyspaceId placeholder_keyspace(uint32_t number) { return {kDatabaseOfDefault | number}; }
+constexpr bool is_placeholder_keyspace(KeyspaceId keyspace) { return (keyspace.value & kDatabaseOfDefault) != 0; }
 
 // What a node's sessions know of the cluster's keyspaces.
 struct KeyspaceChoices {

@@ -98,7 +98,7 @@ class SaveCommands {
   virtual uint64_t last_save_ms() const = 0;
 };
 
-// The size limits of the keyspaces. A keyspace may be the stand-in for a vacant number. Thread safety: on the range
+// The size limits of the keyspaces. A keyspace may be the placeholder of an unused number. Thread safety: on the range
 // loop.
 class KeyspaceLimits {
  public:

@@ -49,7 +49,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kWriteReceiptsLevel, "a write [gets its reply](../using/clients.md#when-a-leader-dies) although its leader dies"},
     {kCrossRangeLevel, "[any keys together](../using/scripts.md#multi-key-commands)"},
     {kTokensLevel, "CAIRN.ONCE"},
-    {kVacanciesLevel, "[SELECT 1 to 15](../using/keyspaces.md#select-and-database-numbers) without preparation"},
+    {kLazyKeyspacesLevel, "[SELECT 1 to 15](../using/keyspaces.md#select-and-database-numbers) without preparation"},
     {kIndexesLevel, "[indexes](../using/search.md)"},
     {kCompoundShardingLevel, "the sharding `compound`"},
     {kUsersLevel, "stored [users](../operating/security.md#users-and-acls)"},

@@ -101,11 +101,11 @@ EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands
     ctx.reply.error(std::string(bare ? "" : "EXECABORT Transaction discarded because of: ").append(kOutOfMemory));
     return EvalStatus::kRefused;
   }
-  if (ctx.rows.across_ranges || ctx.rows.cache.no_room != NoRoom::kNone) {
+  if (ctx.rows.across_ranges || ctx.rows.cache.storage_refusal != StorageRefusal::kNone) {
     const bool adds_data = any_takes_room(commands);
     ctx.rows.cache.took_room = ctx.rows.cache.took_room || adds_data;
-    if (adds_data && ctx.rows.cache.no_room != NoRoom::kNone) {
-      ctx.reply.error(error_for(ctx.rows.cache.no_room));
+    if (adds_data && ctx.rows.cache.storage_refusal != StorageRefusal::kNone) {
+      ctx.reply.error(error_for(ctx.rows.cache.storage_refusal));
       return EvalStatus::kRefused;
     }
   }
@@ -169,7 +169,7 @@ bool has_room_for_token(RowView& rows, size_t reply_bytes, size_t rows_written) 
   constexpr size_t kShortReplyBytes = 256;
   if (reply_bytes <= kShortReplyBytes && (rows_written > 0 || rows.across_ranges)) return true;
   if (rows.across_ranges) rows.cache.took_room = true;
-  return rows.cache.no_room == NoRoom::kNone || rows.cache.may_finish;
+  return rows.cache.storage_refusal == StorageRefusal::kNone || rows.cache.may_finish;
 }
 
 EvalStatus exec(EvalContext& ctx, Argv argv) {
@@ -190,7 +190,7 @@ EvalStatus exec(EvalContext& ctx, Argv argv) {
   if (has_room_for_token(ctx.rows, ctx.reply.size() - start, ctx.rows.written().since(before).count))
     return remember(ctx, *token, start);
   ctx.reply.rollback(start);
-  ctx.reply.error(error_for(ctx.rows.cache.no_room));
+  ctx.reply.error(error_for(ctx.rows.cache.storage_refusal));
   return EvalStatus::kRefused;
 }
 

@@ -108,7 +108,7 @@ TabletFacts NodeAdmin::tablet(RangeId range) const {
   return facts;
 }
 
-std::vector<HealthReport::Copy> NodeAdmin::convergent_copies(RangeId range) const {
+std::vector<HealthReport::Replica> NodeAdmin::convergent_copies(RangeId range) const {
   return data_plane_.convergent().replica_health(range);
 }
 

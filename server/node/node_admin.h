@@ -122,7 +122,7 @@ class NodeAdmin : NodePart {
   std::optional<RangeStatus> replica(RangeId range) const;  // None: this node has no replica of the range.
   TabletFacts tablet(RangeId range) const;                  // Requires: this node has a replica of the range.
   // The state of each replica of an eventually consistent range, as this node sees it.
-  std::vector<HealthReport::Copy> convergent_copies(RangeId range) const;
+  std::vector<HealthReport::Replica> convergent_copies(RangeId range) const;
   // The Merkle root of the local replica of an eventually consistent range.
   std::optional<uint64_t> digest(RangeId range) const;
   DataPlaneFacts data_plane_facts() const;

@@ -253,10 +253,10 @@ void CommandRunner::evaluate_waiting_command(WaitingCommand& waiting) {
   if (waiting.waits_for == WaitsFor::kNothing) remove_command_and_run_next(waiting);
 }
 
-NoRoom no_room(const ReplicaState& replica) {
-  if (!replica.admission.has_room()) return NoRoom::kOwnDisk;
-  if (!replica.tablet.writable()) return NoRoom::kUnwritable;
-  return replica.copies_full ? NoRoom::kOtherDisks : NoRoom::kNone;
+StorageRefusal storage_refusal(const ReplicaState& replica) {
+  if (!replica.admission.has_room()) return StorageRefusal::kOwnDisk;
+  if (!replica.tablet.writable()) return StorageRefusal::kUnwritable;
+  return replica.copies_full ? StorageRefusal::kOtherDisks : StorageRefusal::kNone;
 }
 
 bool needs_room(const CommandCall& call) {
@@ -266,13 +266,14 @@ bool needs_room(const CommandCall& call) {
 
 void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
   CacheState& state = replica.retention.cache;
-  state.no_room = no_room(replica);
-  state.may_finish = state.no_room == NoRoom::kOwnDisk && replica.admission.deletion_room() == DeletionRoom::kLeft;
+  state.storage_refusal = storage_refusal(replica);
+  state.may_finish =
+      state.storage_refusal == StorageRefusal::kOwnDisk && replica.admission.deletion_room() == DeletionRoom::kLeft;
   evaluator.set_retention(replica.retention);
 }
 
 void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
-  reply_and_finish(waiting, error_reply(error_for(no_room(replica_))));
+  reply_and_finish(waiting, error_reply(error_for(storage_refusal(replica_))));
 }
 
 bool CommandRunner::must_throttle(const CommandCall& call) {

@@ -14,8 +14,8 @@
 
 namespace cairn::server {
 
-NoRoom no_room(const ReplicaState& replica);  // Returns why the range cannot store more data, or kNone.
-bool needs_room(const CommandCall& call);     // Whether a full disk refuses the call without evaluating it.
+StorageRefusal storage_refusal(const ReplicaState& replica);  // Returns why the range cannot store more data, or kNone.
+bool needs_room(const CommandCall& call);  // Whether a full disk refuses the call without evaluating it.
 // Tells the evaluator whether the disk is full, so that it refuses only those calls of a script that add data.
 void update_disk_state(ReplicaState& replica, Evaluator& evaluator);
 
@@ -52,7 +52,7 @@ class CommandRunner {
   void stop_and_collect_unproposed(ReplyGate::Leftovers& leftovers);
   bool ended() const { return life_.over(); }
   bool leads() const;
-  bool can_store() const { return no_room(replica_) == NoRoom::kNone; }
+  bool can_store() const { return storage_refusal(replica_) == StorageRefusal::kNone; }
   // True: writes have to wait, because too much of the log is uncommitted, or because a full disk is still freeing
   // space for deletions.
   bool log_is_full() const;

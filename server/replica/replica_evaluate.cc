@@ -108,7 +108,7 @@ ReplyDelivery CommandRunner::execute(const CommandCall& call, RespWriter& reply)
   // 1. A command that adds data is refused if the disk is full. Scripts and EXEC are checked call by call instead.
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
   if ((call.spec->flags & kDenyOom) != 0 && !can_store() && needs_room(call)) {
-    reply.error(error_for(no_room(replica_)));
+    reply.error(error_for(storage_refusal(replica_)));
     return ReplyDelivery::kWritten;
   }
   // 2. A write waits while too much of the log is uncommitted, and behind the writes that already wait for that.
@@ -174,7 +174,7 @@ bool CommandRunner::read_at_once(const CommandCall& call, RespWriter& reply) {
 
 ReplyDelivery CommandRunner::evaluate(const CommandCall& call, RespWriter& reply, WaitingCommand* waiting) {
   if (overdrawn_token_bytes_ >= kOverdrawnTokenBytesMax && overdrawn_token_bytes(replica_, call) != 0) {
-    reply.error(error_for(NoRoom::kOwnDisk));
+    reply.error(error_for(StorageRefusal::kOwnDisk));
     return ReplyDelivery::kWritten;
   }
   if (is_attempt(*call.spec)) return leadership_.blocking().evaluate(*this, call, reply, waiting);

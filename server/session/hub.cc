@@ -21,7 +21,7 @@ AccessGuard guard_of(ClientState& client, CommandSink& sink) {
 }
 
 bool has_lazy_keyspaces(CommandSink& sink) {
-  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kVacanciesLevel;
+  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kLazyKeyspacesLevel;
 }
 
 std::optional<Selection> find_selection(CommandSink& sink, std::string_view text) {
@@ -33,7 +33,7 @@ std::optional<Selection> find_selection(CommandSink& sink, std::string_view text
   const auto found = known.find(static_cast<uint32_t>(number));
   if (found != known.end()) return Selection{found->first, found->second};
   if (number >= kDatabases || !has_lazy_keyspaces(sink)) return std::nullopt;
-  return Selection{static_cast<uint32_t>(number), vacant_keyspace(static_cast<uint32_t>(number))};
+  return Selection{static_cast<uint32_t>(number), placeholder_keyspace(static_cast<uint32_t>(number))};
 }
 
 Result<void> FixedParameters::set(const Changes& changes) {

@@ -29,7 +29,7 @@ DatabaseSet databases_with_keyspace(const KeyspaceChoices& choices) {
 void LazyKeyspaces::note_uncreated_database_in_multi() {
   if (!client_.transaction.open()) {
     in_transaction_ = 0;
-  } else if (is_vacant(selection().keyspace)) {
+  } else if (is_placeholder_keyspace(selection().keyspace)) {
     in_transaction_ |= only_database(static_cast<uint8_t>(selection().number));
   }
 }
@@ -37,7 +37,7 @@ void LazyKeyspaces::note_uncreated_database_in_multi() {
 void LazyKeyspaces::switch_to_created_keyspaces(const std::function<void(const Invocation&)>& queue) {
   note_uncreated_database_in_multi();
   const auto found = choices_.by_number.find(client_.selected.number);
-  if (is_vacant(client_.selected.keyspace) && found != choices_.by_number.end())
+  if (is_placeholder_keyspace(client_.selected.keyspace) && found != choices_.by_number.end())
     client_.selected.keyspace = found->second;
   Transaction& transaction = client_.transaction;
   // A transaction with watched keys has its keyspace already, and has refused keys of databases without one.
@@ -63,7 +63,7 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by(const Invoc
   // FLUSHALL must not miss a keyspace that another node has just written to.
   if (spec.form == CommandForm::kAllKeyspaces)
     return std::popcount(databases_with_keyspace(choices_)) == kDatabases ? std::nullopt : std::optional(0U);
-  if (!is_vacant(client_.selected.keyspace) || spec.place == CommandPlace::kHome) return std::nullopt;
+  if (!is_placeholder_keyspace(client_.selected.keyspace) || spec.place == CommandPlace::kHome) return std::nullopt;
   if (spec.session == SessionCommand::kWatch) return client_.selected.number;
   if (spec.place == CommandPlace::kConnection && (command.flags() & kInRange) == 0) return std::nullopt;
   if (spec.place == CommandPlace::kEverywhere && spec.name != "FT.CREATE") return 0;  // FLUSHDB too
@@ -81,10 +81,10 @@ std::optional<LazyKeyspaces::Need> LazyKeyspaces::keyspace_needed_by_exec() cons
     in_range = true;
     needs_leader = needs_leader || command.as_script || is_write_or_script(*command.spec, command.subcommand) ||
                    command.spec->place == CommandPlace::kHome;
-    if (is_vacant(command.selected.keyspace)) number = command.selected.number;
+    if (is_placeholder_keyspace(command.selected.keyspace)) number = command.selected.number;
   }
   // A transaction without keys may run in the selected database.
-  if (number == 0 && in_range && !transaction.place() && is_vacant(client_.selected.keyspace))
+  if (number == 0 && in_range && !transaction.place() && is_placeholder_keyspace(client_.selected.keyspace))
     number = client_.selected.number;
   if (number == 0) return std::nullopt;
   return needs_leader ? number : 0;
@@ -103,10 +103,10 @@ std::optional<std::string_view> LazyKeyspaces::ensure_keyspace_for(const Invocat
                                                                    const std::function<void()>& resume) {
   std::optional<Need> need = keyspace_needed_by(command);
   if (need == 0U && input.has_token && command.spec->place != CommandPlace::kEverywhere)
-    need = is_vacant(selection().keyspace) ? selection().number : client_.selected.number;
+    need = is_placeholder_keyspace(selection().keyspace) ? selection().number : client_.selected.number;
   if (!need) {
     // What follows a BLPOP in another keyspace may count on what was written while it waited.
-    if (!is_vacant(selection().keyspace)) question_.reset();
+    if (!is_placeholder_keyspace(selection().keyspace)) question_.reset();
     return "";
   }
   if (*need != 0 && input.ended) return kClientClosed;

@@ -13,8 +13,8 @@
 
 namespace cairn::server {
 
-// A number from 1 to 15 gets its keyspace with the first write. Until then the number is called vacant. This class
-// holds a command on a vacant number back until the system range has made the keyspace, or has confirmed
+// A number from 1 to 15 gets its keyspace with the first write. Until then the number is unused. This class
+// holds a command on an unused number back until the system range has made the keyspace, or has confirmed
 // that there was none after the command arrived. So a read never misses a write that has just made the keyspace through
 // another node.
 // Thread safety: none; part of its session.
@@ -32,8 +32,8 @@ class LazyKeyspaces {
 
   // Returns false if the command needs neither switch_to_created_keyspaces() nor ensure_keyspace_for().
   bool concern(const CommandSpec& spec) const {
-    return is_vacant(client_.selected.keyspace) || is_vacant(selection().keyspace) || in_transaction_ != 0 ||
-           question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
+    return is_placeholder_keyspace(client_.selected.keyspace) || is_placeholder_keyspace(selection().keyspace) ||
+           in_transaction_ != 0 || question_ != nullptr || spec.form == CommandForm::kAllKeyspaces;
   }
   // Switches the connection over to keyspaces that were created meanwhile for its database numbers. The commands of an
   // open transaction were routed when they were queued, so they are passed to `queue` once more.

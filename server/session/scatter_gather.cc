@@ -68,7 +68,7 @@ Argv ScatterGather::keys_of_multi_key_command(const CommandSpec& spec, Argv argv
 
 void ScatterGather::start_multi_key_command(const CommandSpec& spec, Argv argv, std::string_view input) {
   if (auto place = held_ ? std::exchange(held_, {}) : sender_.place_for_atomic_multi_key(spec, argv)) {
-    const bool runs = sender_.choose_sole_range(*place, argv[1]) || sender_.run_across(spec, argv);
+    const bool runs = sender_.choose_sole_range(*place, argv[1]) || sender_.set_cross_range_barrier_or_hold(spec, argv);
     runs ? sender_.send(spec, argv, *place, {{&spec, nullptr, argv}}) : void(held_ = place);
     return;
   }

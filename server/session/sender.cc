@@ -73,7 +73,7 @@ void CommandSender::answer_own(const Invocation& command) {
   }
   // A backup must have the writes that stand before it in a pipeline.
   const bool saves = command.spec->name == "SAVE" || command.spec->name == "BGSAVE";
-  if (saves && !run_alone(*command.spec, command.argv)) return;
+  if (saves && !set_barrier_or_hold(*command.spec, command.argv)) return;
   std::string& target = replies_.immediate();
   const size_t start = target.size();
   LateAnswer late;
@@ -198,7 +198,9 @@ void CommandSender::send_to_range(const Invocation& command) {
     return send(kSettleForUserCommand, words, *place, {command});
   }
   if (place->slot == kAcrossRanges) choose_sole_range(*place, first_key(spec, argv));
-  if (place->slot == kAcrossRanges ? !run_across(spec, argv) : reads_by_pattern(spec) && !run_alone(spec, argv)) return;
+  if (place->slot == kAcrossRanges ? !set_cross_range_barrier_or_hold(spec, argv)
+                                   : reads_by_pattern(spec) && !set_barrier_or_hold(spec, argv))
+    return;
   send(spec, argv, *place, {command});
 }
 

@@ -98,9 +98,9 @@ class CommandSender {
   bool redirected(const CommandSpec& spec, KeyPlace place);
   // Makes later commands of the connection wait for this one. Returns false if the command is held until the earlier
   // replies have come.
-  bool run_alone(const CommandSpec& spec, Argv argv);
-  // Does what run_alone() does, but lets further transactions across ranges follow at once.
-  bool run_across(const CommandSpec& spec, Argv argv);
+  bool set_barrier_or_hold(const CommandSpec& spec, Argv argv);
+  // Does what set_barrier_or_hold() does, but lets further transactions across ranges follow at once.
+  bool set_cross_range_barrier_or_hold(const CommandSpec& spec, Argv argv);
   // Call this for a command that may use keys of any slot. If the keyspace has only one range, which keeps the commands
   // in order by itself, this points `place` at that range and returns true.
   bool choose_sole_range(KeyPlace& place, std::string_view key) const;

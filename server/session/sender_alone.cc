@@ -20,7 +20,7 @@ void CommandSender::send_blocking_command(const CommandSpec& spec, Argv argv) {
   const bool for_copies = spec.session == SessionCommand::kWait;
   auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
-  if ((!for_copies && redirected(spec, *place)) || !run_alone(spec, argv)) return;
+  if ((!for_copies && redirected(spec, *place)) || !set_barrier_or_hold(spec, argv)) return;
   if (place->slot == kAcrossRanges) choose_sole_range(*place, first_key(spec, argv));
   const uint64_t sequence = replies_.open(bytes_of(argv));
   accounts_.answered_later({{&spec, nullptr, argv}}, replies_.trace(sequence));
@@ -48,7 +48,7 @@ void CommandSender::unblock_with_acl_error(std::string_view error) {
   sink_.unblock(client_.id, Unblock::kError);
 }
 
-bool CommandSender::run_alone(const CommandSpec& spec, Argv argv) {
+bool CommandSender::set_barrier_or_hold(const CommandSpec& spec, Argv argv) {
   if (!replies_.empty() && barrier_.kind == Barrier::Kind::kNone) {
     barrier_ = {Barrier::Kind::kHeld, &spec, {argv.begin(), argv.end()}};
     return false;
@@ -57,8 +57,8 @@ bool CommandSender::run_alone(const CommandSpec& spec, Argv argv) {
   return true;
 }
 
-bool CommandSender::run_across(const CommandSpec& spec, Argv argv) {
-  if (!run_alone(spec, argv)) return false;
+bool CommandSender::set_cross_range_barrier_or_hold(const CommandSpec& spec, Argv argv) {
+  if (!set_barrier_or_hold(spec, argv)) return false;
   barrier_.kind = Barrier::Kind::kAcross;
   return true;
 }
@@ -109,7 +109,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
     return answer_error(error);
   if (spec.form == CommandForm::kClusterScan && is_ordered(place.keyspace))
     return answer_error("ERR an ordered keyspace has no slots: use SCAN or CAIRN.RANGE");
-  if (!run_alone(spec, argv)) return;
+  if (!set_barrier_or_hold(spec, argv)) return;
   if (spec.form == CommandForm::kAllKeyspaces) place = {};
   if (spec.flags & kWrite) written_.add_all(place.keyspace);
   const uint64_t sequence = open_reply_slot(spec, argv, place.keyspace);
@@ -131,7 +131,7 @@ void CommandSender::send_everywhere(const CommandSpec& spec, Argv argv, uint64_t
 }
 
 void CommandSender::send_swapdb(const CommandSpec& spec, Argv argv) {
-  if (!run_alone(spec, argv)) return;
+  if (!set_barrier_or_hold(spec, argv)) return;
   const std::array words{kSwapDatabasesCommand.name, argv[1], argv[2]};
   const uint64_t sequence = open_reply_slot(spec, argv, {});
   hub_.listeners.tracking.flushes(client_.id, sequence);

@@ -137,7 +137,9 @@ void CommandSender::send_script(const CommandSpec& spec, Argv argv) {
   const Reach reach = place->slot == kAcrossRanges ? Reach::kAnySlot
                       : call                       ? hub_.cross_slot_scripts.of(identity)
                                                    : Reach::kOwnSlot;
-  if (reach == Reach::kAnySlot ? !run_across(spec, argv) : reach == Reach::kUnknown && !run_alone(spec, argv)) return;
+  if (reach == Reach::kAnySlot ? !set_cross_range_barrier_or_hold(spec, argv)
+                               : reach == Reach::kUnknown && !set_barrier_or_hold(spec, argv))
+    return;
   if (reach == Reach::kAnySlot) return send(carrier, words, {place->keyspace, kAcrossRanges}, account);
   if (!unplaced && reach == Reach::kOwnSlot) return send(carrier, words, *place, account);
   auto rewrite = [this, script = std::vector<std::string>(words.begin(), unplaced ? words.end() : words.begin()),

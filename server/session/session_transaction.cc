@@ -262,7 +262,7 @@ void TransactionCommands::watch(const CommandSpec& spec, Argv argv) {
     return sender_.answer_error(kTooManyWatched);
   }
   const auto place = too_much(argv) ? std::nullopt : join(kWatchCommand, argv);
-  if (!place || (place->slot == kAcrossRanges && !sender_.run_alone(spec, argv))) return;
+  if (!place || (place->slot == kAcrossRanges && !sender_.set_barrier_or_hold(spec, argv))) return;
   KeyPlace asked = *place;
   if (asked.slot == kAcrossRanges) sender_.choose_sole_range(asked, argv[1]);
   std::vector<std::string_view> words(argv.begin(), argv.end());
@@ -296,8 +296,8 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   };
   const Invocation sent = once != nullptr ? *once : Invocation{&spec, nullptr, {}};
   if (place.slot == kAcrossRanges) {
-    if (!sender_.run_across(*sent.spec, sent.argv)) return;
-  } else if (std::ranges::any_of(queued, on_any_key) && !sender_.run_alone(*sent.spec, sent.argv)) {
+    if (!sender_.set_cross_range_barrier_or_hold(*sent.spec, sent.argv)) return;
+  } else if (std::ranges::any_of(queued, on_any_key) && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) {
     return;
   }
   const Transaction transaction = std::exchange(client_.transaction, {});
@@ -373,7 +373,7 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   if (script || place->slot == kAcrossRanges) sender_.choose_sole_range(*place, first_key(spec, command.argv));
   const bool joins = places.joins_ranges(place->keyspace) && !place->needs_all_keys;
   const bool alone = place->slot == kAcrossRanges || reads_by_pattern(spec) || (script && joins);
-  if (alone && !sender_.run_alone(*sent.spec, sent.argv)) return;
+  if (alone && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) return;
   QueuedCommand queued{&spec, command.subcommand, {}, false, places.selection()};
   append_words(queued.words, command.argv);
   Token token = token_of(sent.argv[1], std::array{std::string_view(queued.words)}, true).value_or(Token());
@@ -393,7 +393,7 @@ void TransactionCommands::run_import(const Invocation& command) {
   if (argv.size() > kAppliedAt && equals_ignoring_case(argv[1], "APPLY")) return apply_imported(command);
   const bool of_index = argv.size() > 3 && equals_ignoring_case(argv[1], "INDEX");
   if (!of_index && (argv.size() != 3 || !equals_ignoring_case(argv[1], "FLUSH"))) return sender_.answer_own(command);
-  if (!sender_.run_alone(*command.spec, argv)) return;
+  if (!sender_.set_barrier_or_hold(*command.spec, argv)) return;
   const auto& imports = sink_.hub().keyspaces.imports;
   const auto followed = imports.find(sender_.places().selection().keyspace);
   if (followed == imports.end() || followed->second != argv[2]) return sender_.answer_error(kOtherImport);
@@ -427,7 +427,7 @@ void TransactionCommands::apply_imported(const Invocation& sent) {
   const bool across = apart && sender_.places().joins_ranges(selected->keyspace);
   if (apart && !across && !sender_.places().is_whole(selected->keyspace))
     return sender_.answer_error("CROSSSLOT Keys in request don't hash to the same slot");
-  if (apart && !sender_.run_alone(*sent.spec, sent.argv)) return;
+  if (apart && !sender_.set_barrier_or_hold(*sent.spec, sent.argv)) return;
 
   KeyPlace place{selected->keyspace, across ? kAcrossRanges : slot, selected->database};
   if (across) sender_.choose_sole_range(place, first_key(spec, command.argv));
@@ -447,7 +447,7 @@ void TransactionCommands::send_fenced(const Invocation& command) {
   if (flushes_selected(spec)) return sender_.send_everywhere(spec, command.argv, client_.import);
   const std::optional<KeyPlace> place = sender_.places().of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(sender_.places().apart_error(spec, command.argv));
-  if (place->slot == kAcrossRanges && !sender_.run_alone(spec, command.argv)) return;
+  if (place->slot == kAcrossRanges && !sender_.set_barrier_or_hold(spec, command.argv)) return;
   std::string words;
   append_words(words, command.argv);
   const std::string step = ImportStep{first_key(spec, command.argv), client_.import}.encode();

@@ -60,10 +60,10 @@ std::vector<ShownReplica> replica_views(const NodeAdmin& node, const RangeStatus
 // They have no common log, so none lags by entries.
 std::vector<ShownReplica> convergent_views(const NodeAdmin& node, const sharding::RangeDescriptor& row) {
   std::vector<ShownReplica> views;
-  for (const HealthReport::Copy& copy : node.convergent_copies(row.id)) {
-    const bool reachable = copy.state != CopyState::kUnreachable;
-    views.push_back(
-        {copy.node, row.replica_on(copy.node), "peer", 0, 0, reachable && copy.state != CopyState::kWhole, reachable});
+  for (const HealthReport::Replica& copy : node.convergent_copies(row.id)) {
+    const bool reachable = copy.state != ReplicaCondition::kUnreachable;
+    views.push_back({copy.node, row.replica_on(copy.node), "peer", 0, 0,
+                     reachable && copy.state != ReplicaCondition::kWhole, reachable});
   }
   return views;
 }

@@ -33,7 +33,7 @@ Needed quorum_sizes_of(const Replication& chosen, size_t replica_count) {
 }
 
 using ViewedNode = HealthView::Node;
-using Copy = HealthReport::Copy;
+using ReplicaReport = HealthReport::Replica;
 
 // A leader's report that it reaches a node is trusted if it came this long after this node lost contact.
 constexpr Duration kHeardElsewhere = 2 * kSecond;
@@ -103,7 +103,9 @@ class Summary {
   const ViewedNode* witness_of(NodeId id) const {
     const ViewedNode* silent = find(id);
     if (silent == nullptr || reachable(id) || silent->stands_still) return nullptr;
-    const auto heard = [&](const Copy& copy) { return copy.node == id && copy.state != CopyState::kUnreachable; };
+    const auto heard = [&](const ReplicaReport& copy) {
+      return copy.node == id && copy.state != ReplicaCondition::kUnreachable;
+    };
     for (const ViewedNode& node : view_.nodes) {
       if (node.id == view_.self || !node.reachable || !has_valid_report(node)) continue;
       if (node.reported_at < silent->changed_at + kHeardElsewhere) continue;
@@ -117,7 +119,7 @@ class Summary {
   bool is_halted(RangeId range, const ViewedNode& node) const {
     return has_valid_report(node) &&
            std::ranges::any_of(node.report->unhealthy, [&](const HealthReport::UnhealthyReplicas& part) {
-             return part.state == CopyState::kHalted && std::ranges::binary_search(part.ranges, range);
+             return part.state == ReplicaCondition::kHalted && std::ranges::binary_search(part.ranges, range);
            });
   }
 
@@ -137,18 +139,18 @@ class Summary {
   // The usefulness of a replica. kAway is unreachable, kLost votes but stores no writes, kWeak stores them but is
   // unreliable, and kWhole is healthy.
   enum class Fitness : uint8_t { kAway, kLost, kWeak, kWhole };
-  static Fitness fitness(CopyState state) {
+  static Fitness fitness(ReplicaCondition state) {
     switch (state) {
-      case CopyState::kWhole: return Fitness::kWhole;
-      case CopyState::kUnreachable: return Fitness::kAway;
-      case CopyState::kLagging:
-      case CopyState::kDamaged:
-      case CopyState::kReadOnly: return Fitness::kWeak;
+      case ReplicaCondition::kWhole: return Fitness::kWhole;
+      case ReplicaCondition::kUnreachable: return Fitness::kAway;
+      case ReplicaCondition::kLagging:
+      case ReplicaCondition::kDamaged:
+      case ReplicaCondition::kReadOnly: return Fitness::kWeak;
       default: return Fitness::kLost;
     }
   }
 
-  Fitness fitness(RangeId range, const Copy& copy, const Claim& claim) const {
+  Fitness fitness(RangeId range, const ReplicaReport& copy, const Claim& claim) const {
     const ViewedNode* node = find(copy.node);
     if (node == nullptr) return Fitness::kAway;
     if (!reachable(copy.node)) {
@@ -171,11 +173,11 @@ class Summary {
 
   // Whether the leader has stayed in office long after replicas became unreachable. A leader without a majority steps
   // down quickly, so a recovery must have declared those replicas lost, perhaps only on the leader's node.
-  bool leads_without_lost_replicas(const std::vector<Copy>& copies, const Claim& claim) const {
+  bool leads_without_lost_replicas(const std::vector<ReplicaReport>& copies, const Claim& claim) const {
     if (claim.leader == nullptr || !reachable(claim.leader->id)) return false;
-    return std::ranges::all_of(copies, [&](const Copy& copy) {
+    return std::ranges::all_of(copies, [&](const ReplicaReport& copy) {
       const ViewedNode* node = find(copy.node);
-      if (node == nullptr || reachable(copy.node)) return copy.state != CopyState::kUnreachable;
+      if (node == nullptr || reachable(copy.node)) return copy.state != ReplicaCondition::kUnreachable;
       return node->given_up || claim.leader->reported_at >= node->changed_at + kReportGood;
     });
   }
@@ -192,15 +194,15 @@ class Summary {
   }
 
   void judge(const HealthView::Range& range, const Claim& claim) {
-    std::vector<Copy> copies;
+    std::vector<ReplicaReport> copies;
     if (claim.group != nullptr) {
       copies = claim.group->copies;
     } else {
-      for (const NodeId member : range.members) copies.push_back({member, CopyState::kWhole});
+      for (const NodeId member : range.members) copies.push_back({member, ReplicaCondition::kWhole});
     }
     std::vector<NodeId> whole;
     size_t weak = 0, heard = 0;
-    for (const Copy& copy : copies) {
+    for (const ReplicaReport& copy : copies) {
       const Fitness fit = fitness(range.id, copy, claim);
       if (fit == Fitness::kWhole) whole.push_back(copy.node);
       weak += fit == Fitness::kWeak ? 1 : 0;
@@ -236,8 +238,8 @@ class Summary {
   }
 
   bool are_linked(NodeId a, NodeId b) const {
-    const auto link = view_.ill_links.find(NetworkDiagnosis::link(a, b));
-    if (link != view_.ill_links.end() && link->second == Ailment::kBroken) return false;
+    const auto link = view_.faulty_links.find(NetworkDiagnosis::link(a, b));
+    if (link != view_.faulty_links.end() && link->second == Ailment::kBroken) return false;
     return a == b || (find(a)->ailment != Ailment::kBroken && find(b)->ailment != Ailment::kBroken);
   }
 
@@ -385,8 +387,8 @@ class Summary {
               "A split or a merge may be stuck. `cairnd job list` and the log of that node say why.");
       }
       for (const auto& part : node.report->unhealthy) {
-        if (part.state == CopyState::kHalted) continue;
-        const bool damaged = part.state == CopyState::kDamaged;
+        if (part.state == ReplicaCondition::kHalted) continue;
+        const bool damaged = part.state == ReplicaCondition::kDamaged;
         blame({node.id}, damaged ? "replica_damaged" : "replica_read_only",
               fmt::format("the replicas of {} on {} {}", ranges_text(part.ranges.size()), name_of(node),
                           damaged ? "are corrupt" : "cannot be written to its disk"),
@@ -455,7 +457,7 @@ class Summary {
       // All followers seem slow to a leader whose own network is faulty.
       if (!has_valid_report(node) || node.ailment != Ailment::kNone) continue;
       for (const HealthReport::Lag& lag : node.report->lags) {
-        if (view_.ill_links.contains(NetworkDiagnosis::link(node.id, lag.node))) continue;
+        if (view_.faulty_links.contains(NetworkDiagnosis::link(node.id, lag.node))) continue;
         HealthReport::Lag& known = worst[lag.node];
         known = {lag.node, std::max(known.entries, lag.entries), std::max(known.ms, lag.ms)};
       }
@@ -531,7 +533,7 @@ class Summary {
   }
 
   const HealthView& view_;
-  const bool has_cuts_ = std::ranges::count(view_.ill_links | std::views::values, Ailment::kBroken) > 0 ||
+  const bool has_cuts_ = std::ranges::count(view_.faulty_links | std::views::values, Ailment::kBroken) > 0 ||
                          std::ranges::count(view_.nodes, Ailment::kBroken, &ViewedNode::ailment) > 0;
   std::vector<Claim> claims_;  // What the leader has reported for each of view_.ranges, in the same order.
   size_t most_wanted_ = 0;     // The highest replication factor among the ranges in `never_made_`.

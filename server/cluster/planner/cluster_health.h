@@ -58,7 +58,7 @@ struct HealthView {
   uint32_t copies = 1;     // The default replication factor.
   std::vector<Node> nodes;
   std::vector<Range> ranges;  // The ranges are sorted by id.
-  std::map<NetworkDiagnosis::Link, Ailment> ill_links = {};
+  std::map<NetworkDiagnosis::Link, Ailment> faulty_links = {};
   bool has_lost_nodes = false;  // The cluster once had a node that it no longer has.
   bool briefed = true;          // See NetworkDiagnosis::briefed().
 

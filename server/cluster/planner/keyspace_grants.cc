@@ -438,7 +438,7 @@ Result<DirectoryChange> plan_size_limit_change(const Request& request, const Dir
 
 Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kVacanciesLevel)
+  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kLazyKeyspacesLevel)
     return keyspace_request_error("the number {} gets no keyspace automatically", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;

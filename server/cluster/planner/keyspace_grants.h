@@ -38,8 +38,8 @@ Result<void> check_prefix_length(std::string_view prefix);  // Checks only the l
 Result<DirectoryChange> plan_keyspace_request(const Request& request, const PlannerFacts& facts);
 // Changes the size limit of a keyspace, also of `default`, and nothing else (Request::Kind::kLimitKeyspace).
 Result<DirectoryChange> plan_size_limit_change(const Request& request, const Directory& directory);
-// Creates a keyspace for a database number that has none (Request::Kind::kFillVacancy). The change is empty if the
-// number has one.
+// Creates a keyspace for a database number that has none (Request::Kind::kCreateKeyspaceForNumber). The change is empty
+// if the number has one.
 Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts);
 
 // Adds the deletion of a keyspace to the change, without any check.

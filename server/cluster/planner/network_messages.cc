@@ -93,7 +93,7 @@ void add_message_if_node_faulty(const HealthView& view, const HealthView::Node& 
 
 void add_faulty_link_messages(const HealthView& view, std::vector<HealthMessage>& messages) {
   size_t told = 0;
-  for (const auto& [link, ailment] : view.ill_links) {
+  for (const auto& [link, ailment] : view.faulty_links) {
     if (told++ == kLinksToldMax) break;
     const bool slow = ailment == Ailment::kSlow;
     const HealthView::Node* other = link.first == view.self    ? view.find_node(link.second)
@@ -102,8 +102,8 @@ void add_faulty_link_messages(const HealthView& view, std::vector<HealthMessage>
     std::string text = fmt::format("the link between {} and {} is {}{}", view.describe_node(link.first),
                                    view.describe_node(link.second), slow ? "slow or loses packets" : "broken",
                                    slow || other == nullptr ? "" : describe_contact_failure(other->contact));
-    if (told == kLinksToldMax && view.ill_links.size() > told)
-      text += fmt::format("; {} more links are faulty", view.ill_links.size() - told);
+    if (told == kLinksToldMax && view.faulty_links.size() > told)
+      text += fmt::format("; {} more links are faulty", view.faulty_links.size() - told);
     messages.push_back({slow ? "link_slow" : "link_broken",
                         false,
                         std::move(text),
@@ -190,7 +190,7 @@ std::vector<HealthMessage> node_probation_messages(const HealthView& view) {
       return link.first.first == node.id || link.first.second == node.id;
     };
     if (node.on_probation && node.reachable && node.ailment == Ailment::kNone && !node.keeps_restarting &&
-        std::ranges::none_of(view.ill_links, ends_here))
+        std::ranges::none_of(view.faulty_links, ends_here))
       nodes.push_back(node.id);
   }
   if (nodes.empty()) return {};

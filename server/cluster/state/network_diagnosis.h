@@ -39,10 +39,10 @@ class NetworkDiagnosis {
   Ailment of(NodeId node) const { return nodes_.of(node); }
   // A link counts as faulty only if neither of its ends does.
   Ailment of(NodeId a, NodeId b) const { return links_.of(link(a, b)); }
-  const std::map<NodeId, Ailment>& ill_nodes() const { return nodes_.confirmed; }
-  const std::map<Link, Ailment>& ill_links() const { return links_.confirmed; }
-  // The part of ill_links() that status warns of. Commands avoid a slow link until the probation of its ends is over,
-  // but once the link looks healthy, a warning would send the operator after a fault that may be gone.
+  const std::map<NodeId, Ailment>& faulty_nodes() const { return nodes_.confirmed; }
+  const std::map<Link, Ailment>& faulty_links() const { return links_.confirmed; }
+  // The part of faulty_links() that status warns of. Commands avoid a slow link until the probation of its ends is
+  // over, but once the link looks healthy, a warning would send the operator after a fault that may be gone.
   std::map<Link, Ailment> faulty_links_to_report(Instant now) const;
   // Whether the node should lead no range, because it is or recently was slow, or at the end of a faulty link. Each
   // relapse doubles the probation, because a weak link often looks healthy as soon as it carries less. Nodes that keep

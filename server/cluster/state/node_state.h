@@ -18,7 +18,7 @@
 #include "server/cluster/state/network_diagnosis.h"
 #include "server/cluster/state/node_options.h"
 #include "server/cluster/wire/node_links.h"
-#include "server/commands/rows/no_room.h"
+#include "server/commands/rows/storage_refusal.h"
 
 namespace cairn::server {
 

@@ -43,9 +43,9 @@ void range_id_runs(FieldReader& io, std::vector<RangeId>& ranges, uint64_t& rema
   }
 }
 
-void replica_state_field(auto& io, CopyState& state) {
+void replica_state_field(auto& io, ReplicaCondition& state) {
   io(as_fixed(state));
-  if (io.kReads && state > CopyState::kHalted) state = CopyState::kOther;
+  if (io.kReads && state > ReplicaCondition::kHalted) state = ReplicaCondition::kOther;
 }
 
 void health_flags_field(auto& io, HealthReport& report) {
@@ -111,7 +111,7 @@ void fields(auto& io, LoadFacts& f) {
 }
 void fields(auto& io, DiskFacts& f) { io(f.room_bytes, f.scale_bytes, as_fixed(f.largest), f.largest_bytes); }
 void fields(auto& io, TableIndexFacts& f) { io(f.all_bytes, f.least_bytes, f.bytes_max); }
-void fields(auto& io, HealthReport::Copy& copy) {
+void fields(auto& io, HealthReport::Replica& copy) {
   io(copy.node);
   replica_state_field(io, copy.state);
 }

@@ -15,7 +15,7 @@
 
 namespace cairn::server {
 
-enum class CopyState : uint8_t {
+enum class ReplicaCondition : uint8_t {
   kWhole = 0,
   kUnreachable = 1,  // The leader does not hear the replica's node.
   kLagging = 2,      // The replica has lacked a log entry for some seconds.
@@ -35,14 +35,14 @@ struct TlsFacts {
 };
 
 struct HealthReport {
-  struct Copy {
+  struct Replica {
     NodeId node;
-    CopyState state = CopyState::kWhole;
-    friend auto operator<=>(const Copy&, const Copy&) = default;
+    ReplicaCondition state = ReplicaCondition::kWhole;
+    friend auto operator<=>(const Replica&, const Replica&) = default;
   };
   // Ranges whose voters are on the same nodes and in the same states. Thousands of ranges need only a few such entries.
   struct Group {
-    std::vector<Copy> copies;  // The leader's own replica is among them.
+    std::vector<Replica> copies;  // The leader's own replica is among them.
     std::vector<RangeId> ranges;
     friend bool operator==(const Group&, const Group&) = default;
   };
@@ -53,7 +53,7 @@ struct HealthReport {
     friend bool operator==(const Lag&, const Lag&) = default;
   };
   struct UnhealthyReplicas {  // The sender's own replicas that are in one bad state.
-    CopyState state = CopyState::kDamaged;
+    ReplicaCondition state = ReplicaCondition::kDamaged;
     std::vector<RangeId> ranges;
     friend bool operator==(const UnhealthyReplicas&, const UnhealthyReplicas&) = default;
   };

@@ -31,8 +31,8 @@ struct Request {
     kCreateKeyspace,
     kChangeKeyspace,
     kDeleteKeyspace,
-    kSurvivors,    // In a recovery, `node` reports the replicas that it holds, in `text` (quorum_loss_planner.h).
-    kFillVacancy,  // The database number `serial` gets a keyspace like `default`, unless it has one.
+    kSurvivors,  // In a recovery, `node` reports the replicas that it holds, in `text` (quorum_loss_planner.h).
+    kCreateKeyspaceForNumber,  // The database number `serial` gets a keyspace like `default`, unless it has one.
     // In the requests about indexes, `slot` is the id of the keyspace.
     kCreateIndex,    // `text` is the definition of the index.
     kDropIndex,      // `serial` is the id of the index. 0 drops all indexes that have a name.

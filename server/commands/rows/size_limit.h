@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/commands/rows/no_room.h"
+#include "server/commands/rows/storage_refusal.h"
 
 namespace cairn::server {
 
@@ -70,7 +70,7 @@ struct CacheState {
   bool limited = false;
   bool full = false;  // The keyspace is above its limit, and none of its keys can be evicted.
   // These three concern the disk. They are current only for scripts and for EXEC.
-  NoRoom no_room = NoRoom::kNone;
+  StorageRefusal storage_refusal = StorageRefusal::kNone;
   bool may_finish = false;  // A script that has begun with a deletion may add data all the same.
   bool took_room = false;   // The evaluation has run a command that adds data.
 };

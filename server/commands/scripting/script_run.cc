@@ -71,9 +71,11 @@ class ScriptRun final : private lua::Host {
  private:
   // A script that passes on the refusal of a full disk reports a real failure, so that error stays unmarked.
   void mark_error(size_t start) {
-    const NoRoom no_room = ctx_.rows.cache.no_room;
+    const StorageRefusal storage_refusal = ctx_.rows.cache.storage_refusal;
     std::string& buffer = ctx_.reply.buffer();
-    if (no_room != NoRoom::kNone && is_error(std::string_view(buffer).substr(start), error_for(no_room))) return;
+    if (storage_refusal != StorageRefusal::kNone &&
+        is_error(std::string_view(buffer).substr(start), error_for(storage_refusal)))
+      return;
     if (ctx_.rows.level >= kReplyOutcomesLevel) buffer.insert(start, kScriptErrorMark);
   }
 
@@ -196,8 +198,9 @@ class ScriptRun final : private lua::Host {
     const uint64_t refused_if_full = call_.program.text.starts_with("#!") ? kWrite : kDenyOom;
     if (ctx_.rows.cache.full && (flags & refused_if_full) != 0 && !call_.allows_oom && !has_called_write_)
       return std::string(kOutOfMemory);
-    if ((flags & kDenyOom) != 0 && !has_called_write_ && !call_.allows_oom && ctx_.rows.cache.no_room != NoRoom::kNone)
-      return std::string(error_for(ctx_.rows.cache.no_room));
+    if ((flags & kDenyOom) != 0 && !has_called_write_ && !call_.allows_oom &&
+        ctx_.rows.cache.storage_refusal != StorageRefusal::kNone)
+      return std::string(error_for(ctx_.rows.cache.storage_refusal));
     has_called_write_ = has_called_write_ || (flags & kWrite) != 0;
     return lists_keys(*command.spec) ? objection_to_listing(command.spec->name) : "";
   }
@@ -262,7 +265,8 @@ class ScriptRun final : private lua::Host {
   bool check_disk_space() {
     CacheState& state = ctx_.rows.cache;
     state.took_room = true;
-    return state.no_room == NoRoom::kNone || state.may_finish || refuse(error_for(state.no_room));
+    return state.storage_refusal == StorageRefusal::kNone || state.may_finish ||
+           refuse(error_for(state.storage_refusal));
   }
 
   bool request_cross_range_retry() {

@@ -105,9 +105,9 @@ void SizeLimits::record_written_bytes(const Replica& replica, size_t bytes) {
 // A connection that selected a database number without a keyspace holds a placeholder id until its next command with
 // keys. This returns the real id if the keyspace has been created since.
 KeyspaceId SizeLimits::resolve_placeholder_keyspace(KeyspaceId keyspace) const {
-  if (!is_vacant(keyspace)) return keyspace;
+  if (!is_placeholder_keyspace(keyspace)) return keyspace;
   for (const auto& [id, record] : node_.directory.keyspaces()) {
-    if (vacant_keyspace(record.number) == keyspace) return id;
+    if (placeholder_keyspace(record.number) == keyspace) return id;
   }
   return keyspace;
 }
@@ -138,7 +138,7 @@ std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit
 
 void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {
   const KeyspaceId id = resolve_placeholder_keyspace(keyspace);
-  if (is_vacant(id)) {
+  if (is_placeholder_keyspace(id)) {
     return system_rows_.create_keyspace_for_database(
         id.value & ~kDatabaseOfDefault, [this, id, change, done](std::string_view reply) {
           reply.starts_with('-') ? done(reply) : change_limit(id, change, done);

@@ -155,7 +155,7 @@ CommandRouter::Admission CommandRouter::admit_queue_or_refuse(CommandCall& call,
         unsupported_consistency_error(consensus::protocol_of(keyspace), call.target.consistency);
     if (!refusal.empty()) return refuse(refusal);
   }
-  if (is_vacant(keyspace)) return Admission::kGoesOn;
+  if (is_placeholder_keyspace(keyspace)) return Admission::kGoesOn;
   if (!is_default(keyspace) && range_router_.is_keyspace_deleted(keyspace)) {
     reply.raw(range_router_.deleted_keyspace_error(keyspace));
     return Admission::kRefused;
@@ -200,7 +200,7 @@ bool CommandRouter::execute(const CommandSpec& spec, Argv argv, KeyPlace place, 
     system_rows_.note_write_level(call, range_router_.range_at(call).value_or(kAnyRange));
   if (const Admission admission = admit_queue_or_refuse(call, way, reply); admission != Admission::kGoesOn)
     return answered(admission == Admission::kRefused);
-  if (is_vacant(place.keyspace)) {
+  if (is_placeholder_keyspace(place.keyspace)) {
     run_read_on_empty_database(call, loop_, level(), hub_.server, reply);
     return answered(true);
   }

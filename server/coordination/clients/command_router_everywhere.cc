@@ -90,7 +90,7 @@ void CommandRouter::execute_everywhere(const CommandSpec& spec, Argv argv, KeyPl
   const Admission admission = admit_queue_or_refuse(call, Way::kAllRanges, reply);
   if (admission == Admission::kQueued) return;
   if (admission == Admission::kGoesOn) {
-    if (!is_vacant(place.keyspace) || is_series_search(spec) || (spec.flags & kOfIndexes) != 0)
+    if (!is_placeholder_keyspace(place.keyspace) || is_series_search(spec) || (spec.flags & kOfIndexes) != 0)
       return dispatch_all_ranges_command(call, kNever);
     bytes = reply_for_empty_database(spec, proto);
   }

@@ -250,7 +250,7 @@ void TimeSeriesCommandRunner::execute_multi_series_command(const CommandCall& ca
     make_reply();
     deliver();
   };
-  if (is_vacant(call.place.keyspace)) return loop_.run_later([ended] { ended({}, {}, {}); });
+  if (is_placeholder_keyspace(call.place.keyspace)) return loop_.run_later([ended] { ended({}, {}, {}); });
   std::make_shared<Searching>(*this, call, search, kReplyBytesMax, ended)->ask_next_keyspace();
 }
 

@@ -38,8 +38,8 @@ void IndexMaintenance::schedule_feed_publishing(RangeId range, bool maintains_st
 }
 
 void IndexMaintenance::add_task(Name name) {
-  const auto [chore, fresh] = chores_.try_emplace(name);
-  chore->second.again = !fresh;
+  const auto [task, fresh] = tasks_.try_emplace(name);
+  task->second.again = !fresh;
   if (fresh && name.second == kPass) pass_steps_ = 0;
   if (fresh) enqueue_after_pause(name, name.second == kPass ? 0 : kGatherFor);
 }
@@ -65,11 +65,11 @@ void IndexMaintenance::start_queued_task_steps() {
 // The work is dropped if this node has lost the leadership, because the next leader starts its own.
 void IndexMaintenance::run_task_step(Name name) {
   const Replica* replica = ranges_.find(name.first);
-  if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return void(chores_.erase(name));
+  if (replica == nullptr || replica->core().role() != consensus::Role::kLeader) return void(tasks_.erase(name));
   if (!replica->leads()) return enqueue_after_pause(name, name.second == kPublishFeed ? kGatherFor : kAfterTrouble);
   ++running_.at(name.second);
   if (name.second >= kPublishFeed) {
-    chores_.at(name).again = false;
+    tasks_.at(name).again = false;
     auto done = [this, name](std::optional<Duration> pause) {
       pause ? end_step_and_requeue(name, *pause) : continue_or_finish_task(name, {});
     };
@@ -77,13 +77,13 @@ void IndexMaintenance::run_task_step(Name name) {
                                           : feeds_.publish_next_page(name.first, done);
   }
   counters_.indexes.steps.add_owned();
-  Chore& chore = chores_.at(name);
-  if (chore.position.empty()) chore.again = false;
+  TaskState& task = tasks_.at(name);
+  if (task.position.empty()) task.again = false;
   const CommandSpec& spec = name.second == kPass ? indexing::kIndexPassCommand : indexing::kIndexDrainCommand;
-  const std::string position = chore.position;
+  const std::string position = task.position;
   std::vector<std::string_view> argv{spec.name, position};
   // Yield to other commands with a short step, unless terms are being published: that costs round trips for each step.
-  if (name.second == kPass && loop_.now() < yields_until_ && chore.published.empty())
+  if (name.second == kPass && loop_.now() < yields_until_ && task.published.empty())
     argv.insert(argv.begin() + 1, indexing::kShortStep);
   // The progress that a step reports must survive the loss of this node, whatever the keyspace's durability.
   const CommandCall call{&spec,
@@ -118,7 +118,7 @@ void IndexMaintenance::on_step_reply(Name name, std::string_view reply) {
   if (!done || replica == nullptr) return end_step_and_requeue(name, kAfterTrouble);
   if (!done->keys.empty())
     return publish_index_terms(name, replica->keyspace(), std::move(done->keys), std::move(done->next));
-  chores_.at(name).published.clear();
+  tasks_.at(name).published.clear();
   continue_or_finish_task(name, std::move(done->next));
 }
 
@@ -128,20 +128,20 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
   argv.insert(argv.end(), keys.begin(), keys.end());
   // If the step returns the same keys again, this node and the range disagree about the indexes. Pause, so as not to
   // spin.
-  Chore& chore = chores_.at(name);
-  const Duration pause = chore.published == keys ? kGatherFor : 0;
+  TaskState& task = tasks_.at(name);
+  const Duration pause = task.published == keys ? kGatherFor : 0;
   const OwnedCommand command({&indexing::kPublishTermsCommand,
                               argv,
                               {keyspace, kAcrossRanges},
                               2,
                               {{ReplyTarget::Kind::kCallback, {}, kOwnLine | ++publications_, 0}}});
-  chore.published = std::move(keys);
+  task.published = std::move(keys);
   auto done = [this, name, keyspace, pause, next = std::move(next)](std::string_view reply,
                                                                     const KeyMoments* /*moments*/) {
     if (reply.starts_with('+')) {
-      counters_.indexes.published.add_owned(chores_.at(name).published.size());
+      counters_.indexes.published.add_owned(tasks_.at(name).published.size());
       // Run another step, because a publication may leave some terms for the next one.
-      if (name.second == kDrain) chores_.at(name).again = true;
+      if (name.second == kDrain) tasks_.at(name).again = true;
       return continue_or_finish_task(name, next, pause);
     }
     if (take_head(reply).type == '*') {
@@ -151,7 +151,7 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
                                             .serial = index,
                                             .text = std::string(take_head(reply).text)},
                                            [](std::string_view /*reply*/) {});
-    } else if (reply.starts_with("-ERR") && std::exchange(chores_.at(name).trouble, reply) != reply) {
+    } else if (reply.starts_with("-ERR") && std::exchange(tasks_.at(name).trouble, reply) != reply) {
       loop_.note(LogLevel::kWarn, "range " + std::to_string(name.first.value) +
                                       " cannot publish terms of its indexes: " + std::string(take_head(reply).text));
     }
@@ -162,12 +162,12 @@ void IndexMaintenance::publish_index_terms(Name name, KeyspaceId keyspace, std::
 }
 
 void IndexMaintenance::continue_or_finish_task(Name name, std::string next, Duration pause) {
-  Chore& chore = chores_.at(name);
-  chore.position = std::move(next);
-  if (!chore.position.empty()) return end_step_and_requeue(name, pause);
+  TaskState& task = tasks_.at(name);
+  task.position = std::move(next);
+  if (!task.position.empty()) return end_step_and_requeue(name, pause);
   if (name.second == kPass) add_task({name.first, kDrain});  // Publish the terms that the pass has left in the outbox.
-  if (chore.again) return end_step_and_requeue(name, kGatherFor);
-  chores_.erase(name);
+  if (task.again) return end_step_and_requeue(name, kGatherFor);
+  tasks_.erase(name);
   --running_.at(name.second);
   loop_.run_later([this] { start_queued_task_steps(); });
 }

@@ -35,7 +35,7 @@ class IndexMaintenance : DataPlanePart {
   using Name = std::pair<RangeId, Kind>;  // Identifies a background task of a range.
   // A background task that builds indexes or publishes index updates. It goes through its range once, and once more if
   // it is woken meanwhile.
-  struct Chore {
+  struct TaskState {
     std::string position = {};
     bool again = false;
     std::vector<std::string> published = {};  // The keys whose terms the last step has published.
@@ -57,7 +57,7 @@ class IndexMaintenance : DataPlanePart {
   RangeRouter& range_router_;
   SystemRowStore& system_rows_;
   TransactionCoordinator& transactions_;
-  std::map<Name, Chore> chores_;
+  std::map<Name, TaskState> tasks_;
   FeedPublisher feeds_{*this, ranges_, range_router_};
   std::array<std::deque<Name>, kKinds> queued_;  // The tasks that wait to run.
   std::array<size_t, kKinds> running_{};

@@ -179,7 +179,8 @@ void SystemRowStore::create_keyspace_for_database(uint32_t number, ReplyDone don
 // The request is idempotent, so it is retried even if its outcome is unknown.
 void SystemRowStore::create_keyspace_with_retries(uint32_t number, Instant deadline) {
   submit_to_system_leader(
-      {.kind = Request::Kind::kFillVacancy, .serial = number}, [this, number, deadline](std::string_view reply) {
+      {.kind = Request::Kind::kCreateKeyspaceForNumber, .serial = number},
+      [this, number, deadline](std::string_view reply) {
         std::string answer = "+OK\r\n";
         if (!hub_.keyspaces.by_number.contains(number)) {
           const bool refused = reply.starts_with(kCannotBe), full = node_.directory.keyspaces().size() > kKeyspacesMax;

@@ -55,7 +55,7 @@ void IntentResolver::schedule_decision_cleanup(const TransactionStepSender& send
 
 void IntentResolver::resolve_early_if_node_unhealthy() {
   const uint64_t lock_waits = counters_.replica.lock_waits.get();
-  if (std::exchange(lock_waits_, lock_waits) != lock_waits && !node_.network.ill_nodes().empty())
+  if (std::exchange(lock_waits_, lock_waits) != lock_waits && !node_.network.faulty_nodes().empty())
     resolve_overdue_transactions();
 }
 
@@ -66,7 +66,7 @@ void IntentResolver::resolve_overdue_transactions() {
     if (participant == nullptr) continue;
     // Drop the locks of a slow coordinator that blocks others. It would hold them for many slow round trips, and then
     // take new ones at once.
-    for (const auto& [node, ailment] : node_.network.ill_nodes()) {
+    for (const auto& [node, ailment] : node_.network.faulty_nodes()) {
       if (ailment == Ailment::kSlow && node != node_.identity.node && participant->has_waiters_blocked_by_node(node))
         participant->drop_origin(node);
     }

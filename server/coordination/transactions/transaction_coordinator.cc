@@ -168,7 +168,8 @@ std::optional<std::string> TransactionCoordinator::choose_key_of_coordinator(con
     });
   }
   const NodeId node = chosen && !stays_here ? leader_of(*chosen) : NodeId();
-  if (node.value == 0 || node == node_.identity.node || node_.network.ill_nodes().contains(node)) return std::nullopt;
+  if (node.value == 0 || node == node_.identity.node || node_.network.faulty_nodes().contains(node))
+    return std::nullopt;
   return std::string(*chosen);
 }
 

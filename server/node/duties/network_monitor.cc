@@ -82,7 +82,7 @@ void NetworkMonitor::log_and_shun_slow_nodes(Instant now) {
       loop_.note(LogLevel::kInfo, fmt::format("node {} no longer counts as slow", entry.first.value));
     return ailment != Ailment::kSlow;
   });
-  for (const auto& [node, ailment] : state_.network.ill_nodes()) {
+  for (const auto& [node, ailment] : state_.network.faulty_nodes()) {
     if (ailment != Ailment::kSlow) continue;
     const bool first = slow_nodes_.try_emplace(node, 0).second;
     if (first)
@@ -93,8 +93,8 @@ void NetworkMonitor::log_and_shun_slow_nodes(Instant now) {
 
 void NetworkMonitor::log_faulty_links_and_reroute() {
   const NodeId self = state_.identity.node;
-  const auto before = std::exchange(ill_links_, state_.network.ill_links());
-  for (const auto& [link, ailment] : ill_links_) {
+  const auto before = std::exchange(faulty_links_, state_.network.faulty_links());
+  for (const auto& [link, ailment] : faulty_links_) {
     const auto known = before.find(link);
     if (known == before.end()) {
       loop_.note(LogLevel::kWarn, fmt::format("the link between node {} and node {} is {}", link.first.value,

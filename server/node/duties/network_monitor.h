@@ -27,7 +27,7 @@ class NetworkMonitor : NodePart {
 
   const std::unique_ptr<LinkDriver>& links_;
   std::map<NodeId, Instant> slow_nodes_;  // For each slow node, the earliest time to treat it as dead again.
-  std::map<NetworkDiagnosis::Link, Ailment> ill_links_;  // The faulty links of the last tick.
+  std::map<NetworkDiagnosis::Link, Ailment> faulty_links_;  // The faulty links of the last tick.
 };
 
 }  // namespace cairn::server

@@ -27,7 +27,7 @@ constexpr Duration kNewsRepeatedFor = 4 * kSecond;
 constexpr uint64_t kMissedTurnsMax = 2;
 
 bool has_only_healthy_replicas(const HealthReport::Group& group) {
-  return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
+  return std::ranges::all_of(group.copies, [](const auto& copy) { return copy.state == ReplicaCondition::kWhole; });
 }
 
 bool is_healthy_report(const HealthReport& report) {
@@ -58,7 +58,7 @@ std::set<RangeId> NodeHealthMonitor::ranges_with_damaged_replicas() const {
   std::set<RangeId> ranges;
   const auto add = [&](const HealthReport& report) {
     for (const auto& part : report.unhealthy) {
-      if (part.state == CopyState::kDamaged) ranges.insert(part.ranges.begin(), part.ranges.end());
+      if (part.state == ReplicaCondition::kDamaged) ranges.insert(part.ranges.begin(), part.ranges.end());
     }
   };
   add(own_);
@@ -144,11 +144,11 @@ void NodeHealthMonitor::survey_next_replicas(Instant now) {
 void NodeHealthMonitor::record_replica_health(const Replica& replica, Instant now) {
   const RangeId range = replica.range();
   const consensus::ReplicatedLog& core = replica.core();
-  if (is_leader_paused_too_long(replica, now)) survey_->unhealthy[CopyState::kHalted].push_back(range);
+  if (is_leader_paused_too_long(replica, now)) survey_->unhealthy[ReplicaCondition::kHalted].push_back(range);
   if (core.suspect() || core.damaged()) {
-    survey_->unhealthy[CopyState::kDamaged].push_back(range);
+    survey_->unhealthy[ReplicaCondition::kDamaged].push_back(range);
   } else if (!replica.writable()) {
-    survey_->unhealthy[CopyState::kReadOnly].push_back(range);
+    survey_->unhealthy[ReplicaCondition::kReadOnly].push_back(range);
   }
   if (core.role() != consensus::Role::kLeader) return;
   if (const FeedQueue* queue = replica.backlog().feed) {
@@ -164,16 +164,16 @@ void NodeHealthMonitor::record_replica_health(const Replica& replica, Instant no
     return survey_->led[data_plane_.convergent().replica_health(range)].push_back(range);
   }
   const consensus::Status status = core.status();
-  std::vector<HealthReport::Copy> copies;
+  std::vector<HealthReport::Replica> copies;
   for (const consensus::Member& voter : status.configuration.voters) {
     const auto peer =
         std::ranges::find(status.peers, voter.node, [](const consensus::PeerStatus& p) { return p.member.node; });
-    CopyState state = CopyState::kWhole;
+    ReplicaCondition state = ReplicaCondition::kWhole;
     if (peer != status.peers.end()) {
-      state = peer->snapshotting ? CopyState::kSnapshot
+      state = peer->snapshotting ? ReplicaCondition::kSnapshot
                                  : track_follower_lag(replica, voter.node, peer->match, status.last_index, now);
-      if (state == CopyState::kWhole && (peer->probing || peer->suspect)) state = CopyState::kLagging;
-      if (!state_.peer(voter.node).reachable) state = CopyState::kUnreachable;
+      if (state == ReplicaCondition::kWhole && (peer->probing || peer->suspect)) state = ReplicaCondition::kLagging;
+      if (!state_.peer(voter.node).reachable) state = ReplicaCondition::kUnreachable;
     }
     copies.push_back({voter.node, state});
   }
@@ -194,19 +194,19 @@ bool NodeHealthMonitor::is_leader_paused_too_long(const Replica& replica, Instan
 
 // Some entries are always in flight. So a replica lags only if it still lacks an entry that was the newest some seconds
 // ago.
-CopyState NodeHealthMonitor::track_follower_lag(const Replica& replica, NodeId node, LogIndex match, LogIndex last,
-                                                Instant now) {
-  if (match >= last) return CopyState::kWhole;
+ReplicaCondition NodeHealthMonitor::track_follower_lag(const Replica& replica, NodeId node, LogIndex match,
+                                                       LogIndex last, Instant now) {
+  if (match >= last) return ReplicaCondition::kWhole;
   const std::pair key{replica.range(), node};
   const auto known = marks_.find(key);
   const bool same = known != marks_.end() && match < known->second.entry;
   const Mark mark = same ? known->second : Mark{last, now};
   survey_->marks[key] = mark;
-  if (now < mark.since + kLagAfter) return CopyState::kWhole;
+  if (now < mark.since + kLagAfter) return ReplicaCondition::kWhole;
   HealthReport::Lag& lag = survey_->lags[node];
   lag = {node, std::max(lag.entries, last.value - match.value),
          std::max<uint64_t>(lag.ms, (now - mark.since) / kMillisecond)};
-  return CopyState::kLagging;
+  return ReplicaCondition::kLagging;
 }
 
 void NodeHealthMonitor::finish_survey_and_broadcast(Instant now) {
@@ -317,7 +317,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
   std::set<RangeId>& damaged = state_.damaged_copies[from.node] = {};
   for (const HealthReport::UnhealthyReplicas& copies : report->unhealthy) {
-    if (copies.state == CopyState::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
+    if (copies.state == ReplicaCondition::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
   }
   if (report->facts) {
     state_.users_versions[from.node] = report->facts->users.version;
@@ -446,7 +446,7 @@ HealthView NodeHealthMonitor::build_health_view() const {
   view.briefed = state_.network.briefed();
   // A partitioned node has only outdated reports on the links between the others.
   if (state_.network.of(view.self) != Ailment::kBroken)
-    view.ill_links = state_.network.faulty_links_to_report(view.now);
+    view.faulty_links = state_.network.faulty_links_to_report(view.now);
   const Directory& directory = state_.directory;
   view.copies = directory.replication_factor();
   view.has_lost_nodes = directory.all_nodes().size() > directory.nodes().size();

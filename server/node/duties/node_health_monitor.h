@@ -88,9 +88,9 @@ class NodeHealthMonitor : NodePart {
   // A pass over all local replicas that builds the next report. It may take several ticks.
   struct Survey {
     RangeId next;
-    std::map<std::vector<HealthReport::Copy>, std::vector<RangeId>> led;
+    std::map<std::vector<HealthReport::Replica>, std::vector<RangeId>> led;
     std::map<NodeId, HealthReport::Lag> lags;
-    std::map<CopyState, std::vector<RangeId>> unhealthy;
+    std::map<ReplicaCondition, std::vector<RangeId>> unhealthy;
     std::vector<HealthReport::Feed> feeds;
     std::vector<HealthReport::Wait> waits;
     Marks marks;
@@ -109,7 +109,7 @@ class NodeHealthMonitor : NodePart {
   void record_replica_health(const Replica& replica, Instant now);
   bool is_leader_paused_too_long(const Replica& replica,
                                  Instant now);  // True: the replica has taken no commands for too long.
-  CopyState track_follower_lag(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
+  ReplicaCondition track_follower_lag(const Replica& replica, NodeId node, LogIndex match, LogIndex last, Instant now);
   // Ends the pass over the local replicas, and sends the resulting health report.
   void finish_survey_and_broadcast(Instant now);
   void broadcast_report(Instant now);

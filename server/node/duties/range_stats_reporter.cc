@@ -190,7 +190,7 @@ void RangeStatsReporter::measure_and_collect_changes(Replica& replica, Instant n
 bool RangeStatsReporter::all_replicas_are_healthy(const Replica& replica) const {
   if (replica.convergent()) {
     const auto copies = data_plane_.convergent().replica_health(replica.range());
-    return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == CopyState::kWhole; });
+    return std::ranges::all_of(copies, [](const auto& copy) { return copy.state == ReplicaCondition::kWhole; });
   }
   const consensus::Status status = replica.core().status();
   return std::ranges::all_of(status.peers, [&](const consensus::PeerStatus& peer) {

@@ -283,16 +283,16 @@ NodeId ConvergentRanges::awaited_unreachable_source(RangeId id) {
   return range != nullptr ? parts_->anti_entropy.awaited_unreachable_source(*range) : NodeId{};
 }
 
-std::vector<HealthReport::Copy> ConvergentRanges::replica_health(RangeId id) {
-  std::vector<HealthReport::Copy> copies;
+std::vector<HealthReport::Replica> ConvergentRanges::replica_health(RangeId id) {
+  std::vector<HealthReport::Replica> copies;
   const ConvergentRange* range = parts_->ranges.find_and_refresh(id);
   if (range == nullptr) return copies;
   for (const NodeId node : range->replicas.present) {
     const bool own = node == parts_->exchange.own_node_id();
     const bool unfilled = own ? !range->coordinates() : parts_->anti_entropy.is_peer_in_initial_sync(id, node);
-    CopyState state = parts_->hints.owes(id, node) ? CopyState::kLagging : CopyState::kWhole;
-    if (unfilled) state = CopyState::kSnapshot;
-    copies.push_back({node, parts_->exchange.can_reach(node) ? state : CopyState::kUnreachable});
+    ReplicaCondition state = parts_->hints.owes(id, node) ? ReplicaCondition::kLagging : ReplicaCondition::kWhole;
+    if (unfilled) state = ReplicaCondition::kSnapshot;
+    copies.push_back({node, parts_->exchange.can_reach(node) ? state : ReplicaCondition::kUnreachable});
   }
   return copies;
 }

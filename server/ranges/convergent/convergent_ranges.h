@@ -71,8 +71,8 @@ class ConvergentRanges {
   bool has_unanswered_peer_commands() const;
 
   bool has_copied_data_for_move(const sharding::RangeDescriptor& row);
-  NodeId awaited_unreachable_source(RangeId range);               // See AntiEntropy.
-  std::vector<HealthReport::Copy> replica_health(RangeId range);  // The state of each replica, as this node sees it.
+  NodeId awaited_unreachable_source(RangeId range);                  // See AntiEntropy.
+  std::vector<HealthReport::Replica> replica_health(RangeId range);  // The state of each replica, as this node sees it.
   // The root hash of the local replica's Merkle tree. None: the replica still has rows to copy, or its tree is not
   // built yet.
   std::optional<uint64_t> local_merkle_root(RangeId range);

@@ -12,7 +12,7 @@
 #include "server/call/command_call.h"
 #include "server/call/in_doubt_write.h"
 #include "server/call/loop.h"
-#include "server/commands/rows/no_room.h"
+#include "server/commands/rows/storage_refusal.h"
 #include "server/replica/commit/lock_contention_stats.h"
 
 namespace cairn::storage {

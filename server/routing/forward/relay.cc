@@ -79,7 +79,7 @@ std::optional<RelayLostFrame> RelayLostFrame::decode(std::string_view frame) {
 
 NodeId Relay::hop_to(NodeId to) const {
   if (node_.peer(to).reachable) {
-    if (node_.network.ill_links().empty() || node_.network.of(node_.identity.node, to) != Ailment::kSlow) return to;
+    if (node_.network.faulty_links().empty() || node_.network.of(node_.identity.node, to) != Ailment::kSlow) return to;
     const NodeId detour = choose_relay_node(to, false);
     return detour.value != 0 ? detour : to;
   }

@@ -131,8 +131,8 @@ void set(const ConnectionCall& call) {
   if (events && !old_level) values[ClusterWideValues::Name::kEventClasses] = event_classes_text(*events);
   if (version && !has_fixed_version) values[ClusterWideValues::Name::kRedisVersion] = setting_name(*version);
   // This node may lag, so the system range decides what is no change, unless it cannot or need not be asked.
-  if (limit &&
-      (call.late == nullptr || call.sink.level() < kEvictionLevel || is_vacant(call.client.selected.keyspace))) {
+  if (limit && (call.late == nullptr || call.sink.level() < kEvictionLevel ||
+                is_placeholder_keyspace(call.client.selected.keyspace))) {
     const SizeLimit present = call.hub.size_limits->limit_of(call.client.selected.keyspace);
     if (limit->applied_to(present) == present) limit.reset();
   }

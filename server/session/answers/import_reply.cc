@@ -58,7 +58,7 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
   if (!selected) return done(error_reply(kNoSuchDatabase));
   const KeyspaceId keyspace = selected->keyspace;
   SessionHub& hub = sink.hub();
-  if (is_vacant(keyspace)) {
+  if (is_placeholder_keyspace(keyspace)) {
     return hub.shared->create_keyspace_for_database(
         selected->number, [&sink, id, database, done](std::string_view reply) {
           reply.starts_with('-') ? done(reply) : assign_database_to_import(sink, id, database, done);

@@ -63,7 +63,7 @@ Result<void> ImportProgress::call_and_require_success(uint64_t database,
 Result<void> ImportProgress::check_keyspace_empty_and_unclaimed(uint64_t database) {
   CAIRN_TRY(databases_, fetch_database_imports(*target_));
   const auto own = databases_.find(database);
-  if (own == databases_.end() || own->second.import == id_) return {};  // A vacant number gets a new keyspace.
+  if (own == databases_.end() || own->second.import == id_) return {};  // An unused number gets a new keyspace.
   if (!own->second.import.empty()) {
     return Error{
         ErrorCode::kInUse,

@@ -147,9 +147,9 @@ void add_health_reports(GoldenFormats& golden) {
   report.disk = DiskPace{2};
   report.tls = {config::PeerTls{1}, true};
   report.wall_ms = 301;
-  report.led = {{{{{1}, CopyState::kWhole}, {{2}, CopyState::kHalted}}, {{0}, {3}, {6}, {7}}}};
+  report.led = {{{{{1}, ReplicaCondition::kWhole}, {{2}, ReplicaCondition::kHalted}}, {{0}, {3}, {6}, {7}}}};
   report.lags = {{{2}, 302, 303}};
-  report.unhealthy = {{CopyState::kFull, {{9}}}};
+  report.unhealthy = {{ReplicaCondition::kFull, {{9}}}};
   golden.add("health/ranges", report);
   report = {};
   report.draining = true;

@@ -9,7 +9,7 @@ using namespace cairn::server;
 
 namespace {
 
-constexpr CopyState kWhole = CopyState::kWhole;
+constexpr ReplicaCondition kWhole = ReplicaCondition::kWhole;
 
 // Node 1 looks at 6 ranges and the system's own, on nodes 1 to `count`, which lead them in turn.
 struct ReportedCluster {
@@ -37,8 +37,8 @@ struct ReportedCluster {
     }
     for (auto& [id, report] : reports) report.led.push_back({copies(), led_by(id)});
   }
-  std::vector<HealthReport::Copy> copies() const {
-    std::vector<HealthReport::Copy> list;
+  std::vector<HealthReport::Replica> copies() const {
+    std::vector<HealthReport::Replica> list;
     for (const auto& node : view.nodes) list.push_back({node.id, kWhole});
     return list;
   }
@@ -49,7 +49,7 @@ struct ReportedCluster {
     }
     return list;
   }
-  void set_copies(const std::vector<HealthReport::Copy>& list) {
+  void set_copies(const std::vector<HealthReport::Replica>& list) {
     for (auto& [id, report] : reports) report.led.front().copies = list;
   }
   // Its last word was some time ago.
@@ -62,8 +62,8 @@ struct ReportedCluster {
       if (range.leader == node.id) range.leader = {};
     }
     for (auto& [other, report] : reports) {
-      for (HealthReport::Copy& copy : report.led.front().copies) {
-        if (copy.node == node.id && other != node.id) copy.state = CopyState::kUnreachable;
+      for (HealthReport::Replica& copy : report.led.front().copies) {
+        if (copy.node == node.id && other != node.id) copy.state = ReplicaCondition::kUnreachable;
       }
     }
   }
@@ -216,7 +216,7 @@ TEST_CASE("a range that goes on by its survivors has a leader, also for a node t
 TEST_CASE("damaged, lagging and full copies do not count") {
   ReportedCluster c;
   SECTION("damaged") {
-    c.reports[{3}].unhealthy.push_back({CopyState::kDamaged, {{4}}});
+    c.reports[{3}].unhealthy.push_back({ReplicaCondition::kDamaged, {{4}}});
     const HealthSummary summary = c.look();
     CHECK(summary.short_of_copies == 1);
     CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 1}, {{2}, 1}});
@@ -224,7 +224,7 @@ TEST_CASE("damaged, lagging and full copies do not count") {
     CHECK_FALSE(summary.failing());
   }
   SECTION("lagging") {
-    c.reports[{1}].led.front().copies[1].state = CopyState::kLagging;
+    c.reports[{1}].led.front().copies[1].state = ReplicaCondition::kLagging;
     c.reports[{1}].lags.push_back({{2}, 4000, 35'000});
     const HealthSummary summary = c.look();
     CHECK(summary.short_of_copies == c.led_by({1}).size());
@@ -292,7 +292,7 @@ TEST_CASE("a cut link is no outage while another node hears both ends") {
   CHECK(summary.leaderless == 0);
   CHECK_FALSE(summary.failing());
   CHECK_THAT(find(summary, "node_unreachable")->hint, Catch::StartsWith("It runs: node 2 (n2:6379) hears it"));
-  c.set_copies({{{1}, kWhole}, {{2}, kWhole}, {{3}, CopyState::kUnreachable}});
+  c.set_copies({{{1}, kWhole}, {{2}, kWhole}, {{3}, ReplicaCondition::kUnreachable}});
   CHECK(c.look().leaderless == 2);
 }
 
@@ -403,9 +403,9 @@ TEST_CASE("failing commands and stalled commits are told although no cause is kn
 
 TEST_CASE("a node must not fail if the others could form no quorum over their own links") {
   ReportedCluster three, five(5);
-  three.view.ill_links[{{2}, {3}}] = Ailment::kSlow;
+  three.view.faulty_links[{{2}, {3}}] = Ailment::kSlow;
   CHECK(three.look().survives_a_loss());
-  three.view.ill_links[{{2}, {3}}] = five.view.ill_links[{{2}, {3}}] = Ailment::kBroken;
+  three.view.faulty_links[{{2}, {3}}] = five.view.faulty_links[{{2}, {3}}] = Ailment::kBroken;
   const HealthSummary summary = three.look();
   CHECK_FALSE(summary.survives_a_loss());
   CHECK(summary.decisive == std::map<NodeId, size_t>{{{1}, 7}});

@@ -37,7 +37,7 @@ struct DiagnosedCluster {
     heal();
     run(50 * kMillisecond);
   }
-  bool blames_nobody() const { return diagnosis.ill_nodes().empty() && diagnosis.ill_links().empty(); }
+  bool blames_nobody() const { return diagnosis.faulty_nodes().empty() && diagnosis.faulty_links().empty(); }
   Duration rest_of_probation(NodeId node) {
     const Instant began = now;
     while (diagnosis.on_probation(node)) run(50 * kMillisecond);
@@ -51,7 +51,7 @@ struct DiagnosedCluster {
   NetworkDiagnosis diagnosis;
 };
 
-using IllNodes = std::map<NodeId, Ailment>;
+using FaultyNodes = std::map<NodeId, Ailment>;
 
 }  // namespace
 
@@ -61,8 +61,8 @@ TEST_CASE("a node that most others find slow is blamed, and none of its links") 
   cluster.run(400 * kMillisecond);
   CHECK(cluster.blames_nobody());
   cluster.run(200 * kMillisecond);
-  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
-  CHECK(cluster.diagnosis.ill_links().empty());
+  CHECK(cluster.diagnosis.faulty_nodes() == FaultyNodes{{{3}, Ailment::kSlow}});
+  CHECK(cluster.diagnosis.faulty_links().empty());
   CHECK(cluster.diagnosis.on_probation({3}));
   CHECK_FALSE(cluster.diagnosis.on_probation({1}));
 }
@@ -82,7 +82,7 @@ TEST_CASE("a node that is heard and reaches nobody is cut off") {
   DiagnosedCluster cluster(3);
   cluster.views[{3}].reaches.clear();
   cluster.run(2 * kSecond);
-  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kBroken}});
+  CHECK(cluster.diagnosis.faulty_nodes() == FaultyNodes{{{3}, Ailment::kBroken}});
   cluster.heal();
   cluster.run(100 * kMillisecond);
   CHECK(cluster.blames_nobody());
@@ -92,7 +92,7 @@ TEST_CASE("the ends of a link that stays broken lead nothing, unless every node 
   DiagnosedCluster cluster(4);
   std::erase(cluster.views[{1}].reaches, NodeId{2});
   cluster.run(2 * kSecond);
-  CHECK(cluster.diagnosis.ill_nodes().empty());
+  CHECK(cluster.diagnosis.faulty_nodes().empty());
   CHECK(cluster.diagnosis.of({2}, {1}) == Ailment::kBroken);
   CHECK_FALSE(cluster.diagnosis.on_probation({1}));
   cluster.run(3 * kSecond);
@@ -112,13 +112,13 @@ TEST_CASE("a node whose links turn slow one after the other is blamed, also when
   only_slow_link_to(1);
   CHECK(cluster.diagnosis.of({1}, {3}) == Ailment::kSlow);
   only_slow_link_to(2);
-  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
+  CHECK(cluster.diagnosis.faulty_nodes() == FaultyNodes{{{3}, Ailment::kSlow}});
   cluster.heal();
   cluster.run(5 * kSecond);
   CHECK(cluster.blames_nobody());
   only_slow_link_to(1);
-  CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
-  CHECK(cluster.diagnosis.ill_links().empty());
+  CHECK(cluster.diagnosis.faulty_nodes() == FaultyNodes{{{3}, Ailment::kSlow}});
+  CHECK(cluster.diagnosis.faulty_links().empty());
 }
 
 TEST_CASE("the healthy end of a slow link leaves its probation when the other end turns out to be slow") {
@@ -289,21 +289,21 @@ TEST_CASE("a new life blames a slow link on the only end that was on probation b
   SECTION("the other end is well") {
     cluster.views[{3}].slow = {{2}};
     cluster.run(kSecond);
-    CHECK(cluster.diagnosis.ill_nodes() == IllNodes{{{3}, Ailment::kSlow}});
-    CHECK(cluster.diagnosis.ill_links().empty());
+    CHECK(cluster.diagnosis.faulty_nodes() == FaultyNodes{{{3}, Ailment::kSlow}});
+    CHECK(cluster.diagnosis.faulty_links().empty());
   }
   SECTION("the other end had restarted, and comes on probation again") {
     cluster.views[{3}].slow = {{2}};
     cluster.run(4 * kSecond);
     cluster.views[{2}].on_probation = true;
     cluster.run(4 * kSecond);
-    CHECK(cluster.diagnosis.ill_nodes().empty());
+    CHECK(cluster.diagnosis.faulty_nodes().empty());
     CHECK(cluster.diagnosis.of({2}, {3}) == Ailment::kSlow);
   }
   SECTION("the other end is the new life itself") {
     cluster.views[{3}].slow = {{1}};
     cluster.run(kSecond);
-    CHECK(cluster.diagnosis.ill_nodes().empty());
+    CHECK(cluster.diagnosis.faulty_nodes().empty());
     CHECK(cluster.diagnosis.of({1}, {3}) == Ailment::kSlow);
   }
 }

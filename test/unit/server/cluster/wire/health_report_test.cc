@@ -19,10 +19,11 @@ HealthReport sample() {
   report.log_full = true;
   report.wall_ms = 1'700'000'000'123;
   report.led.push_back(
-      {{{{1}, CopyState::kWhole}, {{2}, CopyState::kUnreachable}, {{300}, CopyState::kLagging}}, every(3, 0, 5)});
-  report.led.push_back({{{{1}, CopyState::kWhole}}, {{7}, {8}, {9}, {100'000}}});
+      {{{{1}, ReplicaCondition::kWhole}, {{2}, ReplicaCondition::kUnreachable}, {{300}, ReplicaCondition::kLagging}},
+       every(3, 0, 5)});
+  report.led.push_back({{{{1}, ReplicaCondition::kWhole}}, {{7}, {8}, {9}, {100'000}}});
   report.lags.push_back({{300}, 12'345, 61'000});
-  report.unhealthy.push_back({CopyState::kDamaged, {{2}}});
+  report.unhealthy.push_back({ReplicaCondition::kDamaged, {{2}}});
   report.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};
   report.facts->transactions = {1, 2, 3, 4,      5,           6,
                                 7, 8, 9, 10'000, {0, 300, 1}, {{"default", "a\xff", 9}, {"carts", "", 2}}};
@@ -87,7 +88,8 @@ TEST_CASE("a health report has its feeds with and without facts, and the worst f
 TEST_CASE("a report on thousands of ranges takes a few bytes") {
   HealthReport report;
   report.led.push_back(
-      {{{{1}, CopyState::kWhole}, {{2}, CopyState::kWhole}, {{3}, CopyState::kWhole}}, every(3, 1, 5461)});
+      {{{{1}, ReplicaCondition::kWhole}, {{2}, ReplicaCondition::kWhole}, {{3}, ReplicaCondition::kWhole}},
+       every(3, 1, 5461)});
   const std::string bytes = report.encode();
   CHECK(bytes.size() < 40);
   CHECK(HealthReport::decode(bytes) == report);

@@ -6,18 +6,18 @@
 
 namespace cairn::server {
 
-enum class NoRoom : uint8_t { kNone, kOwnDisk, kOtherDisks, kUnwritable };
+enum class StorageRefusal : uint8_t { kNone, kOwnDisk, kOtherDisks, kUnwritable };
 
-// Empty for NoRoom::kNone.
-constexpr std::string_view error_for(NoRoom cause) {
+// Empty for StorageRefusal::kNone.
+constexpr std::string_view error_for(StorageRefusal cause) {
   switch (cause) {
-    case NoRoom::kNone: break;
-    case NoRoom::kOwnDisk:
+    case StorageRefusal::kNone: break;
+    case StorageRefusal::kOwnDisk:
       return "MISCONF the disk of the node that leads this range is full: writes are refused until there is space";
-    case NoRoom::kOtherDisks:
+    case StorageRefusal::kOtherDisks:
       return "MISCONF the disks of other nodes with copies of this range are full: writes are refused until there is "
              "space";
-    case NoRoom::kUnwritable:
+    case StorageRefusal::kUnwritable:
       return "MISCONF rows of this range cannot be written to disk: writes are refused until they can";
   }
   return {};

@@ -37,7 +37,7 @@ struct Numbers : test::QuietRange {
 };
 }  // namespace
 
-TEST_CASE_METHOD(Numbers, "reads of a vacant number see nothing and make nothing", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "reads of an unused database number see nothing and make nothing", "[lazy keyspaces]") {
   REQUIRE(ask(in("0"), {"SET", "a", "zero"}) == kOk);
   Session& session = in("15", 1);
   CHECK(
@@ -53,7 +53,7 @@ TEST_CASE_METHOD(Numbers, "reads of a vacant number see nothing and make nothing
 }
 
 TEST_CASE_METHOD(Numbers, "first writes on all nodes make one keyspace, and pipelines keep their order",
-                 "[vacancies]") {
+                 "[lazy keyspaces]") {
   const std::array sessions{&in("3", 0), &in("3", 1), &in("3", 2)};
   for (size_t i = 0; i < sessions.size(); ++i) {
     const std::string own = std::to_string(i);
@@ -71,7 +71,7 @@ TEST_CASE_METHOD(Numbers, "first writes on all nodes make one keyspace, and pipe
   CHECK(ask(in("0"), {"DBSIZE"}) == ":0\r\n");
 }
 
-TEST_CASE_METHOD(Numbers, "a node that has missed a new keyspace does not take it for empty", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "a node that has missed a new keyspace does not take it for empty", "[lazy keyspaces]") {
   Session& late = in("2", 2);
   REQUIRE(ask(late, {"GET", "k"}) == kNil);
   cut_off(*nodes[2]);
@@ -105,7 +105,7 @@ TEST_CASE_METHOD(Numbers, "a node that has missed a new keyspace does not take i
   }
 }
 
-TEST_CASE_METHOD(Numbers, "an answer of group 0 does not hold behind a command that has waited", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "an answer of group 0 does not hold behind a command that has waited", "[lazy keyspaces]") {
   Session& late = in("2", 2);
   send(late, {{"GET", "k"}, {"SELECT", "0"}, {"BLPOP", "q", "1"}, {"SELECT", "2"}, {"GET", "k"}});
   REQUIRE(replies(late, 2) == Words{kNil, kOk});
@@ -114,7 +114,7 @@ TEST_CASE_METHOD(Numbers, "an answer of group 0 does not hold behind a command t
   CHECK_THAT(replies(late, 3, 60 * kSecond).back(), Catch::StartsWith("-CLUSTERDOWN"));
 }
 
-TEST_CASE_METHOD(Numbers, "transactions under vacant numbers", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "transactions under unused database numbers", "[lazy keyspaces]") {
   Session& session = in("1", 1);
   SECTION("a write behind a read") {
     CHECK(all_replies(session, {{"MULTI"}, {"GET", "k"}, {"INCR", "k"}, {"EXEC"}, {"GET", "k"}}) ==
@@ -148,7 +148,8 @@ TEST_CASE_METHOD(Numbers, "transactions under vacant numbers", "[vacancies]") {
   CHECK(made() == 1);
 }
 
-TEST_CASE_METHOD(Numbers, "a client that waits under a vacant number gets the first element", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "a client that waits under an unused database number gets the first element",
+                 "[lazy keyspaces]") {
   Session &popper = in("1", 1), &reader = in("2", 1);
   send(popper, {{"BLPOP", "q", "0"}});
   send(reader, {{"XREAD", "BLOCK", "0", "STREAMS", "s", "0"}});
@@ -159,7 +160,7 @@ TEST_CASE_METHOD(Numbers, "a client that waits under a vacant number gets the fi
   CHECK_THAT(replies(reader, 1).front(), Catch::Contains("1-1"));
 }
 
-TEST_CASE_METHOD(Numbers, "the write of a client that has gone does not wait for a keyspace", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "the write of a client that has gone does not wait for a keyspace", "[lazy keyspaces]") {
   Session& session = in("1", 1);
   send(session, {{"SET", "k", "v"}});
   session.on_client_end();
@@ -167,7 +168,7 @@ TEST_CASE_METHOD(Numbers, "the write of a client that has gone does not wait for
   CHECK(ask(in("1"), {"GET", "k"}) == kNil);
 }
 
-TEST_CASE_METHOD(Numbers, "vacant numbers beside the keyspaces of users", "[vacancies]") {
+TEST_CASE_METHOD(Numbers, "unused database numbers beside the keyspaces of users", "[lazy keyspaces]") {
   Session& early = in("1", 1);
   change(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "db2", .sharding = Sharding::kWhole});
   CHECK(named("db2").number == 1);
@@ -187,9 +188,11 @@ TEST_CASE_METHOD(Numbers, "vacant numbers beside the keyspaces of users", "[vaca
   CHECK(last_reply(second, {{"SELECT", "2"}, {"GET", "k"}}) == bulk("again"));
 }
 
-TEST_CASE("group 0 fills a vacancy with the settings of default, if the cluster has vacancies", "[vacancies]") {
+TEST_CASE(
+    "the first write to an unused database number creates a keyspace like default, if the cluster level allows it",
+    "[lazy keyspaces]") {
   Directory directory;
-  ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 5, .level = kVacanciesLevel};
+  ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 5, .level = kLazyKeyspacesLevel};
   const KeyspaceRecord chosen{
       .strategy = {}, .compression = storage::parse_compression("zstd"), .replication_factor = 1};
   REQUIRE(directory.apply(keyspace_row_key(), chosen.encode()));
@@ -221,9 +224,9 @@ TEST_CASE("group 0 fills a vacancy with the settings of default, if the cluster 
 
   CHECK_FALSE(fill(0));
   CHECK_FALSE(fill(16));
-  cluster.level = kVacanciesLevel - 1;
+  cluster.level = kLazyKeyspacesLevel - 1;
   CHECK_FALSE(fill(1));
-  cluster.level = kVacanciesLevel;
+  cluster.level = kLazyKeyspacesLevel;
   cluster.whole = true;
   CHECK_FALSE(fill(1));
 }
