@@ -54,6 +54,7 @@ void SplitsAndMerges::split_local_replica(Replica& parent, const sharding::Range
       ranges_.inherited_keys()[parent.range()] = {right.generation, keys};
       ranges_.inherited_keys()[right.id] = {right.generation, {}};
       ranges_.add_from_split_or_merge(right, initial_role_after_split(right, parent.core()));
+      ranges_.find(right.id)->inherit_clock_jumps(parent);
     }
     ranges_.rebuild_map_and_reconcile_later();
     host_.schedule_replica(parent);
@@ -102,6 +103,9 @@ void SplitsAndMerges::on_local_merge_finished(const sharding::RangeDescriptor& r
   if (result) {
     merges_.erase(row.id);
     ranges_.add_from_split_or_merge(row, row.preferred == node_.identity.node ? Birth::kCampaigns : Birth::kFollows);
+    for (const Replica* parent : {ranges_.find(left), ranges_.find(right)}) {
+      if (parent != nullptr) ranges_.find(row.id)->inherit_clock_jumps(*parent);
+    }
     ranges_.destroy(left);
     ranges_.destroy(right);
     ranges_.rebuild_map_and_reconcile_later();

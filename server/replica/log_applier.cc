@@ -36,7 +36,7 @@ Result<void> store_fence_index(ReplicaState& replica, const storage::AppliedPosi
 LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
     : replica_(replica), leadership_(leadership), blank_(!replica.shape.is_first() && !replica.convergent()) {
   load_descriptor_from_tablet();
-  replica_.clock.followed(replica_.tablet.applied().time_ms, replica_.loop.now());
+  replica_.clock.start(replica_.tablet.applied().time_ms, replica_.loop.wall_ms(), replica_.loop.now());
 }
 
 void LogApplier::committed(const std::vector<consensus::Entry>& entries) {

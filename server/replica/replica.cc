@@ -151,6 +151,7 @@ void Replica::core_changed() {
   if (!leader || (leadership_ && core().term() != leadership_->term())) end_leadership();
   if (Term& asked_in = state_.succession.asked_in; !leader && core().leader().value != 0 && core().term() > asked_in)
     asked_in = {};  // Another replica has taken over.
+  if (!leader && core().leader().value != 0) state_.clock.note_other_leader();
   if (leader && !leadership_ && !abandoned_) {
     note_succession(state_);
     leadership_ = std::make_unique<Leadership>(state_, applier_, log_.rule());

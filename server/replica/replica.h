@@ -58,6 +58,7 @@ class Replica final : private LogDriverOwner {
     state_.retention = retention;
     state_.due_keys.choose_expiry_method();
   }
+  void inherit_clock_jumps(const Replica& parent) { state_.clock.inherit_jumps(parent.state_.clock); }
   ReplicaCache cache() { return {state_, leadership_.get()}; }
   // Accepts commands: leader, own term durable, own-term no-op applied, no transfer under way.
   bool leads() const;

@@ -86,6 +86,15 @@ void DueKeys::keep_expired_rows_after_jump() {
   const bool had_jumped = std::exchange(keeps_rows_after_jump_, has_jumped);
   if ((has_jumped || had_jumped) && !has_feed())
     replica_.tablet.keep_expired(has_jumped || replica_.retention.import != 0);
+  if (has_jumped && !had_jumped) wait_for_end_of_jump();
+}
+
+// An idle follower applies no entry, so nothing else would make it drop the rows that it has kept.
+void DueKeys::wait_for_end_of_jump() {
+  replica_.loop.run_after(kKeepsDeletingFor / 10, replica_.life.guard([this] {
+    keep_expired_rows_after_jump();
+    keeps_rows_after_jump_ ? wait_for_end_of_jump() : replica_.touch();
+  }));
 }
 
 bool DueKeys::is_leader() const { return replica_.core().role() == consensus::Role::kLeader; }

@@ -45,6 +45,7 @@ class DueKeys {
  private:
   bool needs_each_deletion() const;
   void keep_expired_rows_after_jump();
+  void wait_for_end_of_jump();
   bool has_feed() const;
   bool is_leader() const;
   void keep_expired_rows_for(Duration time);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 #include "base/types.h"
 
@@ -17,9 +18,28 @@ class RangeClock {
   static constexpr uint64_t kFarAheadMs = 5000;
   static constexpr Duration kGoesBackAfter = 10 * kSecond;
 
+  // A replica reports the newest stamp of its stored rows when it is created.
+  void start(uint64_t stamp_ms, uint64_t wall_ms, Instant now) {
+    followed(stamp_ms, now);
+    expect(std::max(stamp_ms, wall_ms), now);
+    may_have_been_down_ = stamp_ms != 0;
+  }
+  // Another replica leads, so the time since the newest stamp was idle. Otherwise all replicas may have been down, and
+  // may have started with clocks that are wrong. The first stamp as a leader then counts as a jump.
+  void note_other_leader() { may_have_been_down_ = false; }
+  // The range comes from a split or a merge of the one with this clock.
+  void inherit_jumps(const RangeClock& parent) {
+    may_have_been_down_ = may_have_been_down_ && parent.may_have_been_down_;
+    if (parent.expected_ms(expected_at_) < expected_ms_) expect(parent.expected_ms(expected_at_), expected_at_);
+    if (parent.jumped_at_ != kNever && (jumped_at_ == kNever || jumped_at_ < parent.jumped_at_))
+      jumped_at_ = parent.jumped_at_;
+  }
+
   // A leader reports the stamp of an entry that it proposes. The stamp may have been read a while before `now`.
   void led(uint64_t stamp_ms, Instant now) {
+    if (std::exchange(may_have_been_down_, false)) expect(from_ms_, from_);
     note_forward_jump(stamp_ms, now);
+    expect(stamp_ms, now);
     newest_ms_ = std::max(newest_ms_, stamp_ms);
     if (stamp_ms > extrapolated_ms(now)) restart(stamp_ms, now);
   }
@@ -29,6 +49,8 @@ class RangeClock {
     ahead_since_ = kNever;
     if (stamp_ms <= newest_ms_ && newest_ms_ - stamp_ms <= kFarAheadMs) return;
     note_forward_jump(stamp_ms, now);
+    // Old entries that are applied late say nothing about the present time.
+    if (stamp_ms < newest_ms_ || stamp_ms > expected_ms(now)) expect(stamp_ms, now);
     newest_ms_ = stamp_ms;
     restart(stamp_ms, now);
   }
@@ -36,8 +58,7 @@ class RangeClock {
     return std::max({wall_ms, newest_ms_, extrapolated_ms(now)});
   }
   uint64_t newest_ms() const { return newest_ms_; }
-  // Whether a recent stamp has advanced much further than the monotonic clock. To a replica that replays its log, a
-  // long pause between two entries looks the same.
+  // Whether a recent stamp has advanced much further than the monotonic clock.
   bool has_jumped_forward_within(Duration time, Instant now) const {
     return jumped_at_ != kNever && now < jumped_at_ + time;
   }
@@ -51,6 +72,7 @@ class RangeClock {
   }
   void go_back(uint64_t wall_ms, Instant now) {
     newest_ms_ = wall_ms;
+    expect(wall_ms, now);
     restart(wall_ms, now);
   }
 
@@ -58,9 +80,14 @@ class RangeClock {
   static constexpr Duration kSlowMillisecond = kMillisecond * 5 / 4;
 
   void note_forward_jump(uint64_t stamp_ms, Instant now) {
-    if (stamp_ms <= from_ms_ + kFarAheadMs || from_ms_ == 0) return;
-    if (stamp_ms - from_ms_ - kFarAheadMs > (now - std::min(now, from_)) / kMillisecond) jumped_at_ = now;
+    if (expected_ms_ != 0 && stamp_ms > expected_ms_ + kFarAheadMs && stamp_ms > expected_ms(now) + kFarAheadMs)
+      jumped_at_ = now;
   }
+  void expect(uint64_t time_ms, Instant at) {
+    expected_ms_ = time_ms;
+    expected_at_ = at;
+  }
+  uint64_t expected_ms(Instant now) const { return expected_ms_ + (now - std::min(now, expected_at_)) / kMillisecond; }
   void restart(uint64_t stamp_ms, Instant now) {
     from_ms_ = stamp_ms;
     from_ = now;
@@ -73,7 +100,10 @@ class RangeClock {
   uint64_t from_ms_ = 0;
   Instant from_ = 0;
   Instant ahead_since_ = kNever;
-  Instant jumped_at_ = kNever;
+  // Without a jump, the stamps continue from this time at the pace of the monotonic clock.
+  uint64_t expected_ms_ = 0;
+  Instant expected_at_ = 0, jumped_at_ = kNever;
+  bool may_have_been_down_ = false;
 };
 
 }  // namespace cairn::server

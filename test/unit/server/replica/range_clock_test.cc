@@ -56,6 +56,27 @@ TEST_CASE("time in a range that is ahead runs slower until it meets the wall clo
   }
 }
 
+TEST_CASE("the idle time before a restart is a jump only for a leader that has not seen another one") {
+  const bool has_seen_leader = GENERATE(false, true);
+  RangeClock clock;
+  clock.start(1'000'000, 2'000'000, kSecond);
+  clock.followed(1'500'000, kSecond);  // The log is replayed.
+  CHECK_FALSE(clock.has_jumped_forward_within(kSecond, kSecond));
+  if (has_seen_leader) clock.note_other_leader();
+  clock.led(2'001'000, 2 * kSecond);
+  CHECK(clock.has_jumped_forward_within(kSecond, 2 * kSecond) == !has_seen_leader);
+}
+
+TEST_CASE("a range that comes from a split knows of its parent's jump, and takes no idle time for one") {
+  const uint64_t jump_ms = GENERATE(0U, 60'000U);
+  RangeClock parent, child;
+  parent.led(1'000'000, kSecond);
+  child.start(1'000'000, 1'100'000 + jump_ms, 101 * kSecond);
+  child.inherit_jumps(parent);
+  child.led(1'101'000 + jump_ms, 102 * kSecond);
+  CHECK(child.has_jumped_forward_within(kSecond, 102 * kSecond) == (jump_ms != 0));
+}
+
 TEST_CASE("leaders and followers notice a stamp that is far ahead of the monotonic clock") {
   const auto report = GENERATE(&RangeClock::led, &RangeClock::followed);
   RangeClock clock;
