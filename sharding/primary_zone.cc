@@ -43,13 +43,17 @@ PlanDraft::Node* replica_above_quota(PlanDraft& draft, const PlanDraft::Range& r
 // Returns the best node of a zone that is below its quota, or null.
 PlanDraft::Node* node_below_quota(PlanDraft& draft, const PlanDraft::Range& range, const PlanDraft::Node& from) {
   const auto rank = [&](const PlanDraft::Node& node) {
-    return std::pair(draft.crowding(range, node, &from), node.weight);
+    return std::tuple(draft.crowding(range, node, &from),
+                      !node.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes), node.weight);
   };
   PlanDraft::Node* best = nullptr;
   for (PlanDraft::Node& node : draft.nodes) {
-    if (!node.takes() || range.on(node.is->id) || !node.keeps_disk_percent_free(kRoomAfterMove, range.is->bytes))
+    if (!node.takes() || range.on(node.is->id)) continue;
+    const size_t in_zone = count_replicas_in_zone(draft, range, node.is->zone);
+    // A zone's first replica is as urgent as a repair, and may free the space of an outdated copy there.
+    if (in_zone >= range.is->quotas.of(node.is->zone) ||
+        !node.keeps_disk_percent_free(in_zone == 0 ? 0 : kRoomAfterMove, range.is->bytes))
       continue;
-    if (count_replicas_in_zone(draft, range, node.is->zone) >= range.is->quotas.of(node.is->zone)) continue;
     if (best == nullptr || rank(node) < rank(*best)) best = &node;
   }
   return best;

@@ -12,6 +12,7 @@
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/node/node.h"
+#include "server/ranges/retained_copies.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/strategy.h"
 #include "storage/io/paced_deleter.h"
@@ -133,6 +134,7 @@ DataPlaneFacts NodeAdmin::data_plane_facts() const {
           .follower_reads = data_plane_.range_router().follower_reads().metrics(),
           .convergent = data_plane_.convergent().metrics(),
           .hint_bytes = data_plane_.convergent().hint_bytes(),
+          .retained_copy_bytes = data_plane_.ranges().retained_copies().bytes(),
           .snapshots = data_plane_.snapshots().metrics(),
           .closed_clients = hub.limits,
           .keyspace_times = hub.keyspace_times,

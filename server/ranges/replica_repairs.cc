@@ -7,6 +7,7 @@
 
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
+#include "server/ranges/retained_copies.h"
 #include "server/ranges/snapshots.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -25,6 +26,8 @@ constexpr Duration kPeersWithin = 5 * kSecond;
 }  // namespace
 
 void ReplicaRepairs::mark_replica_corrupt(RangeId range, const Error& error) {
+  if (RetainedCopies::is_copy(range))
+    return loop_.run_later([this, range, error] { ranges_.retained_copies().drop_corrupt_copy(range, error); });
   Replica* replica = ranges_.find(range);
   if (loop_.stopped() || replica == nullptr) return;
   loop_.note(LogLevel::kError, range, to_string(error));

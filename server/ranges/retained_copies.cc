@@ -52,6 +52,7 @@ Result<void> apply_entries_to_copy(const std::vector<consensus::Entry>& entries,
     if (!data) return Error{ErrorCode::kCorruption, "an entry is malformed"};
     position.index = entry.index;
     position.term = entry.term;
+    position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
     position.version_counter = std::max(position.version_counter, data->version_counter);
     CAIRN_TRY_VOID(copy.apply(position, data->operations));
   }
@@ -261,6 +262,38 @@ void RetainedCopies::finish_step(std::vector<RangeId> ids, const Result<void>& r
     ranges_.rebuild_map_and_reconcile_later();
   };
   result ? release() : void(loop_.run_after(kPauseAfterFailedStep, release));
+}
+
+// A range that is made from a corrupt copy would serve nothing, so a recovery must not count on it.
+void RetainedCopies::drop_corrupt_copy(RangeId tablet, const Error& error) {
+  if (!copies_.contains(tablet) || busy_.contains(tablet)) return;
+  loop_.note(LogLevel::kError, copies_.at(tablet).id, "its retained copy is removed: " + to_string(error));
+  copies_.erase(tablet);
+  (void)storage_.store().drop(tablet);  // If this fails, a scrub after the next start finds the copy again.
+}
+
+uint64_t RetainedCopies::bytes() const {
+  uint64_t sum = 0;
+  for (const auto& [tablet, copy] : copies_) {
+    if (const storage::Tablet* rows = storage_.store().find(tablet)) sum += rows->stats().sstable_bytes;
+  }
+  return sum;
+}
+
+std::optional<uint64_t> RetainedCopies::complete_until_ms(const sharding::RangeDescriptor& row) const {
+  uint64_t until_ms = UINT64_MAX;
+  for (std::string_view key = row.start_key; key < row.end_key;) {
+    std::optional<std::pair<uint64_t, std::string_view>> newest;  // The time and the end of a copy that has `key`.
+    for (const auto& [tablet, copy] : copies_) {
+      const storage::Tablet* rows = storage_.store().find(tablet);
+      if (rows != nullptr && copy.overlaps(row) && copy.start_key <= key && key < copy.end_key)
+        newest = std::max(newest, {{rows->applied().time_ms, copy.end_key}});
+    }
+    if (!newest) return std::nullopt;
+    until_ms = std::min(until_ms, newest->first);
+    key = newest->second;
+  }
+  return until_ms;
 }
 
 Result<void> RetainedCopies::drop_needless_copies() {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -46,6 +47,11 @@ class RetainedCopies : DataPlanePart {
   // Takes the next step towards the replica of a range for which is_source_of() holds.
   Result<void> create_replica(const sharding::RangeDescriptor& row);
   Result<void> drop_needless_copies();
+  void drop_corrupt_copy(RangeId tablet, const Error& error);
+
+  uint64_t bytes() const;
+  // If the copies have all keys of the range: the time up to which they have its writes.
+  std::optional<uint64_t> complete_until_ms(const sharding::RangeDescriptor& row) const;
 
  private:
   static constexpr RangeId kFirstId{uint64_t{1} << 62};

@@ -6,11 +6,11 @@
 
 #include "base/text.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/jobs/recovery_effect.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/node_names.h"
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
-#include "server/node/membership/recovery_effect.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
 
@@ -48,7 +48,10 @@ json range_loss_json(const NodeAdmin& node, const RangeLoss& loss) {
           {"keyspace", loss.keyspace},
           {"bounds", loss.bounds},
           {"survivors", survivors},
-          {"applied_here_until_ms", here ? json(here->tablet.applied.time_ms) : json(nullptr)}};
+          {"outdated", loss.outdated_copy_ms ? json::array({node.identity().node.value}) : json::array()},
+          {"applied_here_until_ms", loss.outdated_copy_ms ? json(*loss.outdated_copy_ms)
+                                    : here                ? json(here->tablet.applied.time_ms)
+                                                          : json(nullptr)}};
 }
 
 // Builds the error for a recovery request when no range has lost its majority.
@@ -94,9 +97,7 @@ AdminReply preview_or_start_recovery(NodeAdmin& node, const RouteCall& call) {
     return Problem{.status = 500, .detail = to_string(done.error()), .hint = "Nothing was changed."}.reply();
   json ranges = json::array();
   for (const RangeLoss& loss : losses->ranges) ranges.push_back(range_loss_json(node, loss));
-  const auto empty = static_cast<size_t>(
-      std::ranges::count_if(losses->ranges, [](const auto& loss) { return loss.survivors.empty(); }));
-  const std::string effect = recovery_effect_text(losses->ranges.size(), empty);
+  const std::string effect = RecoveryEffect(ranges).text();
   json identities = json::array(), others = json::array();
   for (const NodeId id : losses->other_nodes) others.push_back(id.value);
   for (const NodeId id : lost) identities.push_back(node_identity_text(node.directory(), id));

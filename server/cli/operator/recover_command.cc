@@ -6,10 +6,10 @@
 #include <map>
 #include <set>
 
+#include "server/admin/jobs/recovery_effect.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
-#include "server/node/membership/recovery_effect.h"
 
 namespace cairn::server {
 namespace {
@@ -29,11 +29,15 @@ std::string named_nodes_text(const OperatorCall& call) {
 }
 
 std::string recovery_view(const json& plan) {
-  const auto survivors = [](const json& nodes) { return nodes.empty() ? "none: it begins empty" : value_cell(nodes); };
+  const auto survivors = [](const json& range) -> std::string {
+    const json& nodes = range.at("survivors");
+    if (nodes.empty()) return "none: it begins empty";
+    return value_cell(nodes) + (nodes == range.value("outdated", json()) ? " (outdated copy)" : "");
+  };
   const JsonView ranges = table_view({{"RANGE", "/range"},
                                       {"KEYSPACE", "/keyspace"},
                                       {"BOUNDS", "/bounds"},
-                                      {"SURVIVORS", "/survivors", survivors},
+                                      {"SURVIVORS", "", survivors},
                                       {"NEWEST WRITE HERE", "/applied_here_until_ms",
                                        [](const json& ms) { return ms == 0 ? "-" : unix_ms_to_utc_cell(ms); }}});
   const std::string lost = lost_nodes_text(plan);
@@ -41,33 +45,31 @@ std::string recovery_view(const json& plan) {
          terminal_text(plan.at("effect").get<std::string>()) + "\n";
 }
 
-size_t count_ranges_without_survivor(const json& plan) {
-  const json& ranges = plan.at("ranges");
-  return static_cast<size_t>(
-      std::count_if(ranges.begin(), ranges.end(), [](const json& range) { return range.at("survivors").empty(); }));
-}
-
 // Only a node itself knows whether its replicas hold data, so its own plan decides where it counts as a survivor.
 void correct_plan_for_node(json& plan, uint64_t node, const json& plan_of_node) {
-  std::map<uint64_t, bool> survives;
-  for (const json& range : plan_of_node.at("ranges"))
-    survives[range.at("range").get<uint64_t>()] = range.at("survivors").get<std::set<uint64_t>>().contains(node);
+  std::map<uint64_t, const json*> own;
+  for (const json& range : plan_of_node.at("ranges")) own[range.at("range").get<uint64_t>()] = &range;
   for (json& range : plan.at("ranges")) {
-    const auto known = survives.find(range.at("range").get<uint64_t>());
-    if (known == survives.end()) continue;
-    auto nodes = range.at("survivors").get<std::set<uint64_t>>();
-    nodes.erase(node);
-    if (known->second) nodes.insert(node);
-    range["survivors"] = nodes;
+    const auto known = own.find(range.at("range").get<uint64_t>());
+    if (known == own.end()) continue;
+    for (const char* list : {"survivors", "outdated"}) {
+      auto nodes = range.value(list, std::set<uint64_t>());
+      nodes.erase(node);
+      if (known->second->value(list, std::set<uint64_t>()).contains(node)) nodes.insert(node);
+      range[list] = nodes;
+    }
   }
-  plan["effect"] = recovery_effect_text(plan.at("ranges").size(), count_ranges_without_survivor(plan));
+  plan["effect"] = RecoveryEffect(plan.at("ranges")).text();
 }
 
 std::string confirmation_text(const OperatorCall& call, const json& plan) {
   std::string text = fmt::format("the nodes {} are abandoned permanently, and acknowledged writes may be lost",
                                  named_nodes_text(call));
-  if (const size_t empty = count_ranges_without_survivor(plan); empty != 0)
+  const RecoveryEffect effect(plan.at("ranges"));
+  if (const size_t empty = effect.empty; empty != 0)
     text += fmt::format("; {} all keys", empty == 1 ? "1 range loses" : fmt::format("{} ranges lose", empty));
+  if (const size_t old = effect.outdated; old != 0)
+    text += fmt::format("; {} back to an outdated copy", old == 1 ? "1 range goes" : fmt::format("{} ranges go", old));
   const std::string lost = lost_nodes_text(plan);
   return lost.empty() ? text : text + "; " + lost;
 }

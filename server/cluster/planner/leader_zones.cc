@@ -108,9 +108,11 @@ class ZoneShortages {
 
   void add_warnings(Advice& advice) const {
     for (const auto& [warning, ranges] : ranges_) {
-      advice.warnings.push_back({warning.first, false, warning.second + " " + abridged_list("range", ranges),
-                                 "Replicas move there automatically. If `cairnd job list` shows no moves, that zone "
-                                 "needs more healthy nodes or disk space."});
+      advice.warnings.push_back(
+          {warning.first, false, warning.second + " " + abridged_list("range", ranges),
+           "Replicas move there automatically. If `cairnd job list` shows no moves that advance, that zone "
+           "needs more healthy nodes or disk space. An outdated copy there takes space until its new replica has "
+           "arrived."});
     }
   }
 

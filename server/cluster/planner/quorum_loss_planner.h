@@ -36,6 +36,8 @@ struct RangeLoss {
   std::vector<NodeId> survivors;  // Empty: no replica survives, and the range begins again without data.
   std::string keyspace;
   std::string bounds;
+  // Set if the asked node has only an outdated copy of the range: the time of the newest write in it.
+  std::optional<uint64_t> outdated_copy_ms = {};
 };
 struct Losses {
   // The ranges that can no longer elect a leader or accept writes, the system range first.

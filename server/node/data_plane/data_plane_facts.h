@@ -24,7 +24,7 @@ struct DataPlaneFacts {
   const ForwardingMetrics& forwarding;
   const FollowerReadMetrics& follower_reads;
   const ConvergentMetrics& convergent;
-  uint64_t hint_bytes;
+  uint64_t hint_bytes, retained_copy_bytes;
   const SnapshotMetrics& snapshots;
   const ClientLimitMetrics& closed_clients;
   const KeyspaceTimes& keyspace_times;

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "server/node/data_plane/data_plane.h"
+#include "server/ranges/retained_copies.h"
 #include "storage/tablet/tablet_store.h"
 
 namespace cairn::server {
@@ -47,8 +48,12 @@ void ScrubScheduler::save_last_scrub_time() {
 
 bool ScrubScheduler::try_start_scrub(const std::vector<RangeId>& ranges) {
   if (status().state == storage::ScrubStatus::State::kRunning) return false;
-  (void)data_plane_.store().scrub(ranges);
   of_all_ = ranges.size() == data_plane_.replicas().size();
+  std::vector<RangeId> tablets = ranges;
+  for (const auto& [tablet, shape] : data_plane_.ranges().retained_copies().all()) {
+    if (of_all_) tablets.push_back(tablet);
+  }
+  (void)data_plane_.store().scrub(tablets);
   return true;
 }
 

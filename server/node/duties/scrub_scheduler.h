@@ -18,7 +18,8 @@ class ScrubScheduler : NodePart {
 
   void load();  // Reads from disk when the last scrub of all replicas ended.
   void tick();
-  // Checks the SSTables of these replicas. False: a scrub is in progress.
+  // Checks the SSTables of these replicas, and if they are all, of the retained copies too. False: a scrub is in
+  // progress.
   bool try_start_scrub(const std::vector<RangeId>& ranges);
   bool cancel();  // false: none is in progress
   storage::ScrubStatus status() const;

@@ -94,9 +94,9 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
     if (row == nullptr || consensus::is_convergent(row->keyspace_id)) continue;
     const NodeId self = state_.identity.node;
     const bool is_listed = std::erase(loss.survivors, self) != 0;
-    const auto has_its_keys = [&](const auto& copy) { return copy.second.overlaps(*row); };
-    if ((is_listed && holds_keys_of_range(data_plane_, *row)) ||
-        std::ranges::any_of(data_plane_.ranges().retained_copies().all(), has_its_keys))
+    const bool has_replica = is_listed && holds_keys_of_range(data_plane_, *row);
+    if (!has_replica) loss.outdated_copy_ms = data_plane_.ranges().retained_copies().complete_until_ms(*row);
+    if (has_replica || loss.outdated_copy_ms)
       loss.survivors.insert(std::ranges::upper_bound(loss.survivors, self), self);
   }
   losses.named = std::move(lost);

@@ -202,7 +202,10 @@ def plan_names_a_half_that_is_outdated(workspace):
     for node in west:
         plan = json.loads(cairnd_at(node, "recover", "--lost-zone", "east", "--dry-run", "--json"))
         expect(all(loss["survivors"] for loss in plan["ranges"]), str(plan))
-        expect("all keys" not in cairnd_at(node, "recover", "--lost-zone", "east", code=None), "the confirmation")
+        [outdated] = [loss for loss in plan["ranges"] if loss["outdated"] == loss["survivors"]]
+        expect(outdated["applied_here_until_ms"] > 0, "the plan does not tell the age of the copy: %s" % plan)
+        question = cairnd_at(node, "recover", "--lost-zone", "east", code=None)
+        expect("all keys" not in question and "1 range goes back to an outdated copy" in question, question)
     follow_manual(west[0], "Promote the standby")
     with west[0].client_connection() as client:
         expect([client("GET", left), client("GET", right)] == [b"small", value], "both halves have their keys")

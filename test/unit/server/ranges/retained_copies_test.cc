@@ -3,6 +3,7 @@
 
 #include "base/random.h"
 #include "server/cluster/wire/requests.h"
+#include "server/ranges/retained_copies.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 #include "test/support/node_cluster.h"
@@ -138,6 +139,7 @@ TEST_CASE_METHOD(OutdatedStandby, "a standby removes its retained copy when all 
   start_standby();
   REQUIRE(h.run_until([&] { return current_replicas_on_standby() == 1; }));
   CHECK(retained_copies() == 1);
+  CHECK(standby().data_plane().ranges().retained_copies().bytes() > 0);
   REQUIRE(h.run_until([&] { return current_replicas_on_standby() == 2; }));
   h.run_for(kSecond);
   CHECK(retained_copies() == 0);
