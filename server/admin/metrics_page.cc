@@ -375,11 +375,11 @@ void add_intents(MetricsText& page, const TransactionFacts& facts) {
 
 void add_data_plane(MetricsText& page, const NodeAdmin& node) {
   const DataPlaneFacts facts = node.data_plane_facts();
+  add_sessions(page, facts);
+  add_convergent(page, facts);
   page.gauge("cairn_retained_copy_bytes",
              "Bytes of the outdated copies that a standby keeps until it has new replicas.",
              number(facts.retained_copy_bytes));
-  add_sessions(page, facts);
-  add_convergent(page, facts);
   add_log(page, facts);
   add_consensus(page, facts);
   add_transactions(page, facts);

@@ -173,7 +173,7 @@ Result<void> send_keyspace_request_and_print(const OperatorCall& call, const std
   return {};
 }
 
-const CliArgument kMaxPauseOption{"--max-pause", "TIME", "longest wait of commands at the switch, such as 500ms (2s)"};
+const CliArgument kMaxPauseOption{"--max-pause", "TIME", "give up a pause of commands after this, such as 500ms (2s)"};
 
 // Shows what the job will change, asks for confirmation, begins the job, and waits for its end.
 Result<void> run_key_move(const OperatorCall& call, const std::string& path, json body) {

@@ -61,7 +61,7 @@ class KeyMoveStart {
     if (consensus::is_convergent(wanted.replication.protocol)) {
       return key_move_refusal(
           "keys can only move into a keyspace with one leader: raft, multipaxos or zab. For {}, create the keyspace "
-          "without its keys, and copy them with `cairnd export` and `cairnd import`",
+          "without its keys, and let your application copy them",
           to_string(wanted.replication.protocol));
     }
     CAIRN_TRY_VOID(converts ? plan_conversion(wanted) : plan_prefix_move(wanted));

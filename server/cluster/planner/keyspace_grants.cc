@@ -264,7 +264,7 @@ class KeyspaceGrant {
     record.replication.gate = wanted_.replication.gate;
     record.replication.read_quorum = wanted_.replication.read_quorum;
     if (!consensus::is_convergent(id) && record.replication.write_quorum != wanted_.replication.write_quorum)
-      return keyspace_request_error("the write_quorum of a keyspace with one leader stays as it was created");
+      return keyspace_request_error("the write_quorum of a keyspace with one leader changes only in a conversion");
     record.replication.write_quorum = wanted_.replication.write_quorum;
     if (const std::string why = check_keyspace_replication(record, directory_); !why.empty())
       return keyspace_request_error("{}", why);

@@ -307,7 +307,7 @@ def refusals(workspace):
     cluster.send([("FT.CREATE", "found", "PREFIX", 1, "doc:", "SCHEMA", "a", "TAG"), ("SET", "k:1", 1)])
     for line, reason in (("create x --prefix k:", "--move-keys"), ("create x --move-keys", "at least one prefix"),
                          ("create x --move-keys --prefix doc:", "index"), ("create x --move-keys --prefix fed:a", "feed"),
-                         ("create x --move-keys --prefix k: --consensus quorum", "cairnd export"),
+                         ("create x --move-keys --prefix k: --consensus quorum", "your application"),
                          ("create x --move-keys --prefix k: --max-pause 1ms", "max_pause_ms"), ("create x --move-keys --prefix k: --max-pause soon", "a unit"),
                          ("convert default --sharding whole", "Move its prefixes"), ("convert loose --consensus raft", "has no leader"),
                          ("convert plain --consensus sites", "one leader"), ("convert plain --sharding hash", "already"),

@@ -37,10 +37,10 @@ class KeyMoveConsequences {
       add_users_who_lose_keys();
       add_weaker_guarantees();
     }
-    lines_.push_back(
-        fmt::format("Commands on the keys wait for up to {} ms at the switch, and an EXEC returns nil if it "
-                    "watches one of them then.",
-                    move_.max_pause_ms));
+    lines_.push_back(fmt::format(
+        "Commands on the keys pause at the switch, which is given up after {} ms. An EXEC returns nil if it "
+        "watches one of them then.",
+        move_.max_pause_ms));
     add_downsampling_rules();
     add_space();
     add_backups();
@@ -130,7 +130,7 @@ class KeyMoveConsequences {
   }
 
   void add_backups() {
-    lines_.emplace_back("Backups and exports cannot begin while the job runs.");
+    lines_.emplace_back("Backups, restores and exports cannot begin while the job runs.");
     if (BackupCatalog::of(directory_).good_ms() != 0)
       lines_.push_back(
           fmt::format("A backup follows the job. An earlier one can be restored into a new cluster, or here {}.",
