@@ -54,7 +54,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
     if (catalog.queued && serial == catalog.last_serial + 1) {
       // Consume the serial number, so that a waiting flush does not mistake a later job for its backup.
       const BackupOrder order{.store = catalog.queued->store};
-      catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, std::string(kCancelledReason)});
+      catalog.ended.push_back({++catalog.last_serial, order, now_ms, false, std::string(kBackupCancelled)});
       forget_old_jobs(catalog, now_ms);
       catalog.queued.reset();
       return catalog.encode();
@@ -62,7 +62,7 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
     if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
       return Error{ErrorCode::kInvalidArgument,
                    std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
-    catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, std::string(kCancelledReason)}, now_ms);
+    catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, std::string(kBackupCancelled)}, now_ms);
     return catalog.encode();
   };
   const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);

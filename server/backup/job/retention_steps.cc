@@ -6,7 +6,7 @@
 #include "server/backup/catalog.h"
 #include "server/backup/job/restore_client.h"
 #include "server/backup/object_removal.h"
-#include "server/cluster/backups/retention_failure.h"
+#include "server/cluster/backups/stored_phrases.h"
 #include "server/cluster/state/key_move.h"
 #include "server/commands/databases.h"
 #include "server/node/node_admin.h"
@@ -138,7 +138,7 @@ Cleared apply_retention(const BackupTask& backup_task, const Store& store, const
 
 std::string describe_retention(const Cleared& cleared) {
   return (cleared.deleted != 0 ? fmt::format("; {} older ones are deleted", cleared.deleted) : "") +
-         (cleared.failure.empty() ? "" : std::string(kRetentionFailureText) + cleared.failure);
+         (cleared.failure.empty() ? "" : std::string(kRetentionFailed) + cleared.failure);
 }
 
 }  // namespace cairn::server::backup

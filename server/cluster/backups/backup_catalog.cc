@@ -6,6 +6,7 @@
 
 #include "base/fields.h"
 #include "server/call/peers.h"
+#include "server/cluster/backups/keyspace_gap.h"
 #include "server/cluster/backups/retention.h"
 #include "server/cluster/state/directory.h"
 
@@ -48,6 +49,7 @@ template <class Io>
 void fields(Io& io, BackupCatalog::Store& s) {
   io(s.schedule.every_ms, s.schedule.keep_last, s.schedule.keep_for_ms, s.scheduled_ms, s.good_ms, s.tried_ms,
      s.failure);
+  if (io.kReads) s.was_cancelled = parse_backup_cancellation(s.failure);
 }
 template <class Io>
 void fields(Io& io, BackupCatalog::StoreNotes& n) {
@@ -56,6 +58,9 @@ void fields(Io& io, BackupCatalog::StoreNotes& n) {
 template <class Io>
 void fields(Io& io, BackupCatalog::Ended& e) {
   io(e.serial, e.order, e.ended_ms, e.good, e.text, e.bytes);
+  if (!io.kReads) return;
+  e.was_cancelled = !e.good && parse_backup_cancellation(e.text);
+  e.retention_failure = parse_retention_failure(e.text);
 }
 template <class Io>
 void fields(Io& io, BackupCatalog::Queued& q) {
@@ -126,6 +131,7 @@ void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint6
     Store& store = stores[job->order.store];
     store.tried_ms = now_ms;
     store.failure = outcome ? "" : text;
+    store.was_cancelled = parse_backup_cancellation(store.failure);
   }
   const BackupJob::Replacement& replacement = job->replacement;
   if (replacement.paused && outcome) return job->resume_restore_after_backup();

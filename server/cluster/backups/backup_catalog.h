@@ -25,6 +25,7 @@ struct BackupCatalog {
     uint64_t unswept = 0;                // The number of backups deleted since unreferenced chunks were last removed.
     // Set while the backup of `good_ms` lacks ranges: the moment of the newest one that has all, or 0.
     std::optional<uint64_t> all_ranges_ms = {};
+    bool was_cancelled = parse_backup_cancellation(failure);  // This is not stored, but derived from `failure`.
 
     uint64_t last_save_ms() const { return all_ranges_ms.value_or(good_ms); }
     // Whether keys have moved at this time, after the store's newest backup, and no backup was tried since.
@@ -55,6 +56,9 @@ struct BackupCatalog {
     uint64_t bytes = 0;  // The bytes that the job has moved.
     // If the job has stored a backup, even without being good: the keyspaces that have gaps or unreadable keys in it.
     std::optional<std::vector<KeyspaceId>> flawed_keyspaces = {};
+    // The following fields are not stored, but derived from `text`.
+    bool was_cancelled = !good && parse_backup_cancellation(text);
+    std::string retention_failure = std::string(parse_retention_failure(text));  // Empty: there was none.
 
     bool has_saved_all_of(KeyspaceId keyspace) const;
   };

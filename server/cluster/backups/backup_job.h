@@ -19,6 +19,7 @@
 
 #include "base/types.h"
 #include "server/cluster/backups/census.h"
+#include "server/cluster/backups/stored_phrases.h"
 #include "server/cluster/state/restore_fence.h"
 
 namespace cairn::server {
@@ -39,9 +40,6 @@ struct BackupOrder {
   // A restore may replace a keyspace although the backup lacks some of its ranges. From kMissingRangesLevel on.
   bool allows_missing_ranges = false;
 };
-// BackupOrder::before begins with this for a safety backup, which holds what a restore replaces. Manifests keep the
-// text, and it is the only mark of such a backup, so it must not change.
-inline constexpr std::string_view kBeforeRestore = "a restore of ";
 std::string_view to_string(BackupOrder::Kind kind);
 std::string new_backup_id(uint64_t now_ms, uint64_t serial);
 

@@ -26,7 +26,7 @@ std::vector<const BackupCatalog::Ended*> recent_restore_jobs(const BackupCatalog
 }  // namespace
 
 bool is_skipped_by_latest(const RetentionNotes& notes, uint64_t keys) {
-  return notes.before.starts_with(kBeforeRestore) || (notes.before.starts_with("FLUSH") && keys == 0);
+  return notes.trigger == BackupTrigger::kRestore || (notes.trigger == BackupTrigger::kFlush && keys == 0);
 }
 
 std::string only_skipped_backups_text(std::string_view newest_id) {

@@ -32,6 +32,7 @@ struct RetentionNotes {
   KeysByDatabase keys = {};  // If the keys were not counted exactly: the result of DBSIZE just after the snapshot.
   // Each backup inherits this list from its predecessor, so the newest backup's list applies to the whole store.
   std::vector<HeldLoss> losses = {};
+  BackupTrigger trigger = parse_backup_trigger(before);  // This is not stored, but derived from `before`.
 };
 
 // Whether `latest` and `--at` pass a backup over, which has `keys` in all. A safety backup holds a state that somebody
@@ -88,6 +89,7 @@ void fields(Io& io, HeldLoss& loss) {
 template <class Io>
 void fields(Io& io, RetentionNotes& notes) {
   io(notes.before, notes.skipped_census, notes.keys, notes.losses);
+  if (io.kReads) notes.trigger = parse_backup_trigger(notes.before);
 }
 
 }  // namespace cairn::server

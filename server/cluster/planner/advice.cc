@@ -367,14 +367,14 @@ class Adviser {
       if (store.has_failed_when_due()) {
         warn("backup_failing", fmt::format("the scheduled backup to the store {} has failed: {}", name, store.failure),
              kLookAndTry);
-      } else if (store.schedule.before_flush && !store.failure.empty() && store.failure != "it was cancelled") {
+      } else if (store.schedule.before_flush && !store.failure.empty() && !store.was_cancelled) {
         warn("backup_failing",
              fmt::format("flushes need a backup to the store {}, and the last one has failed: {}", name, store.failure),
              kLookAndTry);
       }
       if (const BackupCatalog::Ended* job = job_with_failed_retention(facts_.backups, name)) {
         warn("backup_retention_failing",
-             fmt::format("old backups stay in the store {}: {}", name, retention_failure_of(*job)),
+             fmt::format("old backups stay in the store {}: {}", name, job->retention_failure),
              "Let Cairn delete objects there. If the bucket has a lock, keep backups for longer than the lock lasts, "
              "with `cairnd backup schedule --keep-for`. The next backup tries again.");
       }

@@ -67,7 +67,7 @@ Job describe_ended_backup_job(const BackupCatalog::Ended& ended) {
           .done = ended.bytes,
           .total = ended.bytes};
   ended.good ? job.mark_ended(Job::State::kDone)
-             : job.mark_ended(state_from_backup_failure_reason(ended.text), ended.text);
+             : job.mark_ended(ended.was_cancelled ? Job::State::kCancelled : Job::State::kFailed, ended.text);
   return job;
 }
 
@@ -103,10 +103,6 @@ Job describe_ended_key_move_job(const KeyMoves::Ended& ended) {
 }
 
 }  // namespace
-
-Job::State state_from_backup_failure_reason(std::string_view reason) {
-  return reason.contains(kCancelledReason) ? Job::State::kCancelled : Job::State::kFailed;
-}
 
 void Job::mark_ended(State result, std::string why) {
   state = result;

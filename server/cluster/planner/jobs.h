@@ -20,8 +20,7 @@ class Directory;
 struct NodeRecord;
 struct PlannerFacts;
 
-// The backup catalog stores this text, and it is the only mark of a cancelled backup job, so it must not change.
-inline constexpr std::string_view kCancelledReason = "it was cancelled";
+inline constexpr std::string_view kCancelledReason = "it was cancelled";  // A Job::reason.
 
 struct Job {
   enum class Kind : uint8_t {
@@ -69,15 +68,14 @@ struct Job {
   bool is_snapshot() const { return kind == Kind::kSnapshotSend || kind == Kind::kSnapshotReceive; }
 };
 
-// Returns kCancelled or kFailed for a backup job that did not succeed, from the reason that the catalog has stored.
-Job::State state_from_backup_failure_reason(std::string_view reason);
 std::string_view to_string(Job::Kind kind);
 std::string_view to_string(Job::State state);
 
 // The id of the job for the range's move, split or merge with this serial number.
 std::string job_id(RangeId range, uint64_t serial);
 std::string decommission_job_id(NodeId node);
-// Returns the suffix for the description of a planned move that replaces, and so cancels, the given job.
+// Returns the suffix for the description of a planned move that replaces, and so cancels, the given job. Released
+// builds search for it, so it must not change.
 std::string cancelled_job_suffix(std::string_view job);
 
 // These describe a job that runs, without its progress and without what blocks it.

@@ -90,9 +90,10 @@ void FlushGuard::await_backup_end(uint64_t serial, const Flush& flush, const Rep
   };
   // A cluster client may send its flush to all nodes at once, and the later flushes then share the next backup. This
   // flush waits for that backup too. Otherwise the latest backup would contain only some of the keys.
-  const auto is_saved_again = [this, serial, what = flush.what] {
-    return cached_backup_catalog().job && cached_backup_catalog().job->serial == serial + 1 &&
-           cached_backup_catalog().job->order.before == what && what.starts_with("FLUSH");
+  const bool is_command = parse_backup_trigger(flush.what) == BackupTrigger::kFlush;
+  const auto is_saved_again = [this, serial, is_command, what = flush.what] {
+    return is_command && cached_backup_catalog().job && cached_backup_catalog().job->serial == serial + 1 &&
+           cached_backup_catalog().job->order.before == what;
   };
   const auto heard_at = std::make_shared<Instant>(loop_.now());
   const auto is_over = [=, this] {

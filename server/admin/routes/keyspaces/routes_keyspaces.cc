@@ -14,6 +14,7 @@
 #include "server/admin/routes/keyspaces/key_move_calls.h"
 #include "server/admin/routes/keyspaces/keyspace_mistakes.h"
 #include "server/backup/job/backup_service.h"
+#include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/replication_rules.h"
@@ -470,8 +471,10 @@ class GuardedDeletion : public std::enable_shared_from_this<GuardedDeletion> {
     log_line(reply.status == 200 ? LogLevel::kInfo : LogLevel::kWarn,
              fmt::format("the deletion of keyspace {} has ended: {}", record_.name, trimmed(reply.body, "\n")));
     if (reply.status == 200) return s_.jobs->end(job_, Job::State::kDone);
-    const std::string reason = json::parse(reply.body).value("detail", "");
-    s_.jobs->end(job_, state_from_backup_failure_reason(reason), reason);
+    const BackupCatalog catalog = BackupCatalog::of(s_.node->directory());
+    const BackupCatalog::Ended* backup = catalog.find_ended_job(serial_);
+    s_.jobs->end(job_, backup != nullptr && backup->was_cancelled ? Job::State::kCancelled : Job::State::kFailed,
+                 json::parse(reply.body).value("detail", ""));
   }
 
   const AdminSources& s_;
