@@ -17,6 +17,13 @@ bool was_merged_into_new_range(const Directory& directory, RangeId range) {
   });
 }
 
+// Whether a range's order was cancelled, if the next entry has given the range the order `next`. An order that is
+// carried out leaves the range without one, or leads to the next step of a merge, so a move can only have replaced it.
+// The exception is an update of the keyspace's rules, which a newer update includes.
+bool is_cancelled_by(const sharding::RangeOrder& order, const sharding::RangeOrder& next) {
+  return next.kind == sharding::RangeOrder::Kind::kMove && !(order.fences && next.members == order.members);
+}
+
 }  // namespace
 
 // Applies one change of the directory to a job that was running before it.
@@ -29,7 +36,7 @@ void JobHistory::update_job_from_directory(Entry& entry, const Directory& direct
     return job.mark_ended(Job::State::kFailed, fmt::format("range {} was deleted", job.range.value));
   }
   if (row->serial == job.serial && row->order.kind != sharding::RangeOrder::Kind::kNone) return;
-  if (row->decision.text.ends_with(cancelled_job_suffix(entry.ids.back())))
+  if (is_cancelled_by(entry.order, row->order))
     return job.mark_ended(row->decision.by_operator ? Job::State::kCancelled : Job::State::kFailed, row->decision.text);
   if (merges && row->order.merges() && row->order.other == entry.order.other) {
     job.serial = row->serial;
