@@ -54,10 +54,23 @@ inline Outcome outcome_of(std::string_view reply) {
 // Returns an error without its type byte, and without the advice that follows its semicolon.
 inline std::string_view cause_of(std::string_view error) { return error.substr(1, error.find_first_of(";\r") - 1); }
 
-// Whether an outcome is unknown because too few nodes have answered, rather than because no leader can tell.
-inline bool tells_of_silence(std::string_view reply) {
+// Why a reply is INDETERMINATE.
+enum class Indeterminacy : uint8_t {
+  kNone,             // It is another reply.
+  kShortOfCopies,    // As in Outcome.
+  kTooFewAnswers,    // Too few nodes have answered in time.
+  kNoLeaderCanTell,  // The leader has changed, and its successor does not know the outcome.
+};
+
+// The reply may come from a node of another release, or quote the error of one part of the command. So the causes in
+// the errors above must not change.
+inline Indeterminacy indeterminacy_of(std::string_view reply) {
+  const Outcome outcome = outcome_of(reply);
+  if (outcome == Outcome::kShortOfCopies) return Indeterminacy::kShortOfCopies;
+  if (outcome != Outcome::kUnknown) return Indeterminacy::kNone;
   constexpr std::array kSilences{kNoAnswer, kNoOutcome, kNoQuorum, kNoWriteQuorum, kNoFlushQuorum};
-  return std::ranges::any_of(kSilences, [&](std::string_view error) { return reply.contains(cause_of(error)); });
+  const auto is_quoted = [&](std::string_view error) { return reply.contains(cause_of(error)); };
+  return std::ranges::any_of(kSilences, is_quoted) ? Indeterminacy::kTooFewAnswers : Indeterminacy::kNoLeaderCanTell;
 }
 
 inline bool is_indeterminate(Outcome outcome) {

@@ -25,9 +25,12 @@ constexpr size_t kSpareReplyMax = 64U << 10U;
 constexpr std::string_view kCallbackLost = "-INDETERMINATE leadership of the range changed\r\n";
 
 void record_indeterminate_metrics(std::string_view reply, IndeterminateMetrics& metrics) {
-  const Outcome outcome = outcome_of(reply);
-  if (outcome == Outcome::kShortOfCopies) metrics.durability.add_owned();
-  if (outcome == Outcome::kUnknown) (tells_of_silence(reply) ? metrics.no_majority : metrics.cannot_tell).add_owned();
+  switch (indeterminacy_of(reply)) {
+    case Indeterminacy::kNone: return;
+    case Indeterminacy::kShortOfCopies: return metrics.durability.add_owned();
+    case Indeterminacy::kTooFewAnswers: return metrics.no_majority.add_owned();
+    case Indeterminacy::kNoLeaderCanTell: return metrics.cannot_tell.add_owned();
+  }
 }
 
 // The replica leads its range, even if it takes no commands just now.
