@@ -75,6 +75,8 @@ struct Problem {
   std::string hint = {};        // what to do about it; empty: left out
   std::string field = {};       // parameter or member of the body that is wrong; empty: left out
   size_t line = 0, column = 0;  // where a body stops being JSON, from 1; 0: left out
+  // Whether nothing was changed and the same request may succeed in a moment. None: left out.
+  std::optional<bool> retryable = {};
   AdminReply reply() const;
 };
 std::string_view status_title(unsigned status);

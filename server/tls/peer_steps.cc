@@ -12,7 +12,7 @@ Result<void> check_peer_tls_transition(config::PeerTls from, config::PeerTls to,
   if (to == from || to == (up ? PeerTls::kAccept : PeerTls::kDial)) return {};
   const auto before = static_cast<PeerTls>(static_cast<int>(to) + (up ? -1 : 1));
   const auto too_early = [&](const std::string& why) {
-    return Error{ErrorCode::kInvalidArgument,
+    return Error{ErrorCode::kUnavailable,
                  fmt::format("`peer.tls` cannot be {} yet, {}: {}", config::name_of(to), kStepTooEarly, why)};
   };
   for (const MemberStep& other : others) {

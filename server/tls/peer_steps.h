@@ -18,10 +18,12 @@ struct MemberStep {
   std::optional<config::PeerTls> step;  // none: it has not reported
 };
 
-inline constexpr std::string_view kStepTooEarly = "the cluster is not ready for it";  // The command line compares this.
+// The command lines of released builds search a refusal for this phrase, so it must not change.
+inline constexpr std::string_view kStepTooEarly = "the cluster is not ready for it";
 
 // Checks that this node may change peer.tls from `from` to `to`. `others` are all other members, and
-// `plain_connections` counts the connections without TLS that they have open to this node.
+// `plain_connections` counts the connections without TLS that they have open to this node. kUnavailable: the
+// other members are not ready for the change.
 Result<void> check_peer_tls_transition(config::PeerTls from, config::PeerTls to, const std::vector<MemberStep>& others,
                                        uint64_t plain_connections);
 

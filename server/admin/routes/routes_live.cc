@@ -53,7 +53,8 @@ void patch(const AdminSources& s, const CallPointer& call, const AdminDone& done
     return done(Problem{.status = 400,
                         .detail = applied.error().message,
                         .hint = "Nothing was changed.",
-                        .field = wrong == changes.end() ? "" : wrong->first}
+                        .field = wrong == changes.end() ? "" : wrong->first,
+                        .retryable = applied.error().code == ErrorCode::kUnavailable}
                     .reply());
   }
   json list = json::array();

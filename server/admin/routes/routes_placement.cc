@@ -5,6 +5,7 @@
 
 #include "server/admin/admin_api.h"
 #include "server/admin/jobs/granted_jobs.h"
+#include "server/cluster/planner/grants.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/cluster/wire/requests.h"
 #include "server/node/node_admin.h"
@@ -98,11 +99,15 @@ json placement_decisions_json(const Directory& directory) {
 AdminReply refusal_of(std::string_view reply, std::string_view lists) {
   reply = reply.substr(0, reply.find('\r'));
   const std::string hint = "See " + std::string(lists) + ".";
-  if (reply.starts_with(kNoSuchThing))
+  const RequestRefusal refusal = parse_request_refusal(reply);
+  if (refusal == RequestRefusal::kNotFound)
     return Problem{.status = 404, .detail = std::string(reply.substr(kNoSuchThing.size())), .hint = hint}.reply();
-  if (!reply.starts_with(kCannotBe))
+  if (refusal == RequestRefusal::kNone)
     return Problem{.status = 503, .detail = std::string(reply.substr(1)), .hint = hint}.reply();
-  return Problem{.status = 409, .detail = std::string(reply.substr(kCannotBe.size())), .hint = "Nothing was changed."}
+  return Problem{.status = 409,
+                 .detail = std::string(reply.substr(kCannotBe.size())),
+                 .hint = "Nothing was changed.",
+                 .retryable = refusal == RequestRefusal::kTemporary}
       .reply();
 }
 

@@ -125,7 +125,7 @@ class Grant {
     const sharding::RangeDescriptor* row = directory_.find_range(id);
     if (row == nullptr) return Error{ErrorCode::kNotFound, fmt::format("no range {}", id.value)};
     if (directory_.with_orders().contains(id))
-      return operator_request_error("range {} is busy: {}", id.value, row->decision.text);
+      return operator_request_error("range {}{}{}", id.value, kRangeIsBusy, row->decision.text);
     const RangeFacts* led = facts_.led(*row);
     if (led == nullptr || !has_reachable_quorums(*row, facts_))
       return operator_request_error("no leader of range {} is known{}", id.value, kJustNow);
@@ -435,6 +435,16 @@ std::string plan_result_to_resp_reply(const Result<DirectoryChange>& granted) {
   std::ranges::replace_if(
       text, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   return text + "\r\n";
+}
+
+RequestRefusal parse_request_refusal(std::string_view reply) {
+  if (reply.starts_with(kNoSuchThing)) return RequestRefusal::kNotFound;
+  if (!reply.starts_with(kCannotBe)) return RequestRefusal::kNone;
+  constexpr std::string_view kRange = "range ";
+  const std::string_view text = reply.substr(kCannotBe.size());
+  const size_t after_id = std::min(text.find(' ', kRange.size()), text.size());
+  if (text.starts_with(kRange) && text.substr(after_id).starts_with(kRangeIsBusy)) return RequestRefusal::kRangeBusy;
+  return text.contains(kJustNow) ? RequestRefusal::kTemporary : RequestRefusal::kOther;
 }
 
 std::vector<std::string> decommission_blocking_reasons(NodeId node, const PlannerFacts& facts) {

@@ -12,9 +12,18 @@
 
 namespace cairn::server {
 
-// The message of a refusal contains these words if the cause is temporary and may end with the next report of the
-// range's leader, as just after a split or an election.
+// The reply to a refused request carries only a text, and released builds search it for these phrases, so they must not
+// change. parse_request_refusal() reads them.
 inline constexpr std::string_view kJustNow = " just now";
+inline constexpr std::string_view kRangeIsBusy = " is busy: ";  // It follows "range N" at the start of the text.
+
+enum class RequestRefusal : uint8_t {
+  kNone,       // The request is granted, or the leader of the system range has not decided it.
+  kNotFound,   // There is no such range, node or job.
+  kRangeBusy,  // The range is being moved, split or merged.
+  kTemporary,  // The cause may end with the next report of the range's leader, as just after a split or an election.
+  kOther,
+};
 
 // Returns the change of the cluster's metadata that fulfils the request, with one sentence that describes it. The
 // change has no rows if the request is fulfilled already. kNotFound: there is no such range or node. Any other error
@@ -23,6 +32,7 @@ Result<DirectoryChange> plan_operator_request(const Request& request, const Plan
 
 // The RESP reply for a result of plan_operator_request(): a simple string, or an error of requests.h.
 std::string plan_result_to_resp_reply(const Result<DirectoryChange>& granted);
+RequestRefusal parse_request_refusal(std::string_view reply);  // Takes such a reply, or any other error reply.
 
 // The reasons, as sentences, why a leaving node cannot give its replicas away just now.
 std::vector<std::string> decommission_blocking_reasons(NodeId node, const PlannerFacts& facts);
