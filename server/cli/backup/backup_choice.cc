@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "server/cli/operator/older_nodes.h"
 #include "server/cli/operator/views.h"
 #include "server/cluster/backups/retention.h"
 
@@ -13,11 +14,9 @@ namespace {
 
 using nlohmann::json;
 
-// Older nodes do not report that a backup was skipped. For them, it is inferred from what has followed the backup.
 bool is_skipped_when_choosing_latest(const json& backup) {
-  const json before = backup.value("before", json()), keys = backup.value("keys", json());
-  const RetentionNotes notes{.before = before.is_string() ? before.get<std::string>() : ""};
-  return backup.value("skipped_by_latest", is_skipped_by_latest(notes, keys.is_number() ? keys.get<uint64_t>() : 1));
+  const json skipped = backup.value("skipped_by_latest", json());
+  return skipped.is_boolean() ? skipped.get<bool>() : is_skipped_by_latest_at_older_node(backup);
 }
 
 uint64_t moment_of_backup(const json& backup) { return backup.at("at_ms").get<uint64_t>(); }  // 0: it is corrupt.

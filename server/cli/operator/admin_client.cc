@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <poll.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -12,6 +13,7 @@
 
 #include "base/text.h"
 #include "config/node_config.h"
+#include "server/cli/operator/older_nodes.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cluster/wire/address.h"
 #include "server/http/admin_message.h"
@@ -27,6 +29,7 @@ using nlohmann::json;
 constexpr const char* kServiceFile = "/etc/cairn/cairn.yaml";
 constexpr const char* kTokenFileVariable = "CAIRN_ADMIN__TOKEN_FILE";
 constexpr int kGreetingTimeout = 3;  // s
+constexpr int kRetryPauseMs = 100;
 constexpr size_t kPagesMax = 10'000;
 
 // Who only asks needs none of the node's other secrets, and may not be allowed to read them.
@@ -141,6 +144,14 @@ bool has_forwarding_failed(const HttpAnswer& answer) {
   if (answer.status != 400 && answer.status != 503) return answer.status == 501;
   const json problem = json::parse(answer.body, nullptr, false);
   return problem.is_object() && problem.value("field", json()) == "on";
+}
+
+bool is_retryable_problem(const std::string& body) {
+  const json problem = json::parse(body, nullptr, false);
+  if (!problem.is_object()) return false;
+  if (const json retryable = problem.value("retryable", json()); retryable.is_boolean()) return retryable.get<bool>();
+  const json detail = problem.value("detail", json());
+  return detail.is_string() && is_retryable_at_older_node(detail.get<std::string>());
 }
 
 }  // namespace
@@ -282,13 +293,17 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
   if (answer.failure != HttpAnswer::Failure::kNone) return error_from_connection_failure(call, answer);
   if (node != 0 && has_forwarding_failed(answer)) {
     const Result<AdminClient> direct = connect_directly();
-    if (direct) return direct->send(method, path, body, body_type);
+    if (direct) return direct->with_retries(retries).send(method, path, body, body_type);
     if (answer.status == 400) return direct.error();
     return Error{direct.error().code, format_problem_json_for_cli(answer.body) + (answer.status == 503 ? "; " : " ") +
                                           direct.error().message};
   }
-  if (answer.status < 200 || answer.status >= 300) return error_from_http_status(*this, method, answer);
-  return answer;
+  if (answer.status >= 200 && answer.status < 300) return answer;
+  // After a status of 500 or more the request may have been carried out.
+  if (retries == 0 || answer.status >= 500 || !is_retryable_problem(answer.body))
+    return error_from_http_status(*this, method, answer);
+  ::poll(nullptr, 0, kRetryPauseMs);
+  return with_retries(retries - 1).send(method, path, body, body_type);
 }
 
 Result<json> AdminClient::call(const std::string& method, const std::string& path, const json& body) const {

@@ -23,6 +23,7 @@ struct AdminClient {
   std::string login = {};         // USER:PASSWORD, which is sent in place of the token.
   uint64_t node = 0;              // If this is not 0, the node at `address` forwards the requests to that member.
   std::string node_address = {};  // The admin address of that member, for requests that cannot be forwarded.
+  int retries = 0;  // How often a request is repeated, at intervals of 100 ms, while its refusal is retryable.
 
   // Returns a client for the node at `address`. If that is empty, the address comes from --config, CAIRN_ADDRESS,
   // /etc/cairn/cairn.yaml or the default, in this order.
@@ -34,6 +35,11 @@ struct AdminClient {
   // Returns a client that reaches another member through this one's address.
   AdminClient through(uint64_t member, std::string admin_address) const {
     return {address, token, unreadable, timeout_s, tls, login, member, std::move(admin_address)};
+  }
+  AdminClient with_retries(int count) const {
+    AdminClient client = *this;
+    client.retries = count;
+    return client;
   }
   // Returns a client that dials the member itself, after it has checked that this member answers there.
   Result<AdminClient> connect_directly() const;

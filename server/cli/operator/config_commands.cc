@@ -1,17 +1,17 @@
 // cairnd config get and cairnd config set: the configuration of running nodes.
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include "config/node_config.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/terminal_text.h"
-#include "server/tls/peer_steps.h"
 
 namespace cairn::server {
 namespace {
 
 using nlohmann::json;
+
+constexpr int kConfigRetries = 20;  // Other nodes may have taken the previous step of peer.tls only a moment ago.
 
 std::string setting_cell(const json& key) {
   if (key.at("kind") == "secret") return key.at("set").get<bool>() ? "(set)" : "-";
@@ -80,17 +80,6 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
   return list;
 }
 
-// The step of peer.tls before this one may have been taken a moment ago.
-Result<json> patch_config(const AdminClient& node, const json& changes) {
-  constexpr int kTries = 20;
-  constexpr useconds_t kPause = 100'000;
-  for (int tries = 1;; ++tries) {
-    Result<json> answer = node.call("PATCH", "/v1/config", changes);
-    if (answer || tries == kTries || !answer.error().message.contains(kStepTooEarly)) return answer;
-    ::usleep(kPause);
-  }
-}
-
 Result<void> set_live_keys(const OperatorCall& call) {
   CAIRN_TRY(const json changes, live_changes(call.input));
   const bool dry_run = call.input.has("--dry-run");
@@ -101,7 +90,8 @@ Result<void> set_live_keys(const OperatorCall& call) {
       CAIRN_TRY_VOID(call.confirm(fmt::format("this removes the secret {}", item.key())));
   }
   const auto change = [&](const AdminClient& node) {
-    return dry_run ? preview_changes(node, changes) : patch_config(node, changes);
+    return dry_run ? preview_changes(node, changes)
+                   : node.with_retries(kConfigRetries).call("PATCH", "/v1/config", changes);
   };
   CAIRN_TRY_VOID(call.on_nodes(change, changes_view, "all"));
   call.tell(dry_run ? "dry run: nothing was changed"

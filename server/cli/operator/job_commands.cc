@@ -2,7 +2,9 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <set>
 
+#include "server/cli/operator/older_nodes.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 
@@ -34,12 +36,18 @@ bool job_keeps_its_result(const AdminClient& node, const std::string& id) {
 Result<void> await_job_without_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {
   json first;
   const auto merges = [&] { return !first.is_null() && first.at("kind") == "merge"; };
-  CAIRN_TRY_VOID(wait_for_jobs_fail_if_cancelled(call, node, id, [&](const json& job) {
-    if (job.at("id") == id) first = job;
-    return job.at("id") == id || (merges() && job.at("text") == first.at("text"));
+  std::set<std::string> ids{id};
+  CAIRN_TRY_VOID(wait_for_jobs(call, node, id, [&](const json& job) {
+    if (job.at("id") == id) {
+      first = job;
+      return true;
+    }
+    const bool continues = merges() && job.at("kind") == "merge" && job.at("range") == first.at("range");
+    if (continues) ids.insert(job.at("id").get<std::string>());
+    return continues;
   }));
+  if (id.starts_with("range-")) CAIRN_TRY_VOID(check_not_cancelled_at_older_node(node, ids));
   if (first.is_null()) {
-    CAIRN_TRY_VOID(check_jobs_not_cancelled(node, {id}));
     return Error{ErrorCode::kUnavailable,
                  fmt::format("no job '{}' is under way: it has ended before, or there was none", id)};
   }

@@ -1,12 +1,11 @@
 // cairnd range ...
 #include <fmt/format.h>
-#include <poll.h>
 
 #include <algorithm>
 
+#include "server/cli/operator/older_nodes.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
-#include "server/cluster/planner/grants.h"
 
 namespace cairn::server {
 namespace {
@@ -14,7 +13,7 @@ namespace {
 using nlohmann::json;
 
 constexpr uint64_t kTransferLimit = 60;  // in seconds
-constexpr int kOrderAttempts = 50, kOrderPauseMs = 100;
+constexpr int kOrderRetries = 50;
 
 std::string range_api_path(const OperatorCall& call, std::string_view action = {}) {
   return fmt::format("/v1/ranges/{}{}", call.number("range"), action);
@@ -61,50 +60,31 @@ Result<void> list_ranges(const OperatorCall& call) {
 
 // Retries temporary refusals. Just after an earlier change, the system range may have no report of the range yet.
 Result<json> post_with_retries(const OperatorCall& call, const std::string& path) {
-  const auto may_pass = [](const Error& error) {
-    return error.code == ErrorCode::kUnsupported && error.message.contains(kJustNow);
-  };
-  for (int attempt = 1;; ++attempt) {
-    Result<json> granted = call.order("POST", path);
-    if (granted || attempt == kOrderAttempts || !may_pass(granted.error())) return granted;
-    ::poll(nullptr, 0, kOrderPauseMs);
-  }
+  return OperatorCall{call.input, call.client.with_retries(kOrderRetries)}.order("POST", path);
 }
 
-// A change may be cancelled before its job was seen, so the resulting range is checked too. `is_done` gets the range,
-// or null.
-Result<void> change_range_and_wait(const OperatorCall& call, const std::string& path,
-                                   const std::function<bool(const json&)>& is_done) {
+Result<void> change_range_and_wait(const OperatorCall& call, RangeChange change, const std::string& path) {
   CAIRN_TRY(const json granted, post_with_retries(call, path));
   if (granted.is_null() || call.input.has("--no-wait")) return {};
-  const auto effect = granted.at("effect").get<std::string>();
-  const std::string what = fmt::format("range {}", call.number("range"));
-  CAIRN_TRY_VOID(wait_for_jobs_fail_if_cancelled(
-      call, call.client, what, [&](const json& job) { return effect.starts_with(job.at("text").get<std::string>()); }));
-  const Result<json> range = call.client.get(range_api_path(call));
-  if (!range && range.error().code != ErrorCode::kNotFound) return range.error();
-  if (!is_done(range.value_or(json())))
-    return Error{ErrorCode::kUnavailable, "the operation was cancelled. `cairnd range decisions` says why"};
+  CAIRN_TRY_VOID(granted.contains("job")
+                     ? wait_for_job_result(call, call.client, granted.at("job").get<std::string>())
+                     : wait_for_range_change_at_older_node(call, change, granted.at("effect").get<std::string>()));
   call.tell("done");
   return {};
 }
 
 Result<void> split_range(const OperatorCall& call) {
-  return change_range_and_wait(call, call.with_query(range_api_path(call, "/split"), {"--slot", "--key"}),
-                               [](const json&) { return true; });  // This change cannot be cancelled.
+  return change_range_and_wait(call, RangeChange::kSplit,
+                               call.with_query(range_api_path(call, "/split"), {"--slot", "--key"}));
 }
 
 Result<void> merge_range(const OperatorCall& call) {
-  return change_range_and_wait(call, range_api_path(call, "/merge"), [](const json& range) { return range.is_null(); });
+  return change_range_and_wait(call, RangeChange::kMerge, range_api_path(call, "/merge"));
 }
 
 Result<void> move_range(const OperatorCall& call) {
-  const auto has_arrived = [&](const json& replica) {
-    return replica.at("node") == call.number("--to") && replica.at("role") != "learner";
-  };
-  return change_range_and_wait(
-      call, call.with_query(range_api_path(call, "/move"), {"--from", "--to"}),
-      [&](const json& range) { return !range.is_null() && std::ranges::any_of(range.at("replicas"), has_arrived); });
+  return change_range_and_wait(call, RangeChange::kMove,
+                               call.with_query(range_api_path(call, "/move"), {"--from", "--to"}));
 }
 
 Result<void> transfer_range_leadership(const OperatorCall& call) {

@@ -7,7 +7,6 @@
 #include <algorithm>
 
 #include "server/cli/parts/terminal_text.h"
-#include "server/cluster/planner/jobs.h"
 
 namespace cairn::server {
 namespace {
@@ -124,27 +123,6 @@ Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, co
     }
     return std::optional(left);
   });
-}
-
-Result<void> wait_for_jobs_fail_if_cancelled(const OperatorCall& call, const AdminClient& node, const std::string& what,
-                                             const std::function<bool(const json&)>& wanted) {
-  std::set<std::string> seen;
-  CAIRN_TRY_VOID(wait_for_jobs(call, node, what, [&](const json& job) {
-    if (!wanted(job)) return false;
-    seen.insert(job.at("id").get<std::string>());
-    return true;
-  }));
-  return check_jobs_not_cancelled(node, seen);
-}
-
-Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<std::string>& jobs) {
-  CAIRN_TRY(const json decisions, node.get("/v1/balancer/decisions"));
-  for (const json& decision : decisions) {
-    const auto text = decision.at("text").get<std::string>();
-    if (std::ranges::any_of(jobs, [&](const std::string& job) { return text.ends_with(cancelled_job_suffix(job)); }))
-      return Error{ErrorCode::kUnavailable, "it was not carried out: " + text};
-  }
-  return {};
 }
 
 Result<void> wait_for_job_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {

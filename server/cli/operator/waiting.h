@@ -4,7 +4,6 @@
 #include <chrono>
 #include <functional>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "server/cli/operator/operator_call.h"
@@ -42,12 +41,6 @@ Result<void> wait_for_work(const OperatorCall& call, const std::string& what, co
 // Waits until `node` lists no job that `wanted` accepts. The progress of a move is that of its snapshot.
 Result<void> wait_for_jobs(const OperatorCall& call, const AdminClient& node, const std::string& what,
                            const std::function<bool(const nlohmann::json&)>& wanted);
-// Waits as wait_for_jobs() does, for the jobs of one planned move, split or merge of a range. It fails if one of the
-// jobs was cancelled.
-Result<void> wait_for_jobs_fail_if_cancelled(const OperatorCall& call, const AdminClient& node, const std::string& what,
-                                             const std::function<bool(const nlohmann::json&)>& wanted);
-// Fails if the balancer's list of decisions at `node` shows that one of these jobs was cancelled.
-Result<void> check_jobs_not_cancelled(const AdminClient& node, const std::set<std::string>& jobs);
 // Waits for a job at a node that keeps results, and fails with the reason if the job has failed or was cancelled.
 Result<void> wait_for_job_result(const OperatorCall& call, const AdminClient& node, const std::string& id);
 // Waits for a backup job and shows how it has ended. It fails if the job has failed.
