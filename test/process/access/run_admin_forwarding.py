@@ -53,6 +53,7 @@ def example_of(document, path, operation):
 
 
 def same_permissions(workspace):
+    """Every operation gives each login the same status, whether the request is sent to a node or forwarded to it."""
     first, second, _ = named_cluster(workspace, {})
     for role in ("viewer", "operator", "admin", "none"):
         set_user(first, role, role=role, password=SECRET, rules="~own:* +@read")
@@ -88,6 +89,7 @@ def same_permissions(workspace):
 
 
 def own_token_tls_and_audit(workspace):
+    """A forwarded request obeys the target node's admin.token and admin.tls, keeps its certificate login, and is audited once."""
     certs = Certs(workspace.path)
     settings = {"audit.file": "audit", "tls.dir": certs.dir, "admin.tls": "accept", "peer.tls": "require"}
     first, second, third = named_cluster(workspace, settings, (TOKEN, TOKEN, TOKEN + "-other"))
@@ -120,6 +122,7 @@ def own_token_tls_and_audit(workspace):
 
 
 def reaches_one_or_all(workspace):
+    """`on=` reaches one node by name or number, or all nodes, and a wrong, frozen or dead target gets its own error status."""
     first, second, third = nodes = named_cluster(workspace, {})
     document = call(first, ROOT_LOGIN, "GET", "/v1/openapi.json").json()
 
@@ -179,6 +182,7 @@ def without_the_peer_port(workspace):
 
 
 def sessions(workspace):
+    """A session token has its user's role, is valid only at the node that made it, and ends with a logout or a new password."""
     first, second, _ = named_cluster(workspace, {})
     set_user(first, "vera", role="viewer", password=SECRET)
 
@@ -204,6 +208,7 @@ def sessions(workspace):
 
 
 def beside_an_older_release(workspace):
+    """`config set` reaches all nodes of a mixed cluster, also if the older ones cannot take forwarded requests."""
     released = os.environ.get("CAIRND_RELEASED")
     if not released:
         raise Skipped("CAIRND_RELEASED is not set")

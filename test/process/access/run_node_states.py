@@ -269,6 +269,7 @@ def check_commands(site, listener, state, knows_users):
 
 
 def every_listener_and_route(workspace):
+    """In each state of a node, every listener and admin route checks logins, and the users stay unchanged."""
     site = Site(workspace)
     for state, enter, knows_users, statuses_of_admin in STATES:
         with enter(site):
@@ -312,6 +313,7 @@ def ask_during_joins(first, binary, rounds):
 
 
 def during_joins(workspace):
+    """While a node joins, neither a stranger nor a viewer can use it to create an admin or a token."""
     first = Cluster(workspace.path, 1, QUIET).start().nodes[0]
     add_roles(first)
     ask_during_joins(first, BINARY, 3)

@@ -54,6 +54,7 @@ def state_of(node):
 
 
 def every_route(workspace):
+    """Each admin operation is allowed to exactly the roles that its description names, obeys ACL rules for data, and shows no secret."""
     node = single(workspace, {**QUIET, "admin.token": TOKEN})
     number = call(node, ROOT_LOGIN, "POST", "/v1/keyspaces", {"name": "sorted", "sharding": "range"}).json()["number"]
     with node.client_connection() as client:
@@ -124,6 +125,7 @@ def every_route(workspace):
 
 
 def logins_in_a_cluster(workspace):
+    """Passwords, tokens and certificates log in on every node, and a revoked or expired token works on none."""
     certs = Certs(workspace.path)
     first, second, third = nodes = Cluster(workspace.path, 3, {**QUIET, "tls.dir": certs.dir, "admin.tls": "accept"}).start().nodes
     ada = ("--user", "ada", "--password-file", write(first, "ada.txt", b"\xef\xbb\xbf" + SECRET.encode() + b"\r\n"))
@@ -160,6 +162,7 @@ def logins_in_a_cluster(workspace):
 
 
 def audit_log(workspace):
+    """The audit log has a line for each login, denial and administrative change, holds no secret, and is reopened on SIGHUP."""
     node = single(workspace, {**QUIET, "admin.token": TOKEN, "audit.file": "audit"})
     set_user(node, "ada", role="admin", password=SECRET)
     token = call(node, basic("ada"), "POST", "/v1/tokens", {"name": "t"}).json()["token"]
@@ -220,6 +223,7 @@ def audit_pipe(workspace):
 
 
 def imports(workspace):
+    """`acl import` takes ACL files and redis.conf, and refuses a faulty file with its line number and without any change."""
     node = single(workspace, {**QUIET, "admin.token": TOKEN})
     set_user(node, "ada", role="viewer", password="old", rules="~old +get")
 
@@ -264,6 +268,7 @@ def stored_default_is_on(file):
 
 
 def while_loading(workspace):
+    """A node checks logins against its USERS file while it loads, stays closed if that file is corrupt, and then rewrites it."""
     node = single(workspace, {**QUIET, "cluster.wait_for_leader": "0", "storage.memtable_bytes": "512MiB", "storage.memtable_budget_bytes": "512MiB"})
     path = os.path.join(node.directory, "data", "USERS")
     with node.client_connection() as client:

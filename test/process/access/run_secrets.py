@@ -44,6 +44,7 @@ def secrets(peer, client, second_peer=None, second_client=None):
 
 
 def rotation(workspace):
+    """The peer secret and the client password are rotated under load without an error, and no output shows them."""
     cluster = Cluster(workspace.path, settings=secrets(OLD_PEER, OLD_CLIENT), binary=OLDER).start()
     steady, single = cluster.nodes[:2], cluster.nodes[2]
     for node in steady if OLDER else []:  # A cluster that this build had founded would not let the release join.
@@ -115,6 +116,7 @@ def knock(node, greeting):
 
 
 def refusals(workspace):
+    """Repeated peer connections with a wrong secret or protocol are logged once for each cause."""
     node = Node(workspace.sub("node"), free_base(), flags=["--bootstrap"], settings={"peer.secret": OLD_PEER})
     node.start().wait_ready()
     hello = b"CRN2" + bytes(60)

@@ -66,6 +66,7 @@ def programs(workspace):
 
 
 def connections(workspace, full):
+    """TLS carries large values and pipelines, resumes sessions, and closes stalled handshakes without locking clients out."""
     certs, node = one_node(workspace)
     context = context_for(certs.ca)
     silent = [socket.create_connection(("127.0.0.1", node.tls), 20) for _ in range(1000 if full else 200)]
@@ -234,6 +235,7 @@ def reload_all(cluster):
 
 
 def changeover(workspace, rounds, full):
+    """Peer TLS is enabled and certificates are rotated under load, without an election, a client error or plaintext afterwards."""
     certs = Certs(workspace.path)
     cluster = TlsCluster(workspace.path, 3, {**QUIET, "tls.dir": certs.dir}, spare=1)
     first, spare = cluster.nodes[0], cluster.spare[0]

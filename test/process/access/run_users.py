@@ -174,6 +174,7 @@ def denials_are_logged(nodes, admin):
 
 
 def revocation(workspace, rounds):
+    """A revoked permission takes effect on every node, also for blocked and tracking clients and on a node that was paused."""
     cluster = Cluster(workspace.path, 3, QUIET).start()
     nodes, admin = cluster.nodes, Client(cluster.ports()[0])
     revoke_commands(nodes, admin, rounds)
@@ -264,6 +265,7 @@ def first_users(workspace):
 
 
 def logins(workspace):
+    """`requirepass` and stored users decide logins on all nodes, and a node that restarts is never open or out of date."""
     cluster = Cluster(workspace.path, 3, QUIET).start()
     nodes, admin = cluster.nodes, Client(cluster.ports()[0])
     answers(admin, ("CONFIG SET requirepass own", b"OK"))

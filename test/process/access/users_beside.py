@@ -90,6 +90,7 @@ def same_verdicts(theirs, asked, history):
 
 
 def beside_redis(workspace, count, seed):
+    """Random ACL rules allow and deny random commands as they do in Redis, also in scripts."""
     rng = random.Random(seed)
     with both(workspace, "redis-server") as sides:
         (ours, _), (theirs, _) = sides

@@ -162,10 +162,12 @@ def try_all(stage, other, rounds):
 
 
 def in_keyspaces(workspace, rounds, seed, number):
+    """In a cluster with several keyspaces, no way of sending a command gets around a user's rules."""
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 4, "cluster.balance": False}).start()
     create_keyspace(cluster, name="tenant", number=5, ranges=4, sharding="compound")
     try_all(Stage(cluster, number, seed), 5 - number, rounds)
 
 
 def in_databases(workspace, rounds, seed):
+    """In the databases of a whole keyspace, no way of sending a command gets around a user's rules."""
     try_all(Stage(Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start(), 0, seed), 3, rounds)

@@ -88,6 +88,7 @@ def replay(client, commands):
 
 
 def compare(workspace, name, settings):
+    """An application's recorded commands get the replies of Redis through each node."""
     with open("%s/test/process/applications/recordings/%s.jsonl" % (ROOT, name)) as lines:
         commands = [json.loads(line) for line in lines]
     cluster = Cluster(workspace.path, 3, settings).start()
@@ -117,6 +118,7 @@ def split_and_kill(cluster, victim, chance):
 
 
 def live(workspace, libraries, settings, kills):
+    """Real job queues and applications run every job exactly once while ranges split and nodes are killed."""
     install_modules()
     missing = sorted({package for library in libraries for package in missing_packages(library)})
     expect(not missing, "apt-get install " + " ".join(missing))

@@ -45,6 +45,7 @@ def survives(workspace, command, mode, environment=None):
 
 
 def library(name, mode):
+    """Returns a check that the named client library, in this mode, keeps working when a node fails."""
     def check(workspace):
         if name == "redis-py":
             survives(workspace, ["/usr/bin/python3", os.path.join(CLIENTS, "redis_py_client.py")], mode)
@@ -54,6 +55,7 @@ def library(name, mode):
 
 
 def hiredis(workspace):
+    """A C program that uses hiredis works through each node."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     program = os.path.join(workspace.path, "hiredis_client")
@@ -65,6 +67,7 @@ def hiredis(workspace):
 
 
 def exporter(workspace):
+    """The Prometheus Redis exporter scrapes a node without a complaint, and finds its usual metrics."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     with Client(demo.port) as client:
@@ -95,6 +98,7 @@ def exporter(workspace):
 
 
 def cli_modes(workspace):
+    """The special modes of redis-cli work, such as --pipe, --bigkeys, --stat, --json and --cluster."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     port = str(demo.port)

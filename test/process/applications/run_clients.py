@@ -9,6 +9,7 @@ from harness.runner import Runner
 
 
 def redis_cli(workspace):
+    """redis-cli reads through each node what it wrote through another, also with -c and -3."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     for i, port in enumerate(demo.ports()):
@@ -28,6 +29,7 @@ def redis_cli(workspace):
 
 
 def cluster_check(workspace):
+    """`redis-cli --cluster check` finds all slots covered, and has no complaint about any node."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     for port in demo.ports():
@@ -38,6 +40,7 @@ def cluster_check(workspace):
 
 
 def benchmark(workspace):
+    """redis-benchmark runs without an error, also with pipelines, RESP3 and --cluster."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     base = ["redis-benchmark", "-p", str(demo.port), "-t", "ping,set,get,incr,hset", "-n", "6000", "-r", "10000", "-d", "64", "--csv"]
@@ -51,6 +54,7 @@ def benchmark(workspace):
 
 
 def resp3(workspace):
+    """Each node switches between RESP2 and RESP3, and takes inline commands."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     for port in demo.ports():
@@ -68,6 +72,7 @@ def resp3(workspace):
 
 
 def whole(workspace):
+    """With `--sharding whole`, each node looks like a standalone Redis and serves commands on any keys."""
     demo = Demo(workspace.sub("demo"), arguments=["--sharding", "whole"])
     demo.wait_ready()
     for port in demo.ports():

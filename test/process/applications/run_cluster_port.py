@@ -25,6 +25,7 @@ def map_ports(port):
 
 
 def libraries(workspace):
+    """Cluster clients in Python, PHP and Ruby count and list each key once, and so does a plain client beside them."""
     demo = Demo(workspace.sub("demo"))
     demo.wait_ready()
     expect(map_ports(demo.port) == {port + OFFSET for port in demo.ports()}, "the ports of the slot map")
@@ -94,6 +95,7 @@ def taken_ports(workspace):
 
 
 def settings(workspace):
+    """The slot map names the port that the cluster port's settings ask for, and a taken port stops the start."""
     base = free_base(3)
     node = Node(workspace.path, base, flags=["--bootstrap"])
 

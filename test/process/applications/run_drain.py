@@ -76,6 +76,7 @@ def restart(cluster, node, libraries):
 
 
 def rolling_restart(workspace, mode, rounds):
+    """No command of a client library fails while the nodes are restarted one after another."""
     cluster = Cluster(workspace.path).start()
     ports = cluster.ports() if mode == "cluster" else [start_proxy(cluster.ports())]
     environment = {**os.environ, "CAIRN_NODE_MODULES": node_modules()}

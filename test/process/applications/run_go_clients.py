@@ -63,6 +63,7 @@ def expect_no_lost_write(node, writers):
 
 
 def survive_kills(workspace, kills, settings, seed_offset):
+    """Go clients resume their writes after each kill of a node, and no acknowledged write is lost."""
     program = build_writer(workspace.path)
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 3, **settings}).start()
     wait_whole(cluster)

@@ -152,6 +152,7 @@ def outlive_without_tls(workspace, cluster, variables, libraries, kills, bounded
 
 
 def plain(workspace, kills, bounded, libraries=LIBRARIES):
+    """Sentinel clients without TLS or a password keep working when their master is killed."""
     outlive_without_tls(workspace, Cluster(workspace.path, 3, SETTINGS).start(), {}, libraries, kills, bounded)
 
 
@@ -181,6 +182,7 @@ def own_port(workspace, kills, bounded):
 
 
 def secure(workspace, kills, bounded):
+    """Sentinel clients with TLS and passwords keep working when their master is drained or killed."""
     certs = Certs(workspace.path)
     cluster = TlsCluster(workspace.path, 3, {**SETTINGS, "tls.dir": certs.dir, "requirepass": PASSWORD}).start()
 

@@ -85,7 +85,7 @@ def expect_same(saved, site, database, way):
 
 
 def both_ways(workspace, limits, cases, imports=True, nodes=1):
-    """The cluster that restores has the lowest limits, and that which imports has those of the first."""
+    """Values at the size limits are restored into a cluster with the lowest limits, and imported into one with equal limits."""
     store = workspace.sub("store")
     old = Place(workspace, "old", "main=" + store, settings=limits)
     for commands in cases:

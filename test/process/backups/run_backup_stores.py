@@ -31,6 +31,7 @@ def expect_restores(site, name):
 
 
 def archived_chunks(workspace):
+    """A restore from archived chunks writes nothing until they are thawed, and a new backup does not rely on them."""
     site, bucket = site_with_bucket(workspace)
     site.run("backup create")
     chunks = [key for key in bucket.objects if key.startswith("chunks/")]
@@ -46,6 +47,7 @@ def archived_chunks(workspace):
 
 
 def many_backups(workspace):
+    """Listing backups reads only the catalog, or else all manifests in parallel."""
     site, bucket = site_with_bucket(workspace)
     site.send([("SAVE",)] * 5)
     bucket.requests.clear()
@@ -59,6 +61,7 @@ def many_backups(workspace):
 
 
 def lost_objects(workspace):
+    """A lost label or chunk is written again by the next backup, and the list shows the damage that `verify` has found."""
     store, key = Path(workspace.sub("store")), Path(workspace.path, "key")
     key.write_text("12" * 32)
     site = Place(workspace, "site", "main=%s" % store, settings={"backup.key_file": str(key)})
@@ -81,6 +84,7 @@ def lost_objects(workspace):
 
 
 def plain_store_without_label(workspace):
+    """An unencrypted store that has lost its labels can be restored from, but takes no new backup."""
     store = Path(workspace.sub("store"))
     site = Place(workspace, "site", "main=%s" % store)
     site.send(strings(100) + [("SAVE",)])
@@ -121,6 +125,7 @@ def lifecycle_rule(workspace):
 
 
 def cleaned_directory(workspace):
+    """With `backup.expire_after`, a new backup survives the deletion of all old files in its directory."""
     store = Path(workspace.sub("store"))
     site = Place(workspace, "site", "main=%s" % store)
     site.send(strings(100) + [("SAVE",), ("CONFIG", "SET", "backup.expire_after", "720h")])
@@ -134,6 +139,7 @@ def cleaned_directory(workspace):
 
 
 def backups_carry_the_label(workspace):
+    """Each backup has a copy of the store's label, so an encrypted store stays readable after a key rotation and the loss of its label."""
     store, key = Path(workspace.sub("store")), Path(workspace.path, "key")
     key.write_text("12" * 32)
     site = Place(workspace, "site", "main=%s" % store, settings={"backup.key_file": str(key)})
@@ -153,6 +159,7 @@ def backups_carry_the_label(workspace):
 
 
 def unmounted_share(workspace):
+    """An empty mount point in place of a known store is refused and not written to, until the store is configured anew."""
     mount = workspace.sub("mount")
     site = Place(workspace, "site", "main=" + mount)
     site.run("backup create")
@@ -196,6 +203,7 @@ def late_removal(workspace):
 
 
 def virtual_host(workspace):
+    """`addressing_style = virtual` keeps the bucket out of the path, and an unknown style is refused."""
     site, bucket = site_with_bucket(workspace, more_credentials="addressing_style = virtual\n", prefix="/some/prefix")
     site.run("backup create")
     expect_restores(site, "copy")
@@ -206,6 +214,7 @@ def virtual_host(workspace):
 
 
 def botocore_agrees(workspace):
+    """botocore computes the same signature for every kind of S3 request, in both addressing styles."""
     try:
         from botocore.auth import S3SigV4Auth
         from botocore.awsrequest import AWSRequest
@@ -234,6 +243,7 @@ def botocore_agrees(workspace):
 
 
 def files_of_credentials(workspace):
+    """A credentials file yields only the store's own profile, however it is formatted, and a malformed one is refused."""
     bucket, file, signers = s3_mock.Bucket(SECRET), Path(workspace.path, "credentials"), set()
     bucket.observe = lambda method, target, headers, body: signers.add((headers["authorization"].split("=")[1].split("/")[0], headers["x-amz-security-token"]))
     own = "aws_access_key_id = %s\naws_secret_access_key = %s\nregion = %s\n" % (s3_mock.KEY_ID, SECRET, s3_mock.REGION)
@@ -250,6 +260,7 @@ def files_of_credentials(workspace):
 
 
 def no_conditional_writes(workspace):
+    """A bucket without conditional writes is refused as a new store, but works once it has a label."""
     bucket, directory, conditional = s3_mock.Bucket(SECRET), workspace.sub("store"), []
     bucket.observe = lambda method, target, headers, body: conditional.append("if-none-match" in headers)
     bucket.fault = lambda *_: 501 if conditional[-1] else None

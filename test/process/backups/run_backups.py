@@ -32,6 +32,7 @@ RUNNER = None
 
 
 def everything_comes_back(workspace):
+    """The manual's recipes restore all types, keyspaces, indexes, functions and users into a cluster of another size."""
     store, chance = workspace.sub("store"), random.Random(1)
     old = Place(workspace, "old", "main=" + store, 3)
     kinds = {"orders": "--prefix order: --consensus zab --ranges 2", "gifts": "--prefix order:gift: --sharding whole", "sorted": "--sharding range",
@@ -104,6 +105,7 @@ def databases_and_logins(workspace):
 
 
 def conflicts_with_the_cluster(workspace):
+    """A restore that conflicts with a prefix rule, an index or a keyspace number is refused, and gives no user another keyspace."""
     store = workspace.sub("store")
     old, new = (Place(workspace, name, "main=" + store) for name in ("old", "new"))
     old.run("keyspace create alpha --ranges 1")
@@ -129,6 +131,7 @@ def conflicts_with_the_cluster(workspace):
 
 
 def damage_and_keys(workspace):
+    """A missing or corrupt object, or a wrong encryption key, fails `verify` and `restore` before anything is written."""
     store, key = Path(workspace.sub("store")), Path(workspace.path, "key")
     for encrypted in False, True:
         shutil.rmtree(store)
@@ -178,13 +181,18 @@ def damage_and_keys(workspace):
     site.run("backup verify %s" % site.ids()[-1])
 
 
-def schedules_and_routes(workspace):
+def no_usable_store(workspace):
+    """Without a store the backup commands say what to do, and `config check` refuses a malformed `backup.stores`."""
     bare = Place(workspace, "bare", "")
     expect(all("cairnd backup create" in bare.call(name) for name in ("SAVE", "BGSAVE", "LASTSAVE")), "without a store")
     bare.run("backup create", 1, "names no store")
     for stores in "main", "a=relative", "a=/x a=/y", "a=ftp://127.0.0.1/b", "a=http://127.0.0.1", "a=http://user:pw@127.0.0.1/b":
         write_config(workspace.path + "/bad.yaml", {"data_dir": "data", "backup.stores": stores})
         cairnd("config", "check", workspace.path + "/bad.yaml", code=2, says="backup.stores")
+
+
+def schedules_and_routes(workspace):
+    """SAVE, BGSAVE, the admin routes and a schedule make backups, and a store that has gone causes a warning."""
     store = workspace.sub("store")
     site = Place(workspace, "site", "main=" + store)
     site.send(strings(300, 1000) + [("CONFIG", "SET", "backup.bytes_per_second", 1000)])
@@ -251,6 +259,7 @@ def round_trip(site, alone):
 
 
 def s3_with_faults(workspace):
+    """A backup to S3 retries lost and refused requests, follows no redirect, and continues after a restart of the node."""
     certs = Certs(workspace.path)
     bucket = s3_mock.Bucket(SECRET, (certs.file("node.crt"), certs.file("node.key")))
     url, file = bucket.url + "/some/prefix", credentials(workspace, "wrong")
@@ -275,6 +284,7 @@ def s3_with_faults(workspace):
 
 
 def minio(workspace, program):
+    """An encrypted backup to a real MinIO server is verified and restored, and a wrong secret is reported."""
     port, key = free_base(), Path(workspace.path, "key")
     variables = {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": s3_mock.KEY_ID, "MINIO_ROOT_PASSWORD": SECRET,
                  "MINIO_SITE_REGION": s3_mock.REGION, "HOME": workspace.path, "PATH": os.defpath}
@@ -388,6 +398,7 @@ def a_released_backup(workspace, program):
 
 
 def a_released_backup_changed_in_place(workspace, program):
+    """Values restored from a released build's backup can be changed in place, and survive a restart."""
     store = workspace.sub("store")
     with sized_values() as values:
         old = Place(workspace, "old", "main=" + store, binary=program)
@@ -406,8 +417,8 @@ def a_released_backup_changed_in_place(workspace, program):
 def main():
     global RUNNER
     RUNNER = Runner(__doc__)
-    checks = [everything_comes_back, databases_and_logins, conflicts_with_the_cluster, damage_and_keys, schedules_and_routes, s3_with_faults,
-              moments_under_kills, an_old_backup]
+    checks = [everything_comes_back, databases_and_logins, conflicts_with_the_cluster, damage_and_keys, no_usable_store, schedules_and_routes,
+              s3_with_faults, moments_under_kills, an_old_backup]
     if RUNNER.arguments.full:
         checks += [too_little_room]
     for check in checks:

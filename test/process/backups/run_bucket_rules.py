@@ -113,6 +113,7 @@ def private_and_system_authorities(workspace):
 
 
 def intelligent_tiering(workspace):
+    """A backup uploads a chunk again once the bucket has archived it, and touches no chunk that is still readable."""
     site, bucket = site_with_bucket(workspace)
     bucket.tiering_days = 120
     site.run("backup create")
@@ -137,6 +138,7 @@ def intelligent_tiering(workspace):
 
 
 def retention_under_lock(workspace):
+    """In a bucket with an object lock, retention deletes expired backups after their lock ends, and leaves little behind."""
     site, bucket = site_with_bucket(workspace)
     bucket.lock_days, ever = 3, set()
     for day in range(12):
@@ -155,6 +157,7 @@ def retention_under_lock(workspace):
 
 
 def lock_outlasts_retention(workspace):
+    """Backups that a lock keeps beyond their retention cause a warning and few requests, and are deleted when it ends."""
     site, bucket = site_with_bucket(workspace)
     bucket.lock_days, bucket.lock_answer = 30, s3_mock.R2_LOCK
     site.run("backup create")
@@ -189,6 +192,7 @@ def holds_on_old_backups(workspace):
 
 
 def other_failures_of_retention(workspace):
+    """A missing permission to delete, and locked chunks, each cause a warning that names the reason."""
     site, bucket = site_with_bucket(workspace)
     site.run("backup create")
     site.run("backup schedule --every 1d --keep-last 1")
@@ -250,6 +254,7 @@ def repeated_writes_under_lock(workspace):
 
 
 def key_rotation_under_lock(workspace):
+    """The encryption key can be rotated in a bucket with an object lock, and the old key stops working after the lock ends."""
     key = Path(workspace.path, "key")
     site, bucket = site_with_bucket(workspace, key=key)
     bucket.lock_days = 30

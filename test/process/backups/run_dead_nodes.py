@@ -60,6 +60,7 @@ def zones(workspace, keyspaces):
 
 
 def all_protocols(workspace, index):
+    """While a node is dead, backups, exports and restores work for every protocol, and name the keyspaces that may lack writes."""
     site = zones(workspace, {**WITH_LEADER, **CONVERGENT})
     saved = {name: site.fill(name, strings(20, seed=name) + (every_type("", 3) if name in WITH_LEADER else [])) for name in {**WITH_LEADER, **CONVERGENT}}
     site.run("backup schedule --keep-last 1 --before-flush")
@@ -150,6 +151,7 @@ def unavailable_ranges(workspace):
 
 
 def after_a_backup_without_ranges(workspace):
+    """A backup that lacks ranges does not count for LASTSAVE, and replaces a keyspace only with --allow-missing-ranges."""
     site = zones(workspace, {"other": "--consensus raft"})
     site.run("keyspace create single --ranges 6 --replication-factor 1")
     saved = {name: site.fill(name, strings(100)) for name in ("single", "other")}
@@ -219,6 +221,7 @@ def a_deleted_keyspace_returns(workspace):
 
 
 def a_full_disk_under_one_replica(workspace):
+    """If a full node has the only replica of some ranges, a backup is incomplete and has all other keys."""
     site = zones(workspace, {})
     site.run("keyspace create single --ranges 6 --replication-factor 1")
     site.run("keyspace create lone --ranges 6 --replication-factor 1 --consensus quorum")
@@ -250,6 +253,7 @@ def a_hint_on_a_dead_node(workspace):
 
 
 def a_schedule_goes_on(workspace):
+    """A schedule keeps making backups while a node is dead, and keeps the last complete one."""
     site = zones(workspace, {"sites": CONVERGENT["sites"]})
     site.fill("sites", strings(5))
     site.run("backup create", says="is complete")

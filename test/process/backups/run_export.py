@@ -30,6 +30,7 @@ def admin(node):
 
 
 def out_and_back(workspace, program, target, count, settings):
+    """An export of all types loads into the target server with equal contents, and that server's own file imports again."""
     cluster = Cluster(workspace.path, 3, settings).start()
     node, file = cluster.nodes[1], Path(workspace.sub("files"), "dump.rdb")
     has_expiries = target not in ("redis-7.0", "redis-7.2", "valkey-8")
@@ -55,6 +56,7 @@ def out_and_back(workspace, program, target, count, settings):
 
 
 def recipes(workspace):
+    """The manual's export commands give a file that Redis loads, and replication commands are refused with advice."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with node.client_connection() as client:
         run_all(client, every_type("", 5) + [("FUNCTION", "LOAD", LIBRARY)])
@@ -161,6 +163,7 @@ def ask_for_file(node):
 
 
 def interruptions(workspace):
+    """An export to a slow reader keeps its snapshot in bounded memory, and a failed export leaves the old file alone."""
     cluster = Cluster(workspace.path, 3, FEW_RANGES).start()
     node, file = cluster.nodes[0], Path(workspace.sub("files"), "dump.rdb")
     with node.client_connection(120) as client:
@@ -188,6 +191,7 @@ def interruptions(workspace):
 
 
 def user_and_tls(workspace):
+    """An export over TLS works only for a user who may read all keys and run SYNC."""
     certs = Certs(workspace.path)
     node = TlsCluster(workspace.path, 1, {**FEW_RANGES, "tls.dir": certs.dir}).start().nodes[0]
     file = Path(workspace.sub("files"), "dump.rdb")

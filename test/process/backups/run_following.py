@@ -47,6 +47,7 @@ def mixed(prefix):
 
 
 def append_only(workspace, settings):
+    """The import of an append-only directory gives the contents of the Redis that wrote it."""
     node = Cluster(workspace.path, 1, {**SMALL_PIECES, **settings}).start().nodes[0]
     with redis(workspace, "--appendonly", "yes", "--aof-timestamp-enabled", "yes") as old, node.client_connection() as new:
         run_all(old, every_type("large:", 400) + [("FUNCTION", "LOAD", LIBRARY), ("SELECT", 2), ("SET", "flushed", 1), ("BGREWRITEAOF",)])
@@ -69,6 +70,7 @@ def append_only(workspace, settings):
 
 
 def odd_files(workspace):
+    """Malformed append-only files are refused before any write, and a repeated import applies each command once."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     file = Path(workspace.path, "file")
 
@@ -105,6 +107,7 @@ def odd_files(workspace):
 
 
 def followed_keyspace(workspace):
+    """A keyspace that follows an import refuses client writes, and applies each offset once, also after a failover."""
     cluster = Cluster(workspace.path, 3, FEW_RANGES).start()
     leader = cluster.leader_of("k")
     node = next(node for node in cluster.nodes if node is not leader)
@@ -175,6 +178,7 @@ def writes(ports_of_key, at_once=20):
 
 
 def live_under_kills(workspace, victims, program="redis-server"):
+    """A live import ends with equal contents and one full sync, although its process, link or nodes fail meanwhile."""
     cluster = Cluster(workspace.path, 3, SMALL_PIECES).start()
     nodes = to(*cluster.nodes)
     with redis(workspace, program=program) as old, contextlib.ExitStack() as stack:
@@ -229,6 +233,7 @@ def live_under_kills(workspace, victims, program="redis-server"):
 
 
 def beginning_again(workspace):
+    """A live import starts over after SWAPDB or a lost backlog, and reaches equal contents."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with redis(workspace, "--repl-backlog-size", "16kb", "--repl-diskless-sync", "no") as old, following(workspace, old, to(node)) as importer:
         try:
@@ -296,6 +301,7 @@ def tls_and_replica(workspace):
 
 
 def redis_cluster(workspace):
+    """A live import from Redis Cluster starts over when a slot changes its shard, and continues after a failover."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with contextlib.ExitStack() as stack:
         buses = [free_base() for _ in range(4)]
@@ -336,6 +342,7 @@ def redis_cluster(workspace):
 
 
 def given_files(workspace, folder):
+    """Each append-only file in the folder imports with the contents that a real server loads from it."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     for path in sorted(Path(folder).glob("*.aof*")):
         with node.client_connection() as new:

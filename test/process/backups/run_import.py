@@ -66,6 +66,7 @@ CHANGES = [("APPEND string x", "another value"), ("LSET list -1 x", "other eleme
 
 
 def types_and_differences(workspace):
+    """An RDB file with all types imports exactly, `verify` names each later change, and --existing decides about present keys."""
     node = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0]
     commands = every_type("small:", 5) + every_type("large:", 1200) + [("FUNCTION", "LOAD", LIBRARY), ("SELECT", 3), ("SET", "small:string", 3)]
     with saved(workspace, commands) as (old, file), node.client_connection() as new:
@@ -99,6 +100,7 @@ def types_and_differences(workspace):
 
 
 def prefix_rules(workspace):
+    """An import follows prefix rules, and is refused before any write if a rule leads to a conflict or to a quorum keyspace."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     for words in "orders --number=5 --prefix=order: --ranges=1", "carts --prefix=cart: --consensus=quorum --ranges=1":
         cairnd("keyspace", "create", *words.split(), "--config", node.file)
@@ -115,6 +117,7 @@ def prefix_rules(workspace):
 
 
 def bad_input(workspace, step):
+    """Truncated or corrupt files and wrong options are refused, and nothing is written."""
     node = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0]
     bad = Path(workspace.path, "bad")
 
@@ -152,6 +155,7 @@ def bad_input(workspace, step):
 
 
 def user_and_tls(workspace):
+    """Import and verify work over TLS for users with the needed permissions, and report an unknown CA or a denial."""
     certs = Certs(workspace.path)
     node = TlsCluster(workspace.path, 1, {**FEW_RANGES, "tls.dir": certs.dir}).start().nodes[0]
     password = Path(workspace.path, "password")
@@ -255,6 +259,7 @@ def loaded(workspace, path):
 
 
 def given_files(workspace, folder, settings):
+    """Each RDB file in the folder imports with the contents that a real server loads from it."""
     node = Cluster(workspace.path, 1, settings).start().nodes[0]
     for path in sorted(Path(folder).glob("*.rdb")):
         with node.client_connection() as new, loaded(workspace, path) as old:

@@ -91,6 +91,7 @@ def commands_in_parts(workspace):
 
 
 def a_million_arguments(workspace):
+    """Commands beyond the argument or size limit are imported in parts, and a stream entry that cannot be divided is left out."""
     node, count = one_node(workspace), 1_100_000
     indivisible = encode("XADD", "wide", "1-1", *[1] * count)
     bitmap = b"a" + bytes(33 << 20) + b"z"
@@ -109,6 +110,7 @@ def a_million_arguments(workspace):
 
 
 def late_field_expiries(workspace):
+    """A field expiry in a file that lies beyond Cairn's limit is imported as that limit."""
     node = one_node(workspace)
     fields = b"\x02\x01f\x01v" + struct.pack("<Q", YEAR_9999) + b"\x01g\x01w" + struct.pack("<Q", LATER)
     file = rdb_file(workspace, b"VALKEY080", b"\x16\x01h" + fields)
@@ -123,6 +125,7 @@ def late_field_expiries(workspace):
 
 
 def late_field_expiries_of_valkey(workspace, program):
+    """A field expiry beyond Cairn's limit becomes that limit, whichever command of a live Valkey has set it."""
     node = one_node(workspace)
     with redis(workspace, program=program) as old, node.client_connection() as new:
         run_all(old, [("HSETEX", "copied", "EXAT", YEAR_9999 // 1000, "FIELDS", 1, "f", 1)])
@@ -142,6 +145,7 @@ def late_field_expiries_of_valkey(workspace, program):
 
 
 def newer_formats(workspace):
+    """Files of later RDB versions import, and an unknown value or record type is named in the error."""
     node, known = one_node(workspace), b"\0\x01k\x01v"
     for head in b"REDIS0015", b"REDIS0042", b"VALKEY081":
         cairnd("import", to(node), rdb_file(workspace, head, b"\xfa\x03new\x04note" + known), "--existing=replace", says="imported 1 key")
@@ -162,6 +166,7 @@ def newer_formats(workspace):
 
 
 def read_only_advice(workspace):
+    """A failed import says that the keyspace is read-only exactly when it is."""
     node = one_node(workspace)
 
     def expect_advice(is_read_only, *words):

@@ -39,6 +39,7 @@ def monitored(workspace, program):
 
 
 def switch_under_sentinel(workspace, program="redis-server"):
+    """`--switch` is refused while a Sentinel watches the source, and works after the source is removed from it."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with monitored(workspace, program) as (old, _, sentinel), node.client_connection() as new:
         run_all(old, [("ACL", "SETUSER", "ada", "on", ">pw", "~*", "+@all", "-pubsub")])
@@ -77,6 +78,7 @@ def replaced_master(workspace, program="redis-server"):
 
 
 def hidden_facts(workspace):
+    """A source that hides INFO fields or commands is imported completely or refused, and never taken for empty."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     hidden = {b"# Keyspace": b"#", b"db0:keys": b"#", b"db3:keys": b"#", b"cluster_enabled": b"#", b"master_repl_offset": b"#"}
     with redis(workspace, "--rename-command", "PEXPIRETIME", "") as old, rewritten(old.port, hidden) as source, node.client_connection() as new:
@@ -130,6 +132,7 @@ def unknown_commands(workspace):
 
 
 def incomplete_files(workspace):
+    """An append-only import is refused if a command's keys are unknown or the base file is empty."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     folder = Path(workspace.sub("folder"))
     increment = folder / "a.1.incr.aof"

@@ -51,6 +51,7 @@ def commands(*lines):
 
 
 def payloads(workspace):
+    """RESTORE takes the payloads of JSON documents and time series, and refuses corrupt ones without changing the old key."""
     with Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0].client_connection() as client:
         def restore(key, dumped):
             return client("RESTORE", key, 0, payload(dumped), "REPLACE")
@@ -118,6 +119,7 @@ def module_file(samples):
 
 
 def import_of_a_file(workspace):
+    """An RDB file with documents, series and indexes imports, and `verify` names each later change."""
     node, samples = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0], random_samples(7000)
     file = written(workspace, module_file(samples))
     cairnd("import", to(node), file, says="imported 10 keys")
@@ -153,6 +155,7 @@ def master(copy, stream, version=b"8.2.0"):
 
 
 def import_of_commands(workspace, live):
+    """Module commands from a file or a live source are applied, and unsupported ones leave their keys out."""
     node, samples = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0], random_samples(7000)
     copy = module_file(samples)[:-9] + record("filter", records.value("MBbloom--", 4, [1])) + record("odd", document("1", 2)) + b"\xff" + bytes(8)
     stream = commands(
@@ -174,6 +177,7 @@ def import_of_commands(workspace, live):
 
 
 def what_is_left_out(workspace):
+    """Module data that Cairn cannot hold fails the import before any write, unless --skip-unsupported leaves it out."""
     cluster = Cluster(workspace.path, 1, FEW_RANGES).start()
     node = cluster.nodes[0]
     apart = [record("raw", series("raw", [(1, 1.0)], rules=[("sum", 10, 3, [1.0])])), record("sum", series("sum", [], source="raw"))]
@@ -193,6 +197,7 @@ def what_is_left_out(workspace):
 
 
 def commands_that_fail_or_are_left_out(workspace):
+    """A module command that fails changes nothing, and --skip-unsupported leaves out those beyond Cairn's limits."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with node.client_connection() as client:
         file = written(workspace, commands("TS.CREATE meter", "TS.MADD meter 1000 5", "TS.MADD meter 1000 7 meter 2000 8"))
@@ -214,6 +219,7 @@ def commands_that_fail_or_are_left_out(workspace):
 
 
 def emptied_documents(workspace):
+    """A document that JSON.DEL has emptied is kept or deleted as the source's version would do."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     stream = commands('JSON.SET cart $ {"pen":1}', "PEXPIREAT cart %d" % LATER, "JSON.DEL cart $.pen", "JSON.SET list $ [1,2]", "JSON.FORGET list $[*]",
                       'JSON.SET part $ {"a":{"b":1},"c":1}', "JSON.DEL part $..b", "JSON.DEL part .c", "JSON.SET gone $ {}",
@@ -231,6 +237,7 @@ def emptied_documents(workspace):
 
 
 def exports(workspace):
+    """An export holds JSON documents only for targets that read them, and loses no other module key without --lossy."""
     node, file = Cluster(workspace.path, 3, FEW_RANGES).start().nodes[1], Path(workspace.sub("files"), "dump.rdb")
     with node.client_connection() as client:
         run_all(client, [("JSON.SET", "small", "$", json.dumps(SMALL)), ("JSON.SET", "large", "$", json.dumps(LARGE)), ("PEXPIREAT", "large", LATER),
@@ -254,6 +261,7 @@ def exports(workspace):
 
 
 def scan_of_another_cairn(workspace):
+    """`import --scan` copies a large document and a Bloom filter from another Cairn, and `verify` notices a later change."""
     old, new = (Cluster(workspace.sub(name), 1, settings).start().nodes[0] for name, settings in (("old", FEW_RANGES), ("new", SMALL_PIECES)))
     origin = "--from=redis://127.0.0.1:%d" % old.client
     with old.client_connection() as there, new.client_connection() as here:
@@ -281,6 +289,7 @@ def backups(workspace, largest):
 
 
 def below_the_level(workspace, released):
+    """Below cluster level 20, imports, restores and commands that need that level are refused and say so."""
     store = workspace.sub("store")
     Place(workspace, "later", "main=" + store).send([("JSON.SET", "doc", "$", "1"), ("SAVE",)])
     site = Place(workspace, "site", "main=" + store, 3, {"cluster.upgrade_delay": "1h"}, released)

@@ -52,6 +52,7 @@ def dumps(site, keyspace):
 
 
 def same_bits(workspace):
+    """After a restore, DUMP gives the same bytes for unusual values of every type, small and large."""
     store, chance = workspace.sub("store"), random.Random(1)
     old, new = (Place(workspace, name, "main=" + store) for name in ("old", "new"))
     old.run("keyspace create metrics --retention 30d --ranges 1")

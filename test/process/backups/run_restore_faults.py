@@ -51,6 +51,7 @@ class Restore:
 
 
 def store_goes_away(workspace):
+    """A restore waits out an outage of its store and a restart, and its keyspace refuses writes until it ends or is cancelled."""
     restore = Restore(workspace, 1, strings(600))
     site, over = restore.site, restore.fail_once_keys_arrive("copy")
     database = site.number("copy")

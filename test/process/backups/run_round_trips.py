@@ -114,6 +114,7 @@ def expect_contents(site, wanted, way):
 
 
 def round_trip(seed, is_full, workspace):
+    """Random values of all kinds and sizes are equal after an export and import, and after a backup and restore."""
     chance, file = random.Random(seed), Path(workspace.sub("files"), "dump.rdb")
     site = Place(workspace, "site", "main=" + workspace.sub("store"))
     for kind, size in random_values(chance, is_full):
@@ -167,6 +168,7 @@ def series_and_filters_move(workspace):
 
 
 def convergent_keys_move(workspace):
+    """The keys of eventually consistent keyspaces are exported and imported, and `verify` counts later changes."""
     chance, file = random.Random(1), Path(workspace.sub("files"), "dump.rdb")
     old, new = Place(workspace, "old", ""), Place(workspace, "new", "")
     for number, options in enumerate(("quorum --siblings --prefix cart:", "sites"), 1):
@@ -186,6 +188,7 @@ def convergent_keys_move(workspace):
 
 
 def string_above_a_lowered_limit(workspace):
+    """An import of a string above `limits.value_max` names the key and the setting, and writes nothing."""
     old, new = Place(workspace, "old", ""), Place(workspace, "new", "", settings={"limits.value_max": "64KiB"})
     file = Path(workspace.sub("files"), "dump.rdb")
     old.send([("SET", "long", random.Random(1).randbytes(100_000))])
@@ -230,6 +233,7 @@ def sizes_by_form(site):
 
 
 def restored_sizes(workspace):
+    """No stored form of a value takes much more space after a restore than before."""
     chance, store = random.Random(1), workspace.sub("store")
     old, new = (Place(workspace, name, "main=" + store) for name in ("old", "new"))
     for form, (kind, size, keys) in STORED_FORMS.items():
@@ -246,6 +250,7 @@ def restored_sizes(workspace):
 
 
 def copies_stay_sparse(workspace):
+    """A sparse bitmap stays sparse through COPY, BITOP, RESTORE, an export and every kind of import."""
     chance, file = random.Random(1), Path(workspace.sub("files"), "dump.rdb")
     site = Place(workspace, "site", "")
     values = {"%d" % length: scattered_bits(chance, length, 3) for length in (12_000, 1_000_000, 8 * MIB, 40 * MIB)}
@@ -279,6 +284,7 @@ def copies_stay_sparse(workspace):
 
 
 def restore_into_a_cache(workspace):
+    """A restore into a keyspace with a size limit keeps all keys that fit, and warns if the backup is larger."""
     site, chance = Place(workspace, "site", "main=" + workspace.sub("store"), 2), random.Random(1)
     restore = "backup restore %s --keyspace default --replace --yes"
     site.send([("CONFIG", "SET", "maxmemory", "2mb", "maxmemory-policy", "allkeys-lru"),
@@ -292,6 +298,7 @@ def restore_into_a_cache(workspace):
 
 
 def sparse_convergent_string(workspace):
+    """A string of mostly zeros in a quorum keyspace is equal after a restore."""
     site, value = Place(workspace, "site", "main=" + workspace.sub("store")), b"bits".center(2 * MIB, b"\0")
     site.run("keyspace create carts --consensus quorum --ranges 1")
     site.send([("SELECT", site.number("carts")), ("SET", "key", value)])

@@ -25,6 +25,7 @@ def change_in_steps(site, steps):
 
 
 def omitted_flags_keep_their_values(workspace):
+    """`backup schedule` changes only the settings that it names, and a refused command changes none."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"))
     change_in_steps(site, [
         ("--every 6h --keep-last 4", {"every": "6h", "keep_last": 4}), ("--keep-last 7", {"keep_last": 7}), ("--before-flush", {"before_flush": True}),
@@ -46,6 +47,7 @@ def omitted_flags_keep_their_values(workspace):
 
 
 def a_time_of_day_outlasts_a_manual_backup(workspace):
+    """A manual backup and a restart do not move a schedule's time of day."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"))
     due = (datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(hours=5)).replace(second=0, microsecond=0)
     site.run("backup schedule --at " + due.strftime("%H:%MZ"), says=due.strftime("%Y-%m-%dT%H:%M:00Z"))
@@ -56,6 +58,7 @@ def a_time_of_day_outlasts_a_manual_backup(workspace):
 
 
 def a_later_backup_in_the_minute_is_named(workspace):
+    """If `restore --at` finds no backup up to a whole minute, it names one from later in that minute."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"))
     site.run("backup schedule --before-flush")
     site.send([("SET", "a", 1), ("FLUSHALL",), ("SAVE",)])
@@ -68,6 +71,7 @@ def a_later_backup_in_the_minute_is_named(workspace):
 
 
 def with_an_older_node(workspace, released):
+    """`backup schedule` changes single settings on a released node too, and refuses --at there."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), binary=released)
     steps = [("--every 6h --keep-last 4", {"every": "6h", "keep_last": 4}), ("--keep-last 7 --at off", {"keep_last": 7}), ("--every off", {"every": None})]
     expected = {}

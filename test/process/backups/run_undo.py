@@ -52,6 +52,7 @@ def wait_until_idle(site):
 
 
 def flushall_is_undone(workspace):
+    """With --before-flush, a restore undoes FLUSHALL in all keyspaces, and that restore can itself be undone."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), 3)
     site.run("keyspace create orders --prefix order: --ranges 2")
     site.run("keyspace create carts --consensus quorum --ranges 1")
@@ -90,6 +91,7 @@ def flushall_is_undone(workspace):
 
 
 def databases_of_one_range(workspace):
+    """In a whole keyspace, a restore undoes FLUSHDB, and a flush in MULTI or a script is refused."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), settings={"cluster.sharding": "whole"})
     site.send([("SET", "a", 0), ("SELECT", 3), ("SET", "a", 3)])
     site.run("backup schedule --before-flush")
@@ -102,6 +104,7 @@ def databases_of_one_range(workspace):
 
 
 def nothing_goes_without_its_backup(workspace):
+    """A flush, deletion or replacement removes nothing if its safety backup fails or is cancelled."""
     store = HeldStore(workspace)
     site = store.site
     site.run("keyspace create orders --ranges 1")
@@ -153,6 +156,7 @@ def nothing_goes_without_its_backup(workspace):
 
 
 def a_deleted_keyspace_returns(workspace):
+    """Deleting a keyspace waits for its safety backup, from which the keyspace returns with its prefix rule."""
     store = HeldStore(workspace)
     site = store.site
     site.run("keyspace create orders --prefix order: --ranges 1")
@@ -263,6 +267,7 @@ def a_feed_hides_no_backup(workspace):
 
 
 def a_later_rule_blocks_only_its_own_keys(workspace):
+    """A prefix rule made after a backup blocks the restore only if the backup has keys with that prefix."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), settings={"cluster.ranges": 1})
     site.send([("SET", "user:1", "ada"), ("SET", "log:1", 1), ("SAVE",), ("DEL", "log:1"), ("SAVE",), ("DEL", "user:1")])
     without_logs, with_logs = site.ids()
@@ -295,6 +300,7 @@ def replaced_keys_count_as_room(workspace):
 
 
 def a_backup_does_without_a_full_node(workspace):
+    """A backup has all keys although one node's disk is full."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), 3)
     site.run("keyspace create carts --consensus quorum --ranges 1")
     site.send(strings(4200, 16_000))
@@ -417,6 +423,7 @@ def the_page_on_repairing_is_right(workspace):
 
 
 def a_schedule_keeps_the_last_good_backup(workspace):
+    """After a keyspace has lost its keys, retention keeps the last backup that has them."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"))
     site.run("keyspace create small --ranges 1")
     site.send([*strings(1000), ("SELECT", site.number("small")), *strings(10)])
@@ -437,6 +444,7 @@ def a_schedule_keeps_the_last_good_backup(workspace):
 
 
 def many_backups_cost_no_more(workspace):
+    """A new backup reads only a few of the earlier manifests, and retention deletes unused chunks."""
     store = HeldStore(workspace, settings={"cluster.ranges": 1})
     site, bucket = store.site, store.bucket
     site.send([("SET", "a", 1), *[("SAVE",)] * 14])
@@ -524,6 +532,7 @@ def flushes_under_load_and_kills(workspace):
 
 
 def a_flush_without_a_majority(workspace):
+    """A flush whose safety backup loses the majority is refused, and removes nothing later."""
     store = HeldStore(workspace, 3)
     site = store.site
     site.send(strings(20))
@@ -648,6 +657,7 @@ def a_dying_replica_stops_the_writes_of_a_replacement(workspace):
 
 
 def a_removed_replica_stops_no_replacement(workspace):
+    """A dead replica of a quorum keyspace blocks a replacing restore only until its node is decommissioned."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), 4, {"cluster.ranges": 1})
     site.run("keyspace create carts --consensus quorum --ranges 4")
     carts = site.number("carts")
@@ -664,6 +674,7 @@ def a_removed_replica_stops_no_replacement(workspace):
 
 
 def during_an_upgrade(workspace, released):
+    """--before-flush and --replace wait for cluster level 21, and then restore a backup of the released build."""
     site = Place(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.upgrade_delay": "1s"}, released)
     site.send([*strings(100), ("SAVE",)])
     before = site.contents(0)

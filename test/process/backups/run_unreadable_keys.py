@@ -20,6 +20,7 @@ SOUND_KEYS = 8
 
 
 def make_golden(workspace, program):
+    """Rewrites the stored data directory and backup, in which a released build has left two unreadable keys."""
     store = workspace.sub("store")
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": 16, "backup.stores": "main=" + store}, program).start()
     with cluster.nodes[0].client_connection(60) as client:
@@ -49,6 +50,7 @@ def old_site(workspace, level=14):
 
 
 def exports(workspace):
+    """An export names the unreadable keys and fails, but its file has all other keys."""
     site, file = old_site(workspace), Path(workspace.sub("files"), "dump.rdb")
     names_both(site.run("export %s --for redis-7.0 %s" % (source(site.asked), file), 1, "lacks 2 unreadable keys"))
     by_cli = file.with_name("cli.rdb")
@@ -59,6 +61,7 @@ def exports(workspace):
 
 
 def backups(workspace):
+    """Backups, verifications and restores name the unreadable keys, keep all others, and do not displace an earlier backup."""
     site = old_site(workspace)
     old, = site.ids()
     names_both(site.run("backup verify --deep", 1))

@@ -51,6 +51,7 @@ def comparable(client, field_expiries):
 
 
 def every_form(workspace, program, tables, foreign=""):
+    """Every form of every write command gives equal contents through a live import, or its key is listed as left out."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     forms = write_forms.forms(*tables, foreign)
     left_out = Path(workspace.path, "left-out")
@@ -78,6 +79,7 @@ def every_form(workspace, program, tables, foreign=""):
 
 
 def left_out_keys(workspace):
+    """Keys that derive from a left-out value are left out and listed too, also across restarts of the importer."""
     node = Cluster(workspace.path, 1, SMALL_PIECES).start().nodes[0]
     file = Path(workspace.path, "left-out")
     options = to(node), "--skip-unsupported"
@@ -113,6 +115,7 @@ def left_out_keys(workspace):
 
 
 def key_stays_absent(workspace, program, commands, wanted):
+    """A key that these commands delete, or replace with an unsupported value, does not exist after the import."""
     node, bus = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0], free_base()
     with redis(workspace, "--cluster-enabled", "yes", "--cluster-port", bus, "--cluster-announce-ip", "127.0.0.1", program=program) as old:
         old("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -125,6 +128,7 @@ def key_stays_absent(workspace, program, commands, wanted):
 
 
 def refused_write(workspace):
+    """A write beyond Cairn's limits ends a live import with advice, and --skip-unsupported then leaves its key out."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with redis(workspace) as old, node.client_connection() as new, following(workspace, old, to(node)) as importer:
         try:
@@ -196,6 +200,7 @@ def relay(port, at_pause):
 
 
 def failed_switch(workspace):
+    """A switch that fails or is interrupted lets the source take writes again, and can be repeated."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with redis(workspace) as old, relay(old.port, lambda: node.process.send_signal(signal.SIGSTOP)) as source, Client(old.port, 20) as writer:
         run_all(old, [("SET", "a", 1)])
@@ -213,6 +218,7 @@ def failed_switch(workspace):
 
 
 def scan_without_functions(workspace):
+    """If the source hides FUNCTION, `import --scan` fails only when it has libraries, unless they are left out."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with redis(workspace, "--rename-command", "FUNCTION", "hidden") as old, node.client_connection() as new:
         run_all(old, [("SET", "a", 1)])

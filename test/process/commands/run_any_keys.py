@@ -63,6 +63,7 @@ def ordered_database(cluster):
 
 
 def equal(workspace, sharding, wanted, sizes):
+    """Random commands on keys of different ranges get the replies of Redis."""
     cluster = start(workspace, sharding)
     database, compared = ordered_database(cluster) if sharding == "range" else 0, 0
     with redis_port(beside=cluster.ports()[0]) as reference:
@@ -93,6 +94,7 @@ def equal(workspace, sharding, wanted, sizes):
 
 
 def woken(workspace, sharding):
+    """A client that blocks on keys of different ranges is woken as in Redis."""
     # The short wait of the second connection gives the first one time to block. Nothing depends on that.
     scenes = [["b 1 " + command for command in BEFORE_WAITS] + ["a 0 " + wait, "b 1 BLPOP nothing 0.01", "b 1 " + end, "a 1", "c 1 " + look]
               for wait, end, look in WAITS]
@@ -108,6 +110,7 @@ def woken(workspace, sharding):
 
 
 def faults(workspace, sharding, rounds, seconds):
+    """The history of cross-range transactions stays valid while ranges change and leaders are killed or paused."""
     cluster = start(workspace, sharding)
     load, chance, struck = Load(cluster.ports(), workspace.path, 12), random.Random(1), collections.Counter()
     end = time.monotonic() + seconds
@@ -129,6 +132,7 @@ def faults(workspace, sharding, rounds, seconds):
 
 
 def merges(workspace, rounds):
+    """The history of transactions stays valid while their range splits and merges, also if its leader is killed."""
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 1, "cluster.balance": False}).start()
     load = Load(cluster.ports(), workspace.path, 12)
 
@@ -186,6 +190,7 @@ def write_all(port, keys):
 
 
 def locks(workspace, sharding, rounds):
+    """The locks of a killed or paused coordinator are released in time, and its transactions stay atomic."""
     cluster, waits = start(workspace, sharding), []
     for number in range(rounds):
         victim, other, pauses = cluster.nodes[number % 3], cluster.nodes[(number + 1) % 3], number % 2
@@ -217,6 +222,7 @@ SLOW = """local function now() local t = redis.call('TIME') return t[1] + t[2] /
 
 
 def given_up(workspace):
+    """A cross-range write that waits for a lock is not applied after its client has closed the connection."""
     node = start(workspace, "hash").nodes[0]
     with node.client_connection() as holder, node.client_connection() as closing:
         holder.send("EVAL", SLOW, 1, "b")
@@ -230,6 +236,7 @@ def given_up(workspace):
 
 
 def stops(workspace, rounds):
+    """A node that is stopped in order finishes the transactions that it coordinates, without an error for any client."""
     cluster = start(workspace, "hash")
     owned = {cluster.leader_of("busy%d" % i).number: "busy%d" % i for i in range(30)}
     for number in range(rounds):
@@ -260,6 +267,7 @@ def transactions_text(node, *options):
 
 
 def shown(workspace):
+    """The slow log, the admin API, INFO, the metrics and the command line agree about transactions and their hottest locks."""
     cluster = start(workspace, "hash")
     node = cluster.nodes[0]
 
@@ -312,6 +320,7 @@ def shown(workspace):
 
 
 def stay(workspace):
+    """While a participant is paused, the admin API shows the age of the open intents and names the missing node."""
     cluster = Cluster(workspace.path, 3, {"cluster.replication_factor": 1}).start()
     node, victim = cluster.nodes[0], cluster.nodes[2]
 

@@ -71,6 +71,7 @@ def play(ports, scene, proto):
 
 
 def scenes(workspace):
+    """Sequences of blocking commands get the replies of Redis through each node."""
     ports = start(workspace).ports()
     with redis_port(beside=ports[0]) as port:
         for scene, first in itertools.product(SCENES, range(3)):
@@ -82,6 +83,7 @@ def scenes(workspace):
 
 
 def endings(workspace):
+    """A blocked client that times out, is unblocked, killed or disconnected takes no element afterwards."""
     for port in start(workspace).ports():
         client = Client(port)
         replies = client.pipeline([("RPUSH", "a", 1), ("BLPOP", "a", 0), ("BLPOP", "a", 0.05), ("EXISTS", "a")])
@@ -99,6 +101,7 @@ def endings(workspace):
 
 
 def copies(workspace):
+    """WAIT and WAITAOF count the replicas that have a write, and WAIT blocks until a dead one has caught up."""
     cluster = Cluster(workspace.path).start()
     leader = cluster.leader_of("k")
     near, far = (node for node in cluster.nodes if node is not leader)
@@ -122,6 +125,7 @@ def block_in_own_millisecond(port, command):
 
 
 def leader_changes(workspace):
+    """Blocked clients keep waiting, in their order, when the leader is killed or stopped."""
     cluster = start(workspace)
     for number, end in enumerate(("kill", "terminate"), 1):
         leader = cluster.leader_of("a")
@@ -184,6 +188,7 @@ class Queue:
 
 
 def kills(workspace, rounds, steady):
+    """Consumers of a queue get no element twice while leaders are killed, and lose one only with an unknown outcome."""
     cluster = start(workspace)
     queue = Queue(cluster.ports(), steady)
     for _ in range(rounds):

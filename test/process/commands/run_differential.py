@@ -13,6 +13,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 
 
 def compare(workspace, nodes, commands, seed, settings=None, program="redis-server"):
+    """Random commands get the replies of Redis, and at least half of them meet an existing key."""
     cluster = Cluster(workspace.path, nodes, settings).start()
     done = subprocess.run([sys.executable, os.path.join(HERE, "differential.py"), "--commands", str(commands), "--seed", str(seed), "--redis", program,
                            "--cairn", ",".join("127.0.0.1:%d" % p for p in cluster.ports())],

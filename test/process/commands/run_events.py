@@ -148,6 +148,7 @@ def flush(cluster):
 
 
 def random_commands(workspace, rounds):
+    """Random commands send the same keyspace events as in Redis."""
     with pair_of_servers(workspace) as (cluster, pair):
         for seed in range(rounds):
             rng = random.Random(seed)
@@ -195,6 +196,7 @@ def split(text):
 
 
 def scenes(workspace):
+    """Expiries, RESTORE, blocking commands and each class of notification send the same events as in Redis."""
     with pair_of_servers(workspace) as (cluster, pair):
         def compare(what, play):
             pair.both([["FLUSHALL"]])
@@ -244,6 +246,7 @@ FIELD_EVENTS = [("HSET h a 1 b 2 c 3 d 4", "new hset"), ("HEXPIRE h 999 FIELDS 2
 
 
 def fields(workspace):
+    """Commands on expiring hash fields, and the expiry of fields, send the expected events."""
     server = listen(Cluster(workspace.path, 3, {"cluster.sharding": "whole"}).start(), "EAn")
     for text, wanted in FIELD_EVENTS:
         found = server.named(text.split())
@@ -256,6 +259,7 @@ def fields(workspace):
 
 
 def expiry(workspace):
+    """Each key that expires sends exactly one event, whether it is in memory, on disk or from before a restart."""
     cluster = Cluster(workspace.path, 3, SMALL_CACHES).start()
     kinds = [["SET", "x" * 200], ["HSET", "f", "x" * 5000], ["RPUSH", *["x" * 100] * 20], ["ZADD", "1", "x"]]
     for name, seconds in (("memory", 0.3), ("disk", 1), ("restart", 10)):

@@ -49,6 +49,7 @@ def coordinator_fails(workspace):
 
 
 def long_script_under_backups(workspace):
+    """A long cross-range script finishes although scheduled backups complete meanwhile."""
     cluster = Cluster(workspace.path, 1, {**SETTINGS, "backup.stores": "main=" + workspace.sub("store")}).start()
     node = cluster.nodes[0]
     cairnd(node, "backup", "schedule", "--every", "1s", "--keep-last", "100")

@@ -35,6 +35,7 @@ def load(client, names, *options):
 
 
 def counts(workspace):
+    """The counts of keys and expiries stay exact through overwrites, deletions, a failover and a restart."""
     cluster = Cluster(workspace.path, 3).start()
     names = ["k%d" % i for i in range(20000)]
     with cluster.nodes[0].client_connection(30) as client:
@@ -57,6 +58,7 @@ def counts(workspace):
 
 
 def expiry(workspace):
+    """Keys that expire together are deleted and leave the counts, although no client asks for them."""
     cluster = Cluster(workspace.path, 3).start()
     with cluster.nodes[0].client_connection(30) as client:
         load(client, ["stays%d" % i for i in range(100)])

@@ -45,6 +45,7 @@ def drawn_command(chance):
 
 
 def thresholds(workspace, rounds):
+    """Random commands on strings near the sizes where their stored form changes get the replies of Redis."""
     cold = {"storage.block_cache_bytes": "256KiB", "storage.hot_row_bytes": 0}
     site, chance = Place(workspace, "site", "main=" + workspace.sub("store"), settings=cold), random.Random(1)
     with RedisServer(workspace.sub("redis")) as redis, Client(redis.port) as theirs, site.asked.client_connection(60) as ours:
@@ -64,6 +65,7 @@ def move_to_new_leader(site, span):
 
 
 def sparse_bitmaps(workspace):
+    """Huge sparse bitmaps answer as in Redis, also after their ranges have moved and after a restore."""
     store, chance = "main=" + workspace.sub("store"), random.Random(2)
     old, new = Place(workspace, "old", store, 4), Place(workspace, "new", store)
     bits = [2**28 - 1, 2**28, *(chance.randrange(2**28 + 2**20) for _ in range(200))]

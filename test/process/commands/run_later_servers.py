@@ -78,6 +78,7 @@ class LaterComparison(Comparison):
 
 
 def beside(workspace, variable, scene):
+    """Runs a scene on a cluster and on the later Redis or Valkey that the variable names."""
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES}).start()
     with redis_port(os.environ[variable]) as port:
         scene(cluster.ports(), port)

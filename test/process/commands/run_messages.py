@@ -45,12 +45,14 @@ def start(workspace, **settings):
 
 
 def scenes(workspace):
+    """Sequences of Pub/Sub and client tracking commands get the replies of Redis."""
     ports = start(workspace, **{"cluster.sharding": "whole"}).ports()
     compare(ports, SCENES)
     compare(ports, TRACKING, [3])
 
 
 def monitor(workspace):
+    """MONITOR on each node prints the lines of Redis, also for scripts and passwords."""
     def lines(port):
         with Client(port) as watcher, Client(port) as client:
             watcher("MONITOR")
@@ -76,6 +78,7 @@ def subscriber(port, channel):
 
 
 def one_order(workspace):
+    """Subscribers on all nodes get the messages of a channel in one order, which keeps each publisher's own."""
     ports = start(workspace).ports()
     listeners, publishers = [subscriber(port, "c") for port in ports], [Client(port) for port in ports]
     for i in range(1000):
@@ -89,6 +92,7 @@ def one_order(workspace):
 
 
 def deaf_subscriber(workspace):
+    """A subscriber that does not read is disconnected at its output limit, and another one gets every message."""
     ports = start(workspace).ports()
     deaf, hearing, publisher = subscriber(ports[1], "c"), subscriber(ports[1], "c"), Client(ports[0])
     deaf.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)

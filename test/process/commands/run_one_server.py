@@ -14,6 +14,7 @@ def key_counts(client):
 
 
 def counts(workspace):
+    """INFO counts the whole cluster's keys for a plain client and a node's share for a cluster client, also if a node is paused."""
     cluster = Cluster(workspace.path, 3, {"cluster.replication_factor": 1}).start()
     with cluster.nodes[0].client_connection() as writer:
         writer.pipeline([("SET", "key:%d" % i, i) for i in range(300)] + [("SELECT", 3), ("SET", "session", 1, "EX", 1000)])
@@ -32,6 +33,7 @@ def counts(workspace):
 
 
 def clients(workspace):
+    """CLIENT LIST and CLIENT KILL USER reach the connections of all nodes."""
     cluster = Cluster(workspace.path, 3).start()
     with cluster.nodes[0].client_connection() as admin:
         admin("ACL", "SETUSER", "ada", "on", "nopass", "~a*", "+@all")
@@ -56,6 +58,7 @@ def clients(workspace):
 
 
 def tokens(workspace):
+    """CAIRN.SETTLE does not show a restricted user the stored reply of another user."""
     node = Cluster(workspace.path, 1).start().nodes[0]
     with node.client_connection() as admin, node.client_connection() as ada:
         admin.pipeline([("ACL", "SETUSER", "ada", "on", "nopass", "~a*", "+@all"), ("SET", "secret", "s")])

@@ -47,6 +47,7 @@ def differences(ours, theirs, family, batches):
 
 
 def compare(workspace, batches):
+    """Random Lua scripts get the replies of Redis."""
     cluster = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start()
     with redis_port(beside=cluster.ports()[0]) as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
         for family in TEMPLATES:

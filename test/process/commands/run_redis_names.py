@@ -44,6 +44,7 @@ def commands(node, theirs):
 
 
 def parameters(node, theirs):
+    """CONFIG GET and CONFIG SET know every parameter of Redis, and give the reason for a value that they refuse."""
     ours = Client("127.0.0.1", node.client)
     theirs("HELLO", 3), ours("HELLO", 3)
     defaults, shown = dict(theirs("CONFIG", "GET", "*")), dict(ours("CONFIG", "GET", "*"))
@@ -69,6 +70,7 @@ def parameters(node, theirs):
 
 
 def with_servers(workspace, check):
+    """Runs a check with one node and a Redis server."""
     node = Cluster(workspace.path, 1).start().nodes[0]
     with redis_port(beside=node.client) as port:
         check(node, Client("127.0.0.1", port))

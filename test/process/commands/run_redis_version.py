@@ -35,6 +35,7 @@ def select(cluster, version):
 
 
 def setting(workspace):
+    """The chosen Redis version applies on all nodes, and a node that restarts without a majority still reports it."""
     cluster = Cluster(workspace.path, 3, {"cluster.redirect": "never"}).start()
     expect_version(cluster, b"7.4.7", b"19.99")
     select(cluster, "7.0")
@@ -63,6 +64,7 @@ def join(workspace):
 
 
 def upgrade(workspace, released):
+    """An upgraded cluster keeps behaving like Redis 7.0 until an operator chooses 7.4."""
     cluster = Cluster(workspace.path, 3, {"cluster.upgrade_delay": 0, "cluster.redirect": "never"}, released).start()
     for node in cluster.nodes:
         node.terminate()
@@ -76,6 +78,7 @@ def upgrade(workspace, released):
 
 
 def restore(workspace):
+    """A restored cluster has the Redis version of its backup."""
     store = "main=" + workspace.sub("store")
     old, new = Place(workspace, "old", store), Place(workspace, "new", store)
     expect(old.call("CONFIG", "SET", "redis-version", "7.0") == old.call("SET", "k", "v") == b"OK", "the old cluster")
@@ -110,6 +113,7 @@ def consumers(workspace):
 
 
 def monitors(workspace):
+    """The INFO fields, ACL LOG entries and function dumps that tools for Redis 7.4 read are present and right."""
     cluster = Cluster(workspace.path, 3).start()
     port = cluster.ports()[0]
     with Client(port) as client, Client(port) as subscriber, Client(port) as watcher:

@@ -69,6 +69,7 @@ def iterate(port, before, options, found, turns=None):
 
 
 def under_changes(workspace, count):
+    """SCAN and HSCAN miss no lasting element while keys change and nodes are killed."""
     cluster = Cluster(workspace.path).start()
     stable = stable_keys(count)
     fields = count // 5
@@ -135,6 +136,7 @@ def restarted(workspace):
 
 
 def redis_cli(workspace):
+    """`redis-cli --scan` and `--bigkeys` see each key once."""
     cluster = Cluster(workspace.path).start()
     fill(cluster.ports()[0], ([b"SET", b"key:%d" % i, b"v" * (i % 50 + 1)] for i in range(3000)))
     fill(cluster.ports()[0], ([b"HSET", b"hash:%d" % (i % 7), b"f%d" % i, b"v"] for i in range(3000)))

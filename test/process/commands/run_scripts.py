@@ -51,11 +51,13 @@ def start(workspace, nodes=3, **settings):
 
 
 def scenes(workspace):
+    """Sequences of script and function commands get the replies of Redis."""
     left_out = [] if is_after_7_0() else [BLOCKS]  # Redis 7.0 does not let a script call BLPOP.
     compare(start(workspace).ports(), [[step for step in scene if step not in left_out] for scene in SCENES])
 
 
 def functions_last(workspace):
+    """FUNCTION DUMP and RESTORE work with Redis in both directions, and functions survive a kill of all nodes."""
     cluster = Cluster(workspace.path, 3).start()
     with redis_port(beside=cluster.ports()[0]) as port, Client(port) as redis, Client(cluster.ports()[0]) as ours:
         redis("FUNCTION", "LOAD", COUNTER)
@@ -68,6 +70,7 @@ def functions_last(workspace):
 
 
 def without_end(workspace):
+    """SCRIPT KILL ends every kind of endless script without an effect, and meanwhile other keys are served."""
     cluster = Cluster(workspace.path, 3).start()
     terms = [r["term"] for r in cluster.ranges()]
     loops = ["while true do end", "while true do pcall(function() while true do end end) end",
@@ -88,6 +91,7 @@ def without_end(workspace):
 
 
 def limits(workspace):
+    """A script that exceeds a limit on memory, writes, messages, stack or size fails and changes nothing."""
     port = start(workspace, 1).ports()[0]
     with Client(port, 60) as client, Client(port) as subscriber:
         subscriber("SUBSCRIBE", "c")

@@ -56,6 +56,7 @@ class Counter(threading.Thread):
 
 
 def under_kills(workspace, rounds):
+    """Transactions on two counters stay atomic, and none is lost or repeated, while their leader is killed."""
     cluster = Cluster(workspace.path).start()
     counters = [Counter(cluster.ports(), i) for i in range(6)]
     for counter in counters:

@@ -23,6 +23,7 @@ from single_node import healthy, single, single_ready
 # Clients
 
 def oversized(workspace):
+    """An oversized command gets an error and changes nothing, and its connection and pipeline go on."""
     node = single_ready(workspace)
     with Client(node.client, 60) as client:
         client("SET", "big", "small")
@@ -41,6 +42,7 @@ def oversized(workspace):
 
 
 def protocol_errors(workspace):
+    """A protocol error gets the message of Redis and closes the connection, and random bytes do not harm the node."""
     node = single_ready(workspace)
     for sent, wanted in ((b"*2\r\n$3\r\nGET\r\n$536870913\r\n", "ERR Protocol error: invalid bulk length"),
                          (b"*2\r\n$3\r\nGET\r\n$-5\r\n", "ERR Protocol error: invalid bulk length"),
@@ -70,6 +72,7 @@ def protocol_errors(workspace):
 
 
 def arity_and_type(workspace):
+    """Wrong arguments and wrong types get the errors of Redis, and the connection goes on."""
     node = single_ready(workspace)
     with Client(node.client) as client:
         client.pipeline([("SET", "s", "text"), ("HSET", "h", "f", "1")])
@@ -91,6 +94,7 @@ def arity_and_type(workspace):
 
 
 def half_open(workspace):
+    """Hundreds of silent connections on all ports block nobody, and their files are closed when they end."""
     cluster = Cluster(workspace.path, 3).start()
     node = cluster.nodes[0]
     files = metrics(node.admin)["cairn_process_open_fds"]
@@ -114,6 +118,7 @@ def half_open(workspace):
 
 
 def peer_port_garbage(workspace):
+    """Garbage on the peer ports harms no node and no data."""
     cluster = Cluster(workspace.path, 3).start()
     node = cluster.nodes[0]
     rng = random.Random(3)
@@ -211,6 +216,7 @@ def peer_frames_damaged(workspace):
 
 
 def admin_port_garbage(workspace):
+    """Malformed HTTP does not harm the admin API, and wrong paths and methods get their status."""
     node = single_ready(workspace)
     rng = random.Random(5)
     for sent in (b"\x00\xff" * 300, b"GET", b"GET /livez\r\n\r\n", b"POST /livez HTTP/1.1\r\nContent-Length: 99999999999\r\n\r\n",
@@ -235,6 +241,7 @@ def admin_port_garbage(workspace):
 
 
 def auth(workspace):
+    """With `requirepass`, a client is served only after AUTH or HELLO AUTH with that password."""
     node = single_ready(workspace, {"requirepass": "secret"})
     with Client(node.client) as client:
         expect(client("GET", "a") == "NOAUTH Authentication required.", "GET without AUTH")
@@ -256,6 +263,7 @@ def refused(arguments, code, *words, cwd="/", limit=15):
 
 
 def configuration(workspace):
+    """A wrong or insecure configuration stops the start with exit code 2 and a message that names the cause."""
     base = free_base(2)
     file = os.path.join(workspace.path, "c.yaml")
     values = {"data_dir": "data", "client.listen": "127.0.0.1:%d" % base, "peer.listen": "127.0.0.1:%d" % (base + 1000),
@@ -301,6 +309,7 @@ def configuration(workspace):
 
 
 def in_use(workspace):
+    """A data directory or port that is in use stops the start with exit code 3, and a killed node leaves no lock."""
     node = single_ready(workspace)
     other = free_base(1)
     second = os.path.join(workspace.path, "second.yaml")
@@ -320,6 +329,7 @@ def in_use(workspace):
 
 
 def sigterm(workspace):
+    """SIGTERM ends a node in time with exit code 0, with or without a quorum, and no data is lost."""
     cluster = Cluster(workspace.path, 3).start()
     with Client(cluster.nodes[0].client) as client:
         for i in range(100):
@@ -346,6 +356,7 @@ def sigterm(workspace):
 # Demo
 
 def demo_contracts(workspace):
+    """`cairnd demo` resumes its data, refuses other options for it, survives a node's death, and leaves no process behind."""
     directory = workspace.sub("demo")
     with open(os.path.join(directory, "mine.txt"), "w") as out:
         out.write("left alone")
@@ -398,6 +409,7 @@ def demo_contracts(workspace):
 
 
 def demo_ephemeral(workspace):
+    """An ephemeral demo leaves no files, and a demo without --dir uses ./cairn-demo."""
     demo = Demo(None, arguments=["--ephemeral", "--log.level=debug"], cwd=workspace.path)
     demo.wait_ready()
     directory = next(m.group(1) for m in (re.match(r"data in (\S+)", l) for l in demo.lines) if m)
@@ -414,6 +426,7 @@ def demo_ephemeral(workspace):
 # Full disk
 
 def full_disk(workspace, nodes=1):
+    """On a full disk writes get MISCONF and reads work, and no acknowledged write is lost after space is freed."""
     disk = workspace.sub("disk")
     # The namespace is made by a process that then waits; nodes enter it with nsenter.
     need_root("a small disk")

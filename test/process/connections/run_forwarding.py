@@ -16,6 +16,7 @@ WAIT = 5.0  # cluster.wait_for_leader
 
 
 def majority_lost(workspace):
+    """Commands for a range without a majority fail in time on every node, also on one without a replica."""
     cluster = Cluster(workspace.sub("majority"), 5, {"cluster.redirect": "never"}).start()
     lost = cluster.ranges()[0]
     ports = {n["id"]: int(n["client_addr"].rsplit(":", 1)[1]) for n in json.loads(http_get(cluster.nodes[0].admin, "/v1/nodes"))}
@@ -48,6 +49,7 @@ def majority_lost(workspace):
 
 
 def long_replies(workspace):
+    """A reply of 96 MiB is forwarded through each node, and forwarding ends when its clients have gone."""
     cluster = Cluster(workspace.sub("long"), 3, {"cluster.redirect": "never", **FIXED_LEADERS}).start()
     value, copies = b"x" * (24 << 20), 4
     with Client(cluster.nodes[0].client, 60) as client:
@@ -73,6 +75,7 @@ def long_replies(workspace):
 
 
 def every_key_once(workspace):
+    """DBSIZE, KEYS and SCAN of a cluster client cover each key once over all nodes, and a plain client sees all keys."""
     cluster = Cluster(workspace.sub("keys"), 3).start()
     keys = 1000
     with Client(cluster.nodes[0].client) as client:
@@ -95,6 +98,7 @@ def every_key_once(workspace):
 
 
 def unknown_outcome(workspace):
+    """A forwarded write runs once after a failover, and an unknown outcome gives INDETERMINATE or closes the connection, as configured."""
     cluster = Cluster(workspace.path, 3).start()
     leader = cluster.leader_of("k")
     told, closed = (node.client_connection() for node in cluster.nodes if node is not leader)

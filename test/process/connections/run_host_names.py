@@ -43,6 +43,7 @@ def hang_at(stack, port):
 
 
 def first_address_hangs(workspace):
+    """Peers and the command line reach a host whose first address hangs, and no secret from TLS is forwarded to it in plaintext."""
     prefix, certs = with_hosts(workspace, "::1 db.test\n127.0.0.1 db.test\n"), Certs(workspace.path)
     first, second = Cluster(workspace.path, 2, {**SECRETS, "tls.dir": certs.dir, "admin.tls": "accept"}).nodes
     second.flags = ["--join", "db.test:%d" % first.peer]
@@ -70,6 +71,7 @@ def first_address_hangs(workspace):
 
 
 def listens_on_an_address_that_it_has(workspace):
+    """A node listens on a host name although the machine lacks that name's first address."""
     prefix, network = with_hosts(workspace, "fd00::1 db.test\n127.0.0.1 db.test\n"), Namespace()
     # With this route the resolver puts the IPv6 address first, though the machine does not have it.
     network.run("ip", "address", "add", "fd00::2/64", "dev", "lo", "nodad")

@@ -52,6 +52,7 @@ def await_no_clients(node):
 
 
 def max_clients(workspace):
+    """A client beyond `client.max` gets an error and is disconnected, and CONFIG SET raises the limit."""
     node = single_ready(workspace, {"client.max": 5})
     await_no_clients(node)
     held = [Client(node.client) for _ in range(5)]
@@ -91,6 +92,7 @@ def few_descriptors(workspace):
 
 
 def query_buffer(workspace):
+    """A client whose command exceeds `client.query_buffer_bytes` is disconnected."""
     node = single_ready(workspace, {"client.query_buffer_bytes": "1MiB"})
     with Client(node.client) as client:
         expect(client("SET", "k", b"x" * 1_000_000) == b"OK", "a command below the limit")
@@ -104,6 +106,7 @@ def query_buffer(workspace):
 
 
 def hard_output(workspace):
+    """A client that does not read is throttled, and is disconnected only when one reply exceeds the hard output limit."""
     node = single_ready(workspace, {"client.output_hard_bytes": "4MiB"})
     with Client(node.client) as client:
         client("SET", "k", b"x" * 1_000_000)
@@ -149,6 +152,7 @@ def deaf_through_another(workspace):
 
 
 def soft_output(workspace):
+    """Above the soft output limit, a client that does not read is disconnected after the set time, and a slow reader is not."""
     node = single_ready(workspace, {"client.output_soft_bytes": "2MiB", "client.output_soft_time": "1s"})
     with Client(node.client) as client:
         client("SET", "k", b"x" * 1_000_000)
@@ -176,6 +180,7 @@ def soft_output(workspace):
 
 
 def before_login(workspace):
+    """Before its login, a connection has small limits on input, output and time."""
     node = single_ready(workspace, {"requirepass": "secret"})
     for sent, wanted in ((b"*11\r\n", "ERR Protocol error: unauthenticated multibulk length"),
                          (b"*2\r\n$4\r\nAUTH\r\n$16385\r\n", "ERR Protocol error: unauthenticated bulk length")):
@@ -213,6 +218,7 @@ def before_login(workspace):
 
 
 def idle(workspace):
+    """`timeout` disconnects a silent client, and keeps an active one."""
     node = single_ready(workspace)
     with Client(node.client) as quiet, Client(node.client) as busy:
         expect(busy("CONFIG", "SET", "timeout", "3") == b"OK", "timeout")  # A stall of the machine silences both clients.
@@ -234,6 +240,7 @@ def idle(workspace):
 
 
 def keepalive(workspace):
+    """Client sockets get the interval of `client.tcp_keepalive`."""
     node = single_ready(workspace, {"client.tcp_keepalive": "77s"})
     with Client(node.client) as client:
         client("PING")
@@ -241,13 +248,21 @@ def keepalive(workspace):
         expect("timer:(keepalive,1min1" in sent or "timer:(keepalive,1min" in sent, "no keepalive of 77 s: %s" % sent)
 
 
-def pause_and_kill(workspace):
+def client_pause(workspace):
+    """CLIENT PAUSE WRITE delays writes, and lets reads go on."""
     node = single_ready(workspace)
-    with Client(node.client) as admin, Client(node.client) as writer, Client(node.client) as victim:
+    with Client(node.client) as admin, Client(node.client) as writer:
         began = time.monotonic()
         expect(admin("CLIENT", "PAUSE", "600", "WRITE") == b"OK", "PAUSE")
         expect(writer("GET", "a") is None, "reads go on")
         expect(writer("SET", "a", "1") == b"OK" and time.monotonic() - began > 0.5, "a write waits")
+    healthy(node)
+
+
+def client_kill(workspace):
+    """CLIENT KILL closes a connection, and the metrics count it."""
+    node = single_ready(workspace)
+    with Client(node.client) as admin, Client(node.client) as victim:
         number = victim("CLIENT", "ID")
         expect(admin("CLIENT", "KILL", "ID", str(number)) == 1, "KILL")
         expect(ended(victim.socket), "the victim")
@@ -256,6 +271,7 @@ def pause_and_kill(workspace):
 
 
 def http(workspace):
+    """An HTTP request on the client port closes the connection before any command in its body runs."""
     node = single_ready(workspace)
     for text in (b"POST / HTTP/1.1\r\nHost: x\r\n\r\nSET evil 1\r\n", b"GET / HTTP/1.1\r\nHost: x\r\n\r\nSET evil 1\r\n",
                  b"host: x\r\nSET evil 1\r\n", b"*1\r\n$4\r\nPOST\r\n*3\r\n$3\r\nSET\r\n$4\r\nevil\r\n$1\r\n1\r\n"):
@@ -268,6 +284,7 @@ def http(workspace):
 
 
 def reload(workspace):
+    """SIGHUP and CONFIG SET apply all changes or none, and CONFIG REWRITE keeps the file's comments."""
     node = single_ready(workspace, {"client.max": 100})
     with open(node.file) as f:
         text = f.read()
@@ -303,7 +320,7 @@ def reload(workspace):
 def main():
     runner = Runner(__doc__)
     for check in (max_clients, few_descriptors, query_buffer, half_closed, hard_output, deaf_through_another, soft_output,
-                  before_login, idle, keepalive, pause_and_kill, http, reload):
+                  before_login, idle, keepalive, client_pause, client_kill, http, reload):
         runner.check(check.__name__, check)
     runner.finish()
 

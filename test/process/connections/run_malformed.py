@@ -63,6 +63,7 @@ def converse(port, data, expected=None, piecewise=False):
 
 
 def same_as_redis(workspace):
+    """Malformed input gets the answers of Redis, except for the listed differences, also when it arrives byte by byte."""
     node = single_ready(workspace, {"cluster.sharding": "whole"})
     select_version_of("redis-server", node.client)
     port = free_base(1)

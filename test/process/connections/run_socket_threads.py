@@ -146,6 +146,7 @@ def stops_behind_tls_reply(workspace):
 
 
 def other_test(name, only):
+    """Another process test also passes with socket threads."""
     script, = glob.glob(os.path.join(ROOT, "test", "process", "*", "run_%s.py" % name))
     # That check needs other people's programs.
     done = subprocess.run([sys.executable, script, "--only", only, "--without", "libraries"], capture_output=True, text=True, timeout=1800)

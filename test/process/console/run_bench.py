@@ -51,6 +51,7 @@ def protocols_by_name(workspace, line):
 
 
 def faults(workspace):
+    """Under kills and partitions, the protocol benchmark reports no harm for safe protocols, and the expected harm for the others."""
     rows = protocols_by_name(workspace, "--only kills,cuts --faults 1 --delay 20")
     for name, row in rows.items():
         expect(min(row["writes"], row["reads"], row["cut_writes"], row["cut_reads"]) > 0, "an empty history: %s" % row)
@@ -70,6 +71,7 @@ def repeated_faults(workspace):
 
 
 def speed(workspace):
+    """The protocol benchmark reports its origin, and rates and latencies that fit each other and the simulated delay."""
     run = json.loads(bench(workspace, "protocols --json --only speed,neighbours --keyspaces raft,sites --rounds 3 --seconds 0.1 --delay 10"))
     rows = {row["name"]: row for row in run["protocols"]}
     version = subprocess.run([BINARY, "version"], capture_output=True, text=True, check=True).stdout.split()[1]
@@ -84,6 +86,7 @@ def speed(workspace):
 
 
 def interrupted(workspace):
+    """A signal ends the benchmark with exit code 130, and leaves no result file."""
     for number in (signal.SIGINT, signal.SIGHUP):
         with running(workspace, "protocols --seconds 60 --out run.json") as process:
             wait_for(lambda: len(nodes_in(workspace.sub("temporary"))) == 3, "the nodes", 60)
@@ -96,6 +99,7 @@ def interrupted(workspace):
 
 
 def slips(workspace):
+    """Wrong benchmark options are refused with a message that explains them."""
     for line, words in (("protocols --delay 5000", "--delay takes a number from 0 to"), ("protocols --only \x1b[2J", "not '\\x1b[2J'"),
                         ("protocols --out nowhere/run.json", "No such file"), ("compaction --out .", "name a file"),
                         ("compaction --strategies leveled", "some of stcs")):
@@ -103,6 +107,7 @@ def slips(workspace):
 
 
 def compaction(workspace):
+    """The compaction benchmark ranks the strategies as expected for write, read and space amplification."""
     rows = {row["name"]: row for row in json.loads(bench(workspace, "compaction --memtables 64 --workloads uniform --json"))["compaction"]}
     expect(rows["twcs"]["write"] < rows["stcs"]["write"] < rows["lcs"]["write"], "writes: %s" % rows)
     expect(rows["lcs"]["read"] < rows["stcs"]["read"] < rows["twcs"]["read"], "reads: %s" % rows)
@@ -119,6 +124,7 @@ def choose(browser, path, content=None):
 
 
 def console(workspace):
+    """The console shows recorded and uploaded benchmark results, refuses malformed files, and treats their text as text."""
     table = bench(workspace, "compaction --memtables 16 --workloads zipf --out run.json")
     node = single(workspace)
     recorded = json.loads(http_get(node.admin, "/protocols.json"))

@@ -159,6 +159,7 @@ def check_loss_of_nodes(browser, workspace, cluster):
 
 
 def shows_the_cluster(workspace):
+    """The console shows the load, nodes, ranges, locks and indexes of a cluster, and the loss of its nodes."""
     cluster = Cluster(workspace.path).start()
     node = cluster.nodes[0]
     load = subprocess.Popen(["redis-benchmark", "-p", str(cluster.nodes[1].client), "-n", "1000000000", "-c", "2", "-r", "10000", "-q",
@@ -223,6 +224,7 @@ def check_patterns_documents_and_groups(browser, workspace, node):
 
 
 def browses_keys(workspace):
+    """The key browser pages through keys and values of every type, obeys the user's rules, and treats markup as text."""
     node = single(workspace, {"admin.token": TOKEN, "cluster.ranges": 2})
     set_user(node, "ada", role="viewer", password="secret", rules="~shop:* +@read")
     with node.client_connection() as client:
@@ -291,6 +293,7 @@ def browses_keys(workspace):
 
 
 def says_that_its_node_is_gone(workspace):
+    """While its node is paused or dead, every view says so, greys its figures, and links to the other nodes."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}).start()
     node, *others = cluster.nodes
     browser = Browser(workspace.path)
@@ -346,6 +349,7 @@ def says_that_its_node_is_gone(workspace):
 
 
 def keeps_tls_and_login_while_gone(workspace):
+    """While its node is down, the console links to the others by HTTPS, and its login works again afterwards."""
     certs = Certs(workspace.path)
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "admin.tls": "accept", "tls.ca_file": certs.ca,
                                                 "tls.cert_file": certs.file("node.crt"), "tls.key_file": certs.file("node.key")}).start()
@@ -433,6 +437,7 @@ def balancer(ports):
 
 
 def shows_feeds(workspace):
+    """The keyspaces view shows a feed's stream, and its lag when changes wait."""
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": 2}).start()
     node, stream = cluster.nodes[0], "feed:" + MARKUP
     create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
@@ -448,6 +453,7 @@ def shows_feeds(workspace):
 
 
 def notices_a_balancer(workspace):
+    """The console warns when a load balancer mixes the answers of nodes, but not after a single failover."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}).start()
     ports = [cluster.nodes[0].admin]
     with cluster.nodes[1].client_connection() as client:
@@ -468,6 +474,7 @@ def notices_a_balancer(workspace):
 
 
 def asks_for_the_token(workspace):
+    """With admin.token, the console shows nothing before the login, and keeps only a session afterwards."""
     node = single(workspace, {"admin.token": TOKEN})
     browser = Browser(workspace.path)
     try:
@@ -493,6 +500,7 @@ def asks_for_the_token(workspace):
 
 
 def follows_the_role(workspace):
+    """The console offers each role only its own views and actions, and an admin can create a user in it."""
     node = single(workspace, {"admin.token": TOKEN})
     odd = "<img/src=x>é"
     for name, role in (("ada", "admin"), ("otto", "operator"), (odd, "viewer"), ("shop", "none")):
@@ -553,6 +561,7 @@ def follows_the_role(workspace):
 
 
 def draws_series(workspace):
+    """The console finds and plots long, empty and non-finite time series, also on a phone."""
     node = single(workspace)
     markup = "<img/src=x>"
     with node.client_connection() as client:
@@ -604,6 +613,7 @@ def draws_series(workspace):
 
 
 def keeps_backups(workspace):
+    """The console creates and restores a backup, and shows the one that was made before a flush."""
     node = single(workspace, {"backup.stores": "main=" + workspace.sub("store")})
     with node.client_connection() as client:
         client("SET", "a", 1)

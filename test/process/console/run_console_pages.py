@@ -44,6 +44,7 @@ def press(browser, key, code):
 
 
 def configuration(workspace):
+    """The configuration page shows each node's settings with their source, hides secrets, and can be searched."""
     cluster = Cluster(workspace.path, 2, {"cluster.ranges": 1, "peer.secret": "the-peer-secret", "storage.memtable_bytes": "48MiB"})
     cluster.nodes[1].flags += ["--client.max=777", "--log.file=" + MARKUP.replace("/", " ")]
     first, second = cluster.start().nodes
@@ -65,6 +66,7 @@ def configuration(workspace):
 
 
 def api_reference(workspace):
+    """The API page lists every operation, can be searched, and its example command works."""
     node = single(workspace, {"cluster.ranges": 1})
     paths = get(node, "/v1/openapi.json")["paths"]
     with console_of(workspace, node) as browser:
@@ -127,6 +129,7 @@ def manual(workspace):
 
 
 def keyspace_contents(workspace):
+    """The keyspaces view shows key counts, sizes and blocked writes, and its own counting is not shown as load."""
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": 2}).start()
     node = cluster.nodes[0]
     create_keyspace(cluster, name="orders", prefixes=["order:"], ranges=2, durability="semi-sync")
@@ -158,6 +161,7 @@ def keyspace_contents(workspace):
 
 
 def sorts_and_changes_keys(workspace):
+    """The key browser sorts keys, and lets an admin, but no operator, change an expiry or delete a key."""
     node = single(workspace, {"cluster.ranges": 2, "admin.token": TOKEN, "requirepass": SECRET})
     set_user(node, "otto", role="operator", password=SECRET, rules="~* +@all")
     names = ["k:%02d" % n for n in range(20)]
@@ -202,6 +206,7 @@ def sorts_and_changes_keys(workspace):
 
 
 def range_menu(workspace):
+    """A range's action menu works by keyboard, keeps its focus when the table is redrawn, and splits the range."""
     node = single(workspace, {"cluster.ranges": 4, "cluster.balance": False, "node.name": "node1"})
     with console_of(workspace, node, "#ranges") as browser:
         def focused():
@@ -225,6 +230,7 @@ def range_menu(workspace):
 
 
 def hot_key_states(workspace):
+    """The hot keys view shows an empty list, a list with a missing node, and a refusal."""
     node = single(workspace, {"cluster.ranges": 2, "node.name": "node1"})
     keys = [{"key": "user:*/42", "commands_per_second": 1234.0, "share": 0.05}, {"key": MARKUP * 200, "commands_per_second": 310.5, "share": 0.0126},
             {"key_escaped": "bin%FF", "commands_per_second": 2.5, "share": 0.0001}]
@@ -252,6 +258,7 @@ def hot_key_states(workspace):
 
 
 def hot_key_under_load(workspace):
+    """A key with half of the commands leads the hot keys view, with its range and a link to its value."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 4, "cluster.balance": False}).start()
     node = cluster.nodes[0]
     with console_of(workspace, node, "#hot-keys") as browser, contextlib.closing(cluster.nodes[1].client_connection()) as client:

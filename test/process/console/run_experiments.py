@@ -182,6 +182,7 @@ def election(page, protocol, kind):
 
 
 def workbench(workspace):
+    """The lab's workbench shows the steps of writes, reads, a transaction and elections for each protocol."""
     with page_of(workspace) as page:
         for protocol in WRITE_STEPS:
             write_and_read(page, protocol)
@@ -381,17 +382,20 @@ def run_all(page, experiments):
 
 
 def experiments_once(workspace):
+    """Every guided experiment succeeds in the page's order, and one of them again after all others."""
     with page_of(workspace) as page:
         run_all(page, (*EXPERIMENTS, stale_read))  # The repeated one meets what all others have left.
 
 
 def experiments_twice(workspace):
+    """All guided experiments succeed twice in the same lab."""
     with page_of(workspace) as page:
         run_all(page, EXPERIMENTS)
         run_all(page, EXPERIMENTS)
 
 
 def experiments_in_drawn_order(workspace):
+    """All guided experiments succeed in a random order."""
     seed = int(os.environ.get("CAIRN_SEED", time.time()))
     print("  CAIRN_SEED=%d" % seed)
     with page_of(workspace) as page:
@@ -399,6 +403,7 @@ def experiments_in_drawn_order(workspace):
 
 
 def experiments_beside_load(workspace):
+    """All guided experiments succeed while other processes keep every core busy."""
     spin = "import os\nparent = os.getppid()\nwhile os.getppid() == parent: sum(range(100000))"
     spinners = [subprocess.Popen([sys.executable, "-c", spin]) for _ in os.sched_getaffinity(0)]
     try:

@@ -89,6 +89,7 @@ def check_elections(browser, workspace, node, ranges, dead):
 
 
 def protocols_at_work(workspace):
+    """The range view shows each protocol's elections, read repairs and hints when nodes fail."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False})
     for node, zone in zip(cluster.nodes, "abc"):
         node.flags.append("--cluster.zone=" + zone)
@@ -260,6 +261,7 @@ def check_box(browser, workspace, node, number):
 
 
 def keyspace_tree_and_box(workspace):
+    """The console creates a keyspace, shows its LSM tree and bounds, runs commands in it, and deletes it."""
     node = single(workspace, {"cluster.ranges": 2})
     with console_of(workspace, node, allowed=("400", "404", "409")) as browser:
         shows(browser, "#verdict-more", "1 replica of each key")
@@ -284,6 +286,7 @@ def keyspace_tree_and_box(workspace):
 
 
 def notes_show(workspace):
+    """A note about zones shows on the overview with its command, and the cluster still counts as healthy."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2})
     for node, zone in zip(cluster.nodes, "aab"):
         node.flags.append("--cluster.zone=" + zone)
@@ -295,6 +298,7 @@ def notes_show(workspace):
 
 
 def commands_are_guarded(workspace):
+    """The route that runs commands needs the token and the password, and refuses commands that block or are too large."""
     node = single(workspace, {"admin.token": TOKEN, "requirepass": "the-password"})
 
     def run(*commands, **body):
@@ -330,6 +334,7 @@ def commands_are_guarded(workspace):
 
 
 def password_needs_a_token(workspace):
+    """With a client password but no admin.token, the route that runs commands is refused."""
     node = single(workspace, {"requirepass": "the-password"})
     answer = post(node, "/v1/commands", {"commands": ["PING"], "password": "the-password"})
     expect(answer.status == 403 and "admin.token" in answer.json()["hint"], "a password without a token: %s" % answer.body)

@@ -60,6 +60,7 @@ class KeyBrowser:
 
 
 def lists_every_key_once(workspace):
+    """Paging lists each key with a prefix, pattern or type exactly once, in every kind of keyspace."""
     browser = KeyBrowser(workspace)
     keys = ODD_KEYS + [b"user:{%d}:%d" % (n % 3, n) for n in range(150)] + [b"other:%d" % n for n in range(900)]
     for name, choices in (("default", None), ("sorted", {"sharding": "range"}), ("tags", {"sharding": "compound", "ranges": 2}),
@@ -96,6 +97,7 @@ def lists_every_key_once(workspace):
 
 
 def pages_every_type(workspace):
+    """The pages of a value together hold all its bytes or elements, for each type."""
     browser, chance = KeyBrowser(workspace), random.Random(1)
     words = [b"%d:" % n + chance.randbytes(5) for n in range(700)]
     text, noise = "aé€𝄞".encode() * 5000, chance.randbytes(40000)
@@ -125,6 +127,7 @@ def pages_every_type(workspace):
 
 
 def bounds_huge_elements(workspace):
+    """A page cuts huge elements and wide stream entries short, and skips none of their neighbours."""
     browser, huge = KeyBrowser(workspace), b"x" * (5 << 20)
     small = [b"%d" % n for n in range(300)]
     browser.write(0, [("RPUSH", "list", *small, huge, *small), ("HSET", "hash", "huge", huge, *(part for word in small for part in (word, word))),
@@ -138,6 +141,7 @@ def bounds_huge_elements(workspace):
 
 
 def shows_documents_and_filters(workspace):
+    """The key routes page through JSON documents, and describe a Bloom filter."""
     browser, text = KeyBrowser(workspace), '{"a":"%s"}' % ("€" * 20_000)
     browser.write(0, [("JSON.SET", "doc", "$", text), ("JSON.SET", "huge", "$", '"%s"' % ("x" * (5 << 20))), ("BF.RESERVE", "filter", 0.01, 300, "NONSCALING"),
                       ("BF.MADD", "filter", "a", "b")])
@@ -151,6 +155,7 @@ def shows_documents_and_filters(workspace):
 
 
 def follows_the_rules(workspace):
+    """The key routes show only what the user's ACL rules allow, and count the hidden keys."""
     browser = KeyBrowser(workspace)
     sorted_number = browser.keyspace("sorted", sharding="range")
     for number in (0, sorted_number):
@@ -184,6 +189,7 @@ def follows_the_rules(workspace):
 
 
 def counts_and_groups(workspace):
+    """The count route gives exact totals and prefix groups for each filter, without keys that the user may not see."""
     browser = KeyBrowser(workspace)
     keys = [b"user:%d:name" % (n % 7) + b"%d" % n for n in range(4500)] + [b"bank:%d" % n for n in range(30)] + [b"plain", b"\xff:a", b"-:a", b"*:a"]
 
@@ -212,6 +218,7 @@ def counts_and_groups(workspace):
 
 
 def deletes_and_expires(workspace):
+    """Only an admin with the needed ACL rules can delete or expire a key, and the audit log names it."""
     browser = KeyBrowser(workspace, {"audit.file": "audit.log"})
 
     def changed(what, key, **body):
@@ -248,6 +255,7 @@ def deletes_and_expires(workspace):
 
 
 def needs_a_token_beside_a_password(workspace):
+    """With a client password but no admin.token, the key routes are refused."""
     node = single(workspace, {"requirepass": "the-password"})
     for what in ("list", "count", "value", "delete"):
         body = json.dumps({"keyspace": "default", **({"key": "a"} if what in ("value", "delete") else {})})

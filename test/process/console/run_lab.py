@@ -119,6 +119,7 @@ def nodes_pause_die_and_return(lab):
 
 
 def switches(workspace):
+    """The lab's delays, cuts, pauses and kills have their effects, and a plain demo continues with the lab's data."""
     lab = Lab(workspace.sub("demo"), "--sharding", "whole")
     for step in (delay_shows_in_latency, parted_sites_diverge_and_converge, cut_leader_is_replaced, nodes_pause_die_and_return):
         step(lab)
@@ -151,6 +152,7 @@ def two_elections(workspace):
 
 
 def added_node(workspace):
+    """`lab add` starts a node that serves, has its number from the cluster, and ends with the demo."""
     lab = Lab(workspace.sub("demo"), "--sharding", "whole", port=free_base(5, lab=True))
     with socket.create_server(("127.0.0.1", lab.port + 3)):
         expect(str(lab.port + 3) in lab("add", code=1), "a taken port")
@@ -176,6 +178,7 @@ def slips(lab):
 
 
 def guards(workspace):
+    """The lab refuses requests without the token, from other sites or with wrong arguments, and nodes have no lab routes."""
     lab = Lab(workspace.sub("demo"), "--sites", "east,west", "--sharding", "whole", "--admin.token=" + TOKEN)
     known = {"Authorization": "Bearer " + TOKEN}
     slips(lab)
@@ -204,6 +207,7 @@ def guards(workspace):
 
 
 def refused_labs(workspace):
+    """Wrong sites, too many nodes or a taken port stop the lab before it creates files."""
     base, directory = free_base(4, lab=True), os.path.join(workspace.path, "demo")
     demo = ("demo", "--lab", "--dir", directory, "--port", base)
     for sites in ("", "east,", "1,2", "a b", MARKUP):
@@ -227,6 +231,7 @@ def says_it_is_back(browser):
 
 
 def page(workspace):
+    """The lab's page pauses, kills, cuts, delays and heals, and says when the lab does not answer."""
     base = free_base(4, lab=True)
     for i, site in enumerate(("east", "west", MARKUP)):  # --sites takes no such name, but a file does
         Node(workspace.sub("demo/node%d" % (i + 1)), base + i,

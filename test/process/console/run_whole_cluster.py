@@ -25,6 +25,7 @@ def reload(browser):
 
 
 def keeps_the_login(workspace):
+    """The console's login survives a node's restart and a reload, is shared with a new tab, and ends with the logout."""
     node = single(workspace, {"admin.token": TOKEN, "cluster.ranges": 2})
     page = "http://127.0.0.1:%d/" % node.admin
 
@@ -102,6 +103,7 @@ def finds_ranges_by_name(workspace):
 
 
 def shows_other_nodes(workspace):
+    """One node's console shows the names, slow log, trees and command counts of the other nodes."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 3, "cluster.replication_factor": 1, "cluster.balance": False})
     for node, name in zip(cluster.nodes, ("ash", "birch", LONG_NAME)):
         node.flags += ["--node.name=" + name, "--admin.advertise=127.0.0.1:%d" % (node.admin + 5)]
@@ -166,6 +168,7 @@ def shows_other_nodes(workspace):
 
 
 def counts_keys(workspace):
+    """The key browser counts keys, groups them by prefix, and filters them by type."""
     node = single(workspace, {"cluster.ranges": 2})
     with node.client_connection() as client:
         client.pipeline([*(("SET", "shop:item:%d" % n, n) for n in range(1200)), *(("HSET", "shop:cart:%d" % n, "a", 1) for n in range(30)),

@@ -8,6 +8,7 @@ from harness.load import Load, first_writes, key_in
 
 
 def rounds(workspace, count, settings=None, read_only=False):
+    """After each kill of a leader, its ranges take writes again, and the history of the load stays valid."""
     cluster = Cluster(workspace.path, settings=settings).start()
     load = Load(cluster.ports(), read_only=read_only)
     load.start()

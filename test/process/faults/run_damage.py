@@ -53,6 +53,7 @@ def sstable(node):
 
 
 def damage(workspace, how, pause):
+    """A node whose files are corrupted is repaired well enough to form a majority when another node is killed."""
     cluster = Cluster(workspace.path, settings=SETTINGS).start()
     first, damaged, killed = cluster.nodes
     load = Load(cluster.ports())

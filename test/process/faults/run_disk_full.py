@@ -35,6 +35,7 @@ def write_all(client, value, keys=64):
 
 
 def full_disk(workspace):
+    """A node with a full disk gives up its leaderships and is reported, writes go on, and it leads again when it has space."""
     cluster, disks = start(workspace)
     full, other, third = cluster.nodes
     try:

@@ -75,11 +75,13 @@ def wait_for_writes(client):
 
 
 def without_a_size(workspace):
+    """A file system that reports no size takes writes."""
     with Volume(workspace, "tmpfs", 0).serving(workspace) as (_, client):
         expect(client("SET", "a", 1) == b"OK", "a write to a tmpfs without a limit")
 
 
 def budget_without_a_size(workspace):
+    """On a file system that reports no size, `disk.budget` limits the data."""
     with Volume(workspace, "tmpfs", 0).serving(workspace, {"disk.budget": "64MiB"}) as (_, client):
         expect(20 << 20 < len(fill(client, "key")) * VALUE < 64 << 20, "the budget is the limit")
 
@@ -178,6 +180,7 @@ FORMS = {
 
 
 def deletions(workspace):
+    """On a full disk, every deleting command works in each way of sending it."""
     cases = [(making, deletion, form) for making, all_of in DELETIONS.items() for deletion in all_of for form in FORMS
              if not (deletion.startswith("BRPOP") and form in ("token", "script", "token-script"))]  # These take no blocking command.
 
@@ -231,10 +234,12 @@ def flood_with_tokens(workspace, draw_command):
 
 
 def short_tokens_in_one_range(workspace):
+    """On a full disk, small writes with idempotency tokens are refused before they use up the space that deletions need."""
     flood_with_tokens(workspace, lambda chance: ("EXPIRE", "lock", chance.randrange(1000, 10**6)))
 
 
 def short_tokens_across_ranges(workspace):
+    """On a full disk, cross-range commands with idempotency tokens are refused before they use up the space that deletions need."""
     flood_with_tokens(workspace, lambda chance: ("DEL", b"{a}" + chance.randbytes(500), "{b}"))
 
 

@@ -26,6 +26,7 @@ def counting(key, start, depth):
 
 
 def kills(workspace, count):
+    """Forwarded increments get the right replies and are applied exactly once while their leader is killed."""
     cluster = Cluster(workspace.path, 3, {"cluster.redirect": "never"}).start()
     values, depths, asked = [0] * CLIENTS, [1 + i % 3 * 7 for i in range(CLIENTS)], 0
     for _ in range(count):
@@ -98,6 +99,7 @@ class Repeater(threading.Thread):
 
 
 def tokens(workspace, count):
+    """A write that a client repeats with its token through another node is applied once, also across ranges."""
     cluster = Cluster(workspace.path, 3, {"cluster.redirect": "never"}).start()
     apart = 0
     for turn in range(count):
@@ -168,6 +170,7 @@ def tokens_are_no_changes(client, other):
 
 
 def rows(workspace):
+    """Tokens are invisible as keys, move with their keys, belong to one database, and need a keyspace with one leader."""
     cluster = Cluster(workspace.sub("slots"), 3, {"cluster.redirect": "never"}).start()
     with Client(cluster.ports()[0]) as client, Client(cluster.ports()[1]) as other:
         tokens_are_no_changes(client, other)

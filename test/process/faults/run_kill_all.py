@@ -14,6 +14,7 @@ LIMIT = 3.0
 
 
 def rounds(workspace, count):
+    """After all nodes are killed under load, the cluster serves again in time and has lost no acknowledged write."""
     cluster = Cluster(workspace.path).start()
     load = Load(cluster.ports())
     load.start()

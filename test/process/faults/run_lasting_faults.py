@@ -31,6 +31,7 @@ def wait_right(ward, fault):
 
 
 def endure(workspace, fault, full):
+    """While a fault lasts the cluster serves and reports it as expected, and afterwards it becomes healthy again."""
     with Ward(workspace.path) as ward:
         with fault.lasting(ward):
             wait_right(ward, fault)

@@ -94,6 +94,7 @@ def start_beside_lagging_node(cluster, name, must_wait=False):
 
 
 def lose_file(workspace, pattern, how):
+    """A node that has lost or truncated one of its files does not form a majority that lacks acknowledged writes."""
     cluster = acknowledge_without_third(workspace)
     damaged = cluster.nodes[1]
     files = {path for path in glob.glob(data_path(damaged, "**"), recursive=True) if os.path.isfile(path)}
@@ -107,6 +108,7 @@ def lose_file(workspace, pattern, how):
 
 
 def log_folder_deleted(workspace):
+    """A node whose WAL folder is gone waits for the intact node instead of electing a lagging one."""
     cluster = acknowledge_without_third(workspace)
     name = os.path.basename(log_batches(cluster.nodes[1])[-1].path)
     shutil.rmtree(data_path(cluster.nodes[1], "log"))
@@ -120,6 +122,7 @@ def overwrite(path, offset, content):
 
 
 def log_tail_zeroed(workspace):
+    """A node whose WAL ends in zeros waits for the intact node instead of electing a lagging one."""
     cluster = acknowledge_without_third(workspace)
     first = log_batches(cluster.nodes[1])[-20]
     overwrite(first.path, first.offset, bytes(os.path.getsize(first.path) - first.offset))
@@ -127,6 +130,7 @@ def log_tail_zeroed(workspace):
 
 
 def last_batch_damaged(workspace):
+    """A node whose last WAL batch is corrupt waits for the intact node instead of electing a lagging one."""
     cluster = acknowledge_without_third(workspace)
     last = log_batches(cluster.nodes[1])[-1]
     overwrite(last.path, last.offset + last.length - 4, b"\xa5" * 4)
@@ -139,6 +143,7 @@ def garble_next_batch(node):
 
 
 def power_failure_garbles_all_logs(workspace):
+    """If a power failure garbles the end of every WAL, the cluster recovers all acknowledged writes by itself."""
     cluster = acknowledge_without_third(workspace)
     for node in cluster.nodes:
         garble_next_batch(node)
@@ -162,6 +167,7 @@ def operator_recovers_from_garbled_log(workspace):
 
 
 def quorum_keyspace_with_zeroed_tail(workspace):
+    """A replica whose WAL ends in zeros joins no read quorum until the intact replica is back."""
     cluster = acknowledge_without_third(workspace, {"name": "carts", "consensus": "quorum"})
     intact, damaged, lagging = cluster.nodes
     first = log_batches(damaged)[-20]

@@ -50,6 +50,7 @@ def cut_for(network, pairs, seconds, what):
 
 
 def cuts(workspace, seconds, rounds):
+    """The history stays valid while all links are cut, and while one node cannot send or cannot receive."""
     network = Network(workspace.path).start()
     load = NetworkLoad(network, rate=1500)
     load.start()

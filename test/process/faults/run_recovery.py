@@ -25,6 +25,7 @@ def read(node):
 
 
 def one_of_three(workspace):
+    """The last of three nodes recovers all keys, rejects the lost nodes, and grows to a healthy cluster again."""
     cluster = Cluster(workspace.path).start()
     survivor, *others = cluster.nodes
     write(survivor, "old")
@@ -72,6 +73,7 @@ def slow_survivor(workspace):
 
 
 def three_of_five(workspace):
+    """After three of five nodes are lost, recovery loses only the ranges without a surviving replica, as its plan says."""
     cluster = Cluster(workspace.path, nodes=5).start()
     write(cluster.nodes[0], "old")
     cluster.wait_caught_up(lag=0)

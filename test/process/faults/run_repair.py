@@ -99,6 +99,7 @@ def repaired(node, at_least):
 
 
 def found_by_a_scrub(workspace):
+    """A scrub finds corrupt SSTables, the repair is durable, and no client reads a wrong value meanwhile."""
     cluster = filled(workspace)
     node = cluster.nodes[1]
     clean = scrub(node)
@@ -148,6 +149,7 @@ def found_at_the_start(workspace):
 
 
 def cancelled(workspace):
+    """Only one scrub runs at a time, and a cancelled one does not count as finished."""
     cluster = filled(workspace)
     node = cluster.nodes[0]
     expect(ask(node.admin, "DELETE", "/v1/storage/scrub").status == 409, "there is none to cancel")

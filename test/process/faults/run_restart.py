@@ -14,6 +14,7 @@ def write_and_read(prefix, client, number):
 
 
 def restarts(workspace, rounds):
+    """Clients of the other nodes get no error while each node is stopped in order and started again."""
     cluster = Cluster(workspace.path).start()
     for number in range(rounds):
         node = cluster.nodes[number % len(cluster.nodes)]

@@ -36,6 +36,7 @@ def readiness(node):
 
 
 def isolated_site_keeps_its_clients(workspace):
+    """A site that has lost all others stays ready, names one Sentinel master of its own, and takes writes."""
     cluster, number = start(workspace, "aabcc")
     others, site = cluster.nodes[:3], cluster.nodes[3:]
     master = min(site, key=id_of)
@@ -53,6 +54,7 @@ def isolated_site_keeps_its_clients(workspace):
 
 
 def isolated_site_restarts_after_moves(workspace):
+    """A site that restarts alone after its replicas have moved becomes ready and serves all keys."""
     cluster, number = start(workspace, "aaabb", replication_factor=2)
     site = cluster.nodes[3:]
     old, new = map(id_of, site)
@@ -73,6 +75,7 @@ def isolated_site_restarts_after_moves(workspace):
 
 
 def site_without_write_quorum_is_unready(workspace):
+    """A site that cannot reach its write quorum is not ready."""
     cluster, _ = start(workspace, "abc", write_quorum=2)
     for node in cluster.nodes[:2]:
         node.kill()
@@ -90,6 +93,7 @@ def unused_sites_keyspace_keeps_no_clients(workspace):
 
 
 def dead_node_of_two_sites_leaves(workspace):
+    """With two sites, a dead node can be decommissioned, but not the node with the only living replica."""
     cluster, number = start(workspace, "aabb", replication_factor=2)
     first, dead = cluster.nodes[0], id_of(cluster.nodes[3])
     expect(run_on_keys(first, number, "SET", "book") == {b"OK"}, "the writes")

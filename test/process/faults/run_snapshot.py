@@ -11,6 +11,7 @@ VALUE = 100_000
 
 
 def large_range(workspace, mebibytes):
+    """A node that was away catches up on a large range under writes, with at most two snapshots and none that fails."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 1, "storage.memtable_bytes": 8 << 20, "storage.compression": "none"}).start()
     first, away = cluster.nodes[0], cluster.nodes[2]
     away.kill()

@@ -39,6 +39,7 @@ def expect_refusal(client, what):
 
 
 def own_clients(workspace, threads):
+    """Writes of clients that have disconnected while their node stood still are not applied, and waiting clients are served."""
     certs, node = one_node(workspace, {"runtime.socket_threads": threads})
     plain, secured = Client(node.client), TlsClient(node.tls, context_for(certs.ca))
     in_transaction, patient = Client(node.client), Client(node.client)

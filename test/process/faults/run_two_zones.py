@@ -58,6 +58,7 @@ def await_promotable(node, zone):
 
 
 def primary_serves_alone(workspace):
+    """The primary zone serves and changes settings without its standby, and reports the standby's lag."""
     cluster, east, west = start(workspace)
     wait_for(lambda: "standby zone west is up to 0." in cairnd_at(east[0], "status", code=None), "the lag in the status", pause=0.1)
     for node in west:
@@ -79,6 +80,7 @@ def primary_serves_alone(workspace):
 
 
 def switchover_under_load(workspace):
+    """The manual's switchover moves the primary to the other zone without a client error."""
     cluster, east, west = start(workspace)
     increment(east[0], 1)
     loads = [PacedLoad(nodes[0], 50, 120) for nodes in (east, west)]
@@ -92,6 +94,7 @@ def switchover_under_load(workspace):
 
 
 def mistakes_are_explained(workspace):
+    """Wrong recoveries, moves and keyspaces in a cluster with a standby zone get a refusal or note that gives the reason."""
     cluster, east, west = start(workspace)
     for words, code, text in (([], 2, "--lost-zone"), (["--lost-zone", "north"], 1, "no node is in"), (["--lost-zone", "east"], 1, "answers")):
         expect(text in cairnd_at(west[0], "recover", *words, "--yes", code=code), "recover %s" % words)
@@ -106,12 +109,14 @@ def mistakes_are_explained(workspace):
 
 
 def node_without_a_zone_is_named(workspace):
+    """A node that joins without a zone causes a warning."""
     cluster, east, _ = start(workspace)
     join(cluster, SETTINGS)
     wait_for(lambda: "cluster.zone is not set on" in str(said(east[0])["messages"]), "a warning about the new node", pause=0.1)
 
 
 def promotion_there_and_back(workspace):
+    """The standby is promoted with all writes of each protocol, the old nodes exit, and a rebuilt zone is promoted in turn."""
     cluster, east, west = start(workspace)
     numbers = [0] + [create_keyspace(cluster, name=protocol, consensus=protocol, ranges=2, leader_zones=["east"])["number"]
                      for protocol in ("multipaxos", "zab")]

@@ -40,6 +40,7 @@ class Gate:
 
 
 def timeouts_are_retried(workspace):
+    """A check that times out is run once more, is reported as flaky, and keeps the logs of both attempts."""
     gate = Gate(workspace, "--only late_0 --only good", "--only hangs --time-limit 0.2")
     gate.expect_counts(3, 0)
     expect(gate.attempts() == {"late_0": 2, "hangs.": 2, "good": 1}, "the attempts: %s" % gate.attempts())
@@ -49,16 +50,19 @@ def timeouts_are_retried(workspace):
 
 
 def one_retry_only(workspace):
+    """A check that times out twice fails."""
     gate = Gate(workspace, "--only always_late --only late_0")
     gate.expect_counts(1, 1)
     expect(gate.attempts()["always_late"] == 2, "the attempts: %s" % gate.attempts())
 
 
 def four_timeouts_fail(workspace):
+    """Four checks that time out in one run all fail."""
     Gate(workspace, "--only late_0 --only late_1", "--only late_2 --only late_3").expect_counts(0, 4)
 
 
 def wrong_results_are_not_retried(workspace):
+    """A wrong result or a crash fails at once, however it is combined with a timeout."""
     names = ("unexpected_exception.", "wrong_reply.", "wrong_reply_then_late_cleanup.", "wrong_reply_in_a_thread.", "write_never_shows.",
              "wrong_reply_in_a_pool.", "client_has_given_up.", "writes_lost_before_a_timeout.", "crash_and_restart.")
     gate = Gate(workspace, *("--only %s --only good" % name for name in names))
@@ -69,10 +73,12 @@ def wrong_results_are_not_retried(workspace):
 
 
 def misspelt_check_fails(workspace):
+    """An --only that matches no check fails."""
     Gate(workspace, "--only good --only no_such_check").expect_counts(1, 1)
 
 
 def resumes(workspace):
+    """A resumed run repeats interrupted tests, and failed ones only after the code has changed."""
     gate = Gate(workspace, "--only good", "--only wrong_reply.")
     (gate.logs / "run_0.result").unlink()  # So it looks when CTest was stopped during that test.
     gate.summary = gate.script("test_summary", "--seconds", "0", gate.logs)

@@ -66,6 +66,7 @@ def fill_until_refused(client):
 
 
 def settings(workspace):
+    """`maxmemory` and its policy behave as in Redis, apply to one keyspace, and are refused where they cannot work."""
     cluster = Cluster(workspace.path, 3).start()
     first, second = (node.client_connection() for node in cluster.nodes[:2])
     with RedisServer(workspace.sub("redis")) as server, Client(server.port) as redis:
@@ -168,6 +169,7 @@ def full_keyspace(workspace):
 
 
 def policies(workspace):
+    """Each eviction policy keeps the keyspace at its limit, and spares the keys that it should."""
     cluster = Cluster(workspace.path, 1).start()
     client = cluster.nodes[0].client_connection()
     size = 2000 * (WEIGHT + 8)
@@ -187,6 +189,7 @@ def policies(workspace):
 
 
 def uses_of_keys(workspace):
+    """The commands that count as a use of a key for OBJECT IDLETIME and FREQ are those of Redis."""
     cluster = Cluster(workspace.path, 3).start()
     leader = cluster.leader_of("k")
     client = next(node for node in cluster.nodes if node is not leader).client_connection()
@@ -233,6 +236,7 @@ def uses_on_one_node(workspace):
 
 
 def eviction_is_seen(workspace):
+    """An eviction sends its event and invalidation, fails a WATCH, and leaves the indexes."""
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 4}).start()
     client, watcher, tracker = (node.client_connection() for node in cluster.nodes)
     listener = cluster.nodes[1].client_connection()
@@ -284,6 +288,7 @@ def one_large_key(workspace):
 
 
 def value_above_the_limit(workspace):
+    """A value larger than the size limit is refused without evicting anything, and one that just fits is taken."""
     client = Cluster(workspace.path, 1).start().nodes[0].client_connection()
     limit(client, "100kb", "allkeys-lru")
     write(client, names("k", 100))
@@ -329,14 +334,17 @@ def hot_neighbours(workspace, nodes, settings, tag, cold_database):
 
 
 def hot_tag(workspace):
+    """Eviction keeps hot keys that share a tag."""
     hot_neighbours(workspace, 1, {"cluster.sharding": "hash"}, "{h}", 0)
 
 
 def hot_tag_on_three_nodes(workspace):
+    """Eviction keeps hot keys that share a tag, also with three ranges on three nodes."""
     hot_neighbours(workspace, 3, {"cluster.sharding": "hash", "cluster.ranges": 3}, "{h}", 0)
 
 
 def hot_database(workspace):
+    """In a whole keyspace, eviction keeps hot keys that share a database."""
     hot_neighbours(workspace, 1, {"cluster.sharding": "whole", "cluster.ranges": None}, "h", 1)
 
 
@@ -376,6 +384,7 @@ def mixed_sizes(workspace):
 
 
 def restores_and_imports(workspace):
+    """A restore brings back size limits and all keys, and an import that exceeds a limit fails."""
     store = workspace.sub("store")
     old = Place(workspace, "old", "main=" + store)
     old.run("keyspace create pages --ranges 2 --max-bytes 1mb --eviction volatile-lfu")

@@ -153,6 +153,7 @@ def ring_hints(workspace):
 
 
 def ring_without_a_replaced_node(workspace):
+    """After a dead node is replaced, a proportional keyspace follows the ring of the remaining nodes."""
     cluster = Cluster(workspace.path, 4, {"cluster.replace_after": "2s"}).start()
     keyspace = create_keyspace(cluster, name="carts", consensus="quorum", rebalancing="proportional", ranges=8)
     cluster.nodes.pop().kill()

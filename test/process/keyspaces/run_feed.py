@@ -89,6 +89,7 @@ def await_well(cluster):
 
 
 def option(workspace):
+    """A feed's settings are validated and applied, and a gap entry marks each start, trim and end."""
     cluster = Cluster(workspace.path, 1, SETTINGS).start()
     node = cluster.nodes[0]
     refused(patch(node, "default", feed={"stream": STREAM}), 409, "default itself")
@@ -177,6 +178,7 @@ def transactions_under_load(workspace):
 
 
 def paths(workspace):
+    """Every way of changing a key adds its events to the feed once, and an aborted transaction adds none."""
     cluster = with_feed(Cluster(workspace.path, 3, SETTINGS).start())
     node = cluster.nodes[1]
     many = ["{many}%d" % i for i in range(9000)]
@@ -200,6 +202,7 @@ def paths(workspace):
 
 
 def databases(workspace):
+    """The feed of a whole keyspace names each event's database, and has gaps for SWAPDB and FLUSHDB."""
     cluster = with_feed(Cluster(workspace.path, 1, {"cluster.sharding": "whole", "cluster.ranges": None}).start())
     with cluster.nodes[0].client_connection() as client:
         client.pipeline([("SET", "a", 1), ("MOVE", "a", 3), ("SELECT", 3), ("PEXPIRE", "a", 20), ("SET", "b", 1)])
@@ -284,6 +287,7 @@ def manual(workspace):
 
 
 def copy(workspace, rounds):
+    """A consumer of the feed keeps an equal copy through splits, merges, evictions, flushes and kills."""
     cluster = Cluster(workspace.path, 3, SETTINGS).start()
     door, file, chance = cluster.nodes[0], os.path.join(workspace.path, "copy.db"), random.Random(2)
     ask(door, "MSET", *(word for i in range(300) for word in ("old%d" % i, i)))
@@ -424,6 +428,7 @@ def full_disk(workspace):
 
 
 def recovery(workspace):
+    """A recovery adds a gap to the feed, which then continues."""
     cluster = with_feed(Cluster(workspace.path, 3, SETTINGS).start())
     survivor = cluster.nodes[0]
     write_each(survivor, ["old"])
@@ -465,6 +470,7 @@ def backups(workspace):
 
 
 def imported_file(workspace):
+    """Each key of an imported file gives a `restore` event."""
     node = with_feed(Cluster(workspace.path, 1, SETTINGS).start()).nodes[0]
     with saved(workspace, every_type("", 5)) as (old, file):
         cairnd("import", to(node), file)
@@ -472,6 +478,7 @@ def imported_file(workspace):
 
 
 def copied_directory(workspace):
+    """A cluster that starts from a copied data directory adds a gap to the feed, which then continues."""
     cluster = with_feed(Cluster(workspace.path, 1, SETTINGS).start())
     node = cluster.nodes[0]
     write_each(node, ["old"])
@@ -528,6 +535,7 @@ def upgrade_with_queues(workspace, released):
 
 
 def upgrade(workspace, released):
+    """A feed is refused until cluster level 23, and then reports changes to keys of the released build."""
     cluster = Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start()
     create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
     keys, first = ["k%d" % i for i in range(500)], cluster.nodes[0]

@@ -19,6 +19,7 @@ from keyspace_replies import answers, refused, scan_all
 
 
 def life(workspace):
+    """Keyspaces are created, selected, changed and deleted, keep their keys apart, and survive a kill of all nodes."""
     cluster = Cluster(workspace.path).start()
     first = create_keyspace(cluster, name="first", ranges=4, compaction={"strategy": "lcs"}, compression="zstd", replication_factor=1)
     expect((first["number"], first["ranges"], first["replication_factor"]) == (1, 4, 1), "the answer: %s" % first)
@@ -61,6 +62,7 @@ def life(workspace):
 
 
 def deleted_while_away(workspace):
+    """A node that was down while a keyspace was deleted removes its replicas and files."""
     cluster = Cluster(workspace.path).start()
     create_keyspace(cluster, name="short", ranges=2, compression="none")
     with cluster.nodes[0].client_connection() as client:
@@ -82,6 +84,7 @@ def deleted_while_away(workspace):
 
 
 def prefixes(workspace):
+    """Prefix rules send keys to their keyspaces, and a rule that overlaps another or covers existing keys is refused."""
     cluster = Cluster(workspace.path).start()
     with cluster.nodes[1].client_connection() as client:
         answers(client, ("SET log:1 old", b"OK"), ("SET other 1", b"OK"))
@@ -124,6 +127,7 @@ def rule_under_writes(workspace, rounds):
 
 
 def ordered(workspace):
+    """A range-sharded keyspace returns its keys in order while its ranges split, merge and move."""
     cluster = Cluster(workspace.path, settings={"cluster.split_bytes": "1MiB", "storage.compression": "none"}).start()
     number, chance = create_keyspace(cluster, name="sorted", sharding="range")["number"], random.Random(1)
     clients = [node.client_connection() for node in cluster.nodes]
@@ -212,6 +216,7 @@ class Tagged:
 
 
 def compound(workspace):
+    """A compound keyspace answers CAIRN.RANGE for a tag from one range, through splits, merges and a failover."""
     cluster = Cluster(workspace.path, settings={"cluster.balance": False}).start()
     number, model = create_keyspace(cluster, name="tagged", number=20, sharding="compound", ranges=4, prefixes=["t:"])["number"], Tagged(1)
     clients = [node.client_connection() for node in cluster.nodes]
@@ -293,6 +298,7 @@ def random_command(chance):
 
 
 def databases(workspace, count):
+    """The numbered databases of a whole keyspace behave as in Redis, also for WATCH, blocking and events."""
     cluster = Cluster(workspace.path, settings={"cluster.sharding": "whole"}).start()
     follower = next(node for node in cluster.nodes if not cluster.ranges_led_by(node))
     chance, queued = random.Random(2), False

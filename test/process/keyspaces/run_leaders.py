@@ -35,6 +35,7 @@ def unmet(cluster):
 
 
 def leaders_follow_clients(workspace):
+    """The leader moves to the node that gets most of the commands, without a client error."""
     cluster = start(workspace, {"cluster.follow_clients_time": "4s"})
     for node in cluster.nodes[1:]:
         load = PacedLoad(node, 100, 60, mset_share=0.02)
@@ -47,6 +48,7 @@ def leaders_follow_clients(workspace):
 
 
 def leaders_gather_for_transactions(workspace):
+    """Under cross-range transactions, each keyspace's leaders gather on one node, and keyspaces spread over the nodes."""
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 1})
     wait_whole(cluster.start())
     keyspaces = {}
@@ -79,6 +81,7 @@ def leaders_gather_for_transactions(workspace):
 
 
 def leaders_take_their_zones(workspace):
+    """Leaders go to the first preferred zone that has a living node, and a note reports an unmet preference."""
     cluster = start(workspace, {"cluster.balance": False})
     east, west, north = cluster.nodes
     expect("north, west" in cairnd(east, "keyspace", "set", "default", "--leader-zones", "north,west"), "the listing has the zones")
@@ -106,6 +109,7 @@ def leaders_take_their_zones(workspace):
 
 
 def wrong_zones_are_refused(workspace):
+    """Malformed leader zones, and leader zones for a leaderless keyspace, are refused."""
     node = Cluster(workspace.path, 1, {"cluster.ranges": 1}).start().nodes[0]
     for zones, words in (([""], "1 to 255 bytes"), (["x" * 256], "1 to 255 bytes"), (["a", "a"], "twice"), (list("abcdefgh"), "at most 7")):
         for method, path, more in (("PATCH", "/v1/keyspaces/default", {}), ("POST", "/v1/keyspaces", {"name": "new"})):
@@ -119,6 +123,7 @@ def wrong_zones_are_refused(workspace):
 
 
 def restore_keeps_the_zones(workspace):
+    """A restore brings back each keyspace's leader zones."""
     settings = {"cluster.ranges": 1, "backup.stores": "main=" + workspace.sub("store")}
     saved = Cluster(workspace.sub("saved"), 1, settings).start().nodes[0]
     cairnd(saved, "keyspace", "set", "default", "--leader-zones", "east,west")

@@ -64,6 +64,7 @@ def count_in_order(node, over):
 
 
 def reshapes(workspace, count):
+    """Random splits, merges, moves and transfers cause no client error and lose no key."""
     cluster = Cluster(workspace.path, settings=BY_HAND).start()
     join(cluster, BY_HAND)
     load = loaded(cluster)
@@ -91,6 +92,7 @@ def reshapes(workspace, count):
 
 
 def refusals(workspace):
+    """Impossible requests for ranges and nodes are refused with their reason, and decide nothing."""
     cluster = Cluster(workspace.path).start()
     wait_for(lambda: post(cluster, "/v1/ranges/1/split?dry_run=true")[0] == 200, "a dry run")
     for path, status, words in (("ranges/99/split", 404, "no range 99"), ("ranges/0/split", 409, "records of the cluster"),
@@ -117,6 +119,7 @@ def refusals(workspace):
 
 
 def grows(workspace):
+    """A cluster grows from one node to three under load, and then has all keys without its first node."""
     settings = {"cluster.split_bytes": "1MiB", "cluster.ranges": 2, "storage.compression": "none"}
     cluster = Cluster(workspace.path, nodes=1, settings=settings).start()
     with cluster.nodes[0].client_connection() as client:
@@ -133,6 +136,7 @@ def grows(workspace):
 
 
 def joins_and_leaves(workspace):
+    """A new node gets its share of replicas and a forgotten one leaves for good, without a client error."""
     cluster = Cluster(workspace.path).start()
     first, second, third = cluster.nodes
     load = Load([first.client, third.client], rate=3000)
@@ -161,6 +165,7 @@ def joins_and_leaves(workspace):
 
 
 def dies_for_good(workspace):
+    """A dead node's replicas are replaced, and a node that has lost its disk rejoins as a new one."""
     settings = {"cluster.replace_after": "2s"}
     cluster = Cluster(workspace.path, nodes=4, settings=settings).start()
     load = loaded(cluster)
@@ -225,6 +230,7 @@ def under_faults(workspace, count):
 
 
 def console(workspace):
+    """The console asks before it splits a range, shows the result, and cannot send a refused request."""
     cluster = Cluster(workspace.path, settings=BY_HAND).start()
     wait_for(lambda: http_request(cluster.nodes[0].admin, "POST", "/v1/ranges/3/split?dry_run=true")[0] == 200, "a healthy range")
     load, browser = loaded(cluster), Browser(workspace.path)
@@ -282,6 +288,7 @@ def comes_together(workspace):
 
 
 def floors(workspace):
+    """Each keyspace gets the minimum number of ranges that its creation implies, and a changed `cluster.sharding` is only logged."""
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": None}).start()
     node = cluster.nodes[0]
     for body, floor in (({}, 1), ({"ranges": 16}, 16), ({"ranges": 4, "ranges_min": 2}, 2), ({"consensus": "quorum", "ranges": 1}, None)):

@@ -15,6 +15,7 @@ RUNNER = Runner(__doc__)
 
 
 def requests(workspace):
+    """Remote write in both versions and remote read store and find samples, and refuse malformed requests."""
     node = single(workspace)
 
     def post(path, body, wanted, headers=None):
@@ -65,6 +66,7 @@ def requests(workspace):
 
 
 def searches_from_disk(workspace):
+    """Series are found by their labels after a restart, in the selected database only, and not in a quorum keyspace."""
     node = single(workspace, {"cluster.sharding": "whole"})
     long = write_request([([("kind", "long")], [(t, t % 7) for t in range(60000)])])
     many = write_request([([("kind", "many"), ("n", str(n))], [(1, n)]) for n in range(5000)])
@@ -90,6 +92,7 @@ def searches_from_disk(workspace):
 
 
 def needs_the_token(workspace):
+    """With a client password, the routes for series are closed to requests without admin.token."""
     for number, (settings, status) in enumerate((({}, 403), ({"admin.token": TOKEN}, 401))):
         node = Node(workspace.sub(str(number)), free_base(), 1, {"requirepass": "a-password", **settings}, ["--bootstrap", "--initial-nodes", "1"])
         node.start().wait_ready()
@@ -100,6 +103,7 @@ def needs_the_token(workspace):
 
 
 def survives_kills(workspace):
+    """A real Prometheus reads back exactly what another one has written while nodes were killed."""
     cluster = Cluster(workspace.path, settings=FIXED_LEADERS).start()  # Each node must come to lead again.
     urls = ["http://127.0.0.1:%d%s" % (node.admin, PATH) for node in cluster.nodes]
     writing = {"global": {"scrape_interval": "500ms"},

@@ -44,6 +44,7 @@ def wait_equal(cluster, keyspace, limit=60):
 
 
 def choices(workspace):
+    """Impossible combinations of protocol options are refused, and consistency levels are set per connection or per command."""
     cluster = Cluster(workspace.path).start()
     for body, status, words in [
             ({"consensus": "paxos"}, 400, "multipaxos"), ({"consensus": "quorum", "rebalancing": "dynamic"}, 400, "keep their bounds"),
@@ -69,6 +70,7 @@ def choices(workspace):
 
 
 def durability(workspace):
+    """Each durability mode waits for the replicas that it promises, and a follower serves session reads alone."""
     cluster = Cluster(workspace.path).start()
     keyspace = create_keyspace(cluster, name="d", sharding="whole", durability="all", durability_limit_ms=300)
     wait_whole(cluster, spare=False)
@@ -97,6 +99,7 @@ def durability(workspace):
 
 
 def under_kills(workspace, consensus):
+    """The history of a keyspace with this protocol stays valid through kills, a join and a decommission."""
     cluster = Cluster(workspace.path).start()
     create_keyspace(cluster, name="k", consensus=consensus, prefixes=["load"], ranges=6)
     load = Load(cluster.ports(), keys=2000, rate=3000)
@@ -135,6 +138,7 @@ def random_command(chance):
 
 
 def commands(workspace):
+    """A quorum keyspace answers random commands as Redis does, and refuses those that cannot be merged."""
     cluster = Cluster(workspace.path).start()
     keyspace = create_keyspace(cluster, name="q", consensus="quorum", ranges=4)
     clients = [selected(node, keyspace) for node in cluster.nodes]
@@ -163,6 +167,7 @@ def commands(workspace):
 
 
 def leaderless_heals(workspace):
+    """A replica that was down or lost its disk catches up, and no deleted key comes back."""
     cluster = Cluster(workspace.path).start()
     keyspace = create_keyspace(cluster, name="q", consensus="quorum", prefixes=["load", "gone"])
     first, victim = cluster.nodes[0], cluster.nodes[2]
@@ -202,6 +207,7 @@ def leaderless_heals(workspace):
 
 
 def sloppy(workspace):
+    """With a sloppy quorum, stand-ins take a write for paused replicas and deliver it later."""
     cluster = Cluster(workspace.path, 5).start()
     keyspace = create_keyspace(cluster, name="s", consensus="quorum", sloppy_quorum=True, ranges=5)
     holders = [r["node"] for r in get(cluster, "/v1/ranges?keyspace=s")[0]["replicas"]]
@@ -228,6 +234,7 @@ def count_up(node, keyspace, stop, tally):
 
 
 def sites(workspace, seconds):
+    """Both sides of a partition between sites take writes, which merge or become siblings after it heals."""
     network = Network(workspace.path, 4)
     in_zones(network, ["east", "east", "east", "west"], replace_after="1s")  # a site that is cut off must keep its replicas
     east, west = network.nodes[0], network.nodes[3]

@@ -23,6 +23,7 @@ def tablets(node):
 
 
 def settings(workspace):
+    """Retention and window settings are applied or refused as documented, and an idle range still advances its time."""
     cluster = Cluster(workspace.path).start()
     node = cluster.nodes[1]
     twcs = {"strategy": "twcs"}
@@ -67,6 +68,7 @@ def block_runs(node):
 
 
 def files_go(workspace):
+    """Samples stay for their retention and no longer, and expired files are dropped nearly unread, also on idle nodes."""
     cluster = Cluster(workspace.path).start()
     retention_ms = 4000
     create_keyspace(cluster, name="metrics", ranges=1, retention="4s")

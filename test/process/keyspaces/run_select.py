@@ -45,6 +45,7 @@ def reads(workspace: Workspace) -> None:
 
 
 def first_writes(workspace: Workspace) -> None:
+    """Concurrent first writes to an unused database number create one keyspace with the settings of `default`."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2}).start()
     expect(call(cluster.nodes[0], "PATCH", "/v1/keyspaces/default", {"compression": "zstd"})[0] == 200, "PATCH")
     with concurrent.futures.ThreadPoolExecutor(2) as pool:

@@ -243,6 +243,7 @@ def compare(cluster, draw, count):
 
 
 def model(workspace, rounds):
+    """Random time series commands get the replies of a model, also after a flush and a restart."""
     cluster, commands = Cluster(workspace.sub("cluster")).start(), 0
     for seed in range(rounds):
         with Client(cluster.ports()[0]) as client:
@@ -300,6 +301,7 @@ def misspelt_options(workspace):
 
 
 def stored_blocks(workspace):
+    """TS.INFO shows the newest sealed blocks of a series, and none that holds expired samples."""
     with Cluster(workspace.path, 1).start().nodes[0].client_connection() as client:
         def info():
             reply = client("TS.INFO", "s", "BLOCKS", "DEBUG")
@@ -315,6 +317,7 @@ def stored_blocks(workspace):
 
 
 def libraries(workspace):
+    """The time series clients of redis-py and node-redis work in plain and cluster mode."""
     port = str(Cluster(workspace.sub("cluster")).start().ports()[1])
     environment = dict(os.environ, CAIRN_NODE_MODULES=node_modules())
     for mode in ("plain", "cluster"):

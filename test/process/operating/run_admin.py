@@ -63,6 +63,7 @@ def check_series(port, document, operation, target):
 
 
 def every_operation(workspace):
+    """Each operation answers its own example, and wrong requests, as the OpenAPI description says."""
     cluster = Cluster(workspace.path).start()
     port = cluster.nodes[1].admin
     document = json.loads(http_get(port, "/v1/openapi.json"))
@@ -142,6 +143,7 @@ def every_operation(workspace):
 
 
 def errors(workspace):
+    """A wrong path, method, parameter or body gets a problem document with the right status and field."""
     node = single(workspace)
     for method, path, body, wanted, field in (
             ("GET", "/nosuch", None, 404, None), ("GET", "/v1/nosuch", None, 404, None), ("GET", "//v1/cluster", None, 404, None),
@@ -167,6 +169,7 @@ def errors(workspace):
 
 
 def pages(workspace):
+    """The list of ranges can be paged by its Link header, and filtered."""
     node = single(workspace, {"cluster.ranges": 10})
     seen, path = [], "/v1/ranges?limit=3&keyspace=default"
     while path:
@@ -186,6 +189,7 @@ def pages(workspace):
 # ---- who may ask ----
 
 def token(workspace):
+    """With admin.token, only the probes and the console's files are open, and no answer or log shows a secret."""
     settings = {"admin.token": TOKEN, "requirepass": "the-password"}
     node = single(workspace, settings)
     for path, wanted in (("/livez", 200), ("/readyz", 200), ("/", 200), ("/console.js", 200), ("/metrics", 401), ("/v1", 401),
@@ -210,6 +214,7 @@ def token(workspace):
 
 
 def demo_with_token(workspace):
+    """A demo that is started with admin.token requires it."""
     demo = Demo(workspace.path, 1, ["--admin.token=" + TOKEN])
     demo.wait_ready()
     expect(ask(demo.admin(), "GET", "/v1/cluster").status == 401, "the demo's token")
@@ -231,6 +236,7 @@ def binding(workspace):
 
 
 def hosts(workspace):
+    """Requests with a foreign Host or Origin, and cross-site changes, are refused."""
     node = single(workspace, {"admin.advertise": "db1.example:8379", "admin.hosts": "cairn.internal, Other.Name"})
     for host, wanted in (("localhost", 200), ("LOCALHOST:1", 200), ("127.0.0.1:%d" % node.admin, 200), ("[::1]:9", 200), ("10.1.2.3", 200),
                          ("db1.example", 200), ("cairn.internal:80", 200), ("other.name", 200), ("evil.example", 421), ("localhost.evil.example", 421),
@@ -250,6 +256,7 @@ def hosts(workspace):
 # ---- malformed and slow ----
 
 def malformed(workspace):
+    """Malformed or oversized HTTP gets the right status, and `Expect: 100-continue` works."""
     node = single(workspace)
     head = b"GET /livez HTTP/1.1\r\nHost: a\r\n"
     good = b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
@@ -279,6 +286,7 @@ def malformed(workspace):
 
 
 def headers(workspace):
+    """Answers have the security headers and no CORS header, and the console's page has a working ETag."""
     node = single(workspace)
     for path in ("/", "/v1/cluster", "/nosuch", "/metrics"):
         answer = ask(node.admin, "GET", path)
@@ -320,6 +328,7 @@ def slow_connections(workspace):
 
 
 def log_level(workspace):
+    """The log level can be changed for good, or for a time after which it returns."""
     node = single(workspace)
     put = lambda body: ask(node.admin, "PUT", "/v1/node/log-level", json.dumps(body), {"Content-Type": "application/json"})
     expect(put({"level": "debug"}).json() == {"level": "debug", "returns_to": None}, "debug for good")
@@ -328,6 +337,7 @@ def log_level(workspace):
 
 
 def profile(workspace):
+    """The profile reports plausible turns and phases for each event loop, since the start and for an interval."""
     node = single(workspace)
     with node.client_connection() as client:
         for i in range(200):

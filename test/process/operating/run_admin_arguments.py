@@ -16,6 +16,7 @@ from harness.runner import Runner
 
 
 def query_or_body(workspace):
+    """An argument works alike in the query and in the body, and an error names its field or its place in the JSON."""
     node = single(workspace, {"cluster.ranges": 2, "node.name": "ash"})
     document = call(node, {}, "GET", "/v1/openapi.json").json()
     wait_for(lambda: call(node, {}, "POST", "/v1/ranges/1/split?dry_run=true").status == 200, "a healthy range")
@@ -57,6 +58,7 @@ def query_or_body(workspace):
 
 
 def behind_a_proxy(_):
+    """The command line reads each valid framing of an HTTP answer, and fails on a truncated one."""
     body = json.dumps({"version": "marked"}).encode()
     good = b"HTTP/1.1 200 OK\r\n"
     chunks = good + b"transfer-encoding: chunked\r\n\r\n5;x=y\r\n%s\r\n%x\r\n%s\r\n" % (body[:5], len(body) - 5, body[5:])

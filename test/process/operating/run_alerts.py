@@ -58,6 +58,7 @@ def full_keyspace(workspace):
 
 
 def failing_backups(workspace):
+    """A failing backup schedule gives a status message and an alert, until a backup succeeds."""
     store = os.path.join(workspace.path, "store")
     nodes = Cluster(workspace.path, settings={"backup.stores": "main=" + store}).start().nodes
     wait_for_messages(nodes, set())
@@ -72,6 +73,7 @@ def failing_backups(workspace):
 
 
 def long_backup(workspace):
+    """The alert for stuck jobs fires only if a backup's progress stops."""
     settings = {"backup.stores": "main=" + workspace.sub("store"), "backup.bytes_per_second": 2 * MIB}
     node = Cluster(workspace.path, 1, settings).start().nodes[0]
     chance = random.Random(1)
@@ -92,6 +94,7 @@ def long_backup(workspace):
 
 
 def memory_budget(workspace):
+    """A node that disconnects clients for its memory budget fires an alert."""
     node = Cluster(workspace.path, 1, {"memory.budget": "64MiB"}).start().nodes[0]
     with node.client_connection(60) as client:
         client("SET", "large", b"x" * (12 * MIB))

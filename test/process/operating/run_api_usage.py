@@ -44,6 +44,7 @@ def walk_through(workspace):
 
 
 def names(workspace):
+    """The admin API and the command line take and show node names wherever they take or show numbers."""
     cluster = named_cluster(workspace, {"cluster.replication_factor": 2, "cluster.balance": False}).start()
     first, second, third = cluster.nodes
     by_number = {id_of(node): "node%d" % node.number for node in cluster.nodes}
@@ -80,6 +81,7 @@ def names(workspace):
 
 
 def invalid_input(workspace):
+    """A request that is invalid in any cluster gets 400 with its field, and one that conflicts with this cluster gets 409."""
     node = single(workspace, {"cluster.ranges": 2})
     new = [({"name": name}, "name") for name in ("my orders", "", "x" * 65, "system", "cursors")] + [
         ({"sharding": "whole", "ranges": 2}, "ranges"), ({"sharding": "whole", "rebalancing": "dynamic"}, "rebalancing"),
@@ -101,6 +103,7 @@ def invalid_input(workspace):
 
 
 def read_only_store(workspace):
+    """A backup to a read-only directory advises the systemd setting that allows it."""
     need_root("a mount of its own")
     store = workspace.sub("store")
     node = Node(workspace.sub("node"), free_base(), 1, {"cluster.ranges": 1, "backup.stores": "main=" + store}, ["--bootstrap", "--initial-nodes", "1"])

@@ -36,6 +36,7 @@ def forms(workspace):
 
 
 def refusals(workspace):
+    """`config check`, `config show` and `start` refuse a malformed file or variable with its place and exit code 2."""
     for text, variables, said in (
             ("data_dir: d\nclient:\n\tmax: 7\n", {}, "{}:3: the line is indented with a tab"),
             ("", {}, "{}: the file sets no key"),

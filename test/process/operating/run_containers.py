@@ -285,6 +285,7 @@ def readme(deployment: Deployment) -> None:
 
 
 def one_command(deployment: Deployment) -> None:
+    """The manual's first command starts three containers that require the password and the token, and store data."""
     deployment.engine.shell("cd ..\n" + documented(MANUAL, "Docker and Compose")[0].replace("cairnd status", "cairnd status --wait 60"))
     deployment.log_in()
     deployment.wait_names()
@@ -297,6 +298,7 @@ def one_command(deployment: Deployment) -> None:
 
 
 def kill(deployment: Deployment) -> None:
+    """The engine restarts a killed node, and the cluster takes writes while another container is down."""
     def pid() -> int:
         return int(deployment.engine.must("podman", "inspect", "--format", "{{.State.Pid}}", "cairn-node1-1"))
     first = pid()
@@ -357,6 +359,7 @@ def failover(deployment: Deployment, label: str = "plain") -> None:
 
 
 def failover_with_tls(deployment: Deployment) -> None:
+    """The failover check also passes with CAIRN_TLS=on."""
     settings = deployment.engine.project / "cairn.env"
     settings.write_text("CAIRN_TLS=on\n")
     deployment.up()
@@ -374,6 +377,7 @@ def from_own_volume(from_nothing: str, move: str) -> str:
 
 
 def restore(deployment: Deployment) -> None:
+    """The manual's commands back the cluster up, and restore it after all volumes of its nodes are lost."""
     engine = deployment.engine
     back_up, from_nothing, move = documented(MANUAL, "Back up and restore")
     deployment.write(0)
@@ -391,6 +395,7 @@ def restore(deployment: Deployment) -> None:
 
 
 def decommission(deployment: Deployment) -> None:
+    """The manual's commands add and remove a fourth node, whose container then stays stopped."""
     engine = deployment.engine
     service, commands, removal = documented(MANUAL, "Add and remove a node")
     (engine.project / "compose.override.yaml").write_text(service)
@@ -407,6 +412,7 @@ def decommission(deployment: Deployment) -> None:
 
 
 def down_and_up(deployment: Deployment) -> None:
+    """`compose down` and `up` keep the data and the password."""
     password = deployment.password
     deployment.engine.compose("down")
     deployment.up()
@@ -415,6 +421,7 @@ def down_and_up(deployment: Deployment) -> None:
 
 
 def lost_volume(deployment: Deployment) -> None:
+    """The cluster keeps its data after the loss of any node's volume, or of the volume with the secrets."""
     for volume in (*NODES, "secrets"):
         password = deployment.password
         deployment.write(1)
@@ -427,6 +434,7 @@ def lost_volume(deployment: Deployment) -> None:
 
 
 def own_password(deployment: Deployment) -> None:
+    """A password in cairn.env replaces the generated one."""
     (deployment.engine.project / "cairn.env").write_text("CAIRN_REQUIREPASS=a-password-of-my-own\n")
     deployment.up()
     expect(deployment.password == "a-password-of-my-own", "the password of cairn.env")
@@ -612,6 +620,7 @@ class Reader:
 
 
 def whole_page(deployment: Deployment) -> None:
+    """All commands of the manual's page work in their order, starting from nothing."""
     remove_all(deployment.engine)
     Reader(deployment).follow()
 

@@ -15,6 +15,7 @@ def failed(directory, port, code, *words, **variables):
 
 
 def taken_ports(workspace):
+    """A taken port or a conflicting variable stops the demo with advice, before it creates files."""
     base = free_base(3)
     directory = os.path.join(workspace.path, "demo")
     for port in (base, base + 1002, base + 2001):
@@ -25,6 +26,7 @@ def taken_ports(workspace):
 
 
 def failing_node(workspace):
+    """If a node cannot start, the demo fails and names that node and its log."""
     directory = workspace.sub("demo")
     workspace.sub("demo/node2")
     with open(os.path.join(directory, "node2", "data"), "w") as out:

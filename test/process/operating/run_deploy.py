@@ -40,6 +40,7 @@ def instance_unit_text():
 
 
 def unit(workspace):
+    """The systemd unit passes verification and the security rating, and its sandbox leaves the allocator's files in /proc visible."""
     text = read("systemd", "cairn.service")
     path = os.path.join(workspace.path, "cairn.service")
     with open(path, "w") as out:
@@ -227,6 +228,7 @@ def node_file(directory, text="data_dir: data\n"):
 
 
 def health_command(workspace):
+    """`cairnd health` tells a missing node from a living one that is not ready."""
     base = free_base()
     file = node_file(workspace.path, "data_dir: data\nclient.listen: 127.0.0.1:%d\npeer.listen: 127.0.0.1:%d\nadmin.listen: 127.0.0.1:%d\n"
                      "admin.token: some-token-of-length\n" % (base, base + 1000, base + 2000))
@@ -256,6 +258,7 @@ def subcommands(*path):
 
 
 def manual(workspace):
+    """The man page passes mandoc, and it and the bash completion know every command and option."""
     page, completion = os.path.join(workspace.path, "cairnd.8"), os.path.join(workspace.path, "cairnd.bash")
     for file, what in ((page, "manual"), (completion, "completion")):
         with open(file, "w") as out:
@@ -288,6 +291,7 @@ def instructions():
 
 
 def image(workspace):
+    """The Dockerfile has the expected bases, user and stop signal, and installs exactly the libraries that the binary needs."""
     all_of = instructions()
     known = {"FROM", "ARG", "WORKDIR", "COPY", "RUN", "USER", "VOLUME", "EXPOSE", "STOPSIGNAL", "HEALTHCHECK", "ENTRYPOINT", "CMD"}
     expect({w for w, _ in all_of} <= known, "instructions: %s" % {w for w, _ in all_of})
@@ -462,6 +466,7 @@ def monitoring(services):
 
 
 def compose(workspace):
+    """The services of compose.yaml, run as processes, form a cluster that survives a restart and a lost volume."""
     document = yaml.safe_load(read("compose.yaml"))
     services = {name: spec for name, spec in document["services"].items() if name.startswith("node")}
     expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "client", "backups", "prometheus"},

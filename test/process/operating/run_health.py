@@ -52,6 +52,7 @@ def label(node):
 
 
 def one_after_another(workspace):
+    """The status goes from ok to degraded to failing as nodes die, names them, and returns to ok."""
     cluster = Cluster(workspace.path).start()
     first, second, third = cluster.nodes
     names = {node: label(node) for node in cluster.nodes}

@@ -82,6 +82,7 @@ def render(workspace, name, *words, **more):
 
 
 def version(_):
+    """The chart has the version of the binary."""
     built = subprocess.run([BINARY, "--version"], capture_output=True, text=True, timeout=60, check=True).stdout.strip()
     path = os.path.join(CHART, "Chart.yaml")
     if os.environ.get("CAIRN_REWRITE"):
@@ -93,6 +94,7 @@ def version(_):
 
 
 def keys(_):
+    """The chart's list of configuration keys equals that of the binary."""
     listed = subprocess.run([BINARY, "config", "keys"], capture_output=True, text=True, timeout=60, check=True).stdout
     names, path = "".join(line.split()[0] + "\n" for line in listed.splitlines()), os.path.join(CHART, "config-keys.txt")
     if os.environ.get("CAIRN_REWRITE"):
@@ -102,6 +104,7 @@ def keys(_):
 
 
 def values_reach_the_manifests(workspace):
+    """The chart's values set the ports, names, labels, affinity and ids of its manifests."""
     def ports(manifests, name):
         return [port["port"] for port in manifests["Service", name]["spec"]["ports"]]
     plain, large, placed, own = (manifests_of(render(workspace, name)) for name in ("plain", "large", "placed", "own"))
@@ -127,6 +130,7 @@ def values_reach_the_manifests(workspace):
 
 
 def lint(workspace):
+    """`helm lint` passes for every set of values, and invalid values are refused."""
     for name in (*KEPT, *OTHER_VALUES):
         run(workspace, "helm", "lint", "--strict", CHART, "--values", values_file(workspace, name))
     for setting, refusal in REFUSED:
@@ -134,6 +138,7 @@ def lint(workspace):
 
 
 def kept_manifests_are_current(workspace):
+    """The stored manifests equal what the chart renders, and only a changed configuration restarts the pods."""
     for name in KEPT:
         text = render(workspace, name)
         if os.environ.get("CAIRN_REWRITE"):
@@ -150,6 +155,7 @@ def kept_manifests_are_current(workspace):
 
 
 def one_pod_grows_to_three(workspace):
+    """A release of one pod grows to three pods in the same cluster."""
     with Release(workspace, manifests_of(render(workspace, "single")), replicas=3) as release:
         first, *later = release.pods
         release.start([first])
@@ -163,6 +169,7 @@ def one_pod_grows_to_three(workspace):
 
 
 def tls_for_running_pods(workspace):
+    """Three upgrades of a running release make all nodes require peer TLS."""
     with Release(workspace, kept_manifests("plain")) as release:
         release.start()
         certs = Certs(workspace.path)
@@ -219,6 +226,7 @@ def pod_of(owner):
 
 
 def judged_by_api_server(workspace):
+    """A real Kubernetes API server accepts the manifests as restricted pods, and the chart's upgrades."""
     def create(manifests, *words, **more):
         run(workspace, "kubectl", "create", "--namespace", NAMESPACE, "--validate=strict", "-f", "-", *words, text=yaml.safe_dump_all(manifests), **more)
     rendered = [manifests_of(render(workspace, name)) for name in (*KEPT, *OTHER_VALUES)]

@@ -185,6 +185,7 @@ def lost_first_volume(workspace):
 # ---- updates and readiness ----
 
 def update_under_writes(workspace):
+    """Rolling updates under writes keep one cluster, also if a pod loses its volume."""
     with Release(workspace, kept_manifests("plain")) as release:
         release.start()
         with writes(release):
@@ -194,6 +195,7 @@ def update_under_writes(workspace):
 
 
 def restart_together(workspace):
+    """Pods that die together become ready again, and one without a majority is unready but alive."""
     with Release(workspace, kept_manifests("plain")) as release:
         release.start()
         for back in (release.pods, release.pods[1:]):
@@ -266,6 +268,7 @@ def not_ready_while_stopping(workspace):
 
 
 def shrink(workspace):
+    """A decommissioned pod ends, also on its old volume, and joins again with an empty one."""
     with Release(workspace, kept_manifests("plain"), replicas=4) as release:
         release.start()
         first, last = release.pods[0], release.pods[-1]
@@ -342,6 +345,7 @@ def secure_release(workspace, real_names=False):
 
 
 def tls_users_and_backups(workspace):
+    """The chart's job imports the users and sets a backup schedule in a release with TLS and encrypted backups."""
     with secure_release(workspace) as (release, certs, bucket):
         for pod in release.pods:
             pod.start()

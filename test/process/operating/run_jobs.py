@@ -147,6 +147,7 @@ def every_202_has_a_job(workspace):
 
 
 def overtaken_jobs(workspace):
+    """Every node reports a cancelled move, decommission or scrub as cancelled, also after a restart or a later job."""
     cluster = Cluster(workspace.path, 3, QUIET).start()
     first = cluster.nodes[0]
     fill(first, 160)  # The rate limit delays a snapshot only after its first chunk of 256 KiB.
@@ -192,6 +193,7 @@ def overtaken_jobs(workspace):
 
 
 def limits(workspace):
+    """The wait for a job is bounded in time and in waiters, and only the last 500 results are kept."""
     node = single(workspace, {**QUIET, "storage.scrub_bytes_per_second": "64KiB"})
     fill(node, 200)
     send(node, "POST", "/v1/storage/flush")

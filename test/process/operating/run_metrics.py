@@ -34,6 +34,7 @@ def promtool(*arguments, stdin=None):
 
 
 def text_format(workspace):
+    """The metrics page passes `promtool check metrics`."""
     node = single(workspace)
     busy(node)
     answer = ask(node.admin, "GET", "/metrics")
@@ -77,6 +78,7 @@ def open_metrics(workspace):
 
 
 def numbers_move(workspace):
+    """Counters and histograms grow by exactly what clients did, and gauges show a dead follower."""
     cluster = Cluster(workspace.path).start()
     node = cluster.nodes[0]
     last = int(metrics(cluster.nodes[2].admin)["cairn_node_id"])
@@ -127,6 +129,7 @@ LOOKUPS = [(("SET", "a", "1"), 0, 0), (("GET", "a"), 1, 0), (("GET", "b"), 0, 1)
 
 
 def lookups(workspace):
+    """Each command counts the expected keyspace hits and misses, in INFO and in the metrics."""
     node = single(workspace)
     wait_for(lambda: ask(node.admin, "POST", "/v1/probe").status == 200, "a probe")
     def counted():
@@ -160,6 +163,7 @@ def cpu_seconds(workspace):
 
 
 def cardinality(workspace):
+    """A node with 1000 ranges has no metrics per range, and fewer than 2000 series."""
     node = single(workspace, {"cluster.ranges": 1000})
     began = time.monotonic()
     answer = ask(node.admin, "GET", "/metrics")
@@ -236,6 +240,7 @@ def deployment_names(workspace):
 
 
 def alert_rules(workspace):
+    """The alert rules pass promtool's check and their own tests."""
     rules = os.path.join(DEPLOY, "prometheus-alerts.yaml")
     checked = promtool("check", "rules", rules)
     expect(checked.returncode == 0, "promtool check rules: %s %s" % (checked.stdout, checked.stderr))

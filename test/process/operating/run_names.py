@@ -35,6 +35,7 @@ def start_in_order(cluster):
 
 
 def names(workspace):
+    """Nodes get unique default names, keep them across restarts, and a replacement takes the name of the lost node."""
     cluster = start_in_order(Cluster(workspace.path))
     first, second, third = cluster.nodes
     host = json.loads(http_get(first.admin, "/v1/nodes"))[0]["name"]
@@ -102,6 +103,7 @@ def internal_ports(workspace, tls=False):
 
 
 def internal_host(workspace):
+    """The admin API accepts the host of `client.internal_advertise`, and no other unknown one."""
     base = free_base(2)
     settings = {"client.internal_listen": "127.0.0.1:%d" % (base + 1), "client.internal_cluster_listen": "127.0.0.1:%d" % (base + 3001),
                 "client.internal_advertise": "node1:6379"}
@@ -111,6 +113,7 @@ def internal_host(workspace):
 
 
 def exit_codes(workspace):
+    """With --exit-zero-only-if-removed, SIGTERM gives exit code 143, and only a decommission gives 0."""
     cluster = Cluster(workspace.path, 4)
     start_in_order(cluster)
     node = cluster.nodes[3]
@@ -138,6 +141,7 @@ def exit_codes(workspace):
 
 
 def urls(workspace):
+    """`cairnd urls` prints a client URL that works, the admin URL and the token."""
     node = Node(workspace.path, free_base(), 1, {"requirepass": "p@ss word/1", "admin.token": TOKEN}, ["--bootstrap"]).start().wait_ready()
     url = cairnd("urls", "client", "--config", node.file).stdout.strip()
     answer = subprocess.run(["redis-cli", "--no-auth-warning", "-u", url, "set", "k", "v"], capture_output=True, text=True, timeout=60).stdout
@@ -160,6 +164,7 @@ def urls_without_secrets(workspace):
 
 
 def log_files(workspace):
+    """`config check` warns of an audit file that cannot be created, and creates no files."""
     file = os.path.join(workspace.path, "cairn.yaml")
     for path, warns in (("audit.log", False), ("missing/audit.log", True), (".", True)):
         write_config(file, {"data_dir": "data", "audit.file": path, "log.file": "made/log"})

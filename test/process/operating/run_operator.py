@@ -131,12 +131,14 @@ class Site:
 
 
 def every_recipe_has_a_test(_):
+    """Each recipe of the operator's manual is run by some test."""
     with open(__file__) as file:
         tested = set(re.findall(r'\.recipe\("([^"]+)"', file.read()))
     expect(tested | set(ELSEWHERE) == set(RECIPES), "recipes and tests differ in %s" % sorted((tested | set(ELSEWHERE)) ^ set(RECIPES)))
 
 
 def daily(workspace):
+    """The manual's recipes for status, compaction, scrubs, settings, tracing and draining work."""
     site = Site(workspace.path).found(3)
     site.write("key%d" % i for i in range(50))
     expect("any one node may fail" in site.recipe("monitoring: Check cluster health"), "the status")
@@ -166,6 +168,7 @@ def daily(workspace):
 
 
 def grow_and_shrink(workspace):
+    """The manual's recipes add a node, cancel and make moves, and shrink the cluster to one node without losing a key."""
     site = Site(workspace.path).found(3)
     site.write("key%d" % i for i in range(50))
     site.write(("{c}%d" % i for i in range(20)), 20000)  # into range 2
@@ -202,6 +205,7 @@ def grow_and_shrink(workspace):
 
 
 def addresses_and_copies(workspace):
+    """A mistyped address is explained, and the manual's recipes move a stopped cluster to new addresses or copy it."""
     site = Site(workspace.path).found(3)
     site.write("key%d" % i for i in range(50))
     typo = "127.0.0.1:%d" % site.nodes[5].peer
@@ -228,6 +232,7 @@ def addresses_and_copies(workspace):
 
 
 def recovery(workspace):
+    """The manual's recovery after the loss of a majority keeps all keys, also if it was left half done."""
     site = Site(workspace.path, {"cluster.replication_factor": 4}).found(4)
     site.write("key%d" % i for i in range(50))
     site.must("status --wait 30")
@@ -262,6 +267,7 @@ def recovery(workspace):
 
 
 def zones(workspace):
+    """When a third zone joins, the five voters of the system range spread so that no zone has three."""
     site = Site(workspace.path, count=6)
     site.start(1, "--bootstrap", "--initial-nodes", "5", "--cluster.zone=a")
     for i, zone in enumerate("aabbc", 2):
@@ -275,6 +281,7 @@ def zones(workspace):
 
 
 def slips(workspace):
+    """Mistakes on the command line get advice, risky changes need --yes, and control characters are escaped."""
     site = Site(workspace.path, {"admin.token": "open-sesame-open-sesame"}, 1)
     node, token = site.nodes[1], os.path.join(workspace.path, "token")
     site.refused("node list", 1, "no answer")

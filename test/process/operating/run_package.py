@@ -205,6 +205,7 @@ def check_out(root):
 
 
 def package(workspace, release=None):
+    """The Debian package installs on a bare system, serves as a cluster under systemd, and can be removed."""
     need_root("bare systems")
     is_portable = archives()[0] == "bookworm"
     if release and not is_portable:

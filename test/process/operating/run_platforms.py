@@ -44,6 +44,7 @@ def configure(workspace):
 
 
 def readme_on_debian_13(workspace):
+    """On a bare Debian 13, a fresh clone runs a demo and passes scripts/test."""
     need_root("a bare system")
     system = System(workspace.sub("system"), "trixie")
     system.apt("install", "git")

@@ -59,6 +59,7 @@ def restarts(machine):
 
 
 def service(workspace):
+    """Under a real systemd, the unit can write its audit files and restarts the node as documented."""
     with booted(workspace) as machine:
         audit_files(machine)
         restarts(machine)

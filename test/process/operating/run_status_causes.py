@@ -127,6 +127,7 @@ def replacement_machine(workspace):
 
 
 def hot_keys(workspace):
+    """The admin API, the command line and HOTKEYS name a key with 5 % of the commands, but only to users who may read it."""
     site = place(workspace, 3)
     chance = random.Random(1)
 
@@ -148,6 +149,7 @@ def hot_keys(workspace):
 
 
 def slips(workspace):
+    """Wrong commands, options and addresses get a message that names the right one or the cause."""
     site = place(workspace)
     for line, code, says in (("status --wait 1m", 0, "ok"), ("status --wait 1500ms", 2, "whole number of seconds"),
                              ("job wait --timeout soon", 2, "such as 30s"), ("node log-level debug --for 5m", 0, "debug"),

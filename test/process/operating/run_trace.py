@@ -126,6 +126,7 @@ def silent_node(cluster, client):
 
 
 def traces(workspace):
+    """CAIRN.TRACE reports the steps of each form of command, within the user's rights and its limits, also with a silent node."""
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False}).start()
     node = cluster.nodes[0]
     with node.client_connection() as client:

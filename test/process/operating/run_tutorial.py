@@ -46,6 +46,7 @@ def run_step(command, wanted, directory, admin):
 
 
 def tutorial(workspace, lab=False):
+    """Each command of the tutorial prints what the page shows."""
     os.symlink(BINARY, os.path.join(workspace.sub("build/release"), "cairnd"))
     base = free_base(4, lab)
     Demo(workspace.sub("cairn-demo"), arguments=["--lab"] if lab else [], port=base, name_ranges=False).wait_ready()

@@ -112,6 +112,7 @@ def check_group(node):
 
 
 def upgrade(workspace):
+    """A rolling upgrade under load, with one rollback, loses nothing, and new features wait until all nodes have the new build."""
     cluster = Cluster(workspace.path, binary=RELEASED).start()
     first, second, third = cluster.nodes
     ask(first, "SET", "old", "value")
@@ -420,6 +421,7 @@ def transfers(workspace):
 
 
 def new_cluster(workspace):
+    """A new cluster has the latest cluster level from its start."""
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
     wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")

@@ -50,6 +50,7 @@ def refusal(action):
 
 
 def writing(workspace):
+    """Results change only their own tables, chart and summary, and writing them twice changes nothing."""
     tree = copy_of_pages(workspace)
     old = (tree / pages.PERFORMANCE).read_text()
     for result in results():
@@ -78,6 +79,7 @@ def writing(workspace):
 
 
 def headline_has_the_range(workspace):
+    """The headline has the mean and the extremes of the ratios to the fastest rival, and needs all rivals."""
     tree = copy_of_pages(workspace)
     rates = {("SET", 1): 300, ("SET", 16): 150, ("GET", 16): 100, ("INCR", 16): 90, ("ZADD", 16): 40}
 
@@ -97,6 +99,7 @@ def headline_has_the_range(workspace):
 
 
 def package_comes_first(workspace):
+    """If the package was measured, the headline uses its figures."""
     tree = copy_of_pages(workspace)
     one_node, etcd = results()
     for rates in one_node.cells.values():
@@ -108,6 +111,7 @@ def package_comes_first(workspace):
 
 
 def readme_follows_the_tables(_):
+    """The committed README, headline and chart agree with the committed tables."""
     root = pathlib.Path(ROOT)
     files = pages.summaries((root / pages.PERFORMANCE).read_text(), (root / pages.README).read_text())
     for name in (pages.PERFORMANCE, pages.README, pages.CHART):
@@ -125,6 +129,7 @@ def table_of_a_feature(_):
 
 
 def choosing(_):
+    """The command line chooses sections with their own defaults, and refuses options that do not fit them."""
     def complaint(line):
         with contextlib.redirect_stderr(io.StringIO()) as said, contextlib.suppress(SystemExit):
             options.parse(line.split())
@@ -148,6 +153,7 @@ def commands_of_the_manual(_):
 
 
 def comparing(_):
+    """A count that has grown or shrunk beyond its tolerance is reported, and so is a missing or new row."""
     kept = counts.parse_table(counts.table_text({("SET", "local"): {"allocations": 2.004, "log_bytes": 100}}))
     for allocations, log_bytes, wanted in ((2.004, 100, []), (1.85, 91, []), (2.0625, 100, ["allocations have grown"]),
                                            (2, 101, ["log bytes have grown"]), (1.75, 89, ["allocations have shrunk", "log bytes have shrunk"])):
@@ -158,6 +164,7 @@ def comparing(_):
 
 
 def taking_turns(_):
+    """The sides of a measurement alternate in their order, and a load that runs out of data fails."""
     calls = []
 
     def side(name, rate):

@@ -45,15 +45,18 @@ def check(cells, ratios, log, workloads, rounds):
 
 
 def all_loads(workspace):
+    """The engine benchmark gives a valid result for every read and write workload."""
     workloads = WRITES + READS
     check(*bench(workspace, "--keys", "3000", "--rounds", "1", "--workloads", ",".join(workloads)), workloads, 1)
 
 
 def synced(workspace):
+    """The engine benchmark gives valid results for two rounds of the workloads that sync."""
     check(*bench(workspace, "--keys", "200", "--rounds", "2", "--workloads", ",".join(SYNCED)), SYNCED, 2)
 
 
 def small_memory(workspace):
+    """The engine benchmark gives valid results when its data exceeds the memtable and the cache."""
     # Several flushes and compactions, and data that the cache does not hold.
     workloads = ["fillrandom", "overwrite", "readrandom_tenth", "scandeleted", "space"]
     check(*bench(workspace, "--keys", "20000", "--value-bytes", "400", "--key-style", "binary", "--memtable-mb", "1", "--cache-mb", "1",
@@ -94,6 +97,7 @@ def strategy_switch(workspace):
 
 
 def wrong_arguments(workspace):
+    """Wrong arguments print the usage, with exit code 2."""
     for arguments in (["--keys", "none"], ["--workloads", "fillseq,dance"], ["--engines", "abacus"], ["--strategy", "luck"], ["--rounds"]):
         done = subprocess.run([BENCH, "engine", *arguments], capture_output=True, text=True, timeout=30)
         expect(done.returncode == 2 and "usage" in done.stderr, "%s: %d %s" % (arguments, done.returncode, done.stderr[-200:]))

@@ -25,6 +25,7 @@ def resident(node, kind):
 
 
 def empty_nodes(workspace):
+    """Three empty nodes stay within their bounds on disk and memory."""
     cluster = Cluster(workspace.path).start()
     disk = sum(on_disk(os.path.join(node.directory, "data")) for node in cluster.nodes)
     # The nodes share the pages of the binary and its libraries, so these count once.
@@ -35,6 +36,7 @@ def empty_nodes(workspace):
 
 
 def every_part_is_named(workspace):
+    """The parts of disk and memory in the metrics and INFO add up to what the node really uses."""
     cluster = Cluster(workspace.path, nodes=1).start()
     node = cluster.nodes[0]
     with node.client_connection() as client:
@@ -54,6 +56,7 @@ def every_part_is_named(workspace):
 
 
 def given_back(workspace):
+    """After FLUSHALL, the nodes return the memory of a large load to the system."""
     cluster = Cluster(workspace.path).start()
     node = cluster.nodes[0]
 

@@ -18,6 +18,7 @@ def check(client, wanted, *argv):
 
 
 def copies(workspace):
+    """RENAME of a very large hash keeps all fields, and is atomic when all nodes are killed during it."""
     cluster, client = start(workspace)
     values = [os.urandom(3 << 20 if i < 3 else 40_000) for i in range(1000)]
     for i, value in enumerate(values):
@@ -38,6 +39,7 @@ def copies(workspace):
 
 
 def huge_changes(workspace):
+    """One command removes tens of MiB from a sorted set, and the rest survives DUMP and RESTORE."""
     _, client = start(workspace)
     members = [b"%02000d" % i for i in range(24_000)]
     for part in (members[:12_000], members[12_000:]):
@@ -48,6 +50,7 @@ def huge_changes(workspace):
 
 
 def huge_elements(workspace):
+    """BLPOP, BZPOPMIN and SPOP return an element of 5 MiB."""
     _, client = start(workspace)
     element = os.urandom(5 << 20)
     for add, pop, rest in ((["RPUSH", "k"], "BLPOP", []), (["ZADD", "k", 1], "BZPOPMIN", [b"1"])):

@@ -42,6 +42,7 @@ def share(times, part):
 
 
 def limits(workspace):
+    """Strings and hash values of 32 MiB can be written, read and changed, and one more byte is refused."""
     cluster = Cluster(workspace.path, settings=SETTINGS).start()
     with Client(cluster.nodes[0].client, 60) as client:
         value = os.urandom(MIB) * 32
@@ -68,6 +69,7 @@ def limits(workspace):
 
 
 def many(workspace, rounds, clients):
+    """Many clients write and read very large values at once, and each node stays within a bound on its memory."""
     cluster = Cluster(workspace.path, settings=SETTINGS).start()
     pipe, end = multiprocessing.Pipe()
     watcher = multiprocessing.Process(target=watch, daemon=True,

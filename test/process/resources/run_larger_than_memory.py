@@ -47,6 +47,7 @@ def hot_latencies(port, seconds):
 
 
 def larger(workspace, count):
+    """A node with ten times more data than memory returns every value, also after deletions and a kill."""
     cluster = Cluster(workspace.path, 1, {"storage.memtable_bytes": 1 << 20, "storage.memtable_budget_bytes": 1 << 20,
                                           "storage.block_cache_bytes": 1 << 20, "cluster.ranges": 1}).start()
     node = cluster.nodes[0]

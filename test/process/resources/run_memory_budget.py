@@ -34,6 +34,7 @@ def read_back(client, values, numbers):
 
 
 def three_times_the_budget(workspace):
+    """A node with three times its memory budget in data stays below 1.5 times that budget."""
     node = Cluster(workspace.path, 1, {"memory.budget": "96MiB", "cluster.ranges": 64}).start().nodes[0]
     with node.client_connection(120) as client:
         values = fill(client, 10_000, 30_000)
@@ -46,6 +47,7 @@ def three_times_the_budget(workspace):
 
 
 def clients_that_do_not_read(workspace):
+    """Clients whose unread replies exhaust the memory budget are disconnected, and a client that reads is served."""
     node = Cluster(workspace.path, 1, {"memory.budget": "64MiB"}).start().nodes[0]
     with node.client_connection(60) as client:
         client("SET", "large", b"x" * (12 * MIB))
@@ -72,6 +74,7 @@ def paused_subscribers(workspace):
 
 
 def more_tables_than_files(workspace, tables):
+    """A node with more SSTables than it may open files restarts, compacts and serves its allowed clients."""
     files = 1024 if tables > 1024 else 512
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": tables, "cluster.balance": False, "cluster.wait_for_leader": "60s"})
     node, limited = cluster.nodes[0], ["prlimit", "--nofile=%d" % files]
@@ -98,6 +101,7 @@ def more_tables_than_files(workspace, tables):
 
 
 def direct_reads(workspace, prefix):
+    """Reads bypass the page cache only while it misses most of them."""
     cluster = Cluster(workspace.path, 1, {"cluster.ranges": 2, "storage.block_cache_bytes": "1MiB", "storage.hot_row_bytes": 0})
     node = cluster.nodes[0].start(prefix)
     cluster.wait_ready()

@@ -109,6 +109,7 @@ def forget_peak(node):
 
 
 def keeps_budget(workspace, loads, items, nodes=1):
+    """Under these loads, the peak memory of every node stays near its budget."""
     budget = max(LOADS[load] for load in loads)
     cluster = Cluster(workspace.path, nodes, {"memory.budget": "%dMiB" % budget, "cluster.wait_for_leader": "60s", **FIXED_LEADERS}).start()
     asked = next((node for node in cluster.nodes if node is not cluster.leader_of("hash")), cluster.nodes[0])

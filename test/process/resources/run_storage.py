@@ -38,6 +38,7 @@ def shown(node):
 
 
 def strategy_of_the_keyspace(workspace):
+    """A keyspace's compaction strategy overrides the configuration on all nodes, survives a restart, and can be reset."""
     cluster = Cluster(workspace.path, settings={"storage.compaction_strategy": "lcs"}).start()
     for node in cluster.nodes:
         expect(shown(node) == ("lcs", "configuration"), "node %d begins with %s" % (node.number, shown(node)))
@@ -103,6 +104,7 @@ def compression_of_the_keyspace(workspace):
 
 
 def refused(workspace):
+    """A wrong compaction or compression setting is refused with its field, and changes nothing."""
     cluster = Cluster(workspace.path, nodes=1).start()
     node = cluster.nodes[0]
     for body, field in ((choose("rocks"), "compaction.strategy"), (choose(7), "compaction.strategy"), (choose(["lcs"]), "compaction.strategy"),

@@ -27,6 +27,7 @@ def load(cluster, requests, *extra):
 
 
 def per_write(workspace, requests):
+    """Under concurrent clients, the nodes make at least the durable writes that two replicas need."""
     # Inline, because strace does not see what io_uring writes.
     cluster = Cluster(workspace.path, 3, {"log.writer": "inline"}).start()
     load(cluster, 5000)
@@ -46,6 +47,7 @@ def per_write(workspace, requests):
 
 
 def strace_agrees(workspace, requests):
+    """The metric of WAL syncs agrees with the system calls that strace sees."""
     # Inline, because strace does not see what io_uring writes.
     cluster = Cluster(workspace.path, 3, {"log.writer": "inline"}).start()
     load(cluster, 5000)

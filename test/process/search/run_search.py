@@ -69,6 +69,7 @@ def refuses(client, command, pattern="."):
 
 
 def refusals(shared, full):
+    """Index commands are refused with wrong arguments, in MULTI and scripts, beyond their limits, and in unsuitable keyspaces."""
     keyspace = shared.keyspace(ranges=1)
     client = keyspace.connect()
     keyspace.create("i", "local", "r:", "t TAG n NUMERIC w TEXT")
@@ -110,16 +111,19 @@ def refusals(shared, full):
 
 
 def newer_redis_py(shared, python):
+    """The search client of a newer redis-py works with RESP2 and RESP3."""
     port = str(shared.cluster.ports()[1])
     run_programs([[python, os.path.join(CLIENTS, "redis_py_search.py"), port, resp] for resp in "23"], os.environ)
 
 
 def redisvl(shared, python):
+    """RedisVL works on its first start and on a later one."""
     port = str(shared.cluster.ports()[1])
     run_programs([[python, os.path.join(CLIENTS, "redisvl_search.py"), port, start] for start in "12"], os.environ)
 
 
 def libraries(shared):
+    """The search clients of redis-py, node-redis, Redis OM and LangChain work."""
     port = str(shared.cluster.ports()[1])
     python, node = os.path.join(CLIENTS, "redis_py_search.py"), os.path.join(CLIENTS, "node_search.js")
     commands = [["/usr/bin/python3", python, port, "2"], *(["node", os.path.join(CLIENTS, "node_om.js"), port, on] for on in ("HASH", "JSON"))]

@@ -50,6 +50,7 @@ def episode(shared, seed, scope, size, batches, reshapes):
 
 
 def sqlite(shared, wanted, first_seed):
+    """Random queries find what SQLite finds, in each scope of an index."""
     asked = with_hits = 0
     for number in itertools.count():
         if asked >= wanted:
@@ -68,6 +69,7 @@ def sqlite(shared, wanted, first_seed):
 
 
 def pages(shared, count, layouts):
+    """The pages of a sorted query hold each key once in any number of ranges, and a timeout gives an error, not a partial result."""
     documents = {"p:%d" % i: {"n": i * 7 % 3, "t": "all"} for i in range(count)}
     size = count // 6 + 1
     for ranges in layouts:

@@ -39,6 +39,7 @@ def refused(client, pattern, *command):
 
 
 def misspelt(shared):
+    """Each misspelt option of each FT command is refused by its name."""
     keyspace = shared.keyspace(ranges=1)
     client, tried = keyspace.connect(), set()
     keyspace.create("i", "local", "k", "t TAG n NUMERIC g GEO w TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2")
@@ -58,6 +59,7 @@ def misspelt(shared):
 
 
 def alter(shared):
+    """FT.ALTER adds fields while the earlier unique fields stay guarded, and concurrent changes all apply."""
     keyspace = shared.keyspace()
     client = keyspace.connect()
     keyspace.load({"u:%d" % i: {"mail": "m%d" % i, "town": "t%d" % (i % 100), "n": i} for i in range(1000)})
@@ -83,6 +85,7 @@ def alter(shared):
 
 
 def aliases(shared):
+    """An alias follows its index on every node, refuses conflicts, and gives no access beyond the user's rules."""
     keyspace = shared.keyspace(ranges=2)
     client, user = (keyspace.connect(shared.cluster.nodes[0]) for _ in range(2))
     keyspace.load({"own:1": {"t": "x"}, "secret:1": {"t": "x"}})
@@ -123,6 +126,7 @@ def aliases(shared):
 
 
 def cursors(shared):
+    """A cursor pages through the rows as they were at its start, and open cursors are bounded in number and idle time."""
     keyspace = shared.keyspace()
     keyspace.create("i", "local", "c:", "n NUMERIC", settle=False)
     query = ["FT.AGGREGATE", "i", "*", "APPLY", "@n % 7", "AS", "rest", "SORTBY", 4, "@rest", "DESC", "@n", "ASC", "MAX", 1000]
@@ -224,6 +228,7 @@ def counts(shared):
 
 
 def failed_alter(shared):
+    """An FT.ALTER that meets duplicates is undone, names them, and leaves the earlier index working."""
     keyspace = shared.keyspace()
     client = keyspace.connect()
     keyspace.load({"u:%d" % i: {"mail": "m%d" % i, "n": min(i, 198)} for i in range(200)})

@@ -54,6 +54,7 @@ def episode(shared, seed, model, scope, fails_over):
 
 
 def random_queries(shared, episodes, first_seed):
+    """Random queries on hashes and JSON documents find what a model finds."""
     with_hits = 0
     for seed in range(first_seed, first_seed + episodes):
         model, scope = (FilteredDocuments, JsonDocuments)[seed % 2], list(SCOPES)[seed % 3]
@@ -68,6 +69,7 @@ def random_queries(shared, episodes, first_seed):
 
 
 def json_rules(shared):
+    """Indexes on JSON treat arrays, nulls, wrong types, paths and filters as documented."""
     keyspace = shared.keyspace()
     client = keyspace.connect()
     client.must(*"FT.CREATE j ON JSON SCHEMA $.t AS t TAG INDEXMISSING $.t AS parts TAG SEPARATOR , $..n AS n NUMERIC $.w AS w TEXT".split())
@@ -122,6 +124,7 @@ def json_rules(shared):
 
 
 def vectors(shared):
+    """KNN queries give the order and the distances of a direct computation, for each type and metric."""
     keyspace, chance = shared.keyspace(), random.Random(1)
     client, of_resp3, size = keyspace.connect(), keyspace.connect(proto=3), 19
     points = {"v:%d" % i: struct.unpack("<19f", struct.pack("<19f", *(chance.gauss(0, 1) for _ in range(size)))) for i in range(60)}

@@ -59,6 +59,7 @@ class Corpus:
 
 
 def beside_numpy(shared, count, rounds):
+    """KNN queries agree with NumPy under writes, splits, merges and a failover, and read only few documents."""
     keyspace = shared.keyspace(ranges=2)
     corpus, client = Corpus(keyspace, count), keyspace.connect()
     for metric in DISTANCES:

@@ -69,6 +69,7 @@ def race(shared, kills):
 
 
 def rules(shared):
+    """No command or transaction can give a unique value a second owner, and a released value is free again."""
     keyspace = shared.keyspace()
     keyspace.create("users", "global", "u:", SCHEMA)
     client = keyspace.connect()
@@ -126,6 +127,7 @@ def rules(shared):
 
 
 def duplicates(shared, count):
+    """Duplicates fail the build of a unique index with both keys named, but values that move between keys do not."""
     keyspace = shared.keyspace()
     client = keyspace.connect()
     keyspace.load({"u:%d" % i: {"mail": "m%d" % i} for i in range(count)} | {"u:first": {"mail": "twice"}, "u:second": {"mail": "twice"}})

@@ -165,6 +165,7 @@ def expiry(shared):
 
 
 def flush(shared):
+    """A flush under writes drops the keyspace's indexes, and indexes that are created again have no old entries."""
     keyspace, other, numbers = shared.keyspace(), shared.keyspace(ranges=1), itertools.count()
     client, bystander = keyspace.connect(), other.connect()
     other.create("other", "local", "o:", SCHEMA)

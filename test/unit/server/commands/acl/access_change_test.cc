@@ -1,4 +1,4 @@
-// The check of changes to users and configuration. test/process/access/run_doors.py takes every way that leads to it.
+// The check of changes to users and configuration. test/process/access/run_access_mistakes.py tries each way to it.
 #include "server/commands/acl/access_change.h"
 
 #include <catch2/catch.hpp>

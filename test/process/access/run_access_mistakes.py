@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""No slip opens a door: every way of changing users or configuration meets the same refusals, certificates that will be refused
-are reported before a restart, and new files are closed to others."""
+"""No mistake opens a cluster: every way of changing users or configuration meets the same refusals, certificates that will be
+refused are reported before a restart, and new files are closed to others."""
 import http.client
 import os
 import shutil
@@ -34,7 +34,14 @@ def reload(node, changes, told):
     wait_for(lambda: told in node.log()[known:], "'%s' in the log" % told)
 
 
+def import_shop_user(node):
+    """Stores an open default user, and the user `shop`, who may use only its own keys."""
+    rules = b"user default on nopass ~* &* +@all\nuser shop on >pw ~shop:* +@all -debug -cluster|reset -@json\n"
+    cairnd_at(node, "acl", "import", write(node, "users.acl", rules), CAIRN_ADMIN__TOKEN=TOKEN)
+
+
 def passwords(workspace):
+    """A reload that has lost a secret is refused, and a password setting that has no effect is reported wherever it is set."""
     node = TlsCluster(workspace.path, 1, {**QUIET, "client.tls_listen": "off", "requirepass": "old", "peer.secret": "s", "admin.token": TOKEN})
     node = node.nodes[0].start()
     node.wait_ready()
@@ -53,6 +60,7 @@ def passwords(workspace):
 
 
 def default_switched_on(workspace):
+    """Enabling the default user without a password is refused unless the rule says `nopass`."""
     node = TlsCluster(workspace.path, 1, {**QUIET, "client.tls_listen": "off", "requirepass": "old"}).nodes[0].start()
     node.wait_ready()
     ops = "AUTH", "ops", "pw"
@@ -64,6 +72,7 @@ def default_switched_on(workspace):
 
 
 def root_makes_files_for_the_service(workspace):
+    """A node that root starts in another account's directory gives its data files to that account."""
     need_root("giving files away")
     os.chown(workspace.path, 65534, 65534)
     node = TlsCluster(workspace.path, 1, {**QUIET, "client.tls_listen": "off"}).nodes[0]
@@ -74,6 +83,7 @@ def root_makes_files_for_the_service(workspace):
 
 
 def admins(workspace):
+    """No command, import or setting removes the last admin's login, and deleting the last role says that the API is open."""
     certs = Certs(workspace.path)
     node = single(workspace, {**QUIET, "tls.dir": certs.dir})
     expect("neither an admin" in cairnd_at(node, "user", "set", "ada", "--role", "admin", code=1), "an admin without a login")
@@ -102,31 +112,49 @@ def admins(workspace):
     wait_for(lambda: b"API is now open" in read(node, "log"), "the line of the log")
 
 
-def restore_and_files(workspace):
-    store, umask = workspace.sub("store"), os.umask(0o022)
-    try:
-        node = single(workspace, {**QUIET, "admin.token": TOKEN, "backup.stores": "main=" + store, "audit.file": "audit"})
-    finally:
-        os.umask(umask)
-    rules = b"user default on nopass ~* &* +@all\nuser shop on >pw ~shop:* +@all -debug -cluster|reset -@json\n"
-    cairnd_at(node, "acl", "import", write(node, "users.acl", rules), CAIRN_ADMIN__TOKEN=TOKEN)
+def absent_index(workspace):
+    """A user from an imported ACL file, who may use only some keys, gets the usual error for an index that does not exist."""
+    node = single(workspace, {**QUIET, "admin.token": TOKEN})
+    import_shop_user(node)
     for name in ("FT.INFO", "FT.DROPINDEX"):
         expect(says(node, ("AUTH", "shop", "pw"), (name, "absent")) == says(node, (name, "absent")), name + " of an absent index")
+
+
+def exports_are_audited(workspace):
+    """The audit log has the result of each export, by `cairnd export` or by SYNC."""
+    node = single(workspace, {**QUIET, "admin.token": TOKEN, "audit.file": "audit"})
     cairnd_at(node, "export", "all.rdb", "--from", "127.0.0.1:%d" % node.client, "--for", "redis-8")
     with node.client_connection() as client:
         client.pipeline([("REPLCONF", "capa", "eof", "rdb-only", 1)])
         client.send("SYNC")
         wait_for(lambda: read(node, "audit").count(b'"object":"SYNC","result":"ok"') == 2, "the result of both exports")
+
+
+def new_files_are_private(workspace):
+    """Other accounts have no rights to a node's data, log and backups, even if the umask would allow it."""
+    store, umask = workspace.sub("store"), os.umask(0o022)
+    try:
+        node = single(workspace, {**QUIET, "admin.token": TOKEN, "backup.stores": "main=" + store})
+    finally:
+        os.umask(umask)
+    import_shop_user(node)  # This makes the USERS file.
     cairnd_at(node, "backup", "create", CAIRN_ADMIN__TOKEN=TOKEN)
     made = [path for folder in (Path(store), Path(node.directory, "data")) for path in folder.rglob("*")] + [Path(node.directory, "log")]
     expect(not [path for path in made if path.exists() and path.stat().st_mode & 0o007], "others have rights to new files")
 
+
+def restore_keeps_the_password(workspace):
+    """A restore of users is refused if it would let clients in without a password."""
+    node = single(workspace, {**QUIET, "admin.token": TOKEN, "backup.stores": "main=" + workspace.sub("store")})
+    import_shop_user(node)
+    cairnd_at(node, "backup", "create", CAIRN_ADMIN__TOKEN=TOKEN)
     says(node, ("ACL", "SETUSER", "default", ">closed"))
     told = cairnd_at(node, "backup", "restore", "--keyspace", "default", "--as", "copy", "--users", code=1, CAIRN_ADMIN__TOKEN=TOKEN)
     expect("without a password" in told and says(node, ("GET", "k")).startswith("NOAUTH"), "a restore opens the cluster: " + told)
 
 
 def untrusted_certificate(workspace):
+    """A reloaded certificate that the peer does not trust gives a warning on both nodes, and existing connections keep working."""
     certs = Certs(workspace.path)
     cluster = TlsCluster(workspace.path, 2, {**QUIET, "tls.dir": certs.dir, "peer.tls": "require"})
     first, second = cluster.nodes
@@ -150,6 +178,7 @@ def untrusted_certificate(workspace):
 
 
 def intermediate_authority(workspace):
+    """A node sends its intermediate CA to clients, and the status reports a certificate with the wrong usage or name."""
     def make(name, issuer, extensions):
         signer = ["-CA", issuer + ".crt", "-CAkey", issuer + ".key"] if issuer else []
         subprocess.run(["openssl", "req", "-x509", "-config", os.devnull, "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
@@ -171,6 +200,7 @@ def intermediate_authority(workspace):
 
 
 def files_stay_with_the_service(workspace):
+    """`cairnd cert`, run by root, leaves the configuration and the node's key to the service account, with their modes."""
     need_root("giving files away")
     account, file, certs = 65534, Path(workspace.path, "cairn.yaml"), Path(workspace.path, "certs")
     write_config(file, {"data_dir": "data", "requirepass": SECRET})
@@ -185,9 +215,9 @@ def files_stay_with_the_service(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (passwords, default_switched_on, root_makes_files_for_the_service, admins, restore_and_files,
-                  untrusted_certificate, intermediate_authority, files_stay_with_the_service):
-        runner.check("doors_" + check.__name__, check)
+    for check in (passwords, default_switched_on, root_makes_files_for_the_service, admins, absent_index, exports_are_audited,
+                  new_files_are_private, restore_keeps_the_password, untrusted_certificate, intermediate_authority, files_stay_with_the_service):
+        runner.check("mistakes_" + check.__name__, check)
     runner.finish()
 
 
