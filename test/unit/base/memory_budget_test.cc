@@ -9,7 +9,7 @@ namespace {
 constexpr uint64_t kBudgetMiB = 1U << 20;
 using enum MemoryConsumer;
 
-TEST_CASE("the block cache gets what others leave, and never counts against them") {
+TEST_CASE("reservations may take all memory that the block cache holds, and free it when they end") {
   const auto budget = std::make_shared<MemoryBudget>(160 * kBudgetMiB);
   budget->set_measured(kMemtables, 50 * kBudgetMiB);
   budget->set_measured(kBlockCache, 100 * kBudgetMiB);
@@ -33,7 +33,7 @@ TEST_CASE("a block cache of a fixed size counts against the others") {
   CHECK(!budget->try_reserve(query, kQueries, 61 * kBudgetMiB));
 }
 
-TEST_CASE("an exhausted budget leaves each consumer an eighth, and refuses nothing small") {
+TEST_CASE("with an exhausted budget, each consumer can still reserve an eighth of it, and any small amount") {
   const auto budget = std::make_shared<MemoryBudget>(160 * kBudgetMiB);
   budget->set_measured(kTableIndexes, 200 * kBudgetMiB);
   MemoryReservation first, second, script;
@@ -47,7 +47,7 @@ TEST_CASE("an exhausted budget leaves each consumer an eighth, and refuses nothi
   CHECK(budget->refusals(kQueries) == 1);
 }
 
-TEST_CASE("work that waits for memory begins in its order, and two pieces always run") {
+TEST_CASE("work that waits for memory starts in order, and two tasks run even with an exhausted budget") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   const bool exhausted = GENERATE(false, true);
   if (exhausted) budget->set_measured(kOther, 64 * kBudgetMiB);
@@ -66,7 +66,7 @@ TEST_CASE("work that waits for memory begins in its order, and two pieces always
   CHECK(budget->waits(kCommands) == 10 - at_once);
 }
 
-TEST_CASE("turns wait for each other and for unread replies, and one alone may exceed the budget") {
+TEST_CASE("large commands wait for each other's memory and for unread replies, but a lone one may exceed the budget") {
   using enum MemoryBudget::Growth;
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation first, second, replies;
@@ -97,7 +97,7 @@ TEST_CASE("the invariant check finds a turn that was resized like a plain reserv
   CHECK_THAT(budget->check_invariants(), Catch::StartsWith("running commands hold more memory"));
 }
 
-TEST_CASE("what a turn has freed is room only after the next measurement") {
+TEST_CASE("memory that a command has freed can be reserved again only after the next measurement") {
   using enum MemoryBudget::Growth;
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation other, first, second;
@@ -110,7 +110,7 @@ TEST_CASE("what a turn has freed is room only after the next measurement") {
   CHECK(budget->grow_command_reservation(second, 30 * kBudgetMiB) == kGranted);
 }
 
-TEST_CASE("waiting turns fail only when none has begun for long") {
+TEST_CASE("commands that wait for memory fail only after none has started for the maximum wait") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   std::vector<MemoryReservation> turns;
   for (int i = 0; i < 3; ++i)
@@ -125,7 +125,7 @@ TEST_CASE("waiting turns fail only when none has begun for long") {
   CHECK(turns.back().bytes() == 0);
 }
 
-TEST_CASE("a turn that fits passes one that has stalled") {
+TEST_CASE("a small command that fits the budget overtakes a large one that has stalled") {
   const auto budget = std::make_shared<MemoryBudget>(64 * kBudgetMiB);
   MemoryReservation replies, large, small;
   budget->reserve(replies, kConnections, 30 * kBudgetMiB);

@@ -31,7 +31,7 @@ TEST_CASE("a wrong memory budget is refused with what is allowed") {
   CHECK_THAT(config.error().message, Catch::Contains("memory.budget") && Catch::Contains("1% to 100%"));
 }
 
-TEST_CASE("sizes that nobody has set follow the memory budget, and the others win") {
+TEST_CASE("cache and memtable sizes follow the memory budget unless they are set explicitly") {
   const NodeSettings usual = load_with({})->node;
   CHECK(usual.memory_budget_bytes == 8 * kOneGiB);
   CHECK(usual.store.memtable_budget_bytes == 256 * kOneMiB);

@@ -84,7 +84,7 @@ TEST_CASE("words mean the same in every letter case, and a list is taken where s
   CHECK(loaded("data_dir: d\nadmin:\n  hosts:\n    - a.org\n    - b.org\n")->admin_hosts == "a.org, b.org");
 }
 
-TEST_CASE("what the parser would misread or explain badly is refused with its line and cause") {
+TEST_CASE("a YAML mistake is refused with its line and a clear cause") {
   const std::string d = "data_dir: d\n";
   CHECK(refusal_of(d + "client:\n\tmax: 5\n") == "3: the line is indented with a tab; YAML takes only blanks");
   CHECK(refusal_of("```yaml\n" + d + "```\n") == "1: the line is Markdown: take the lines with ``` away");
@@ -110,7 +110,7 @@ TEST_CASE("what the parser would misread or explain badly is refused with its li
   CHECK(refusal_of(d + "\"a\\nINFO forged\": 1\n").starts_with("2: unknown key `a\\nINFO forged`; "));
 }
 
-TEST_CASE("a secret is what its author sees") {
+TEST_CASE("a secret with typographic quotes, a trailing line end or invalid UTF-8 is refused") {
   const std::string d = "data_dir: d\nrequirepass: ";
   const std::string quotes =
       "2: `requirepass` is in typographic quotes, which YAML takes for a part of the value; write \" or '";
@@ -141,7 +141,7 @@ TEST_CASE("a secret that begins with a sign of YAML needs quotes") {
   CHECK(loaded(d + "!!str 0123\n")->node.requirepass == "0123");
 }
 
-TEST_CASE("a secret's file may have a byte order mark, and must say something") {
+TEST_CASE("a secret's file may have a byte order mark or a line end, but must not be empty") {
   const Folder folder;
   const auto config = [&](const std::string& content) {
     return load({"", {{"data_dir", "d"}}, {{"CAIRN_REQUIREPASS_FILE", folder.file("secret", content)}}});
@@ -180,7 +180,7 @@ TEST_CASE("a comment or a carriage return from an env file does not silently bec
   CHECK(loaded("data_dir: d\nrequirepass: 'hush #1'\n")->node.requirepass == "hush #1");
 }
 
-TEST_CASE("a misspelt variable is refused, and those of others are left alone") {
+TEST_CASE("a misspelt CAIRN_ variable is refused with the nearest name, and unrelated ones are ignored") {
   const auto meant = [](const std::string& name) {
     const std::string text = refusal_of("data_dir: d\n", {{name, "1"}});
     const std::string said = "environment " + name + ": no key has this variable; the nearest one is ";
@@ -201,7 +201,7 @@ TEST_CASE("a misspelt variable is refused, and those of others are left alone") 
   }
 }
 
-TEST_CASE("what a node has run with is a warning, however odd it is") {
+TEST_CASE("a configuration error that stops a new node is only a warning for a node that has data") {
   const Folder folder;
   fs::create_directory(folder.path + "/d");
   const std::string text = "data_dir: d\nrequirepass: \u201Chush\u201D\nclient.advertise: h\u00F6st:1\n";
@@ -220,7 +220,7 @@ TEST_CASE("what a node has run with is a warning, however odd it is") {
   CHECK(show(*used).ends_with("\n# warning: " + used->warnings[2] + "\n"));
 }
 
-TEST_CASE("a node that listens everywhere tells others an address that they can dial") {
+TEST_CASE("a node that listens on a wildcard advertises a concrete peer address") {
   const Folder folder;
   const auto config = [&](const std::string& more, const char* own) {
     const std::string open = "data_dir: d\ninsecure: true\npeer.listen: 0.0.0.0:7379\nclient.listen: '[::]:6379'\n";
@@ -247,20 +247,20 @@ TEST_CASE("a node that listens everywhere tells others an address that they can 
   CHECK(said.admin_advertise == "127.0.0.1:8379");
 }
 
-TEST_CASE("a second secret goes with a first one") {
+TEST_CASE("a second password or peer secret is refused without the first one") {
   CHECK(refusal_of("data_dir: d\nrequirepass_second: x\n") == "2: `requirepass_second` is set, but not `requirepass`");
   CHECK(refusal_of("data_dir: d\npeer:\n  secret_second: x\n") ==
         "3: `peer.secret_second` is set, but not `peer.secret`");
   CHECK(refusal_of("data_dir: d\npeer:\n  secret: y\n  secret_second: x\n") == "no error");
 }
 
-TEST_CASE("text of others is shown in one line") {
+TEST_CASE("control characters and invalid UTF-8 are escaped in messages") {
   CHECK(visible("a\nb\r\x1B[2J\x7F") == "a\\nb\\x0d\\x1b[2J\\x7f");
   CHECK(visible("caf\u00E9 \xE9\xFF \u2028\xC2\x85") == "caf\u00E9 \\xe9\\xff \\u2028\\x85");
   CHECK(visible("\xF0\x9F\x91\xA9 \xED\xA0\x80") == "\xF0\x9F\x91\xA9 \\xed\\xa0\\x80");
 }
 
-TEST_CASE("a value or a comment that swallows the next lines is refused") {
+TEST_CASE("an unclosed quote or a comment that swallows the next lines is refused") {
   const std::string d = "data_dir: d\n";
   for (const std::string quote : {"\"", "'"}) {
     CHECK(refusal_of(d + "peer:\n  secret: " + quote + "hush\n  tls: require\n") ==
@@ -285,7 +285,7 @@ TEST_CASE("an open quote that drops keys also stops a node that has data") {
   CHECK_FALSE(load({folder.file("cairn.yaml", "data_dir: d\npeer.secret: \"hush\npeer.tls: require\n"), {}, {}}));
 }
 
-TEST_CASE("one character too few or too many is refused, or changes the value of no other line") {
+TEST_CASE("a file with one character added or removed is refused, or no other line changes its value") {
   // The file follows the checklist of docs/operating/security.md, in each style of YAML that people use.
   const std::string text = R"(# The first node of the shop
 data_dir: /var/lib/cairn

@@ -54,7 +54,8 @@ struct LearnerAhead {
 };
 }  // namespace
 
-TEST_CASE_METHOD(Conformance, "all replicas get what the leader proposes, in order; others propose nothing") {
+TEST_CASE_METHOD(Conformance,
+                 "all replicas apply the leader's proposals in order, and a follower's proposal is refused") {
   g.propose(2, "no");
   CHECK_FALSE(g.proposed.accepted);
   g.propose(1, "a");
@@ -121,7 +122,7 @@ TEST_CASE_METHOD(Conformance, "a leader that is cut off commits and confirms not
   CHECK(g.data(1) == Group::Texts{"kept"});
 }
 
-TEST_CASE_METHOD(Conformance, "a read is confirmed by a round, at the commit index") {
+TEST_CASE_METHOD(Conformance, "a read is confirmed at the commit index only after a round of messages") {
   g.propose(1, "a");
   g.settle();
   g.step({1}, Read{7});
@@ -184,7 +185,7 @@ TEST_CASE_METHOD(Conformance, "a lease does not count a follower that has restar
   CHECK_FALSE(g.core(1).may_serve(g.now));
 }
 
-TEST_CASE_METHOD(Conformance, "a transfer loses nothing") {
+TEST_CASE_METHOD(Conformance, "a leadership transfer keeps an entry that was not yet committed") {
   g.propose(1, "a");
   g.step({1}, Transfer{{3}});
   CHECK_FALSE(g.core(1).may_propose());
@@ -193,7 +194,8 @@ TEST_CASE_METHOD(Conformance, "a transfer loses nothing") {
   CHECK(g.data(3) == Group::Texts{"a"});
 }
 
-TEST_CASE_METHOD(Conformance, "a promise does not bind against the candidate of a leader that has just begun") {
+TEST_CASE_METHOD(Conformance,
+                 "a leader that has just been elected can hand over to a follower despite the promises of the others") {
   for (const uint64_t id : {1, 3}) g.node({id}).links.peers[{2}].granted = {1};
   g.step({1}, Transfer{{2}});
   g.settle([](const Packet& packet) { return packet.to.value == 2 && is<AppendReply>(packet); });
@@ -224,7 +226,7 @@ TEST_CASE_METHOD(Conformance, "a late order to campaign does not break the lease
   CHECK_FALSE(g.core(3).may_propose());
 }
 
-TEST_CASE_METHOD(Conformance, "the voters change, and the new ones go on alone") {
+TEST_CASE_METHOD(Conformance, "after a change of the voters, the new voters commit without the removed ones") {
   g.propose(1, "a");
   g.step({1}, ChangeConfig{group_of({3, 4, 5}).voters, {}});
   REQUIRE(g.proposed.accepted);
@@ -258,8 +260,10 @@ TEST_CASE_METHOD(Conformance, "while the voters change, the old and the new majo
   CHECK(g.data(1).empty());
 }
 
-TEST_CASE_METHOD(Conformance, "two of three voters go on when only a learner knows that a change was given up",
-                 "[learner-never-campaigns]") {
+TEST_CASE_METHOD(
+    Conformance,
+    "two of three voters elect a leader although only a learner knows that a membership change was abandoned",
+    "[learner-never-campaigns]") {
   g.step({1}, ChangeConfig{group_of({1, 2, 3}).voters, group_of({4}).voters});
   g.settle();
   g.cut = {2, 3};
@@ -304,7 +308,7 @@ TEST_CASE_METHOD(LearnerAhead, "a learner that loses its quorum before its first
   CHECK(a_voter_comes_to_serve());
 }
 
-TEST_CASE_METHOD(LearnerAhead, "a late pre-vote does not end the handover of a learner") {
+TEST_CASE_METHOD(LearnerAhead, "a late pre-vote does not stop an elected learner from handing over to a voter") {
   elect_learner(is<TimeoutNow>);
   REQUIRE(g.core(4).role() == Role::kFollower);
   g.step({4}, Received{{1}, VoteRequest{g.core(4).term().next(), {}, {}, {2}, true, false}});
@@ -346,7 +350,7 @@ TEST_CASE_METHOD(Conformance, "a follower behind the log gets a snapshot, and th
   CHECK(g.data(3) == Group::Texts{"a", "b"});
 }
 
-TEST_CASE_METHOD(Conformance, "a replica that has lost its log counts only once it is filled again") {
+TEST_CASE_METHOD(Conformance, "a replica that has lost its log counts for a quorum only after it has caught up") {
   g.stop({3});
   g.node({3}).damage_log();
   g.restart(3);

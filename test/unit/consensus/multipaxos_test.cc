@@ -84,7 +84,7 @@ TEST_CASE("Paxos: an acceptor does not take its value of an older ballot for the
   CHECK(g.data(1) == g.data(2));
 }
 
-TEST_CASE("Paxos: each slot may be chosen by other acceptors") {
+TEST_CASE("Paxos: two slots commit although different acceptors accept each of them") {
   Group g(Protocol::kMultiPaxos);
   g.elect(1);
   g.propose(1, "a");
@@ -96,7 +96,7 @@ TEST_CASE("Paxos: each slot may be chosen by other acceptors") {
   CHECK(g.data(1) == Group::Texts{"a", "b"});
 }
 
-TEST_CASE("Paxos: a gap is filled with a no-op, and what was computed on top of it does not count") {
+TEST_CASE("Paxos: a new leader fills a gap with a no-op, and the entries after the gap are not applied") {
   Group g(Protocol::kMultiPaxos);
   g.elect(1);
   g.cut = {3};
@@ -115,7 +115,7 @@ TEST_CASE("Paxos: a gap is filled with a no-op, and what was computed on top of 
   for (const uint64_t id : {1, 2, 3}) CHECK(g.data(id) == Group::Texts{"c"});
 }
 
-TEST_CASE("Paxos: behind a gap an acceptor takes a window of slots") {
+TEST_CASE("Paxos: an acceptor stores only a bounded window of slots after a gap") {
   Group g(Protocol::kMultiPaxos, group_of({1, 2, 3}), {.inflight_messages_max = 1000});
   g.elect(1);
   const size_t before = g.node({2}).durable.slots.size();
@@ -133,7 +133,7 @@ TEST_CASE("Paxos: of two proposers that duel, one leads") {
   CHECK(g.core(1).leader() == NodeId{2});
 }
 
-TEST_CASE("Paxos: where two of five accept, four must promise") {
+TEST_CASE("Paxos: with a write quorum of two in five, an election needs four promises") {
   Group g(Protocol::kMultiPaxos, group_of({1, 2, 3, 4, 5}), {.accept_quorum = 2});
   g.elect(1);
   g.cut = {3, 4, 5};

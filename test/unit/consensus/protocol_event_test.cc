@@ -25,7 +25,7 @@ std::vector<uint64_t> counts_of(const EventRing& ring) {
 }
 }  // namespace
 
-TEST_CASE("events: an election of Raft") {
+TEST_CASE("events: a Raft election reports the pre-vote, the votes and the first commit") {
   Group g(Protocol::kRaft);
   g.elect(1);
   CHECK(told_by(g, 1, Protocol::kRaft) == Group::Texts{"asks whether it could win an election; its log ends at entry 0",
@@ -36,7 +36,7 @@ TEST_CASE("events: an election of Raft") {
         Group::Texts{"would vote for node 1", "votes for node 1 in term 1", "follows node 1 in term 1"});
 }
 
-TEST_CASE("events: a stale log is refused, and a deposed leader drops its tail") {
+TEST_CASE("events: a vote refused for a stale log, and a deposed leader's truncation, are reported") {
   Group g(Protocol::kRaft);
   g.elect(1);
   g.cut = {3};
@@ -55,7 +55,7 @@ TEST_CASE("events: a stale log is refused, and a deposed leader drops its tail")
   CHECK(has_told(deposed, "drops its log from entry 3 on"));
 }
 
-TEST_CASE("events: a transfer and a change of the voters") {
+TEST_CASE("events: a leadership transfer and both steps of a change of the voters are reported") {
   Group g(Protocol::kRaft);
   g.elect(1);
   g.step({1}, Transfer{{4}});
@@ -92,7 +92,7 @@ TEST_CASE("events: both phases of Paxos, and a filled gap") {
   CHECK(has_told(acceptor, "phase 2b: accepts what node 3 proposes in " + ballot));
 }
 
-TEST_CASE("events: the three phases of ZAB name zxids") {
+TEST_CASE("events: a ZAB election reports its three phases with their zxids") {
   Group g(Protocol::kZab);
   g.elect(1);
   for (const char* text : {"a", "b"}) g.propose(1, text);
@@ -110,7 +110,7 @@ TEST_CASE("events: the three phases of ZAB name zxids") {
   CHECK(has_told(told_by(g, 3, Protocol::kZab), "discovery: accepts epoch 2 of node 2; its history ends at zxid 1:2"));
 }
 
-TEST_CASE("events: ordinary writes and reads make none") {
+TEST_CASE("events: ordinary writes and reads report no events") {
   Group g(GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab));
   g.elect(1);
   g.shown.clear();
@@ -123,7 +123,7 @@ TEST_CASE("events: ordinary writes and reads make none") {
   CHECK(g.shown.empty());
 }
 
-TEST_CASE("events: every kind has a name of its own, and a whole text") {
+TEST_CASE("events: every kind has a unique name, and a text without unfilled placeholders") {
   std::set<std::string_view> names;
   for (uint8_t number = 0; number <= static_cast<uint8_t>(StepKind::kFilled); ++number) {
     const auto kind = static_cast<StepKind>(number);
@@ -133,7 +133,7 @@ TEST_CASE("events: every kind has a name of its own, and a whole text") {
   }
 }
 
-TEST_CASE("events: the ring keeps the newest, and is a pointer until the first") {
+TEST_CASE("events: the ring keeps the newest events, and is only one pointer while it is empty") {
   STATIC_REQUIRE(sizeof(EventRing) == sizeof(void*));
   EventRing ring;
   CHECK(ring.records().empty());
@@ -143,7 +143,7 @@ TEST_CASE("events: the ring keeps the newest, and is a pointer until the first")
   CHECK((ring.records().back().seq == 100 && ring.records().back().event.term == Term{100}));
 }
 
-TEST_CASE("events: an outage does not push out how it began") {
+TEST_CASE("events: repeated events of an outage are counted, so they do not evict its first event") {
   EventRing ring;
   ring.add({StepKind::kLeaderLost, {3}}, 0);
   for (uint64_t ms = 1; ms <= 1000; ++ms) {
@@ -156,7 +156,7 @@ TEST_CASE("events: an outage does not push out how it began") {
   CHECK((ring.records()[1].first_ms == 500 && ring.records()[1].last_ms == 500'000));
 }
 
-TEST_CASE("events: repairs are counted by peer and burst, and equal trees after a difference are news") {
+TEST_CASE("events: repairs are summed per peer and burst, and equal trees after a repair get a new record") {
   EventRing ring;
   ring.add({StepKind::kTreesEqual, {2}}, 0);
   ring.add({StepKind::kRowsFetched, {3}}, 1, 7);

@@ -51,7 +51,8 @@ struct AcknowledgedByTwo {
 };
 }  // namespace
 
-TEST_CASE_METHOD(AcknowledgedByTwo, "an uncertain replica elects nobody while the one with its lost write is down") {
+TEST_CASE_METHOD(AcknowledgedByTwo,
+                 "a replica that may have lost a write elects no leader while the only other holder is down") {
   g.stop({1});
   restart_uncertain(2);
   g.restart(3);
@@ -66,7 +67,8 @@ TEST_CASE_METHOD(AcknowledgedByTwo, "replicas that are all uncertain elect a lea
   check_all_have_the_write_and_are_trusted(await_leader());
 }
 
-TEST_CASE_METHOD(AcknowledgedByTwo, "a leader readmits followers that are all uncertain") {
+TEST_CASE_METHOD(AcknowledgedByTwo,
+                 "a leader trusts its followers again after all of them have restarted with uncertain logs") {
   restart_uncertain(2);
   restart_uncertain(3);
   check_all_have_the_write_and_are_trusted(1);

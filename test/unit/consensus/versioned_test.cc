@@ -56,7 +56,7 @@ TEST_CASE("merging versions is commutative, associative and idempotent") {
   }
 }
 
-TEST_CASE("damaged bytes are no version, or one that is whole in itself") {
+TEST_CASE("corrupt bytes fail to decode, or decode to a version that encodes and decodes unchanged") {
   SeededRandom random(8);
   for (int history = 0; history < 200; ++history) {
     for (const Versioned& state : random_states(random)) {
@@ -67,7 +67,7 @@ TEST_CASE("damaged bytes are no version, or one that is whole in itself") {
   }
 }
 
-TEST_CASE("a text with a name is no version") {
+TEST_CASE("a stored string part that has a field name fails to decode") {
   Versioned state;
   state.replaced = {1, 1};
   state.parts.push_back({state.replaced, Part::Kind::kField, "name", "value"});
@@ -101,7 +101,7 @@ TEST_CASE("a Merkle tree tells where two replicas differ, whatever the order of 
   CHECK(a.root() == b.root());
 }
 
-TEST_CASE("during a move a quorum is one of the old replicas and one of the new") {
+TEST_CASE("during a move, a quorum needs a majority of both the old and the new replicas") {
   const ReplicaSet replicas{{{1}, {2}, {3}}, {{1}, {2}, {4}}, {{1}, {2}, {3}, {4}}, 2};
   const Quorum majority(replicas, Quorum::kMajority);
   CHECK(majority.is_satisfied_by(0b0011));

@@ -26,13 +26,13 @@ void overtake(Group& g) {
 }
 }  // namespace
 
-TEST_CASE("ZAB: discovery, synchronization, broadcast") {
+TEST_CASE("ZAB: an election goes through discovery, synchronization and broadcast") {
   Group g(Protocol::kZab);
   g.elect(1);
   CHECK(g.phases == Group::Texts{"discovery", "synchronization", "broadcast, from zxid 1:0"});
 }
 
-TEST_CASE("ZAB: a leader-to-be takes over the best history of its quorum",
+TEST_CASE("ZAB: a prospective leader adopts the most recent history in its quorum",
           "[zab-keeps-own-history][zab-history-in-part]") {
   Group g(Protocol::kZab, group_of({1, 2, 3}), {.message_bytes_max = 1});
   overtake(g);

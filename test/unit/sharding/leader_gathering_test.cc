@@ -114,7 +114,8 @@ TEST_CASE("keyspaces gather on different nodes", "[gathering]") {
   CHECK(c.gather() == NodeId{1});
 }
 
-TEST_CASE("leaders gather at most of their clients, and wavering loads do not move them", "[gathering]") {
+TEST_CASE("leaders gather on the node with most of their clients, and fluctuating loads do not move them",
+          "[gathering]") {
   GatheringCluster c(3, 2);
   RangeCondition &a = c.facts.ranges[0], &b = c.facts.ranges[1];
   a.clients_node = {3};

@@ -47,7 +47,7 @@ using NodeNumbers = std::set<uint64_t>;
 
 }  // namespace
 
-TEST_CASE("leaders follow their clients to a node, which gets the copies of its zone", "[leaders]") {
+TEST_CASE("leaders follow their clients to a node, which also takes over its zone's replicas", "[leaders]") {
   RegionalCluster c(GENERATE(3U, 6U), 12,
                     GENERATE(Rebalancing::kDynamic, Rebalancing::kFixed, Rebalancing::kProportional));
   c.put_clients_at(2, "west");
@@ -65,7 +65,7 @@ TEST_CASE("leaders spread over the zone of their clients", "[leaders]") {
   CHECK(c.settled_leaders() == NodeNumbers{1, 4});
 }
 
-TEST_CASE("no leader follows to a node that is unwell, and none is taken from it for the balance", "[leaders]") {
+TEST_CASE("a node that may not lead attracts no leader, and keeps those that it has", "[leaders]") {
   RegionalCluster c(3);
   c.put_clients_at(2, "west");
   c.node(2).may_lead = false;
@@ -78,7 +78,7 @@ TEST_CASE("no leader follows to a node that is unwell, and none is taken from it
   CHECK(c.settled_leaders() == NodeNumbers{1, 3});
 }
 
-TEST_CASE("clients move nothing that an operator has placed, and nothing without the balance", "[leaders]") {
+TEST_CASE("clients move no leader of a pinned range or without balancing, but leader zones do", "[leaders]") {
   RegionalCluster c(6);
   c.put_clients_at(2, "west");
   SECTION("pinned") {
@@ -90,7 +90,7 @@ TEST_CASE("clients move nothing that an operator has placed, and nothing without
   CHECK(c.settled_leaders() == NodeNumbers{3, 6});
 }
 
-TEST_CASE("clients draw no more than twice its share of a large keyspace to a node", "[leaders]") {
+TEST_CASE("clients attract at most twice a node's share of a large keyspace", "[leaders]") {
   RegionalCluster c(30, 300);
   c.put_clients_at(2, "west");
   for (const uint64_t leader : c.settled_leaders()) CHECK(c.node(leader).zone == "west");
@@ -102,7 +102,8 @@ TEST_CASE("clients draw no more than twice its share of a large keyspace to a no
   CHECK(c.most_over_mean() < 4);
 }
 
-TEST_CASE("a full loop gives the ranges of its clients away, and only then do they split for load", "[leaders]") {
+TEST_CASE("ranges beside their clients split for load and move away only when the range loop is saturated",
+          "[leaders]") {
   RegionalCluster c(3, 1);
   c.put_clients_at(1, "east");
   RangeCondition& range = c.facts.ranges.front();
@@ -116,7 +117,7 @@ TEST_CASE("a full loop gives the ranges of its clients away, and only then do th
   CHECK(c.settled_leaders() == NodeNumbers{2, 3});
 }
 
-TEST_CASE("small neighbours whose clients are apart do not merge", "[leaders]") {
+TEST_CASE("small adjacent ranges do not merge while their clients are on different nodes", "[leaders]") {
   RegionalCluster c(3, 2);
   c.options.ranges_min = 1;
   c.facts.traffic->steady_writes = GENERATE(false, true);
@@ -154,7 +155,8 @@ TEST_CASE("every named zone gets a copy before it is needed", "[leaders]") {
   for (const RangeCondition& range : c.facts.ranges) CHECK(std::ranges::count(range.replicas, NodeId{2}) == 1);
 }
 
-TEST_CASE("the planner rests wherever clients and leaders are wanted, and crowds no zone for them", "[leaders]") {
+TEST_CASE("with random clients and leader zones, the planner settles and keeps replicas in different zones",
+          "[leaders]") {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     CAPTURE(seed);
     SeededRandom random(seed);

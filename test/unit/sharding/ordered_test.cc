@@ -64,7 +64,7 @@ TEST_CASE("the rows of one tag lie in the order of their keys, within their slot
   CHECK_FALSE(key_of_bound(slot_bound(kTagged, 5)));
 }
 
-TEST_CASE("the id of a keyspace tells one sharding") {
+TEST_CASE("a keyspace's id says whether it is ordered or compound") {
   for (const uint32_t rest : {1U, kWholeKeyspace - 1}) {
     for (const uint32_t bits : {0U, kWholeKeyspace, kOrderedKeyspace, kCompoundKeyspace}) {
       CHECK(is_ordered({bits | rest}) == (bits == kOrderedKeyspace));
@@ -93,7 +93,7 @@ TEST_CASE("a map finds the ranges of an ordered keyspace by key, and the newer o
   CHECK(bounds_text(right) == R"(keys from "a\x00" on)");
 }
 
-TEST_CASE("a descriptor keeps the key of its split and its fences") {
+TEST_CASE("a range descriptor round-trips with its split key and its fences") {
   RangeDescriptor range = make_ordered_range({1}, "sorted", kSorted, {{{1}, {1}}});
   range.number = 5;
   range = order_split(order_fences(range, {"a", "b"}), 0, {2}, "m");

@@ -25,7 +25,7 @@ TEST_CASE("a node that joins gets its share, and nothing else moves") {
   CHECK(std::ranges::max(led) - std::ranges::min(led) <= 2);
 }
 
-TEST_CASE("the ring names the ranges that a joining node gets") {
+TEST_CASE("in a proportional keyspace, a joining node gets only the ranges that the ring assigns to it") {
   ModelCluster c(Rebalancing::kProportional, 7, 400);
   c.options.reshapes_max = 0;
   REQUIRE(c.settle());
@@ -42,7 +42,7 @@ TEST_CASE("the ring names the ranges that a joining node gets") {
   CHECK(moves == c.options.moves_per_node);
 }
 
-TEST_CASE("the reasons of a plan name what the nodes have, and no weights") {
+TEST_CASE("a plan's reasons give replicas, bytes and commands instead of internal weights") {
   ModelCluster c(Rebalancing::kDynamic, 3, 30);
   c.options.reshapes_max = 0;
   for (RangeCondition& range : c.facts.ranges) {
@@ -80,7 +80,7 @@ TEST_CASE("a plan gives a node only a few moves at once, those under way include
   CHECK(plan(c.facts, c.options).front().nodes == std::vector<NodeId>{{1}, {2}, {3}});
 }
 
-TEST_CASE("copies of dead and leaving nodes are made again, also where nothing is balanced") {
+TEST_CASE("replicas of dead and leaving nodes are replaced, also without balancing") {
   ModelCluster c(Rebalancing::kFixed, 5, 20);
   c.options.balance = false;
   c.facts.nodes[0].role = NodeCondition::Role::kDead;
@@ -91,14 +91,14 @@ TEST_CASE("copies of dead and leaving nodes are made again, also where nothing i
   CHECK(std::ranges::all_of(c.facts.ranges, [](const RangeCondition& range) { return range.preferred.value > 2; }));
 }
 
-TEST_CASE("a range keeps the copy of a dead node while no other node can take it") {
+TEST_CASE("a range keeps its replica on a dead node while no other node can take it") {
   ModelCluster c(Rebalancing::kFixed, 3, 4);
   c.facts.nodes[0].role = NodeCondition::Role::kDead;
   REQUIRE(c.settle());
   CHECK(c.weights() == std::vector<uint64_t>{4, 4, 4});
 }
 
-TEST_CASE("the number of copies follows the nodes and the keyspace") {
+TEST_CASE("the number of replicas follows the number of nodes and the keyspace's factor") {
   ModelCluster c(Rebalancing::kFixed, 1, 6);
   c.add_node();
   c.add_node();
@@ -109,7 +109,7 @@ TEST_CASE("the number of copies follows the nodes and the keyspace") {
   CHECK(c.weights() == std::vector<uint64_t>{2, 2, 2});
 }
 
-TEST_CASE("the copies of a range end up in different zones") {
+TEST_CASE("the replicas of a range end up in different zones") {
   ModelCluster c(GENERATE(Rebalancing::kFixed, Rebalancing::kProportional), 6, 60);
   for (size_t i = 0; i < 6; ++i) c.facts.nodes[i].zone = std::string(1, static_cast<char>('a' + i / 2));
   REQUIRE(c.settle());
@@ -121,7 +121,7 @@ TEST_CASE("the copies of a range end up in different zones") {
   CHECK(c.most_over_mean() <= 1.1);
 }
 
-TEST_CASE("the copies of a range end up on different machines, and zones count first", "[machines]") {
+TEST_CASE("the replicas of a range end up on different machines, and zones count first", "[machines]") {
   ModelCluster c(GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic, Rebalancing::kProportional), 9, 90);
   c.options.reshapes_max = 0;
   std::string machines = "aaabbbccc", zones;
@@ -158,7 +158,7 @@ TEST_CASE("the copies of a range end up on different machines, and zones count f
   CHECK(c.most_over_mean() <= 1.25);
 }
 
-TEST_CASE("the copies of a dead node are made again on its own machine", "[machines]") {
+TEST_CASE("the replicas of a dead node are replaced on its own machine", "[machines]") {
   ModelCluster c(Rebalancing::kFixed, 9, 90);
   for (size_t i = 0; i < 9; ++i) c.facts.nodes[i].machine = std::to_string(i / 3);
   REQUIRE(c.settle());
@@ -208,7 +208,7 @@ TEST_CASE("proportional ranges follow the number of nodes") {
   CHECK(c.weights().front() == 0);
 }
 
-TEST_CASE("what an operator has placed stays") {
+TEST_CASE("pinned ranges do not move to a new node") {
   ModelCluster c(Rebalancing::kFixed, 3, 6);
   c.add_node();
   for (RangeCondition& range : c.facts.ranges) range.pinned = true;
@@ -248,7 +248,7 @@ TEST_CASE("sixteen ranges whose commands cross merge to one in four rounds, what
   CHECK(c.facts.ranges.size() == 1);
 }
 
-TEST_CASE("ranges do not merge when they are idle, large, named, placed by an operator, or have just failed to") {
+TEST_CASE("ranges do not merge when they are idle, large, at their minimum, pinned, or after a failed merge") {
   ModelCluster c = small_keyspace(3, 16, kMostlyCrossing);
   size_t left = 16;
   SECTION("idle") { c.facts.traffic = Traffic(); }
@@ -286,7 +286,7 @@ TEST_CASE("a busy range splits only if few commands cross and a less busy node c
   CHECK(std::ranges::count(plan(c.facts, c.options), Order::Kind::kSplit, &Order::kind) == splits);
 }
 
-TEST_CASE("steady writes merge a small keyspace to as many even ranges as its load needs nodes") {
+TEST_CASE("under steady writes a small keyspace merges to one evenly loaded range per node that its load needs") {
   const auto [load, left] = GENERATE(table<uint64_t, size_t>({{8000, 1}, {16'000, 2}, {160'000, 3}}));
   ModelCluster c = small_keyspace(3, 16, {.steady_writes = true, .peak_load = load});
   for (RangeCondition& range : c.facts.ranges) range.load = load / 16;
@@ -300,7 +300,7 @@ TEST_CASE("steady writes merge a small keyspace to as many even ranges as its lo
   CHECK(leaders.size() == left);
 }
 
-TEST_CASE("a keyspace splits up to a floor that its owner has raised") {
+TEST_CASE("a keyspace splits until it reaches a raised minimum number of ranges") {
   ModelCluster c = small_keyspace(3, 1, kMostlyCrossing);
   c.options.ranges_min = 6;
   CHECK(plan(c.facts, c.options).empty());
@@ -309,7 +309,7 @@ TEST_CASE("a keyspace splits up to a floor that its owner has raised") {
   CHECK(c.facts.ranges.size() == 6);
 }
 
-TEST_CASE("a plan that stops searching for destinations leaves the other repairs to the next ones") {
+TEST_CASE("repairs that exceed one plan's search limit are completed by later plans") {
   ModelCluster c(Rebalancing::kFixed, 30, 3000);
   c.options.balance = false;
   c.options.moves_per_node = 20;
@@ -319,7 +319,7 @@ TEST_CASE("a plan that stops searching for destinations leaves the other repairs
   for (size_t i = 0; i < 30; ++i) CHECK(copies[i] == Approx(i % 3 == 0 ? 0 : 450).margin(5));
 }
 
-TEST_CASE("a node that is short of room gives ranges away, and gets none back") {
+TEST_CASE("a node that is short of space gives ranges away, and gets none back") {
   const Rebalancing policy = GENERATE(Rebalancing::kFixed, Rebalancing::kDynamic, Rebalancing::kProportional);
   ModelCluster c(policy, 5, 100);
   c.options.reshapes_max = 0;
@@ -342,7 +342,7 @@ TEST_CASE("a node that is short of room gives ranges away, and gets none back") 
   CHECK(c.facts.nodes[0].room_bytes < c.facts.nodes[0].disk_bytes / 100 * 20);
 }
 
-TEST_CASE("a node with little room gets a copy that is missing, and none for the balance") {
+TEST_CASE("a node with little space gets a missing replica, but none for balancing") {
   ModelCluster c(Rebalancing::kDynamic, 3, 30);
   c.options.reshapes_max = 0;
   c.add_node();

@@ -20,7 +20,7 @@ std::string stored_form(const RangeDescriptor& range) {
 }
 }  // namespace
 
-TEST_CASE("a descriptor keeps its first version until it has an order") {
+TEST_CASE("a range descriptor uses its first format until it holds a pending change") {
   CHECK(stored_form(first_range()).front() == 1);
   RangeDescriptor ordered = order_split(first_range(), 100, {2});
   ordered.decision = {5, true, "why"};
@@ -49,7 +49,7 @@ TEST_CASE("a replica counts as removed only when its range has carried the move 
   CHECK(!moved.has_removed({1}, {5}));  // an old row knows nothing of it
 }
 
-TEST_CASE("halves and merged ranges tile the slots, and newer generations win in the map") {
+TEST_CASE("split and merged ranges cover all slots, and the range map prefers newer generations") {
   const auto [left, right] = after_split(order_split(first_range(), 100, {2}), {7}, {3});
   CHECK((left.last_slot == 99 && right.first_slot == 100 && left.end_key == right.start_key));
   CHECK((!right.is_first() && right.begins_at == LogIndex{7}));

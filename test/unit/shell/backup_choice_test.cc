@@ -10,7 +10,7 @@ nlohmann::json listed_backup(const char* id, uint64_t second, const nlohmann::js
   return {{"id", id}, {"at_ms", second * 1000}, {"before", before}, {"keys", 1}, {"keyspaces", {"default", "carts"}}};
 }
 
-TEST_CASE("the hint for a minute names the backup before the first flush in it") {
+TEST_CASE("the hint for `--at` with a whole minute names the backup before that minute's first flush") {
   const nlohmann::json backups{listed_backup("next", 120),
                                listed_backup("safety", 110, "a restore of x"),
                                listed_backup("after", 100),

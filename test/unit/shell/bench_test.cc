@@ -56,7 +56,8 @@ TEST_CASE("a read is stale if it misses an earlier write that is not lost", "[be
   CHECK(history.count_operations_and_anomalies().reads == 4);
 }
 
-TEST_CASE("a side has taken the writes that began and ended during the fault", "[bench]") {
+TEST_CASE("a side of a fault is credited only with writes that began and were acknowledged during the fault",
+          "[bench]") {
   ClientHistory history;
   answered_write(history, FaultSide::kSpared, 90, 101);
   answered_write(history, FaultSide::kSpared, 100, 170);
@@ -81,14 +82,14 @@ TEST_CASE("a table of figures leaves out empty rows and columns", "[bench]") {
   CHECK(render_markdown_figure_table(nlohmann::json::parse(R"([{"name": "b"}])"), columns).empty());
 }
 
-TEST_CASE("quantiles lie between neighbours", "[bench]") {
+TEST_CASE("quantiles interpolate between neighbouring values", "[bench]") {
   CHECK(quantile_of({}, 0.5) == 0);
   CHECK(quantile_of({7}, 0.99) == 7);
   CHECK(quantile_of({4, 1, 3, 2}, 0.5) == 2.5);
   CHECK(quantile_of({4, 1, 3, 2}, 1) == 4);
 }
 
-TEST_CASE("a range is at rest when it is healthy and its owner leads it", "[bench]") {
+TEST_CASE("a range counts as settled when it is healthy and its preferred node leads it", "[bench]") {
   auto rows = nlohmann::json::parse(R"([{"slots": null},
       {"keyspace": "k", "slots": [70, 71], "advertised_owner": 2, "state": "healthy", "replicas": [
        {"node": 1, "role": "follower", "reachable": true}, {"node": 2, "role": "leader", "reachable": true}]}])");

@@ -93,7 +93,7 @@ TEST_CASE("the history waits longer for a node of a cluster whose idle nodes rep
   CHECK(missing_after_silence(1) == 2);
 }
 
-TEST_CASE("the history makes no leap of counters that it first sees late, or that are reset") {
+TEST_CASE("the history shows no spike for counters that it first sees late, or that are reset") {
   TwoReporters cluster;
   for (int i = 0; i < 1000; ++i) cluster.work(2);
   cluster.members[{2}]->load->commands += 1'000'000;

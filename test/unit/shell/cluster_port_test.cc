@@ -33,19 +33,19 @@ TEST_CASE_METHOD(PortChoice, "a cluster port is derived only where clients reach
   CHECK(open("0.0.0.0:6379", "0.0.0.0:6379").empty());
 }
 
-TEST_CASE_METHOD(PortChoice, "a cluster that was founded without cluster ports gets only named ones") {
+TEST_CASE_METHOD(PortChoice, "a cluster founded without cluster ports opens one only if it is configured") {
   found(false);
   CHECK(open("10.0.0.1:6379", "10.0.0.1:6379").empty());
   config.client_cluster_listen = "0.0.0.0:7000";
   CHECK(open("0.0.0.0:6379", "db1:6380") == "db1:7000");
 }
 
-TEST_CASE_METHOD(PortChoice, "a derived port is none of a member that is down") {
+TEST_CASE_METHOD(PortChoice, "a derived cluster port avoids the ports of members that are down") {
   directory.apply(node_row_key({2}), NodeRecord{{2}, "uuid", {"h:1", "h:9379", "h:2"}}.encode());
   CHECK(open("h:6379", "h:6379") == "h:9590");
 }
 
-TEST_CASE_METHOD(PortChoice, "a node takes the port of its lost self, and leaves that of another client port") {
+TEST_CASE_METHOD(PortChoice, "a replacement takes the lost node's cluster port, and a new client port gets a new one") {
   NodeRecord record{{2}, "uuid", {"h:1", "h:6379", "h:2"}, Membership::kLost};
   record.cluster_address = "h:9379";
   directory.apply(node_row_key({2}), record.encode());

@@ -22,7 +22,7 @@ std::string slip_in(const std::vector<std::string>& words) {
 
 }  // namespace
 
-TEST_CASE("a slip is named with the nearest right word") {
+TEST_CASE("a mistyped command or option is answered with the nearest valid one") {
   using Catch::Contains;
   CHECK_THAT(slip_in({"stauts"}), Contains("`cairnd stauts`") && Contains("is `cairnd status`"));
   CHECK_THAT(slip_in({"node", "decom", "4"}), Contains("is `cairnd node decommission`"));
@@ -36,14 +36,14 @@ TEST_CASE("a slip is named with the nearest right word") {
   CHECK(slip_in({"range", "split", "1", "--key", "--odd"}).empty());
 }
 
-TEST_CASE("keys of the configuration are set aside") {
+TEST_CASE("configuration flags are separated from the other words of a command line") {
   const auto sorted = sorted_line({"status", "--client.max", "5", "--data_dir=a=b", "host:1", "--json"});
   REQUIRE(sorted);
   CHECK(sorted->words == std::vector<std::string>{"status", "host:1", "--json"});
   CHECK(sorted->settings == decltype(sorted->settings){{"client.max", "5"}, {"data_dir", "a=b"}});
 }
 
-TEST_CASE("every command has one entry, in a group that has one") {
+TEST_CASE("every command has exactly one table entry, and is reachable through its groups") {
   const CliTable table = all_commands();
   size_t reached = direct_subcommands_of(table, "").size();
   for (const CliCommand& command : table) {
@@ -63,7 +63,7 @@ TEST_CASE("an admin address may be a URL") {
     CHECK_FALSE(normalize_admin_address(wrong));
 }
 
-TEST_CASE("nothing that steers a terminal gets through") {
+TEST_CASE("terminal control sequences in output are escaped") {
   CHECK(terminal_text("gr\xc3\xbcn \xf0\x9f\x98\x80") == "gr\xc3\xbcn \xf0\x9f\x98\x80");
   CHECK(terminal_text("\x1b[2J\r\x7f") == R"(\x1b[2J\x0d\x7f)");
   CHECK(terminal_text("\xc2\x9b|\x9b|\xc0\x9b|\xe2\x80\xae|\xe2\x80") ==
@@ -72,7 +72,7 @@ TEST_CASE("nothing that steers a terminal gets through") {
   CHECK(format_aligned_columns({{"\xc3\xbc", "a"}, {"\t", "b"}}) == "\xc3\xbc     a\n\\x09  b\n");
 }
 
-TEST_CASE("progress as a bar and as a line") {
+TEST_CASE("progress is formatted as a bar or as plain text") {
   CHECK(progress_text(1, 4, "ranges", true) == "[######------------------] 1 of 4 ranges");
   CHECK(progress_text(0, 0, "ranges", true) == "[------------------------] 0 of 0 ranges");
   CHECK(progress_text(512, 3 << 19, "bytes", false) == "512 B of 1.5 MiB");

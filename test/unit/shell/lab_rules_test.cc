@@ -97,7 +97,7 @@ TEST_CASE("lab: a cut and a delay leave each other alone, and healing ends both"
   CHECK(disturbed_links(rules).empty());
 }
 
-TEST_CASE("lab: a wrong switch names the choices, and changes nothing") {
+TEST_CASE("lab: an invalid fault request lists the valid choices, and changes nothing") {
   LinkFaultRules rules = lab_of({"east", "west", "east"});
   REQUIRE(rules.apply({LinkKind::kCut, "1", "2"}));
   const std::vector<std::pair<LinkChange, std::string>> slips = {
@@ -148,7 +148,7 @@ TEST_CASE("lab: bytes keep their order while the delay changes") {
   CHECK_FALSE(queue.is_end_of_stream_due(2000, 0));
 }
 
-TEST_CASE("lab: a delay queue becomes full, of small pieces too") {
+TEST_CASE("lab: a delay queue reaches its byte limit, also with tiny pieces") {
   DelayQueue queue;
   const std::string piece(GENERATE(size_t{1}, size_t{32768}), 'x');
   size_t pieces = 0;

@@ -35,7 +35,7 @@ struct NameLookupFixture {
 };
 }  // namespace
 
-TEST_CASE("numbers are answered at once, while a name server is silent") {
+TEST_CASE("numeric addresses resolve at once while the name server is silent") {
   NameLookupFixture f;
   f.find("node-2:7379");
   f.find("[::1]:7379");
@@ -67,7 +67,7 @@ TEST_CASE("a name that was found before is reached while the name server is sile
   CHECK(*f.found.back() == endpoint(2));
 }
 
-TEST_CASE("a lookup may end after those who asked have gone") {
+TEST_CASE("a name lookup may finish after its resolver has been destroyed") {
   const auto answer = std::make_shared<std::promise<Result<Endpoints>>>();
   const auto ended = std::make_shared<std::promise<void>>();
   std::future<void> end = ended->get_future();

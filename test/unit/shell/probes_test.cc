@@ -45,7 +45,8 @@ struct CatchUpRig {
 
 }  // namespace
 
-TEST_CASE_METHOD(CatchUpRig, "a node has not caught up while a voter is behind, and only that one is asked for again") {
+TEST_CASE_METHOD(CatchUpRig,
+                 "a node is not caught up while one of its voters lags, and only that range's leader is asked again") {
   node->applied[2] = 9;
   const Instant began = clock.now();
   CHECK(probe() == "replicas here are behind their leaders: 1, starting with range 2");
@@ -64,7 +65,7 @@ TEST_CASE_METHOD(CatchUpRig, "catching up waits for a leader's answer, but not f
   CHECK(probe().empty());
 }
 
-TEST_CASE_METHOD(CatchUpRig, "what the system range brings while a node catches up is examined too") {
+TEST_CASE_METHOD(CatchUpRig, "replicas that a node learns of while it catches up are checked too") {
   node->applied[0] = 3;
   loop.run_after(100 * kMillisecond, [&] {
     node->applied[0] = 10;

@@ -28,7 +28,7 @@ std::string pieces_of(const std::string& file, size_t piece_bytes = kPieceBytesM
   return log.text + (done ? "" : done.error().message);
 }
 
-TEST_CASE("a key of an RDB file is cut between its elements, and only a small one comes whole") {
+TEST_CASE("a large key of an RDB file is read in pieces of whole elements, and a small one at once") {
   const std::string file = "REDIS0004\1\1l\3\1a\1b\1c\4\1h\2\1f\1v\1g\1w\1\1e\0\xff"s;
   CHECK(pieces_of(file) == "l:3w h:2w ");
   CHECK(pieces_of(file, 2 * (kItemBytes + 1)) == "l:2 l:3 h:1 h:2 ");

@@ -163,7 +163,7 @@ TEST_CASE("sockets keep the order of a stream that is far larger than credit and
   CHECK((answer == stream));
 }
 
-TEST_CASE("a socket thread reads no more than its credit, and reports a hangup without any") {
+TEST_CASE("a socket thread reads only a bounded amount ahead, and still reports a hangup") {
   EchoSockets echo(1);
   EchoSockets::Connection& connection = echo.connect();
   const std::string stream = numbered_bytes(SocketThread::kReadAhead + 10'000);
@@ -182,7 +182,7 @@ TEST_CASE("a socket thread reads no more than its credit, and reports a hangup w
   CHECK(connection.socket->memory_bytes() == 0);
 }
 
-TEST_CASE("output stays with its owner until a socket thread reports it, and that report wakes the loop on request") {
+TEST_CASE("output is kept until the socket thread reports it as sent, which wakes the loop only on request") {
   EchoSockets echo(1);
   EchoSockets::Connection& connection = echo.connect();
   connection.output.tail() = "reply";

@@ -28,7 +28,7 @@ TEST_CASE("memory is given back once it was free for a whole period") {
   CHECK_FALSE(after(SpareMemoryPurger::kPeriod, SpareMemoryPurger::kKept));
 }
 
-TEST_CASE("huge pages are for nodes with data") {
+TEST_CASE("huge pages are enabled above a memory threshold, and disabled again below it") {
   HugePages pages;
   CHECK_FALSE(pages.wanted());
   CHECK_FALSE(pages.look(HugePages::kFrom - 1));

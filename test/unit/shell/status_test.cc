@@ -38,7 +38,7 @@ ClusterAnswers healthy() {
 
 }  // namespace
 
-TEST_CASE("the status page of a healthy cluster") {
+TEST_CASE("the status page of a healthy cluster has the verdict and a table of nodes") {
   CHECK(cluster_status_is_ok(healthy()));
   CHECK(status_page(healthy()) ==
         "ok: any one node may fail\n"
@@ -84,7 +84,7 @@ TEST_CASE("the status page shows zones, versions, jobs and notes") {
   CHECK(page.ends_with("\nnote: builds differ\n  Upgrade.\n"));
 }
 
-TEST_CASE("an error of the admin API in one line") {
+TEST_CASE("an error of the admin API is printed as one line, with its hint as a command") {
   CHECK(format_problem_json_for_cli(R"({"detail": "no node 9", "hint": "/v1/nodes lists them."})") ==
         "no node 9. `cairnd node list` lists them.");
   CHECK(format_problem_json_for_cli(R"({"detail": "the token is wrong", "hint": "Ask", "status": 401})") ==

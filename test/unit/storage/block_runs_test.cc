@@ -43,7 +43,7 @@ struct BlockRuns : test::TabletFixture {
 
 }  // namespace
 
-TEST_CASE("a page passes over the runs of blocks that were written too early, and over no plain run") {
+TEST_CASE("a scan from a start time skips runs of older series blocks, but no ordinary run") {
   BlockRuns f;
   f.flushed(1, "c2/a", "plain");
   f.flushed(2, "c0/a", "@9000");
@@ -53,7 +53,7 @@ TEST_CASE("a page passes over the runs of blocks that were written too early, an
   CHECK(f.keys_from(kNoBlocks) == "c2/a ");
 }
 
-TEST_CASE("a table of blocks goes unread after a restart, although no row is written any more") {
+TEST_CASE("an SSTable of expired series blocks is dropped unread after a restart, also without new writes") {
   BlockRuns f;
   test::put(f.tablet(), 1, "c2/a", "plain");
   f.flushed(2, "c0/a", "@500");
@@ -66,7 +66,7 @@ TEST_CASE("a table of blocks goes unread after a restart, although no row is wri
   CHECK(f.store->metrics().bytes_compacted_in.get() == 0);
 }
 
-TEST_CASE("a dead block keeps hiding an older version that lives longer") {
+TEST_CASE("an expired series block is not dropped while it hides an older version that expires later") {
   BlockRuns f;
   f.flushed(1, "c0/a", "@9000");
   f.flushed(20, "c0/a", "@500");

@@ -55,7 +55,7 @@ TEST_CASE("a store with more SSTables than open files flushes, compacts, reads a
   CHECK(f.store->resources().open_tables == 0);
 }
 
-TEST_CASE("an SSTable whose file goes while it is closed damages its tablet alone") {
+TEST_CASE("a closed SSTable whose file is deleted marks only its own tablet as corrupt") {
   ManyTablets f;
   REQUIRE(f.open());
   f.write_all(0);
@@ -110,7 +110,7 @@ TEST_CASE("the block cache shrinks at once, and fills again when it may") {
   CHECK(f.store->resources().cache_capacity == f.options.block_cache_bytes);
 }
 
-TEST_CASE("reads bypass the page cache only if it stays useless although it was offered the data") {
+TEST_CASE("reads bypass the page cache only if it keeps missing after it has been offered the data") {
   constexpr uint64_t kPages = 100'000;
   PageCachePolicy policy({.batches_reads = true, .has_direct_reads = true}, [] { return kPages * 4096; });
   SeededRandom random(3);
@@ -171,7 +171,7 @@ TEST_CASE("probes that hit by chance interrupt direct reads only briefly") {
   CHECK(direct_share() > 0.9);
 }
 
-TEST_CASE("large blocks do not use up the trial of a page cache that is of use") {
+TEST_CASE("a page cache that hits half of the time is not bypassed when large blocks miss for a moment") {
   PageCachePolicy policy({.has_direct_reads = true}, [] { return uint64_t{2} << 30; });
   for (uint32_t probe = 0; probe < 1001 * PageCachePolicy::kWindow; ++probe) {
     const bool hits = probe % 2 == 0 && probe < 1000 * PageCachePolicy::kWindow;

@@ -55,7 +55,7 @@ RowSum sum_of(const std::map<std::string, std::string>& rows) {
 
 }  // namespace
 
-TEST_CASE("a first write counts as a new row until it was looked up") {
+TEST_CASE("a write counts as a new row until a lookup has shown whether the row existed") {
   RowCensus census(RowSum{10, 0}, 1);
   census.wrote(RowTag::kOther, RowTag::kExpiring);
   CHECK(census.total() == RowSum{11, 1});
@@ -70,7 +70,7 @@ TEST_CASE("a first write counts as a new row until it was looked up") {
   CHECK(census.sstable_row_sum_if_known() == RowSum{10, 1});
 }
 
-TEST_CASE("what a lookup finds after a clear or a count changes nothing") {
+TEST_CASE("a lookup that ends after a clear or a full count does not change the row count") {
   RowCensus census(std::nullopt, 1);
   census.wrote(RowTag::kOther, RowTag::kCounted);
   census.record_lookup_started(1);
@@ -106,7 +106,7 @@ TEST_CASE("sums of rows are read back, and damaged ones count as none") {
   }
 }
 
-TEST_CASE("every row is taken once, soon after it has expired") {
+TEST_CASE("the expiry index returns every row once, soon after it has expired") {
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     SeededRandom random(seed);
     DueRows due(1 << 20);
@@ -143,7 +143,7 @@ TEST_CASE("every row is taken once, soon after it has expired") {
   }
 }
 
-TEST_CASE("an index of due rows that is full forgets the latest, and says so") {
+TEST_CASE("a full expiry index drops the latest rows, and reports up to when it is complete") {
   DueRows due(64 << 10);
   for (uint64_t i = 0; i < 10'000; ++i) due.add_if_within_horizon("row " + std::to_string(i), 1000 + i * 1000, 0);
   CHECK(due.bytes() <= 64 << 10);
@@ -319,7 +319,7 @@ TEST_CASE("a count stays exact when lookups are given up during a scan") {
   CHECK(f.count() == RowSum{1, 0});
 }
 
-TEST_CASE("no count is answered from a scan that began before it was asked for") {
+TEST_CASE("a row count includes every write that was made before it was requested") {
   const uint64_t seed = GENERATE(range(1, 21));
   Counted f(seed);
   SeededRandom random(seed);
@@ -370,7 +370,7 @@ TEST_CASE("a start that cannot read a table saves no number of rows for the next
   CHECK(f.count().rows == 10);
 }
 
-TEST_CASE("the saved number of rows follows lookups that end after their flush, and a stop need not wait for it") {
+TEST_CASE("the saved row count is right after a restart, whenever the flush and its lookups ended") {
   const bool stops = GENERATE(false, true);
   for (uint64_t seed = 1; seed <= 20; ++seed) {
     Counted f(seed);
@@ -403,7 +403,7 @@ TEST_CASE("a count that begins between the parts of an entry loses no row of the
   CHECK(f.count().rows == 12);
 }
 
-TEST_CASE("rows that have expired are shown once, after a start too") {
+TEST_CASE("expired rows are returned once, also after a restart") {
   Counted f(1);
   for (uint64_t i = 1; i <= 500; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e" + std::to_string(10'000 + i));
   std::vector<std::string> keys;
@@ -423,7 +423,7 @@ TEST_CASE("rows that have expired are shown once, after a start too") {
   CHECK(std::set(keys.begin(), keys.end()).size() == 500);
 }
 
-TEST_CASE("a tablet has due rows until they are taken, also before a scan has found them") {
+TEST_CASE("a tablet reports expired rows until they are taken, also before a scan has found them") {
   Counted f(1);
   for (uint64_t i = 1; i <= 5; ++i) put(f.tablet(), i, "k" + std::to_string(i), "e10000");
   f.tablet()->flush();
@@ -489,7 +489,7 @@ struct ManyExpiring : Counted {
 }  // namespace
 
 // `test_storage -s "rows that far exceed*"` prints the cost of the scans in docs/limits.md#expiring-keys.
-TEST_CASE("rows that far exceed the index of due rows expire within few passes") {
+TEST_CASE("far more expiring rows than the expiry index holds all expire within few scans") {
   constexpr uint64_t kRows = 150'000, kLifeMs = 2'000'000;
   ManyExpiring f(1);
   for (uint64_t i = 0; i < kRows; ++i) f.write("k" + std::to_string(i), f.now_ms + 1 + f.machine.random.below(kLifeMs));
@@ -503,7 +503,7 @@ TEST_CASE("rows that far exceed the index of due rows expire within few passes")
   CHECK(f.count().rows == 0);
 }
 
-TEST_CASE("a pass for due rows that goes in legs loses none, beside writes, counts, compactions and starts") {
+TEST_CASE("an incremental scan for expired rows misses none under writes, counts, compactions and restarts") {
   for (uint64_t seed = 1; seed <= 3; ++seed) {
     ManyExpiring f(seed);
     Random& random = f.machine.random;
@@ -551,7 +551,7 @@ TEST_CASE("while a pass is deferred, new rows expire in time, and the old ones w
   CHECK(f.latest_ms < f.store->table_bytes() / (32 << 10) * 1000);
 }
 
-TEST_CASE("no pass for due rows waits for a time from which the range has gone back") {
+TEST_CASE("a scan for expired rows does not wait for a future time after the range's clock has gone back") {
   constexpr uint64_t kAheadMs = 86'400'000, kLifeMs = 300'000;
   ManyExpiring f(1);
   const auto write_rows = [&](const std::string& prefix, uint64_t rows) {
@@ -568,7 +568,7 @@ TEST_CASE("no pass for due rows waits for a time from which the range has gone b
   CHECK(f.expiries.size() == 0);
 }
 
-TEST_CASE("a tablet among many has the part of the index of due rows that the others do not need") {
+TEST_CASE("a busy tablet may use the share of the expiry index that other tablets do not need") {
   ManyExpiring f(1);
   f.options.due_rows_bytes = 512 << 10;  // A 64th of it holds about 400 rows.
   REQUIRE(f.open());
@@ -616,7 +616,8 @@ TEST_CASE("indexes of due rows that are too large together shrink to a common si
   CHECK(shares.max_bytes_for_index(indexes[2]) == kBytes - indexes[0].bytes());
 }
 
-TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long one only for a while") {
+TEST_CASE(
+    "background scans run one at a time for a fifth of the time, and short ones overtake a long one only briefly") {
   Machine machine;
   ScanTurns turns(machine.loop, machine.clock);
   std::vector<std::pair<uint64_t, Instant>> begun;
@@ -645,7 +646,7 @@ TEST_CASE("scans take turns and a fifth of the time, and short ones pass a long 
   }
 }
 
-TEST_CASE("scans that somebody waits for run two at a time, without a rest") {
+TEST_CASE("urgent scans run two at a time, without a pause") {
   Machine machine;
   ScanTurns turns(machine.loop, machine.clock);
   int asked = 0;
@@ -657,7 +658,7 @@ TEST_CASE("scans that somebody waits for run two at a time, without a rest") {
   CHECK(asked == 4);
 }
 
-TEST_CASE("a tablet that goes during its scan, or before it, leaves the turn to the others") {
+TEST_CASE("a tablet that is dropped before or during its scan does not block the scans of others") {
   Counted f(1);
   for (const uint64_t range : {1, 2, 3}) {
     put(f.tablet(range), 1, "k", "e5000");
@@ -728,7 +729,7 @@ TEST_CASE("after a start, new rows expire in time while the first pass waits for
   CHECK(f.expiries.empty());
 }
 
-TEST_CASE("the lookups of first writes read each block once") {
+TEST_CASE("the lookups that correct the row count read each block once") {
   constexpr uint64_t kRows = 2000;
   Counted f(1);
   f.options.memtable_bytes = f.options.memtable_budget_bytes = 8 << 20;
@@ -768,7 +769,7 @@ TEST_CASE("a table of expired rows counts as obsolete and goes when its time has
   CHECK(f.tablet()->stats().sstable_bytes == 0);
 }
 
-TEST_CASE("expired rows stay beyond their time until their owner has taken them") {
+TEST_CASE("expired rows stay on disk until the replica has taken them for deletion") {
   Counted f(1);
   f.options.expired_grace_ms = 60'000;
   f.options.expiry = [](std::string_view key, std::string_view value) { return classify(key, value).expiry_ms; };

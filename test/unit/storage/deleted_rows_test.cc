@@ -94,7 +94,7 @@ struct ThinnedTablet : TabletFixture {
 
 }  // namespace
 
-TEST_CASE("a read behind deletions is linear and holds no turn, and the next one leaps over them") {
+TEST_CASE("a scan over many tombstones takes linear time in short turns, and the next scan skips them") {
   constexpr uint64_t kRows = 10'000, kTurn = 500;
   const bool rows_on_disk = GENERATE(false, true), deletions_on_disk = GENERATE(false, true);
   const bool by_prefix = GENERATE(false, true), reverse = GENERATE(false, true);
@@ -112,7 +112,7 @@ TEST_CASE("a read behind deletions is linear and holds no turn, and the next one
   CHECK(f.steps_to_read(page) < 30);
 }
 
-TEST_CASE("deletions between the rows that stay hold no turn either") {
+TEST_CASE("a scan over tombstones between live rows also runs in short turns") {
   constexpr uint64_t kRows = 10'000, kTurn = 500;
   ThinnedTablet f(kTurn);
   f.write(0, kRows, false);
@@ -122,7 +122,7 @@ TEST_CASE("deletions between the rows that stay hold no turn either") {
   CHECK(f.longest_turn < 3 * kTurn);
 }
 
-TEST_CASE("a queue whose first row stays costs what was deleted since the last read") {
+TEST_CASE("reading a queue with a lasting first row costs only the deletions since the last read") {
   ThinnedTablet f(20'000);
   f.write(0, 1, false);
   for (uint64_t first = 1; first < 5000; first += 100) {
@@ -133,7 +133,7 @@ TEST_CASE("a queue whose first row stays costs what was deleted since the last r
   }
 }
 
-TEST_CASE("no walk leaps over a row, whatever is written before and during it") {
+TEST_CASE("skipping tombstones never skips a live row, whatever is written before or during the scan") {
   constexpr uint64_t kKeys = 600;
   const uint64_t seed = GENERATE(range<uint64_t>(1, 9));
   CAPTURE(seed);
@@ -167,7 +167,7 @@ TEST_CASE("no walk leaps over a row, whatever is written before and during it") 
   }
 }
 
-TEST_CASE("empty stretches take bounded memory, keep their wide pieces, and go when only writes come") {
+TEST_CASE("the record of deleted key ranges is bounded, keeps its wide parts, and is dropped after many writes") {
   EmptyStretches empty;
   empty.add({"a", "z", 100});
   for (uint64_t number = 0; number < 5000; ++number) {

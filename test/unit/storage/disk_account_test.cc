@@ -28,7 +28,7 @@ struct SmallVolume {
 
 }  // namespace
 
-TEST_CASE("a disk is full when its debts cannot be paid, and until 2 % of it are room again") {
+TEST_CASE("a disk is full when pending writes no longer fit, and stays so until 2 % of it is free") {
   SmallVolume volume;
   CHECK(volume.with(8000, 1000).room() == 1000);
   CHECK_FALSE(volume.with(9000, 1000).full());
@@ -48,7 +48,7 @@ TEST_CASE("writes resume on a volume that other programs have nearly filled") {
   CHECK_FALSE(volume.with(50, 1000, 8850).full());
 }
 
-TEST_CASE("a refused write reveals a quota, until a larger reserve fits") {
+TEST_CASE("a refused write reveals a quota, which is assumed until a larger reserve fits") {
   constexpr uint64_t kMiB = 1U << 20;
   DiskAccount account({.volume = 4000 * kMiB, .reserve_max = UINT64_MAX});
   const auto measure = [&](uint64_t used, uint64_t reserve, uint64_t free) {
@@ -86,7 +86,7 @@ TEST_CASE("a budget bounds all files, but not a compaction that frees room") {
   CHECK(volume.account.target_reserve_file_bytes() == 100);
 }
 
-TEST_CASE("claims share the room, and only freeing draws on the reserve") {
+TEST_CASE("claims share the free space, and only work that frees space may use the reserve") {
   SmallVolume volume;
   CHECK(volume.with(8000, 1000).has_space_for(1000, DiskUse::kIncoming));
   CHECK_FALSE(volume.account.has_space_for(501, DiskUse::kCompaction));
@@ -98,7 +98,7 @@ TEST_CASE("claims share the room, and only freeing draws on the reserve") {
   CHECK_FALSE(volume.account.has_space_for(0, DiskUse::kCompaction));
 }
 
-TEST_CASE("the reserve gives way piece by piece, and keeps what a start needs") {
+TEST_CASE("the reserve file shrinks step by step, and keeps what a restart needs") {
   SmallVolume volume;
   CHECK(volume.with(0).target_reserve_file_bytes() == 1024);
   CHECK(volume.with(0, 2000).target_reserve_file_bytes() == 2000);
@@ -131,7 +131,7 @@ TEST_CASE("the invariants of the disk account hold after any update", "[disk-acc
   }
 }
 
-TEST_CASE("the file of the reserve is taken over, and has the size that it could get") {
+TEST_CASE("an existing reserve file is adopted, and keeps its size if it cannot grow") {
   MemoryFileSystem fs;
   REQUIRE(fs.create_dirs("/data"));
   fs.set_capacity(5000);

@@ -85,7 +85,7 @@ struct ShortOfFilters : SizedStore {
 
 }  // namespace
 
-TEST_CASE("blocks that are closed by their stored size follow how well the rows compress") {
+TEST_CASE("blocks reach their stored size however well the rows compress, up to a limit on their raw size") {
   MemoryFileSystem fs;
   SeededRandom random(2);
   auto writer = SstableWriter::create(fs, "/1.sst", 1, {.stored_block_bytes = 4096});
@@ -145,7 +145,7 @@ TEST_CASE("the filters of the oldest runs go first, and those of the newest neve
   CHECK(choose_filters_within_budget(windows, 0).holds == Holds{true, true, true, false, false, false});
 }
 
-TEST_CASE("a choice of filters comes to rest once it is carried out") {
+TEST_CASE("the choice of filters to keep in memory is stable once it is applied") {
   SeededRandom random(3);
   for (int round = 0; round < 2000; ++round) {
     std::vector<RunMemory> runs(random.between(1, 12));

@@ -169,7 +169,7 @@ TEST_CASE("an inventory that is missing, or that an older build has left behind,
   CHECK(w.recovered_up_to() == LogIndex{w.last});
 }
 
-TEST_CASE("damage anywhere in the last batch makes a log uncertain until its owner says otherwise") {
+TEST_CASE("damage anywhere in the last batch marks the WAL as uncertain until the marker is removed") {
   WatchedLog w;
   if (GENERATE(false, true)) w.write_until_a_segment_is_recycled();
   w.write("entry");
@@ -219,7 +219,7 @@ TEST_CASE("damage that was found once is not found again in a recycled segment")
   CHECK_FALSE(w.recovery.uncertain);
 }
 
-TEST_CASE("a write of which any sector is missing is torn and not damaged, whatever the file held before") {
+TEST_CASE("a write with any missing sector counts as torn and not as corrupt, whatever the file held before") {
   WatchedLog w;
   if (GENERATE(false, true)) w.write_until_a_segment_is_recycled();
   w.write("entry");
@@ -245,7 +245,7 @@ TEST_CASE("a write of which any sector is missing is torn and not damaged, whate
   }
 }
 
-TEST_CASE("a log gets stamps soon after they are allowed, and recycles no segment without them") {
+TEST_CASE("the WAL stamps its sectors soon after that is allowed, and recycles no unstamped segment") {
   WatchedLog w;
   w.stamps = false;
   REQUIRE(w.open());

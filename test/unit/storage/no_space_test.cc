@@ -94,7 +94,7 @@ TEST_CASE("runs that are too many to be merged in the room that is left are merg
   CHECK(f.everything(tablet).size() == kRuns * kRows);
 }
 
-TEST_CASE("on a full disk the tables whose debt counts as avoidable are cut up") {
+TEST_CASE("on a full disk, oversized SSTables are split so that compactions need little headroom") {
   constexpr uint64_t kLimit = 64U << 10, kRows = 600;
   const uint64_t halves_of_limit = GENERATE(3U, 5U, 7U, 9U);
   CAPTURE(halves_of_limit);
@@ -120,7 +120,7 @@ TEST_CASE("on a full disk the tables whose debt counts as avoidable are cut up")
   CHECK(f.everything(f.tablet()).size() == kRows);
 }
 
-TEST_CASE("a manifest that could not be written anew goes on with the numbers of its own records") {
+TEST_CASE("after a failed manifest rewrite, later edits go to the old manifest and survive a restart") {
   TabletFixture f;
   REQUIRE(f.open());
   Tablet* tablet = f.tablet();

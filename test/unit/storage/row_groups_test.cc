@@ -90,7 +90,8 @@ TEST_CASE_METHOD(GroupedTablet, "a flush keeps only the deleted prefixes that hi
   CHECK(everything(tablet()).size() == 296);
 }
 
-TEST_CASE_METHOD(GroupedTablet, "a compaction above the oldest run drops the prefixes that a flush had no time for") {
+TEST_CASE_METHOD(GroupedTablet,
+                 "a compaction that leaves out the oldest run still drops prefix tombstones that hide nothing") {
   options.families.group = nullptr;
   options.compaction.stcs = {.min_threshold = 2, .min_run_bytes = 64 << 10};
   restart();
@@ -166,7 +167,7 @@ TEST_CASE_METHOD(GroupedTablet, "a table reuses the stored bytes of a large row 
   CHECK(write(903, renumbered, copy)->read_block(0).value()->value(0) == value);
 }
 
-TEST_CASE("the extremes of deleted prefixes are those that a look at each one finds") {
+TEST_CASE("the bounds of a set of prefix tombstones equal those of a brute-force search") {
   SeededRandom random(1);
   const auto word = [&](uint64_t least) {
     std::string text(random.between(least, 3), 'a');
@@ -191,7 +192,9 @@ TEST_CASE("the extremes of deleted prefixes are those that a look at each one fi
   }
 }
 
-TEST_CASE_METHOD(GroupedTablet, "a group costs one read, however many blocks it has and however many runs lack it") {
+TEST_CASE_METHOD(
+    GroupedTablet,
+    "a collection's rows cost one disk read, however many blocks they span and however many runs lack them") {
   restart();
   for (int run = 0; run < 7; ++run) {
     for (int number = run; number < 70; number += 7) add_group(number, 100);
@@ -207,7 +210,7 @@ TEST_CASE_METHOD(GroupedTablet, "a group costs one read, however many blocks it 
   CHECK(read_bytes < 10'000);
 }
 
-TEST_CASE_METHOD(GroupedTablet, "a table without groups in its filter is asked for every group") {
+TEST_CASE_METHOD(GroupedTablet, "an SSTable whose filter has no row groups is read for every group") {
   options.families.group = nullptr;
   restart();
   add_group(1, 10);
@@ -217,7 +220,8 @@ TEST_CASE_METHOD(GroupedTablet, "a table without groups in its filter is asked f
   CHECK(scan_values({.prefix = group(1), .start_after = {}}).size() == 10);
 }
 
-TEST_CASE_METHOD(GroupedTablet, "a fetch reads little of a long group for one row, and nothing twice for all rows") {
+TEST_CASE_METHOD(GroupedTablet,
+                 "a fetch of one row reads little of a large collection, and a fetch of all rows reads nothing twice") {
   restart();
   add_group(1, 10'000);
   flush();
@@ -271,7 +275,7 @@ TEST_CASE_METHOD(GroupedTablet, "lookups, walks and counts of meta rows read no 
   CHECK(scan_values({.prefix = group(6), .start_after = {}}) == std::vector(2, std::string(kLarge, 'v')));
 }
 
-TEST_CASE_METHOD(GroupedTablet, "samples judge large rows without reading them") {
+TEST_CASE_METHOD(GroupedTablet, "sampling estimates obsolete large rows without reading them") {
   restart();
   for (int number = 0; number < 20; ++number) add_group(number, 1, 30'000);
   flush();
@@ -285,7 +289,7 @@ TEST_CASE_METHOD(GroupedTablet, "samples judge large rows without reading them")
   CHECK(job.samples.at(0).estimate_obsolete_bytes(RowFate::kPrefixDeleted) == Approx(300'000).epsilon(0.1));
 }
 
-TEST_CASE_METHOD(GroupedTablet, "a walk over the starts of values leaves a full cache as it is") {
+TEST_CASE_METHOD(GroupedTablet, "a scan of only the starts of values does not evict blocks from a full cache") {
   options.compression = GENERATE(Compression::kNone, Compression::kLz4);
   options.block_cache_bytes = 16 << 10;
   restart();

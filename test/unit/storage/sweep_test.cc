@@ -85,7 +85,7 @@ TEST_CASE("an idle tablet gives back the space of what was deleted, under every 
   CHECK(f.everything(f.tablet()) == f.model);
 }
 
-TEST_CASE("no table is swept for a few obsolete rows, nor for overwritten ones while writes go on") {
+TEST_CASE("no compaction is started for a few obsolete rows, nor for overwritten ones while writes go on") {
   SweptTablet f(StrategyKind::kTwcs);
   const auto swept = [&] {
     const auto cause = static_cast<size_t>(CompactionCause::kTombstones);

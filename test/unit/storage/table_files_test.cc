@@ -24,7 +24,7 @@ void write_tables(TabletFixture& f, uint64_t tables) {
 std::string path_of_first_table(TabletFixture& f) { return sstable_path("/data/sst", f.tablet()->tables().front().id); }
 }  // namespace
 
-TEST_CASE("garbage collection takes the leftovers and nothing else, wherever a compaction is",
+TEST_CASE("garbage collection removes only orphaned SSTables, at any step of a compaction",
           "[start-collects-live-table]") {
   const std::string leftover = sstable_path("/data/sst", (uint64_t{1} << 48) + 1000);
   bool compacts = true;

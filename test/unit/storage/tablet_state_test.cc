@@ -28,7 +28,7 @@ struct Stateful : TabletFixture {
 };
 }  // namespace
 
-TEST_CASE("the state of a tablet is stored with the index that it holds for") {
+TEST_CASE("a tablet's state is durable together with its flushed index, and travels with a snapshot") {
   Stateful f;
   REQUIRE(f.tablet()->apply_state(at(3), "first"));
   f.tablet()->flush();
@@ -49,7 +49,7 @@ TEST_CASE("the state of a tablet is stored with the index that it holds for") {
   CHECK(f.tablet(9)->state() == "first");
 }
 
-TEST_CASE("a split leaves both halves at its entry, and the left one in the same object") {
+TEST_CASE("a split leaves both tablets flushed at its log entry, and reuses the parent for the left one") {
   Stateful f;
   const Tablet* parent = f.tablet();
   REQUIRE(f.reshape({{{1}}, "m", {{{1}, "left"}, {{2}, "right"}}, at(3)}));

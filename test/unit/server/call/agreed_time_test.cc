@@ -29,7 +29,7 @@ struct HeardClocks {
   }
 };
 
-TEST_CASE("a node does not follow a clock that steps alone, and says so") {
+TEST_CASE("a node whose clock alone jumps keeps the cluster's time, and logs the difference") {
   const int64_t step = GENERATE(1, -1) * kHourMs;
   HeardClocks c;
   REQUIRE(c.run(3, {0, 0, 0}, 2) == 0);
@@ -52,7 +52,7 @@ TEST_CASE("a single node follows its clock, and so do nodes whose clocks step to
   CHECK(c.time.confirmed());
 }
 
-TEST_CASE("a node that most others contradict takes their time, but not for a few late reports") {
+TEST_CASE("a node adopts the time of the majority, but not because of a few delayed reports") {
   HeardClocks c;
   REQUIRE(c.run(3, {0, 0, 0}, 2) == 0);
   CHECK(c.run(3, {0, -9000, -9000}, 2) == 0);
@@ -80,7 +80,7 @@ TEST_CASE("one clock that is an hour ahead deletes no key, also if its node star
   for (int i = 0; i < 20; ++i) CHECK(c.ask(c.nodes[0], {"GET", std::to_string(i)}) == bulk("v"));
 }
 
-TEST_CASE("a range whose time is ahead goes back on all replicas, and stays there") {
+TEST_CASE("after all clocks return from the future, a range's time goes back on all replicas and survives a restart") {
   const bool busy = GENERATE(false, true);
   UnwellNodes c;
   const RangeId range = c.range_of("k");
@@ -112,7 +112,7 @@ TEST_CASE("a range whose time is ahead goes back on all replicas, and stays ther
   CHECK(std::ranges::none_of(c.nodes, is_ahead));
 }
 
-TEST_CASE("the time of a range does not go back while a key is due, which would live again") {
+TEST_CASE("a range's time does not go back while an expired key awaits deletion, because the key would return") {
   const bool due = GENERATE(false, true);
   UnwellNodes c;
   for (UnwellNode& node : c.nodes) node.clock->ahead_ms = kHourMs;

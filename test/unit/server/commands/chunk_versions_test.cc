@@ -28,7 +28,7 @@ TEST_CASE("a hash with a long field takes further ones after it has come from an
   CHECK(c.last_reply(session, {{"HDEL", "b", "picture"}, {"HVALS", "b"}}) == "*1\r\n" + test::bulk(body));
 }
 
-TEST_CASE("a hash whose long fields have versions above the counter of its range takes further ones") {
+TEST_CASE("a hash keeps its long fields when their versions are above the counter of its range") {
   test::SessionHarness h;
   test::MemoryRows& rows = h.sink.rows;
   rows.cold = GENERATE(false, true);
@@ -43,7 +43,7 @@ TEST_CASE("a hash whose long fields have versions above the counter of its range
   CHECK(h({"HMGET", "h", "first", "second"}) == "*2\r\n" + test::bulk(first) + test::bulk(second));
 }
 
-TEST_CASE("a range without marks does not take over the versions of a range with marks") {
+TEST_CASE("a range with unmarked versions does not adopt the marked versions of another range") {
   test::SessionHarness h;
   test::MemoryRows& rows = h.sink.rows;
   rows.whole_max = rows.packed_bytes_max = 100;

@@ -51,7 +51,7 @@ TEST_CASE("ranks of a sorted set follow a model while its tree grows and empties
   CHECK(rows_of(h) <= 20 + 4 * model.size());
 }
 
-TEST_CASE("RENAME leaves no row behind, whenever its source leaves the cache") {
+TEST_CASE("RENAME leaves no row behind, at whichever read its source drops out of the cache") {
   SessionHarness h;
   Strings add{"SADD", "{k}0"};
   for (int member = 0; member < 600; ++member) add.push_back("m" + to_string(member));
@@ -91,7 +91,7 @@ TEST_CASE("indexes of a list follow a model through edits in its middle") {
   CHECK(h({"LSET", "l", "4294967296", "x"}) == "-ERR index out of range\r\n");
 }
 
-TEST_CASE("every member has the same chance, also after nine tenths are gone") {
+TEST_CASE("random members of a set or sorted set are uniform, also after nine tenths were removed") {
   const std::string type = GENERATE("S", "Z");
   const size_t members = GENERATE(10u, 200u);
   SessionHarness h;
@@ -107,7 +107,7 @@ TEST_CASE("every member has the same chance, also after nine tenths are gone") {
   CHECK(chi_squared < (members == 10 ? 28 : 267));  // exceeded once in 1000
 }
 
-TEST_CASE("fields expire to the millisecond, and the last one takes the key") {
+TEST_CASE("hash fields expire to the millisecond, and the key is deleted with its last field") {
   SessionHarness h;
   h.sink.rows.cold = GENERATE(false, true);
   h.sink.rows.whole_max = GENERATE(1u, 1000u);

@@ -24,7 +24,7 @@ TEST_CASE("every command is found in any case, and nothing else is") {
   CHECK(find_command(std::string(1000, 'a')) == nullptr);
 }
 
-TEST_CASE("a name with one other byte is a command only if its upper case is one") {
+TEST_CASE("command lookup ignores letter case, and rejects every other change of one byte") {
   std::map<std::string, const CommandSpec*> by_name;
   for (const CommandSpec& spec : command_table()) by_name.emplace(spec.name, &spec);
   const auto check = [&](const std::string& name) {
@@ -49,7 +49,7 @@ TEST_CASE("a name with one other byte is a command only if its upper case is one
   }
 }
 
-TEST_CASE("a connection has an answer to each of its commands, and to no other") {
+TEST_CASE("exactly the commands that a connection answers itself have a handler") {
   for (const CommandSpec& spec : command_table()) {
     INFO(spec.name);
     const bool transactional = spec.session >= SessionCommand::kMulti;
@@ -120,7 +120,7 @@ TEST_CASE("globs") {
   CHECK(!glob_matches(std::string(1000, '*') + "b", std::string(2000, 'a')));
 }
 
-TEST_CASE("COMMAND knows subcommands and their keys") {
+TEST_CASE("COMMAND LIST, INFO and GETKEYS cover subcommands") {
   const auto answer = [](std::vector<std::string_view> argv) {
     std::string bytes;
     RespWriter reply(bytes, 2);

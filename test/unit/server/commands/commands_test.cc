@@ -168,7 +168,7 @@ TEST_CASE("a small hash is one row, in order of insertion") {
   CHECK(h({"HGET", "h", "x"}) == "_\r\n");
 }
 
-TEST_CASE("a hash explodes by fields and by bytes, and never shrinks back") {
+TEST_CASE("a hash is split into rows above a number of fields or bytes, and is never packed again") {
   SessionHarness h;
   fill_hash(h, "fields", 128);
   CHECK(rows_of(h) == 1);

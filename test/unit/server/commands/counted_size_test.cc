@@ -105,7 +105,7 @@ TEST_CASE("a sorted set with one member left in each leaf counts less than twice
   CHECK(h.ratio_to_fresh_copy() < 2);
 }
 
-TEST_CASE("a string that counts twice from a lower level is written anew at its next change") {
+TEST_CASE("a string whose patches were counted twice at a lower level is rewritten by its next change") {
   LimitedKeyspace h;
   h.sink.rows.level = kOverlayPatchesLevel - 1;
   h({"SET", "k", std::string(100'000, 'U')});

@@ -49,7 +49,7 @@ TEST_CASE("set algebra over many keys follows a model") {
   CHECK(run_line(h, "ZMSCORE result 10000 10290 10300") == test::request({"101", "111", "10"}));
 }
 
-TEST_CASE("cutting a sorted set down to its ends costs what stays, and keeps the expiry") {
+TEST_CASE("removing the middle of a large sorted set costs only what remains, and keeps the expiry") {
   SessionHarness h;
   const auto members = fill_numbers(h, "ZADD", "z", 0, 20'000);
   run_line(h, "EXPIRE z 100");
@@ -76,7 +76,7 @@ TEST_CASE("SPOP of a large share gives each member once, and keeps the others") 
   CHECK(run_line(h, "TTL s") == ":100\r\n");
 }
 
-TEST_CASE("ranges by name hold where scores rise with the names, and delete nothing outside where they do not") {
+TEST_CASE("lexical ranges work when scores rise with the members, and otherwise delete nothing outside the range") {
   SessionHarness h;
   h.sink.rows.cold = true;
   fill_numbers(h, "ZADD", "z", 0, 2000);

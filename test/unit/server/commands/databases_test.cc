@@ -55,7 +55,8 @@ struct ClearedRange : test::QuietRange {
   Session& writer = client(leader());
 };
 
-TEST_CASE_METHOD(Databases, "a transaction that swaps or flushes may take every long path") {
+TEST_CASE_METHOD(Databases,
+                 "a transaction with SWAPDB or FLUSHDB also works with long strings, many rows and long scripts") {
   const std::string text(3000, 'v');
   const Words change = GENERATE(Words{"SWAPDB", "0", "1"}, Words{"FLUSHDB"});
   REQUIRE(ask(zero, {"SET", "old", "v"}) == "+OK\r\n");
@@ -79,7 +80,7 @@ TEST_CASE_METHOD(Databases, "a transaction that swaps or flushes may take every 
   CHECK(ask(one, {"EXISTS", "old"}) == (change[0] == "SWAPDB" ? ":1\r\n" : ":0\r\n"));
 }
 
-TEST_CASE_METHOD(Databases, "the first write of a database is long, and another one is flushed or swapped meanwhile") {
+TEST_CASE_METHOD(Databases, "a long first write to a database survives a concurrent flush or swap of another one") {
   const bool swaps = GENERATE(false, true);
   // The change comes after each number of turns, until the write is over before it.
   for (int turns = 0, over = 0; over == 0; turns += 1 + turns / 16) {
@@ -133,7 +134,7 @@ TEST_CASE_METHOD(Databases, "flushes of its own database do not starve a long co
   CHECK(replies(one, 1)[0] == ":1000\r\n");
 }
 
-TEST_CASE_METHOD(ClearedRange, "a long string is written anew if a flush deletes its first chunks",
+TEST_CASE_METHOD(ClearedRange, "a long string is written again if a flush deletes its first chunks",
                  "[chunks-survive-clear]") {
   const uint64_t before = metrics.chunk_bytes.get();
   send(writer, {{"SET", "k", "head" + std::string(50'000, 'v')}});

@@ -44,7 +44,7 @@ TEST_CASE("MSETEX sets all keys or none, and only every second word is a key") {
   CHECK(run_line(h, "MSETEX 2 {t}a 1 {t}b") == "-ERR wrong number of key-value pairs\r\n");
 }
 
-TEST_CASE("BITOP sets the first source against the others, or finds the bits of exactly one") {
+TEST_CASE("BITOP DIFF, DIFF1, ANDOR and ONE give the expected bits") {
   SessionHarness h;
   h.sink.is_whole = true;
   h({"MSET", "x", "\x0f", "y", "\x33\x01", "z", "\x15"});
@@ -82,7 +82,7 @@ TEST_CASE("HSETEX with NX or XX depends on whether the key exists") {
   CHECK(run_line(h, "HSETEX h NX XX FIELDS 1 b 2") == kSyntax);
 }
 
-TEST_CASE("below level 27 a leader refuses what an older leader would") {
+TEST_CASE("below level 27, the options and script calls of that level are refused and change nothing") {
   SessionHarness h;
   run_line(h, "XGROUP CREATE s g 0 MKSTREAM");
   const auto before = h.sink.rows.rows();

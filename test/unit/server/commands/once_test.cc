@@ -64,7 +64,7 @@ TEST_CASE("CAIRN.ONCE keeps the reply of a command that changes nothing, and is 
   CHECK(once(h, "u", {"INCR", "l"}) == wrong_type);
 }
 
-TEST_CASE("CAIRN.ONCE has the documented row, which lasts ten minutes from the first try") {
+TEST_CASE("CAIRN.ONCE stores the documented row, which expires ten minutes after the first attempt") {
   SessionHarness h;
   const uint64_t end_ms = h.sink.rows.now + 600'000;
   CHECK(once(h, "tM", {"DEL", "k"}) == ":0\r\n");
@@ -87,7 +87,7 @@ TEST_CASE("CAIRN.ONCE has the documented row, which lasts ten minutes from the f
   CHECK(once(h, "tM", {"DEL", "k"}) == ":1\r\n");
 }
 
-TEST_CASE("CAIRN.ONCE stands before EXEC") {
+TEST_CASE("in a transaction CAIRN.ONCE may prefix only EXEC, whose repetition gets the first reply") {
   SessionHarness h;
   h.sink.rows.cold = GENERATE(false, true);
   const std::vector<Words> commands{{"PING"}, {"INCR", "k"}, {"BLPOP", "{k}l", "0"}};
@@ -158,7 +158,7 @@ TEST_CASE("CAIRN.ONCE takes EVAL and EVALSHA for the same command") {
              Catch::Contains("not allowed from script"));
 }
 
-TEST_CASE("CAIRN.ONCE gives a reply only in its own protocol") {
+TEST_CASE("a repetition of CAIRN.ONCE in another RESP version gets an error instead of the stored reply") {
   SessionHarness h;
   CHECK(once(h, "t", {"ZINCRBY", "z", "1.5", "m"}) == bulk("1.5"));
   h({"HELLO", "3"});
@@ -212,7 +212,7 @@ TEST_CASE("CAIRN.ONCE needs the password, and waits in a pause of writes") {
   CHECK(rows_of(h) == 0);
 }
 
-TEST_CASE("CAIRN.ONCE goes on in a pipeline, and behind CAIRN.WITH") {
+TEST_CASE("CAIRN.ONCE does not stall a pipeline, and works after CAIRN.WITH") {
   SessionHarness h;
   h.sink.late = true;
   const Words with{"CAIRN.WITH", "ALL", "CAIRN.ONCE", "t"};

@@ -147,7 +147,7 @@ TEST_CASE("DUMP, on which the digests of backups rest, gives the same bytes for 
   CHECK(rows_of(packed) == 2);
 }
 
-TEST_CASE("a hash explodes at the limits of older nodes until the cluster's level has risen") {
+TEST_CASE("a hash is split into rows at the limits of older nodes until the cluster level has risen") {
   const bool is_old = GENERATE(true, false);
   SessionHarness h;
   h.sink.rows.level = is_old ? kPackedCollectionsLevel - 1 : kPackedCollectionsLevel;

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-TEST_CASE("a group is one kind and one version of a key's rows") {
+TEST_CASE("a row group is the prefix of a key, a row kind and a version") {
   std::string key_prefix;
   sharding::append_key_prefix(key_prefix, {}, 7, std::string("a\0\1D12345678", 12));
   for (char kind = 'A'; kind <= 'Z'; ++kind) {

@@ -24,7 +24,7 @@ TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first 
 }
 
 TEST_CASE_METHOD(test::NodeCluster,
-                 "later commands of a connection wait for its long script, which may use their keys") {
+                 "a connection's later commands wait for its long script, which may use undeclared keys") {
   Session& session = client(leader_of("k"));
   session.on_input(
       test::request({"EVAL", "for i = 1, 1e6 do end return redis.call('APPEND', '{k}hidden', 'a')", "1", "k"}) +
@@ -71,7 +71,7 @@ TEST_CASE_METHOD(test::NodeCluster, "libraries that are loaded at the same time 
   CHECK(ask(*sessions[0], {"FUNCTION", "STATS"}).ends_with("functions_count\r\n:3\r\n"));
 }
 
-TEST_CASE("a command that claims a key stands behind earlier ones and in front of later ones") {
+TEST_CASE("a command that claims more keys queues after earlier commands and before later ones") {
   KeyQueues queues(2);
   const auto add = [&](uint64_t id, std::vector<std::string_view> argv) {
     queues.add(id, {find_command(argv[0]), argv, {}, 2, {}});

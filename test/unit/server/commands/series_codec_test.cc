@@ -64,7 +64,7 @@ std::string hex_of_block(std::string_view bytes) {
   return text;
 }
 
-TEST_CASE("the bytes of blocks stay as they are") {
+TEST_CASE("each codec writes the same block bytes as before") {
   SeededRandom random(1);
   Samples decimals = wandering(random, 12), floats = decimals, counter = wandering(random, 40);
   decimals[3].value = std::nextafter(decimals[3].value, 0.0);
@@ -83,7 +83,7 @@ TEST_CASE("the bytes of blocks stay as they are") {
   CHECK(hex_of_block(sealed_block(counter, Codec::kDecimal)) == "022800d8b002400440e83d001000000800080000b00c01");
 }
 
-TEST_CASE("times come back at every limit of every code") {
+TEST_CASE("timestamps round-trip at the limits of every encoding width") {
   CHECK(come_back({{0, 1}}));
   CHECK(come_back({{kTimeMax, 1}}));
   CHECK(come_back({{0, 1}, {kTimeMax, 2}}));
@@ -128,7 +128,7 @@ TEST_CASE("decimal numbers take a fraction of Gorilla's bytes, and no block take
   CHECK(sealed_block(samples, Codec::kDecimal) == sealed_block(samples, Codec::kGorilla));
 }
 
-TEST_CASE("a block that is cut or lengthened is refused, and a changed one stays sound") {
+TEST_CASE("a truncated or extended block is refused, and one with a flipped bit is refused or still valid") {
   SeededRandom random(4);
   const std::string block = sealed_block(wandering(random, 30), GENERATE(Codec::kGorilla, Codec::kDecimal));
   Samples samples;

@@ -163,7 +163,7 @@ TEST_CASE("series: a rule ends with either key, and a copy has none", "[series]"
   CHECK(run("TS.INFO d").contains("sourceKey rules ignoreMaxTimeDiff"));
 }
 
-TEST_CASE("series: values, policies and bad input", "[series]") {
+TEST_CASE("series: special values, duplicate policies and invalid input get the expected replies", "[series]") {
   SeriesClient run;
   CHECK(run("TS.ADD s 0 5.534023222112865e18 LABELS a b IGNORE 0 0 ON_DUPLICATE LAST") == "0");
   CHECK(run("TS.INFO s").contains("labels a b sourceKey"));
@@ -184,7 +184,7 @@ TEST_CASE("series: values, policies and bad input", "[series]") {
   CHECK(run.raw("TS.GET i") == "*2\r\n:16\r\n,7\r\n");
 }
 
-TEST_CASE("series: twa and EMPTY at their limits", "[series]") {
+TEST_CASE("series: twa and EMPTY handle reversed, partial and huge intervals", "[series]") {
   SeriesClient run;
   run("TS.CREATE s");
   run("TS.MADD s 10 100 s 13 110 s 15 115 s 19 109 s 25 130");
@@ -225,7 +225,8 @@ TEST_CASE("series: the mean of finite samples is finite", "[series]") {
   CHECK(!run("TS.RANGE s - + AGGREGATION avg,twa 10 EMPTY").contains("Infinity"));
 }
 
-TEST_CASE("series: RETENTION frees blocks, and a time far ahead can be taken back", "[series]") {
+TEST_CASE("series: RETENTION frees old blocks, and deleting a far-future sample allows earlier ones again",
+          "[series]") {
   SeriesClient run(2);
   run("TS.CREATE s RETENTION 50");
   run.fill("s", 0, 2000);
@@ -238,7 +239,7 @@ TEST_CASE("series: RETENTION frees blocks, and a time far ahead can be taken bac
   CHECK(run("TS.RANGE s - +") == "2000 1");
 }
 
-TEST_CASE("series: a late sample changes no bucket whose samples the source has lost", "[series]") {
+TEST_CASE("series: a late sample does not change a destination bucket whose source samples have expired", "[series]") {
   const std::string aggregation = std::string(" AGGREGATION ") + GENERATE("twa", "count") + " 10";
   SeriesClient run(2, GENERATE(false, true));
   run("TS.CREATE s RETENTION 35");
@@ -262,7 +263,8 @@ TEST_CASE("series: a late sample changes no bucket whose samples the source has 
   CHECK(run("TS.RANGE d 280 289") == run("TS.RANGE s 280 290 COUNT 1" + aggregation));
 }
 
-TEST_CASE("series: a TS.DEL of the newest samples leaves the buckets of lost ones alone", "[series]") {
+TEST_CASE("series: TS.DEL of the newest samples does not change buckets whose source samples have expired",
+          "[series]") {
   SeriesClient run(2);
   for (const char* line : {"TS.CREATE s RETENTION 35", "TS.CREATE d", "TS.CREATERULE s d AGGREGATION count 10"})
     run(line);
@@ -290,7 +292,7 @@ TEST_CASE("series: history that is loaded late reaches the destination if nothin
   CHECK(run("TS.RANGE d - +") == "0 5 10 10 100 10");
 }
 
-TEST_CASE("series: a bound of RETENTION that falls cuts no bucket", "[series]") {
+TEST_CASE("series: raising RETENTION or deleting the newest sample does not shrink a destination bucket", "[series]") {
   SeriesClient run(2);
   for (const char* line : {"TS.CREATE s RETENTION 10", "TS.CREATE d", "TS.CREATE e",
                            "TS.CREATERULE s d AGGREGATION count 100", "TS.CREATERULE s e AGGREGATION count 30"})
@@ -304,7 +306,9 @@ TEST_CASE("series: a bound of RETENTION that falls cuts no bucket", "[series]") 
   CHECK(run("TS.RANGE e 90 +") == "90 30 120 30 150 30");
 }
 
-TEST_CASE("series: the retention of a keyspace goes by the clock", "[series]") {
+TEST_CASE(
+    "series: a keyspace's retention follows the wall clock, and refuses samples that are too old or too far ahead",
+    "[series]") {
   SeriesClient run;
   run.rows.retention_ms = 1600;
   const uint64_t start = run.rows.now;
@@ -327,7 +331,8 @@ TEST_CASE("series: the retention of a keyspace goes by the clock", "[series]") {
   CHECK(run.rows.rows().empty());
 }
 
-TEST_CASE("series: it is a key like any other", "[series]") {
+TEST_CASE("series: a series supports TYPE, SCAN, DUMP, RESTORE and expiry, and other types' commands get WRONGTYPE",
+          "[series]") {
   SeriesClient run(2, true);
   run.fill("s", 0, 100);
   const std::string samples = run("TS.RANGE s - +"), payload = run.dump("s");

@@ -40,7 +40,7 @@ std::string drawn_group_command(SeededRandom& random, uint64_t& ids, uint64_t co
   }
 }
 
-TEST_CASE("a group of a lower level answers the same before, while and after it gets its indexes") {
+TEST_CASE("a consumer group from a lower level gives the same replies before, while and after its indexes are built") {
   const uint64_t pending = GENERATE(0U, 5U, 1500U);
   SessionHarness older, upgraded;
   older.sink.rows.level = upgraded.sink.rows.level = kPendingIndexesLevel - 1;
@@ -72,7 +72,7 @@ TEST_CASE("a group of a lower level answers the same before, while and after it 
   CHECK(rows_of(upgraded) == rows_of(older));
 }
 
-TEST_CASE("a group answers the same before, while and after its first consumer gets an index of its own") {
+TEST_CASE("a consumer group gives the same replies before, while and after its first consumer gets its own index") {
   const uint64_t pending = GENERATE(0U, 5U, 6000U), alone = GENERATE(0U, 150U);
   SessionHarness scanning, indexed;
   scanning.sink.rows.level = kPendingIndexesLevel - 1;
@@ -99,7 +99,7 @@ TEST_CASE("a group answers the same before, while and after its first consumer g
   CHECK(rows_of(indexed) == rows_of(scanning));
 }
 
-TEST_CASE("a consumer does not pay for the pending entries of others, also in a group of a lower level") {
+TEST_CASE("a consumer's commands do not read the pending entries of others, also in a group from a lower level") {
   const uint32_t level = GENERATE(kPendingIndexesLevel - 1, kPendingIndexesLevel, kPlainIndexesLevel);
   SessionHarness h;
   h.sink.rows.level = level;
@@ -117,7 +117,7 @@ TEST_CASE("a consumer does not pay for the pending entries of others, also in a 
   CHECK(rows_of(h) == 1 + 5002);
 }
 
-TEST_CASE("consumers that join a lone one with a large backlog do not pay for it") {
+TEST_CASE("consumers that join one with a large backlog do not read that backlog") {
   SessionHarness h;
   add_entries(h, 1, 20'010);
   for (const char* line : {"XGROUP CREATE s g 0", "XREADGROUP GROUP g first COUNT 20000 STREAMS s >"})
@@ -136,7 +136,7 @@ TEST_CASE("consumers that join a lone one with a large backlog do not pay for it
   CHECK(test::work_of(h, "XPENDING s g 15000 + 10 first") < 400);
 }
 
-TEST_CASE("an acknowledgement among many pending entries writes one leaf of each index, and a new score no meta row") {
+TEST_CASE("XACK in a large group writes one leaf of each index, and a changed score writes no meta row") {
   SessionHarness h;
   add_entries(h, 1, 20'000);
   run_line(h, "XGROUP CREATE s g 0");
@@ -176,7 +176,7 @@ TEST_CASE("the lag of a group is what it has still to read, however the stream i
   }
 }
 
-TEST_CASE("KEEPREF, DELREF and ACKED regard every group") {
+TEST_CASE("the stream options KEEPREF, DELREF and ACKED take every consumer group into account") {
   SessionHarness h;
   h.sink.rows.cold = GENERATE(false, true);
   add_entries(h, 1, 200);

@@ -132,7 +132,7 @@ TEST_CASE("a command on a few bytes reads and logs a bounded number of them, wha
   }
 }
 
-TEST_CASE("a string of few rows moves out of its meta row once, and leaves no deleted prefix") {
+TEST_CASE("a medium string moves out of its meta row once, and its deletion writes no prefix tombstone") {
   SessionHarness h;
   use_product_sizes(h);
   h({"SET", "k", std::string(4097, 'x')});
@@ -178,7 +178,7 @@ TEST_CASE("a bitmap of 512 MiB stays sparse, and commands that need all of it ch
   CHECK(h.sink.rows.rows() == before);
 }
 
-TEST_CASE("a packed patch has the documented bytes, and reads back as it was") {
+TEST_CASE("a packed patch has the documented bytes, and round-trips") {
   using namespace std::string_literals;
   CHECK(pack_patch("\0\0\0\0\0ab\0c\0\0\0\0d\0\0"s) == "\5\4ab\0c\4\1d\0"s);
   CHECK(pack_patch("a\0b\0"s) == "a\0b"s);
@@ -314,7 +314,7 @@ TEST_CASE("PFCOUNT of a dense sketch reads only the meta row, which follows ever
   }
 }
 
-TEST_CASE("all ways to count bits agree") {
+TEST_CASE("the fast and the portable bit count agree for every length") {
   SeededRandom random(6);
   std::string bytes = "x";
   for (uint64_t expected = 0; bytes.size() < 2200;) {

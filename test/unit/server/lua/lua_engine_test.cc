@@ -47,7 +47,7 @@ auto lua_catchers() {
 }
 }  // namespace
 
-TEST_CASE("a text may begin with the mark of UTF-8, and UTF-16 is named") {
+TEST_CASE("a script may begin with a UTF-8 byte order mark, and UTF-16 is refused by name") {
   CHECK(run_lua("\xEF\xBB\xBF#!lua\r\nreturn 1\r\n").out == ":1\r\n");
   CHECK(*lua::compile_script_and_get_flags("\xEF\xBB\xBF#!lua flags=no-writes\r\nreturn 1") == lua::kNoWrites);
   CHECK(lua::load_library_for_validation("\xEF\xBB\xBF#!lua name=a\r\nredis.register_function('f', function() end)")
@@ -72,7 +72,7 @@ TEST_CASE("a script is stopped wherever it spends its time") {
   CHECK(host.out.empty());
 }
 
-TEST_CASE("a script cannot catch a stop or the end of its memory") {
+TEST_CASE("a script cannot catch SCRIPT KILL or running out of memory") {
   const std::string catcher = GENERATE(lua_catchers());
   INFO(catcher);
   const auto run_with = [&](const std::string& body, uint64_t steps_max) {
@@ -122,7 +122,7 @@ TEST_CASE("deep recursion in a script is an error and no crash") {
   CHECK(host.out.contains("-ERR "));
 }
 
-TEST_CASE("the steps of a script do not depend on whether it was compiled before") {
+TEST_CASE("a script's step count is the same with and without a cached compilation") {
   const std::string script = "local t = {} for i = 1, 100 do t[i] = redis.call('get', 'key' .. i) end return t";
   const uint64_t first = run_lua(script).steps;
   CHECK(run_lua(script).steps == first);

@@ -5,7 +5,7 @@
 
 namespace cairn::server {
 
-TEST_CASE("writes wait for the snapshot of a voter without which the others are no majority") {
+TEST_CASE("writes count as waiting for a snapshot only if its receiver is needed for a majority") {
   const auto all_follow = [](NodeId) { return true; };
   const auto second_is_down = [](NodeId node) { return node != NodeId{2}; };
   consensus::Configuration members;

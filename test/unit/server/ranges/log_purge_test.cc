@@ -8,7 +8,7 @@
 using namespace cairn;
 using namespace cairn::server;
 
-TEST_CASE("of many ranges that hold the log, a few are flushed at a time") {
+TEST_CASE("when many ranges pin the WAL, only a few are flushed at a time") {
   constexpr size_t kRanges = 3 * LogTruncation::kFlushesAtOnce;
   test::NodeCluster c([](size_t /*node*/, NodeOptions& options) { options.ranges = kRanges; });
   Node& node = *c.nodes[0]->node;

@@ -7,7 +7,7 @@
 
 namespace cairn::test {
 
-TEST_CASE("a keyspace of many ranges comes and goes in portions, with few edits of the manifest") {
+TEST_CASE("the replicas of a large keyspace are created and deleted in batches, with few manifest syncs") {
   constexpr size_t kRanges = 400, kPortion = 64;
   size_t syncs = 0;
   UnwellNodes cluster(1, 1);

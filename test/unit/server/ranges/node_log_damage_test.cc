@@ -42,13 +42,13 @@ std::vector<Batch> batches(storage::FileSystem& fs, const NodeOptions& node) {
 }
 
 // A cluster with rows in every range, and one of its nodes.
-struct Rotten : NodeCluster {
+struct ClusterWithDamagedNode : NodeCluster {
   std::vector<std::string> keys;
   HarnessNode* node;
   NodeOptions options;
   Session* session = nullptr;
 
-  explicit Rotten(size_t which = 2) : node(nodes[which]), options(node->options) {
+  explicit ClusterWithDamagedNode(size_t which = 2) : node(nodes[which]), options(node->options) {
     session = &client(*nodes[which == 0 ? 1 : 0]);
     write("a");
   }
@@ -115,8 +115,8 @@ struct Rotten : NodeCluster {
 
 }  // namespace
 
-TEST_CASE("a flipped bit in the log of one node is mended from the others, in every range") {
-  Rotten t;
+TEST_CASE("a flipped bit in one node's WAL is repaired from the other nodes, in every range") {
+  ClusterWithDamagedNode t;
   SECTION("some rows are in SSTables") {
     t.flush();
     t.write("b");
@@ -143,8 +143,8 @@ TEST_CASE("a flipped bit in the log of one node is mended from the others, in ev
   t.check_survives_another();
 }
 
-TEST_CASE("a node of which the log has lost its end is filled up by leaders that have nothing else to do") {
-  Rotten t;
+TEST_CASE("a node whose WAL has lost its end is repaired, also by idle leaders") {
+  ClusterWithDamagedNode t;
   t.write("b");
   t.stop();
   const auto log = batches(t.h.fs, t.options);
@@ -191,8 +191,8 @@ TEST_CASE("a node of which the log has lost its end is filled up by leaders that
   t.check_survives_another();
 }
 
-TEST_CASE("a damaged manifest costs a node its SSTables, and the others have them") {
-  Rotten t;
+TEST_CASE("a node with a corrupt manifest gets its data back from the other nodes") {
+  ClusterWithDamagedNode t;
   t.flush();
   t.write("b");
   t.flush();
@@ -219,7 +219,7 @@ TEST_CASE("a damaged manifest costs a node its SSTables, and the others have the
   t.check_survives_another();
 }
 
-TEST_CASE("a node without others keeps what a damaged manifest named, and serves nothing of it") {
+TEST_CASE("a single node with a corrupt manifest keeps its SSTables, and serves nothing") {
   NodeHarness h;
   NodeOptions options = NodeHarness::options("one");
   options.bootstrap = true;
@@ -254,7 +254,7 @@ TEST_CASE("a node without others keeps what a damaged manifest named, and serves
   }
 }
 
-TEST_CASE("a node without others keeps its damaged log, and serves nothing") {
+TEST_CASE("a single node with a corrupt WAL keeps a copy of it, and serves nothing") {
   NodeHarness h;
   NodeOptions options = NodeHarness::options("one");
   options.bootstrap = true;
@@ -280,7 +280,7 @@ TEST_CASE("a node without others keeps its damaged log, and serves nothing") {
 }
 
 // A node that comes back with a damaged log never campaigns, so nothing would wake a follower that believes in it.
-TEST_CASE("an append from an earlier process of a node makes no follower of that node") {
+TEST_CASE("a replica ignores an append from an earlier process of its sender") {
   NodeCluster c;
   Node& sender = *c.nodes[0]->node;
   Node& receiver = *c.nodes[1]->node;

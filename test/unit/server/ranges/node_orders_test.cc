@@ -14,8 +14,8 @@ namespace {
 using Ask = Request::Kind;
 
 // One range on the first three nodes. Nothing is balanced.
-struct Living : test::UnwellNodes {
-  explicit Living(size_t count = 3) : UnwellNodes(3, 3, settings) {
+struct OperatedCluster : test::UnwellNodes {
+  explicit OperatedCluster(size_t count = 3) : UnwellNodes(3, 3, settings) {
     nodes.reserve(8);
     while (nodes.size() < count) join("n" + std::to_string(nodes.size() + 1));
   }
@@ -81,7 +81,7 @@ struct Living : test::UnwellNodes {
 }  // namespace
 
 TEST_CASE("a split and a merge need no snapshot, and commands on all keys follow them") {
-  Living c(4);
+  OperatedCluster c(4);
   c.fill(50);
   c.order({.kind = Ask::kSplit, .range = {1}});
   REQUIRE(c.directory().ranges().size() == 2);
@@ -97,7 +97,7 @@ TEST_CASE("a split and a merge need no snapshot, and commands on all keys follow
 }
 
 TEST_CASE("the right half of a split has its parent's leader and term, without an election") {
-  Living c;
+  OperatedCluster c;
   test::UnwellNode* leader = c.leader_of({1});
   const Term term = (*leader)->replicas().at({1})->core().term();
   c.order({.kind = Ask::kSplit, .range = {1}});
@@ -111,7 +111,7 @@ TEST_CASE("the right half of a split has its parent's leader and term, without a
   CHECK(c.ask(c.nodes[leader == c.nodes.data() ? 1 : 0], {"DBSIZE"}) == ":20\r\n");
 }
 
-TEST_CASE("hundreds of idle ranges have their owners as leaders within seconds") {
+TEST_CASE("hundreds of idle ranges return to their preferred leaders within seconds") {
   test::UnwellNodes c(3, 3, [](NodeOptions& o) { o.ranges = 600; });
   const auto owners_lead = [&] {
     return std::ranges::all_of(c.nodes[0]->directory().ranges(), [&](const auto& range) {
@@ -127,7 +127,7 @@ TEST_CASE("hundreds of idle ranges have their owners as leaders within seconds")
 }
 
 TEST_CASE("the commands of a connection keep their order through a split and a merge") {
-  Living c(4);
+  OperatedCluster c(4);
   test::UnwellNode& through = c.nodes[GENERATE(0, 1, 3)];
   std::string expected, replies;
   const auto append_while_ordered = [&](const Request& request) {
@@ -151,7 +151,7 @@ TEST_CASE("the commands of a connection keep their order through a split and a m
 }
 
 TEST_CASE("a blocked client follows its key through a split and a merge") {
-  Living c;
+  OperatedCluster c;
   c.nodes[1].running->session->on_input(test::request({"BLPOP", "foo", "0"}));
   c.order({.kind = Ask::kSplit, .range = {1}});
   c.order({.kind = Ask::kMerge, .range = {1}});
@@ -161,8 +161,8 @@ TEST_CASE("a blocked client follows its key through a split and a merge") {
   CHECK(c.nodes[1].running->take() == "*2\r\n$3\r\nfoo\r\n$1\r\nx\r\n");
 }
 
-TEST_CASE("a transfer in the middle of a turn leaves no write in doubt") {
-  Living c;
+TEST_CASE("writes before and during a leadership transfer in the same turn all get their replies") {
+  OperatedCluster c;
   test::UnwellNode& leader = *c.leader_of({1});
   Replica& replica = *leader->replicas().at({1});
   leader.running->session->on_input(test::request({"INCR", "foo"}));
@@ -173,8 +173,8 @@ TEST_CASE("a transfer in the middle of a turn leaves no write in doubt") {
   CHECK(leader.running->take() == ":1\r\n:2\r\n");
 }
 
-TEST_CASE("two ranges thaw when a node is not ready for their merge") {
-  Living c;
+TEST_CASE("a merge is abandoned, and both ranges take writes again, if a node is not ready") {
+  OperatedCluster c;
   c.order({.kind = Ask::kSplit, .range = {1}});
   REQUIRE(c.request({.kind = Ask::kMerge, .range = {1}}, true).starts_with('+'));
   c.h.cut = {{"n1:7379", "n3:7379"}, {"n2:7379", "n3:7379"}};
@@ -185,8 +185,8 @@ TEST_CASE("two ranges thaw when a node is not ready for their merge") {
   CHECK(c.ask(c.nodes[0], {"SET", "foo", "x"}) == "+OK\r\n");
 }
 
-TEST_CASE("a copy moves away and back, and its snapshot goes on after a lost connection") {
-  Living c(4);
+TEST_CASE("a replica moves away and back, and its snapshot resumes after a lost connection") {
+  OperatedCluster c(4);
   c.fill(100, 2000);
   REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
   const SnapshotMetrics& received = c.nodes[3]->data_plane().snapshots().metrics();
@@ -204,7 +204,7 @@ TEST_CASE("a copy moves away and back, and its snapshot goes on after a lost con
 }
 
 TEST_CASE("a move is cancelled at any step, or the answer says that it has ended") {
-  Living c(4);
+  OperatedCluster c(4);
   c.fill(10);
   const NodeId from{GENERATE(1U, 2U)};  // the leader, and a follower
   const Duration delay = GENERATE(0, 1, 3, 10, 30, 60, 100, 150, 200, 300, 600) * kMillisecond;
@@ -221,7 +221,7 @@ TEST_CASE("a move is cancelled at any step, or the answer says that it has ended
 }
 
 TEST_CASE("a cancelled move ends its snapshot, also when the leader of the range fails") {
-  Living c(4);
+  OperatedCluster c(4);
   c.order({.kind = Ask::kTransfer, .range = {1}, .node = {3}});
   c.fill(100, 20'000);
   REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
@@ -236,7 +236,7 @@ TEST_CASE("a cancelled move ends its snapshot, also when the leader of the range
 }
 
 TEST_CASE("a cancelled snapshot is followed by another one") {
-  Living c(4);
+  OperatedCluster c(4);
   c.fill(100, 4000);
   REQUIRE(c.request({.kind = Ask::kMove, .range = {1}, .node = {4}, .from = {2}}).starts_with('+'));
   c.wait([&] { return c.nodes[3]->data_plane().snapshots().metrics().bytes_received.get() > 0; }, "the snapshot");
@@ -249,8 +249,8 @@ TEST_CASE("a cancelled snapshot is followed by another one") {
   CHECK(c.replica_on(4) != ReplicaId{});
 }
 
-TEST_CASE("a cancelled merge thaws both ranges") {
-  Living c;
+TEST_CASE("after a cancelled merge both ranges take writes again") {
+  OperatedCluster c;
   c.order({.kind = Ask::kSplit, .range = {1}});
   c.h.cut = {{"n1:7379", "n3:7379"}, {"n2:7379", "n3:7379"}};
   REQUIRE(c.request({.kind = Ask::kMerge, .range = {1}}).starts_with('+'));
@@ -262,7 +262,7 @@ TEST_CASE("a cancelled merge thaws both ranges") {
 }
 
 TEST_CASE("the move of a node that leaves is cancelled only with its decommission") {
-  Living c(4);
+  OperatedCluster c(4);
   c.fill(100, 20'000);
   REQUIRE(c.request({.kind = Ask::kDecommission, .node = {2}}).starts_with('+'));
   c.wait([&] { return !c.directory().with_orders().empty(); }, "the move");
@@ -274,8 +274,8 @@ TEST_CASE("the move of a node that leaves is cancelled only with its decommissio
   CHECK_THAT(c.request(back), Catch::Contains("has ended"));
 }
 
-TEST_CASE("a node that is silent for long is replaced, and gives up its copy when it is back") {
-  Living c(4);
+TEST_CASE("a node that is silent for long is replaced, and drops its replica when it returns") {
+  OperatedCluster c(4);
   const NodeOptions options = c.nodes[2].running->options;
   c.stop(c.nodes[2]);
   c.h.run_for(15 * kSecond);
@@ -286,7 +286,7 @@ TEST_CASE("a node that is silent for long is replaced, and gives up its copy whe
 }
 
 TEST_CASE("a new node at the address of a silent one takes its place") {
-  Living c;
+  OperatedCluster c;
   c.fill(5);
   c.stop(c.nodes[2]);
   c.join("n3", "empty");
@@ -298,7 +298,7 @@ TEST_CASE("a new node at the address of a silent one takes its place") {
 }
 
 TEST_CASE("a decommission is refused where it cannot work, and else ends with the node gone") {
-  Living c;
+  OperatedCluster c;
   CHECK(c.request({.kind = Ask::kDecommission, .node = {2}}).contains("add a node first"));
   CHECK(c.request({.kind = Ask::kDecommission, .node = {9}}).starts_with(kNoSuchThing));
   c.join("n4");
@@ -314,16 +314,16 @@ TEST_CASE("a decommission is refused where it cannot work, and else ends with th
   CHECK(c.nodes[0]->replicas().at(kSystemRange)->core().configuration().members().size() == 4);
 }
 
-TEST_CASE("a node without copies may not leave while another one that leaves needs its room") {
-  Living c(4);
+TEST_CASE("a node without replicas may not be decommissioned while another leaving node needs it") {
+  OperatedCluster c(4);
   REQUIRE(c.replica_on(4).value == 0);
   c.order({.kind = Ask::kDrain, .node = {4}});  // so it gets no copy yet
   REQUIRE(c.request({.kind = Ask::kDecommission, .node = {2}}).starts_with('+'));
   CHECK(c.request({.kind = Ask::kDecommission, .node = {4}}).contains("add a node first"));
 }
 
-TEST_CASE("a node learns that it has left though it still hears the former leader of group 0") {
-  Living c(5);
+TEST_CASE("a decommissioned node learns of its removal although it still hears the former leader of the system range") {
+  OperatedCluster c(5);
   bool removed = false;
   c.nodes[4]->on_removed = [&] { removed = true; };
   c.h.cut = {{"n2:7379", "n5:7379"}, {"n5:7379", "n2:7379"}};
@@ -336,7 +336,7 @@ TEST_CASE("a node learns that it has left though it still hears the former leade
 }
 
 TEST_CASE("a drained node leads nothing until it is resumed") {
-  Living c;
+  OperatedCluster c;
   const NodeId leader = (*c.leader_of({1}))->identity().node;
   c.order({.kind = Ask::kDrain, .node = leader});
   CHECK(c.led_by(c.nodes[leader.value - 1]) == 0);

@@ -35,14 +35,15 @@ struct LeaderOfStaleCopy {
 
 }  // namespace
 
-TEST_CASE_METHOD(LeaderOfStaleCopy, "a full follower that takes entries, or lacks none, is offered no snapshot") {
+TEST_CASE_METHOD(LeaderOfStaleCopy,
+                 "a full follower that still takes entries, or has them all, is offered no snapshot") {
   for (int round = 0; round < 5; ++round, facts.match = facts.match.next())
     CHECK(step_within(2 * kSecond) == Step::kWait);
   facts.match = facts.applied;
   CHECK(step_within(100 * kSecond) == Step::kWait);
 }
 
-TEST_CASE_METHOD(LeaderOfStaleCopy, "deletions are flushed, compacted and offered to a full follower once") {
+TEST_CASE_METHOD(LeaderOfStaleCopy, "for a full follower, the leader flushes, compacts and then offers one snapshot") {
   offer_first();
   facts.refused_bytes = GENERATE(std::optional<uint64_t>(), std::optional<uint64_t>(1000));
   REQUIRE(step_within(100 * kSecond) == Step::kWait);
@@ -59,7 +60,8 @@ TEST_CASE_METHOD(LeaderOfStaleCopy, "deletions are flushed, compacted and offere
   CHECK(step_within(1000 * kSecond) == Step::kWait);
 }
 
-TEST_CASE_METHOD(LeaderOfStaleCopy, "a leader compacts nothing for a stale copy that is smaller than its live rows") {
+TEST_CASE_METHOD(LeaderOfStaleCopy,
+                 "a leader does not compact for a full follower whose replica is smaller than the live rows") {
   facts.live_bytes = 800;
   offer_first();
   facts.refused_bytes = 700;

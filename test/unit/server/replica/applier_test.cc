@@ -24,7 +24,7 @@ std::string meta_key_of(std::string_view key) {
 }
 }  // namespace
 
-TEST_CASE("an entry that is applied behind its turn needs no tick, and no read misses it") {
+TEST_CASE("an entry that is applied after its turn is applied without delay, and reads see it") {
   QuietRange c(apply_all_behind_turn);
   HarnessNode& leader = c.leader();
   Session& client = c.client(leader);
@@ -39,7 +39,7 @@ TEST_CASE("an entry that is applied behind its turn needs no tick, and no read m
   CHECK(c.h.run_until([&] { return std::ranges::all_of(c.nodes, has_all); }, kSecond));
 }
 
-TEST_CASE("entries that wait for the end of a turn and entries in parts keep their order") {
+TEST_CASE("entries that are applied after their turn, and entries applied in parts, keep their order") {
   QuietRange c(apply_all_behind_turn);
   Session& client = c.client(c.follower());
   std::string text;
@@ -53,7 +53,7 @@ TEST_CASE("entries that wait for the end of a turn and entries in parts keep the
   for (HarnessNode* node : c.nodes) CHECK(c.replica(*node).tablet().get(meta_key_of("k")).value.ends_with(text));
 }
 
-TEST_CASE("a hint names the row of a member") {
+TEST_CASE("read-ahead hints find a set's members in the memtable, in a file and in the block cache") {
   QuietRange c;
   Session& client = c.client(c.leader());
   REQUIRE(c.last_reply(client, {QuietRange::numbered({"SADD", "set"}, 5000)}) == ":5000\r\n");

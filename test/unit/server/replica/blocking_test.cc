@@ -26,7 +26,8 @@ struct BlockedClient : test::NodeCluster {
   Session &waiter = client(follower), &pusher = client(leader);
 };
 
-TEST_CASE_METHOD(BlockedClient, "a client keeps its place for minutes, and a push wakes only the first") {
+TEST_CASE_METHOD(BlockedClient,
+                 "a blocked client keeps its place for minutes, and a push evaluates only the clients that it serves") {
   std::vector<Session*> later(100);
   for (Session*& session : later) (session = &client(leader))->on_input("BLPOP q 0\r\n");
   h.run_for(130 * kSecond);
@@ -40,7 +41,7 @@ TEST_CASE_METHOD(BlockedClient, "a client keeps its place for minutes, and a pus
   CHECK(take(*later[0]) == test::request({"q", "b"}));
 }
 
-TEST_CASE_METHOD(BlockedClient, "the next leader gives the element whose reply was lost") {
+TEST_CASE_METHOD(BlockedClient, "a blocked client gets its element from the next leader if the reply was lost") {
   cut(leader, follower);
   REQUIRE(ask(pusher, {"RPUSH", "q", "a", "b"}) == ":2\r\n");
   isolate(leader);
@@ -50,8 +51,7 @@ TEST_CASE_METHOD(BlockedClient, "the next leader gives the element whose reply w
   CHECK(ask(waiter, {"LRANGE", "q", "0", "-1"}) == test::request({"b"}));
 }
 
-TEST_CASE_METHOD(BlockedClient,
-                 "the client of a node that is cut off takes nothing, and is told that nobody can tell") {
+TEST_CASE_METHOD(BlockedClient, "a blocked client whose node is cut off takes no element, and gets INDETERMINATE") {
   isolate(follower);
   h.run_for(3 * kSecond);
   ask(pusher, {"RPUSH", "q", "a"});
@@ -60,7 +60,7 @@ TEST_CASE_METHOD(BlockedClient,
   CHECK(take(waiter).starts_with("-INDETERMINATE"));
 }
 
-TEST_CASE("receipts know from where on they are complete") {
+TEST_CASE("receipts of blocking commands are complete only for tickets within their retention") {
   BlockingReceipts receipts(LogIndex{10});
   BlockingTicket ticket{.client = {NodeId{1}, 1, 1}, .command = 7, .unserved_to = 9};
   CHECK_FALSE(receipts.complete_for(ticket));

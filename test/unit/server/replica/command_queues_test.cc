@@ -22,7 +22,7 @@ struct QueuesFixture {
 
 }  // namespace
 
-TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is the first with its keys") {
+TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is first in the queues of its keys") {
   WaitingCommand &first = *add("a"), &second = *add("a"), &other = *add("b");
   first.waits_for = WaitsFor::kRows;
   CHECK_FALSE(runs(first));
@@ -33,7 +33,7 @@ TEST_CASE_METHOD(QueuesFixture, "a command runs when it waits for nothing and is
   CHECK(queues.pop_ready_command() == &second);
 }
 
-TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those that were not tried") {
+TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays ahead of writes that were not tried yet") {
   WaitingCommand &large = *add("a"), &small = *add("b");
   queues.hold(large, WaitsFor::kAdmission);
   queues.hold(small, WaitsFor::kAdmission);
@@ -44,7 +44,7 @@ TEST_CASE_METHOD(QueuesFixture, "a write that is held again stays before those t
   CHECK_FALSE(runs(small));
 }
 
-TEST_CASE_METHOD(QueuesFixture, "the queues refuse commands above their limit, and give every byte back") {
+TEST_CASE_METHOD(QueuesFixture, "the queues refuse commands above their byte limit, and release every byte") {
   WaitingCommand& first = *add("a");
   queues.set_chunked_bytes(first, 800);
   CHECK(add("b") == nullptr);
@@ -56,8 +56,9 @@ TEST_CASE_METHOD(QueuesFixture, "the queues refuse commands above their limit, a
   CHECK(node_bytes == 0);
 }
 
-TEST_CASE_METHOD(QueuesFixture,
-                 "a closed client abandons what is held, and one that is gone all that has not written") {
+TEST_CASE_METHOD(
+    QueuesFixture,
+    "a half-closed client loses only its held commands, and a disconnected one all that have not written") {
   queues.hold(*add("held", 2), WaitsFor::kAdmission);
   const uint64_t behind = add("held")->id;
   WaitingCommand& cold = *add("cold");
@@ -67,7 +68,8 @@ TEST_CASE_METHOD(QueuesFixture,
   CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, true}}) == std::vector{behind, cold.id});
 }
 
-TEST_CASE_METHOD(QueuesFixture, "a closed client goes on waiting for the log when another client is gone") {
+TEST_CASE_METHOD(QueuesFixture,
+                 "a half-closed client's write keeps waiting for the log when another client disconnects") {
   queues.hold(*add("key"), WaitsFor::kLog);
   CHECK(queues.commands_of_closed_clients({{{NodeId{}, 1}, false}, {{NodeId{}, 2}, true}}).empty());
 }

@@ -79,7 +79,7 @@ TEST_CASE("others go on while a write with many arguments is evaluated") {
   CHECK(got == ":200\r\n");
 }
 
-TEST_CASE("what a FLUSHALL deletes meanwhile is not there for a write with many arguments") {
+TEST_CASE("a write with many arguments does not see fields that a concurrent FLUSHALL has deleted") {
   NodeCluster c([](size_t, NodeOptions& options) {
     options.ranges = 1;
     options.replica.arguments_here_max = 100;
@@ -98,7 +98,7 @@ TEST_CASE("what a FLUSHALL deletes meanwhile is not there for a write with many 
   CHECK(c.ask(flusher, {"HLEN", "hash"}) == ":150\r\n");
 }
 
-TEST_CASE("commands answer the same wherever they are evaluated") {
+TEST_CASE("commands give the same replies in the background as on the range loop") {
   NodeCluster usual([](size_t, NodeOptions& options) { options.ranges = 1; });
   NodeCluster detached([](size_t, NodeOptions& options) {
     options.ranges = 1;

@@ -135,7 +135,9 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: expiry and eviction keep the pace of the 
   CHECK(entries.size() > kKeys - 10);
 }
 
-TEST_CASE_METHOD(RangeWithFeed, "feed: a broken stream holds up no write, nor does its backlog afterwards", "[feed]") {
+TEST_CASE_METHOD(RangeWithFeed,
+                 "feed: a stream of the wrong type delays no write, and neither does its backlog afterwards",
+                 "[feed]") {
   h.frame_delay = kMillisecond;
   run({"SET", kStream, "text"});
   const Instant began = h.machine.clock.now();
@@ -180,7 +182,7 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: flushes and swaps write a gap", "[feed]")
   }
 }
 
-TEST_CASE_METHOD(HashedRangeWithFeed, "feed: a queue keeps its rows and its size through a flush and two splits",
+TEST_CASE_METHOD(HashedRangeWithFeed, "feed: a queue keeps its events and its size through a flush and two splits",
                  "[feed]") {
   run({"SET", kStream, "text"});
   CHECK(run({"FLUSHDB"}) == "+OK\r\n");
@@ -216,7 +218,8 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: only readers that have missed trimmed ent
   }
 }
 
-TEST_CASE_METHOD(RangeWithFeed, "feed: the last entry says once that the feed has ended", "[feed]") {
+TEST_CASE_METHOD(RangeWithFeed, "feed: turning a feed off or moving it adds exactly one gap entry to the old stream",
+                 "[feed]") {
   set_feed(GENERATE("", "feed:other"));
   CHECK(news() == Words{"gap off"});
   run({"SET", "late", "v"});
@@ -225,7 +228,7 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: the last entry says once that the feed ha
   CHECK(news() == Words{"of application"});
 }
 
-TEST_CASE_METHOD(RangeWithFeed, "feed: an older copy in the place of the stream gets a gap", "[feed]") {
+TEST_CASE_METHOD(RangeWithFeed, "feed: replacing the stream with an older copy adds a gap entry", "[feed]") {
   run({"MSET", "a", "v", "b", "v"});
   (void)news();
   Session& session = client(leader());
@@ -258,8 +261,8 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: a failover under a weak durability writes
   CHECK(gaps == (is_weak(mode) ? Words{"gap failover"} : Words()));
 }
 
-TEST_CASE_METHOD(RangeWithFeed, "feed: events without effects, and effects without notifications, have entries",
-                 "[feed]") {
+TEST_CASE_METHOD(RangeWithFeed,
+                 "feed: a key that expires at once, and a write without a notification, still get entries", "[feed]") {
   for (const Words& words : Commands{{"SET", "timer", "v", "PXAT", "1"},
                                      long_script("redis.call('SET', KEYS[1], 'v', 'PXAT', 1)", "timer")}) {
     run(words);
@@ -269,7 +272,7 @@ TEST_CASE_METHOD(RangeWithFeed, "feed: events without effects, and effects witho
   CHECK(news(100 * kMillisecond) == Words{"setbit stock"});
 }
 
-TEST_CASE_METHOD(RangeWithFeed, "feed: its steps and expiry are no load of the range", "[feed]") {
+TEST_CASE_METHOD(RangeWithFeed, "feed: publishing and expiry do not count as load of the range", "[feed]") {
   const uint64_t before = replica(leader()).load().counts().commands;
   run({"SET", "key", "v", "PX", "50"});
   h.run_for(kSecond);

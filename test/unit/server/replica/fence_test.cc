@@ -92,7 +92,7 @@ TEST_CASE_METHOD(FencedCluster, "a fence of a restore refuses a large convergent
              Catch::StartsWith("-READONLY"));
 }
 
-TEST_CASE_METHOD(FencedCluster, "a fence that is lifted refuses a long write of its import") {
+TEST_CASE_METHOD(FencedCluster, "a long write of an import is refused if the import ends meanwhile") {
   raise_fence();
   h.run_for(kSecond);
   const Words write = with_many_fields({"CAIRN.IMPORT", "APPLY", "id", "0", "0", "1", "EVAL",
@@ -122,7 +122,9 @@ TEST_CASE_METHOD(FencedCluster, "a fence lets a blocking read wait, and refuses 
   CHECK(ask(importer, {"LLEN", "jobs"}) == ":1\r\n");
 }
 
-TEST_CASE_METHOD(FencedCluster, "a fence is known to every leader when a cut behind it is taken") {
+TEST_CASE_METHOD(
+    FencedCluster,
+    "after a cluster snapshot, even a leader that lags behind the system range enforces an earlier fence") {
   const auto leads_system = [](test::HarnessNode* node) { return node->node->replicas().at(kSystemRange)->leads(); };
   std::ranges::partition(nodes, leads_system);
   test::HarnessNode &first = *nodes[0], &lagging = *nodes[1], &origin = *nodes[2];

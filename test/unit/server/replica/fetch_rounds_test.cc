@@ -34,7 +34,7 @@ struct ThinnedStream : test::QuietRange {
   Session& session = client(leader());
 };
 
-TEST_CASE_METHOD(ThinnedStream, "a capped XADD behind many deleted entries ends") {
+TEST_CASE_METHOD(ThinnedStream, "a capped XADD after many deleted entries finishes in a few fetches") {
   const ReplicaMetrics& metrics = leader().node->data_plane().counters().replica;
   const uint64_t before = metrics.row_fetches.get();
   const Words add{"XADD", "s", "MAXLEN", GENERATE("1", "2"), "*", "f", "v"};
@@ -45,7 +45,7 @@ TEST_CASE_METHOD(ThinnedStream, "a capped XADD behind many deleted entries ends"
   CHECK(ask(session, {"XLEN", "s"}) == ":" + add[3] + "\r\n");
 }
 
-TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the time ends") {
+TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the current time finishes in a few fetches") {
   // PTTL tells the time of the evaluation, and the range ends at another id in each millisecond.
   REQUIRE(ask(session, {"SET", "clock", "v", "PX", "11999"}) == "+OK\r\n");
   const std::string script = "return #redis.call('XRANGE', 's', '-', '0-' .. redis.call('PTTL', 'clock'), 'COUNT', 2)";
@@ -55,7 +55,7 @@ TEST_CASE_METHOD(ThinnedStream, "a command whose rows depend on the time ends") 
   CHECK(metrics.row_fetches.get() < before + 10);
 }
 
-TEST_CASE("a read behind many deletions that are not committed yet leaves the loop") {
+TEST_CASE("a read after many uncommitted deletions moves off the range loop") {
   test::QuietRange range([](size_t, NodeOptions& options) {
     options.whole = true;
     options.replica.work_here_max = 1000;
@@ -74,7 +74,7 @@ TEST_CASE("a read behind many deletions that are not committed yet leaves the lo
   CHECK_THAT(range.replies(session, removals.size()).back(), Catch::StartsWith("*2\r\n") && Catch::Contains("1-999"));
 }
 
-TEST_CASE("a transaction that makes a large hash and then gives it a long value ends") {
+TEST_CASE("a transaction that creates a large hash and then gives it a long value finishes") {
   test::QuietRange range([](size_t, NodeOptions& options) {
     options.whole = true;
     options.replica.whole_bytes_max = 100;

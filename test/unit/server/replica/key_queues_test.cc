@@ -40,7 +40,7 @@ TEST_CASE("commands of one key are next in the order in which they came") {
   CHECK(next == std::vector<uint64_t>{2, 3});
 }
 
-TEST_CASE("a command that is given up lets nobody pass") {
+TEST_CASE("removing a waiting command does not let later ones overtake the first") {
   KeyQueues queues(100);
   std::vector<uint64_t> next;
   for (const uint64_t id : {1, 2, 3}) queues.add(id, del({"DEL", "a"}));

@@ -6,7 +6,8 @@
 namespace cairn::server {
 namespace {
 
-TEST_CASE_METHOD(test::QuietRange, "a long write that is committed is done, although its leader gives up") {
+TEST_CASE_METHOD(test::QuietRange,
+                 "a committed long write is acknowledged although its leader gives up its pending commands") {
   Replica& first = replica(leader());
   Session& session = client(leader());
   const LogIndex before = first.core().commit_index();

@@ -39,7 +39,7 @@ struct LargeSet : test::NodeCluster {
   Session &first = client(leader), &second = client(leader);
 };
 
-TEST_CASE_METHOD(LargeSet, "a long read holds no key, and answers as of its beginning") {
+TEST_CASE_METHOD(LargeSet, "a long read blocks no write to its key, and answers with the data at its start") {
   h.background_hangs = true;
   first.on_input(test::request({"SINTERCARD", "2", "set", "set"}));
   CHECK(ask(second, {"SET", "set", "gone"}) == "+OK\r\n");
@@ -49,7 +49,7 @@ TEST_CASE_METHOD(LargeSet, "a long read holds no key, and answers as of its begi
   CHECK(audit(leader).empty());
 }
 
-TEST_CASE_METHOD(LargeSet, "bulk rows appear at once or never") {
+TEST_CASE_METHOD(LargeSet, "a large copy becomes visible atomically or not at all, and leaves no orphaned rows") {
   using Words = std::vector<std::string>;
   const uint64_t before = replica(leader).applied().value;
   first.on_input(test::request(GENERATE(Words{"COPY", "set", "new"}, Words{"SUNIONSTORE", "new", "set"})));
@@ -90,7 +90,8 @@ TEST_CASE_METHOD(LargeSet, "a script renames a large set in pieces, and reads it
   CHECK(audit(leader).empty());
 }
 
-TEST_CASE_METHOD(LargeSet, "many short commands of a transaction leave the loop, and only their result counts") {
+TEST_CASE_METHOD(LargeSet,
+                 "a transaction with many short commands runs in the background while other clients are served") {
   std::string commands = "MULTI\r\n";
   for (int i = 0; i < 2000; ++i) commands += test::request({"APPEND", "log", std::string(30, 'x')});
   first.on_input(commands);
@@ -105,7 +106,7 @@ TEST_CASE_METHOD(LargeSet, "many short commands of a transaction leave the loop,
   CHECK(ask(second, {"STRLEN", "log"}) == ":60000\r\n");
 }
 
-TEST_CASE_METHOD(LargeSet, "a blocked client that takes many elements leaves the loop too") {
+TEST_CASE_METHOD(LargeSet, "a blocked client that pops many elements is served in the background") {
   first.on_input("BLMPOP 0 2 other list LEFT COUNT 999\r\n");
   CHECK(ask(second, numbered({"RPUSH", "list"}, 1000)) == ":1000\r\n");
   h.background_hangs = true;
@@ -116,7 +117,7 @@ TEST_CASE_METHOD(LargeSet, "a blocked client that takes many elements leaves the
   CHECK(ask(second, {"LRANGE", "list", "0", "-1"}) == test::request({"999"}));
 }
 
-TEST_CASE_METHOD(LargeSet, "beside large collections, SET reads an SSTable only to replace one of them") {
+TEST_CASE_METHOD(LargeSet, "beside large collections, SET reads an SSTable only when it replaces one of them") {
   ask(first, {"SET", "plain", "old"});
   storage::Tablet& tablet = replica(leader).tablet();
   tablet.flush();

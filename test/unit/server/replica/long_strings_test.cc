@@ -188,7 +188,7 @@ TEST_CASE("a transaction writes long strings and reads them, and all of it or no
   CHECK(c.chunk_rows(n) == 32 + 13);  // what it wrote on the way is gone
 }
 
-TEST_CASE("a SET whose expiry has passed counts as a write also if it knows that the key is absent") {
+TEST_CASE("a SET with a past expiry fails a WATCH, even if the key was absent") {
   Cluster c({"one"});
   HarnessNode& n = *c.leader();
   CHECK(c.ask(n, {"WATCH", "k"}) == kOk);

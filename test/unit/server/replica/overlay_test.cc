@@ -75,7 +75,7 @@ TEST_CASE("the overlay shows the newest pending write of each row, by key and in
   }
 }
 
-TEST_CASE("the pieces of a byte queue keep their place and their bytes until they go") {
+TEST_CASE("the pieces of a byte queue keep their address and bytes until they are removed") {
   const uint64_t bytes_max = GENERATE(3u, 700u, 5000u, 70'000u);
   SeededRandom random(bytes_max);
   ByteQueue queue;
@@ -107,7 +107,7 @@ TEST_CASE("the pieces of a byte queue keep their place and their bytes until the
   CHECK(std::ranges::all_of(model, intact));
 }
 
-TEST_CASE("an entry keeps the last write of each row, at its place") {
+TEST_CASE("a log entry keeps only the last write of each row, in its original position") {
   Overlay overlay;
   storage::WriteBatch batch, expected;
   const auto put = [&](std::string_view key, const std::string& value) {

@@ -36,7 +36,8 @@ struct Written {
   std::vector<std::pair<std::string, std::string>> copies;
 };
 
-TEST_CASE_METHOD(Written, "own rows count the last write of each row, and none of a fresh version") {
+TEST_CASE_METHOD(
+    Written, "a background command's final entry counts only the last write of each row, and no rows of new versions") {
   for (const char* value : {"1", "2", "3"}) own.put(meta("b"), value);
   own.put(meta("a"), "4");
   own.put(under("a", kFresh) + "x", "5");
@@ -47,7 +48,7 @@ TEST_CASE_METHOD(Written, "own rows count the last write of each row, and none o
   CHECK(left() == "645");
 }
 
-TEST_CASE_METHOD(Written, "an own row follows the chunks that it may name") {
+TEST_CASE_METHOD(Written, "a background command's meta row is written after the chunks that it refers to") {
   own.put(meta("a"), "1");
   own.put(under("a", kFresh, sharding::RowKind::kChunk) + "0000", "2");
   own.put(meta("a"), "3");
@@ -55,7 +56,7 @@ TEST_CASE_METHOD(Written, "an own row follows the chunks that it may name") {
   CHECK(left() == "23");
 }
 
-TEST_CASE_METHOD(Written, "a deleted prefix takes the own rows before it, and leaves those behind it") {
+TEST_CASE_METHOD(Written, "a prefix deletion drops a background command's earlier writes, and keeps its later ones") {
   const std::string prefix = under("a", kOld);
   for (const char* value : {"1", "2"}) {
     own.put(prefix + "x", value);
@@ -67,7 +68,7 @@ TEST_CASE_METHOD(Written, "a deleted prefix takes the own rows before it, and le
   CHECK(left() == "*3");
 }
 
-TEST_CASE_METHOD(Written, "rows of dropped versions take no memory after their command") {
+TEST_CASE_METHOD(Written, "a background command frees the memory of rows whose version it has deleted") {
   const std::string value(1000, 'v');
   for (uint64_t version = kFresh; version < kFresh + 100; ++version) {
     own.remove_prefix(under("a", version - 1));
@@ -79,7 +80,7 @@ TEST_CASE_METHOD(Written, "rows of dropped versions take no memory after their c
   CHECK(left() == std::string(100, '*') + value + value + value);
 }
 
-TEST_CASE_METHOD(Written, "rows that move twice are copied once, with what was done to them") {
+TEST_CASE_METHOD(Written, "rows that a background command moves twice are copied once, with their changes") {
   own.put(under("a", kOld) + "x", "1");
   own.remove_prefix(under("a", kOld) + "z");
   own.copy_rows_to_new_version(under("a", kOld), under("b", kFresh), false);

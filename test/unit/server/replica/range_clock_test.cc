@@ -5,7 +5,7 @@
 using namespace cairn;
 using namespace cairn::server;
 
-TEST_CASE("time in a range goes on while wall clocks catch up with one that was ahead") {
+TEST_CASE("a range's time keeps advancing while wall clocks catch up with a clock that was ahead") {
   RangeClock clock;
   CHECK(clock.time_ms(5000, 0) == 5000);
   clock.led(35'000, kSecond);  // by a clock that was 30 s ahead, and is right again
@@ -20,7 +20,7 @@ TEST_CASE("time in a range goes on while wall clocks catch up with one that was 
   CHECK(follower.time_ms(90'000, 6 * kSecond) == 90'000);
 }
 
-TEST_CASE("a leader that stamps an entry every half a millisecond loses no time") {
+TEST_CASE("a range's time loses no fractions when entries are stamped every half millisecond") {
   RangeClock clock;
   clock.led(100'000, 0);
   Instant now = 0;
@@ -32,7 +32,7 @@ TEST_CASE("a leader that stamps an entry every half a millisecond loses no time"
   CHECK(clock.time_ms(1000, now) == 108'000);
 }
 
-TEST_CASE("time in a range does not go back for a stamp that is a little older") {
+TEST_CASE("a range's time does not go back for a slightly older timestamp") {
   RangeClock clock;
   clock.followed(1000, 10 * kSecond);
   clock.followed(900, 11 * kSecond);

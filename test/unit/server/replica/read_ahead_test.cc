@@ -35,7 +35,7 @@ struct ColdRange : test::QuietRange {
   Session& session = client(node);
 };
 
-TEST_CASE_METHOD(ColdRange, "cold commands run once, alone or in a pipeline of any length") {
+TEST_CASE_METHOD(ColdRange, "with read-ahead, commands on cold keys are evaluated once, in a pipeline of any length") {
   const int count = GENERATE(1, 16, 300);
   Commands gets;
   Words expected;
@@ -78,7 +78,7 @@ TEST_CASE_METHOD(ColdRange, "commands go on without their blocks while the devic
   }
 }
 
-TEST_CASE_METHOD(ColdRange, "a connection may end while its blocks are read") {
+TEST_CASE_METHOD(ColdRange, "a connection may close while its blocks are being read ahead") {
   Session& leaving = client(node);
   send(leaving, {{"GET", name(1)}, {"APPEND", name(2), "!"}});
   REQUIRE(leaving.paused());
@@ -94,7 +94,7 @@ TEST_CASE_METHOD(ColdRange, "a connection may end while its blocks are read") {
   }
 }
 
-TEST_CASE_METHOD(ColdRange, "commands that wait for blocks do not begin if their client gives up in a standstill") {
+TEST_CASE_METHOD(ColdRange, "commands that wait for blocks are not run if their client disconnects during a stall") {
   Session& leaving = client(node);
   send(leaving, {{"SET", "given-up", "v"}, {"GET", name(1)}});
   REQUIRE(leaving.paused());
@@ -105,7 +105,7 @@ TEST_CASE_METHOD(ColdRange, "commands that wait for blocks do not begin if their
   CHECK(ask(session, {"GET", "given-up"}) == "$-1\r\n");
 }
 
-TEST_CASE_METHOD(ColdRange, "a node whose rows are in memory stops looking for blocks") {
+TEST_CASE_METHOD(ColdRange, "a node whose rows are in memory stops reading ahead") {
   for (int i = 0; i < 300; ++i) REQUIRE(ask(session, {"GET", "absent"}) == "$-1\r\n");
   CHECK_FALSE(node.node->data_plane().router().reads_ahead());
 }

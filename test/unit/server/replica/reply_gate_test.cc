@@ -29,7 +29,7 @@ struct GatedRange : test::QuietRange {
   }
 };
 
-TEST_CASE_METHOD(GatedRange, "a command that is refused behind its own write is answered") {
+TEST_CASE_METHOD(GatedRange, "a script that is refused after its own write gets its error, and changes nothing") {
   use_keyspace(GENERATE(Durability::kQuorum, Durability::kAll));
   leader().node->data_plane().router().hub().settings.cross_range_parts = true;
   Session& session = client_of_keyspace(leader());
@@ -83,7 +83,8 @@ TEST_CASE_METHOD(GatedRange, "a read does not show a write that is lost with its
   CHECK(ask(client(follower()), {"GET", "k"}) == "$-1\r\n");
 }
 
-TEST_CASE_METHOD(GatedRange, "a long command that ends during a transfer leaves no write in doubt") {
+TEST_CASE_METHOD(
+    GatedRange, "a long command that ends during a leadership transfer, and a write after it, both get their replies") {
   for (Duration delay = 0; delay < 2 * kMillisecond; delay += kMillisecond / 10) {
     test::HarnessNode &first = leader(), &second = follower(0);
     Session &long_writer = client(first), &writer = client(first);
@@ -99,7 +100,7 @@ TEST_CASE_METHOD(GatedRange, "a long command that ends during a transfer leaves 
   }
 }
 
-TEST_CASE_METHOD(GatedRange, "a blocked client that is served later keeps its level") {
+TEST_CASE_METHOD(GatedRange, "a blocked client that is served later keeps its consistency level") {
   Session &blocked = client(follower(0)), &pusher = client(leader());
   send(blocked, {{"CAIRN.WITH", "ALL", "BLPOP", "list", "0"}});
   cut_off(follower(1));
@@ -115,7 +116,7 @@ TEST_CASE_METHOD(GatedRange, "a blocked client that is served later keeps its le
   }
 }
 
-TEST_CASE_METHOD(GatedRange, "a read that deletes an expired key needs no copies") {
+TEST_CASE_METHOD(GatedRange, "a read that deletes an expired key does not wait for an absent replica") {
   use_keyspace(Durability::kAll);
   Session& session = client_of_keyspace(leader());
   REQUIRE(ask(session, {"SET", "k", "v", "PX", "5"}) == "+OK\r\n");

@@ -17,7 +17,7 @@ struct RacingClock final : Clock {
   mutable Duration ahead = 0;
 };
 
-TEST_CASE("a short script that loses its processor runs once") {
+TEST_CASE("a short script moves off the loop for its processor time, and not for time in which it was descheduled") {
   const bool has_processor = GENERATE(false, true);
   test::NodeHarness h;
   RacingClock clock(h.machine.clock);

@@ -48,7 +48,9 @@ TEST_CASE_METHOD(WindowedKeys, "twcs drops a window of expired keys unread, and 
   CHECK(replica(leader()).applied() == applied);
 }
 
-TEST_CASE_METHOD(WindowedKeys, "a TTL of one window needs no deletion, even if its log entry has a later time") {
+TEST_CASE_METHOD(
+    WindowedKeys,
+    "a key whose TTL fits one window is dropped with that window, even if its log entry has a later time") {
   run({"SET", "k", "value", "PX", "990"});
   h.run_for(1500 * kMillisecond);
   CHECK(run({"DBSIZE"}) == ":1\r\n");
@@ -65,7 +67,8 @@ TEST_CASE_METHOD(WindowedKeys, "an older version of a key does not return when t
   CHECK(run({"GET", "k"}) == "$-1\r\n");
 }
 
-TEST_CASE_METHOD(WindowedKeys, "a client that begins to listen hears of a key that was left to its window") {
+TEST_CASE_METHOD(WindowedKeys,
+                 "a client that starts listening is notified of a key that was to expire with its window") {
   run({"SET", "listened", "value", "EX", "5"});
   h.run_for(2 * kSecond);
   server::Session& listener = client(follower());
@@ -128,7 +131,8 @@ struct WindowedKeysWithClock : SteppedClock, WindowedKeys {
   }
 };
 
-TEST_CASE_METHOD(WindowedKeysWithClock, "keys that expired while all clocks were ahead are gone on an absent replica") {
+TEST_CASE_METHOD(WindowedKeysWithClock,
+                 "keys that expired while all clocks were ahead are also gone on a replica that was down") {
   const server::NodeOptions absent = nodes[2]->options;
   h.stop(absent.addresses.peer);
   h.run_for(3 * kSecond);

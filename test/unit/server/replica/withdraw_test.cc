@@ -84,7 +84,7 @@ TEST_CASE("a write that waits for a leader is not carried out after its client h
   CHECK(c.ask(c.client(stays), {"GET", "k"}) == bulk("new"));
 }
 
-TEST_CASE("where the followers take nothing, every command is answered in time") {
+TEST_CASE("when followers accept no entries, every command still gets a reply in time") {
   NodeCluster c([](size_t i, NodeOptions& options) {
     options.ranges = 1;
     options.log.first_segment_bytes = 32 << 20;

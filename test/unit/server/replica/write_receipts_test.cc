@@ -32,7 +32,8 @@ struct ReceiptsOfTwo {
   WriteReceipts follower{index};
 };
 
-TEST_CASE_METHOD(ReceiptsOfTwo, "a follower knows the replies of each origin, in whatever order they were given") {
+TEST_CASE_METHOD(ReceiptsOfTwo,
+                 "a follower finds the stored reply of each forwarded write, in whatever order they were recorded") {
   leader.add_to_next_entry(kOrigin, 900, ":5\r\n");
   leader.add_to_next_entry(NodeId{3}, 7, ":6\r\n");
   leader.add_to_next_entry(kOrigin, 5, "+OK\r\n");
@@ -44,7 +45,8 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a follower knows the replies of each origin, in
   CHECK(ask(7).finding == WriteStatus::kNotApplied);
 }
 
-TEST_CASE_METHOD(ReceiptsOfTwo, "a leader tells nothing of a write on its way, and admits none that was asked for") {
+TEST_CASE_METHOD(ReceiptsOfTwo,
+                 "a leader gives no verdict on an uncommitted write, and refuses a write after an inquiry about it") {
   const auto finding = [&](uint64_t request) { return leader.settle(kOrigin, {term, LogIndex{10}, request}).finding; };
   leader.add_to_next_entry(kOrigin, 5, ":1\r\n");
   CHECK(finding(5) == WriteStatus::kNotYet);
@@ -61,7 +63,8 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a leader tells nothing of a write on its way, a
   CHECK_FALSE(leader.admit(NodeId{3}, 8, 7));
 }
 
-TEST_CASE_METHOD(ReceiptsOfTwo, "a receipt that is gone never counts as a write that was not applied") {
+TEST_CASE_METHOD(ReceiptsOfTwo,
+                 "a write whose receipt was dropped has an unknown outcome, and never counts as not applied") {
   write(5, ":1\r\n");
   SECTION("below the floor") { write(6, ":2\r\n", 6); }
   SECTION("by age") {
@@ -92,7 +95,7 @@ TEST_CASE_METHOD(ReceiptsOfTwo, "a former leader learns which of its entries hav
   CHECK(finding(11) == WriteStatus::kCannotTell);
 }
 
-TEST_CASE_METHOD(ReceiptsOfTwo, "writes that change nothing take little memory in a range without entries") {
+TEST_CASE_METHOD(ReceiptsOfTwo, "receipts of writes that change nothing take bounded memory") {
   for (uint64_t request = 1; request < 100'000; ++request)
     leader.add_for_noop_write(kOrigin, request, "$-1\r\n", false);
   CHECK(leader.open_bytes() < 70'000);

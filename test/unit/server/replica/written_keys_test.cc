@@ -7,7 +7,7 @@
 namespace cairn::server {
 namespace {
 
-TEST_CASE("only the keys that were written during a run conflict with it") {
+TEST_CASE("only keys that were written during a background run conflict with it") {
   WrittenKeys written;
   const WrittenKeys::Run first = written.begin_tracking_writes();
   CHECK_FALSE(written.any_was_written(first));
@@ -21,7 +21,7 @@ TEST_CASE("only the keys that were written during a run conflict with it") {
   CHECK(conflicts == 0);
 }
 
-TEST_CASE("staged rows conflict with a run that uses their key, and with no listing") {
+TEST_CASE("staged rows conflict with a run that uses their key, but not with one that lists keys") {
   WrittenKeys written;
   const WrittenKeys::Run run = written.begin_tracking_writes();
   written.record_staged_write("large");

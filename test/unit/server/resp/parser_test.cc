@@ -121,7 +121,7 @@ TEST_CASE("a command that is too large is skipped, and the next one is read") {
   CHECK((rest.status == ParseStatus::kNeedMore && rest.consumed == 3));
 }
 
-TEST_CASE("a command that is not wanted is skipped from where it is") {
+TEST_CASE("a partly received command can be skipped at any position, and the next one is parsed") {
   const std::string input = request({"SET", "key", std::string(100, 'v'), "EX", "10"}) + "PING\r\n";
   for (size_t cut = 1; cut + 6 < input.size(); ++cut) {
     RequestParser parser{ParserLimits()};
@@ -155,7 +155,7 @@ TEST_CASE("the result does not depend on where the input is cut") {
   }
 }
 
-TEST_CASE("arguments of a long command leave the input while it arrives") {
+TEST_CASE("the arguments of a long command are moved out of the input buffer while it arrives") {
   const std::vector<std::string> words{"MSET", "a", "1", "b", std::string(50, 'v'), "", "3", "d", "\r\n"};
   const std::string input = request(words) + "PING\r\n" + request(words);
   ParserLimits limits;
@@ -210,7 +210,7 @@ TEST_CASE("integers are read strictly") {
   }
 }
 
-TEST_CASE("the usual way reads what the general one reads, also of damaged input") {
+TEST_CASE("the fast path of the parser agrees with the general one, also on malformed input") {
   SeededRandom random(42);
   const std::vector<size_t> lengths{0, 1, 9, 10, 99, 100, 999, 1000, 9999, 10'000};
   const std::string_view damage("*$\r\n0019-+/: \xb1\0", 15);

@@ -103,7 +103,7 @@ TEST_CASE("writes and reads of one connection keep their order on a follower") {
   }
 }
 
-TEST_CASE("a key that is due is deleted once by the leader, whether or not somebody meets it") {
+TEST_CASE("an expired key is deleted once by the leader, whether or not a follower reads it") {
   for (const bool asked : {true, false}) {
     Three t;
     REQUIRE(t.ask(*t.leader, {"SET", "k", "v", "PX", "100"}) == "+OK\r\n");

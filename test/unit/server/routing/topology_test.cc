@@ -9,7 +9,7 @@ using namespace cairn;
 using namespace cairn::server;
 using cairn::test::NodeCluster;
 
-TEST_CASE("nodes have names that differ in their first digits, and those of earlier clusters stay") {
+TEST_CASE("node ids differ in their first digits, and those of older clusters stay unchanged") {
   std::string cluster = "0123456789abcdef";
   CHECK(node_name(cluster, {1}) ==
         "303132333435363738396162"

@@ -127,7 +127,7 @@ TEST_CASE("RESET is answered whatever CLIENT REPLY has said") {
   CHECK(h.bytes(request({"CLIENT", "REPLY", "SKIP"}) + "RESET\r\nPING\r\n") == "+PONG\r\n");  // as Redis
 }
 
-TEST_CASE("a pause does not hold back errors") {
+TEST_CASE("CLIENT PAUSE does not delay errors for malformed commands") {
   SessionHarness h;
   Other a(h, 50, "10.0.0.1:1");
   CHECK(a({"CLIENT", "PAUSE", "1000"}) == kOk);
@@ -142,14 +142,14 @@ TEST_CASE("a pause does not hold back errors") {
   CHECK(a.take() == kOk);
 }
 
-TEST_CASE("EXEC before AUTH ends in Redis' words") {
+TEST_CASE("EXEC before AUTH gets the error text of Redis") {
   SessionHarness h({}, "sekret");
   CHECK(h({"EXEC"}) == "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.\r\n");
   CHECK(h({"EXEC", "a"}) ==
         "-EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command\r\n");
 }
 
-TEST_CASE("a transaction is accounted for with all its commands") {
+TEST_CASE("the commands of a transaction appear in the command statistics and the slow log") {
   SessionHarness h;
   h.sink.late = true;
   h.sink.shared.settings.slowlog_slower_than = kMillisecond;
@@ -176,7 +176,7 @@ TEST_CASE("a transaction is accounted for with all its commands") {
   }
 }
 
-TEST_CASE("the wait for a commit is not the command's own time") {
+TEST_CASE("the wait for a commit is reported separately, and not as the command's own time") {
   SessionHarness h;
   h.sink.late = h.sink.leads = true;
   h.sink.work = 10 * kMicrosecond;
@@ -192,7 +192,7 @@ TEST_CASE("the wait for a commit is not the command's own time") {
   CHECK(h({"LATENCY", "LATEST"}) == "*1\r\n*4\r\n" + bulk("commit") + ":1700000000\r\n:20\r\n:20\r\n");
 }
 
-TEST_CASE("commands of a pipeline that wait together share the time") {
+TEST_CASE("pipelined commands that wait together do not each count the whole wait") {
   ReplyLatencies times;
   CHECK(times.took(0, 10, 110) == 100);
   CHECK(times.took(0, 20, 111) == 1);
@@ -270,7 +270,7 @@ TEST_CASE("SLOWLOG keeps what was slow, shortened, without secrets") {
   CHECK(h({"SLOWLOG", "GET", "-1"}).find("(redacted)") != std::string::npos);
 }
 
-TEST_CASE("a late reply that brings its time along is accounted for by that time") {
+TEST_CASE("a delayed reply is logged with the time at which it was ready") {
   SessionHarness h;
   h.sink.late = true;
   h.sink.shared.settings.slowlog_slower_than = 0;

@@ -84,7 +84,8 @@ std::vector<std::string> scan(NodeCluster& c, Session& session, const std::strin
 }
 }  // namespace
 
-TEST_CASE("what cluster clients add up over the nodes is the cluster, and plain clients beside them see all of it") {
+TEST_CASE(
+    "a cluster client's counts add up over the nodes to the total, and plain clients see the total on each node") {
   NodeCluster c;
   fill(c);
   int64_t sum = 0;
@@ -142,7 +143,7 @@ TEST_CASE("CLUSTERSCAN goes through the slots of any cursor that Valkey's client
   CHECK(c.ask(client, {"CLUSTERSCAN", "0", "SLOT"}) == "-ERR syntax error\r\n");
 }
 
-TEST_CASE("a connection goes by the slot map if its library asked on another one, before the map changed") {
+TEST_CASE("a connection is redirected if its library has asked for an outdated slot map on another connection") {
   test::SessionHarness h;
   h.sink.foreign_from = 0;
   ClusterClientDetector& clients = h.sink.shared.cluster_clients;
@@ -219,7 +220,7 @@ TEST_CASE("with `redirect: always` a node lists only the keys that it serves") {
   CHECK(listed == kKeys);
 }
 
-TEST_CASE("a refused CLUSTER SLOTS makes no cluster client") {
+TEST_CASE("a refused CLUSTER SLOTS does not turn the connection into a cluster client") {
   NodeCluster c([](size_t, NodeOptions& options) { options.whole = true; });
   REQUIRE(c.ask(c.client(*c.nodes[0]), {"CONFIG", "SET", "notify-keyspace-events", "KA"}) == "+OK\r\n");
   for (HarnessNode* n : c.nodes) {
@@ -294,7 +295,7 @@ TEST_CASE("in standalone mode only the cluster port shows a cluster") {
   CHECK(number(c.ask(cluster, {"DBSIZE"})) < kKeys);
 }
 
-TEST_CASE("a library that detects clusters causes one hint, if standalone mode would change what it sees") {
+TEST_CASE("a library that detects clusters causes one log hint, unless the node is in standalone mode") {
   using Words = std::vector<std::string>;
   const Words greeting =
       GENERATE(Words{"CLIENT", "SETINFO", "LIB-NAME", "rueidis"}, Words{"HELLO", "3", "SETNAME", "web(SE.Redis-v2.6)"});

@@ -98,7 +98,8 @@ TEST_CASE_METHOD(Connection, "an unknown command is refused without waiting", "[
   CHECK(tracer.begun == tracer.ended);
 }
 
-TEST_CASE_METHOD(Connection, "no command starts after its client has given up", "[admission]") {
+TEST_CASE_METHOD(Connection, "commands still run after a half-close, but not after the client has given up",
+                 "[admission]") {
   session->on_client_end();
   CHECK(set() == ok);
   session->on_client_end(true);

@@ -37,7 +37,8 @@ struct Numbers : test::QuietRange {
 };
 }  // namespace
 
-TEST_CASE_METHOD(Numbers, "reads of an unused database number see nothing and make nothing", "[lazy keyspaces]") {
+TEST_CASE_METHOD(Numbers, "reads of an unused database number find nothing, and create no keyspace",
+                 "[lazy keyspaces]") {
   REQUIRE(ask(in("0"), {"SET", "a", "zero"}) == kOk);
   Session& session = in("15", 1);
   CHECK(
@@ -105,7 +106,9 @@ TEST_CASE_METHOD(Numbers, "a node that has missed a new keyspace does not take i
   }
 }
 
-TEST_CASE_METHOD(Numbers, "an answer of group 0 does not hold behind a command that has waited", "[lazy keyspaces]") {
+TEST_CASE_METHOD(Numbers,
+                 "a read that has waited does not rely on an earlier finding that its database number is unused",
+                 "[lazy keyspaces]") {
   Session& late = in("2", 2);
   send(late, {{"GET", "k"}, {"SELECT", "0"}, {"BLPOP", "q", "1"}, {"SELECT", "2"}, {"GET", "k"}});
   REQUIRE(replies(late, 2) == Words{kNil, kOk});
@@ -114,7 +117,8 @@ TEST_CASE_METHOD(Numbers, "an answer of group 0 does not hold behind a command t
   CHECK_THAT(replies(late, 3, 60 * kSecond).back(), Catch::StartsWith("-CLUSTERDOWN"));
 }
 
-TEST_CASE_METHOD(Numbers, "transactions under unused database numbers", "[lazy keyspaces]") {
+TEST_CASE_METHOD(Numbers, "a transaction creates the keyspace of an unused database number only if it writes there",
+                 "[lazy keyspaces]") {
   Session& session = in("1", 1);
   SECTION("a write behind a read") {
     CHECK(all_replies(session, {{"MULTI"}, {"GET", "k"}, {"INCR", "k"}, {"EXEC"}, {"GET", "k"}}) ==
@@ -168,7 +172,10 @@ TEST_CASE_METHOD(Numbers, "the write of a client that has gone does not wait for
   CHECK(ask(in("1"), {"GET", "k"}) == kNil);
 }
 
-TEST_CASE_METHOD(Numbers, "unused database numbers beside the keyspaces of users", "[lazy keyspaces]") {
+TEST_CASE_METHOD(
+    Numbers,
+    "an unused database number gets a free name beside the users' keyspaces, and a new keyspace after a deletion",
+    "[lazy keyspaces]") {
   Session& early = in("1", 1);
   change(Request::Kind::kCreateKeyspace, {.strategy = {}, .name = "db2", .sharding = Sharding::kWhole});
   CHECK(named("db2").number == 1);

@@ -49,7 +49,7 @@ TEST_CASE("the loaded node answers a SELECT that came while it loaded") {
   CHECK(across_a_start("MULTI\r\nSELECT 1\r\n", "EXEC\r\n") == "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
 
-TEST_CASE("a connection keeps its choices over the end of the loading, in whatever order it made them") {
+TEST_CASE("a connection keeps its login, name, protocol and reply mode when the node finishes loading") {
   CHECK(across_a_start("AUTH pw\r\nCLIENT SETNAME n\r\nAUTH pw\r\n", "CLIENT GETNAME\r\n", "pw") ==
         "+OK\r\n+OK\r\n+OK\r\n" + bulk("n"));
   CHECK(across_a_start("HELLO 3 AUTH default pw\r\nHELLO 3 SETNAME n\r\n", "GET a\r\n", "pw").ends_with("_\r\n"));
@@ -62,7 +62,7 @@ TEST_CASE("a connection keeps its choices over the end of the loading, in whatev
   CHECK(across_a_start("CONFIG SET hz 5\r\n", "").starts_with("-LOADING"));
 }
 
-TEST_CASE("a transaction is the same on both sides of the end of the loading") {
+TEST_CASE("a transaction that spans the end of loading behaves like any other") {
   const std::string failed = across_a_start("MULTI\r\nSET a 1\r\nNOSUCH\r\n", "EXEC\r\nGET a\r\n");
   CHECK(failed.ends_with("-EXECABORT Transaction discarded because of previous errors.\r\n$-1\r\n"));
   CHECK(across_a_start("MULTI\r\nWATCH a\r\nINCR a\r\n", "EXEC\r\n") ==
@@ -72,7 +72,7 @@ TEST_CASE("a transaction is the same on both sides of the end of the loading") {
   CHECK(across_a_start("MULTI\r\nFCALL f 0\r\n", "DISCARD\r\n") == "+OK\r\n+QUEUED\r\n+OK\r\n");
 }
 
-TEST_CASE("a command with many arguments may be cut by the end of the loading") {
+TEST_CASE("a command with many arguments may arrive partly before and partly after the end of loading") {
   std::vector<std::string> argv{"RPUSH", "list"};
   argv.resize(3002, "element");
   const std::string command = request(argv);

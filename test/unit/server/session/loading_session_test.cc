@@ -56,7 +56,7 @@ TEST_CASE("while a node loads, commands about the connection are answered and al
   CHECK(e.session.wants_close());
 }
 
-TEST_CASE("a listener waits until the node has loaded") {
+TEST_CASE("SUBSCRIBE, MONITOR and CLIENT TRACKING wait until the node has loaded") {
   const std::string listen = GENERATE("SUBSCRIBE c\r\n", "MONITOR\r\n", "CLIENT TRACKING ON\r\n");
   Early e;
   CHECK(e.ask({"PUBLISH", "c", "x"}) == kLoadingReply);
@@ -88,7 +88,7 @@ TEST_CASE("a password is asked for while a node loads") {
   CHECK(e.session.take_state_for_handover().client.authenticated);
 }
 
-TEST_CASE("a connection goes on where it was when the node is there") {
+TEST_CASE("a connection's state and partial input carry over when the node finishes loading") {
   const bool in_transaction = GENERATE(false, true);
   Early e;
   e.ask({"CLIENT", "SETNAME", "first"});

@@ -81,7 +81,7 @@ struct Pipeline {
 std::string get(const std::string& key) { return request({"GET", key}); }
 }  // namespace
 
-TEST_CASE("the keys of a pipeline are named, in the keyspace of their connection") {
+TEST_CASE("lookahead hints the keys of a pipeline, in the keyspace of their connection") {
   Pipeline pipeline;
   CHECK(pipeline.run({get("a"), request({"PING"}), request({"set", "b", "1"}), get("b"), request({"ECHO", "c"}),
                       request({"NOSUCH", "d"}), request({"ZADD", "{e}f", "1", "m"})}) == Hints{{"a", "b", "{e}f"}});
@@ -92,14 +92,14 @@ TEST_CASE("the keys of a pipeline are named, in the keyspace of their connection
   CHECK((pipeline.sink.hinted_followers && pipeline.sink.hinted_keyspace == KeyspaceId{5}));
 }
 
-TEST_CASE("a long pipeline is named sixteen keys at a time, each of them once") {
+TEST_CASE("lookahead hints a long pipeline sixteen keys at a time, each of them once") {
   std::vector<std::string> commands;
   Hints expected(3);
   for (size_t i = 0; i < 40; ++i) commands.push_back(get(expected[i / 16].emplace_back(std::to_string(i))));
   CHECK(Pipeline().run(commands) == expected);
 }
 
-TEST_CASE("nothing is named of one command, of one key, or where prefix rules place the keys") {
+TEST_CASE("lookahead hints nothing for one command, for one key, or with prefix rules") {
   Pipeline pipeline;
   CHECK(pipeline.run({get("a")}).empty());
   CHECK(pipeline.run({get("a"), get("a"), get("a")}).empty());
@@ -107,7 +107,7 @@ TEST_CASE("nothing is named of one command, of one key, or where prefix rules pl
   CHECK(pipeline.run({get("a"), get("b")}).empty());
 }
 
-TEST_CASE("the members of the first collection that a pipeline asks twice are named") {
+TEST_CASE("lookahead hints the members of the first collection that a pipeline uses twice") {
   const auto score = [](const std::string& key, const std::string& member) { return request({"ZSCORE", key, member}); };
   CHECK(Pipeline().run({score("z", "a"), request({"ZCARD", "z"}), request({"ZINCRBY", "z", "1", "b"})}) ==
         Hints{{"members of z", "a", "b"}});
@@ -116,13 +116,13 @@ TEST_CASE("the members of the first collection that a pipeline asks twice are na
   CHECK(Pipeline().run({score("y", "a"), score("z", "a")}) == Hints{{"y", "z"}});
 }
 
-TEST_CASE("looking ahead stops at an unusual or unfinished command, and goes on behind the former") {
+TEST_CASE("lookahead stops at an unfinished command, and resumes after an inline one") {
   const std::string unfinished = get("f").substr(0, get("f").size() - 1);
   CHECK(Pipeline().run({get("a"), get("b"), "GET c\r\n", get("d"), get("e")}, unfinished) ==
         Hints{{"a", "b"}, {"d", "e"}});
 }
 
-TEST_CASE("commands are prepared however their words fill a run") {
+TEST_CASE("lookahead prepares all commands of a pipeline, whatever their numbers of arguments") {
   std::vector<std::string> commands;
   for (const size_t words : {2, 99, 29, 1, 99, 99, 2})
     commands.push_back(request(std::vector<std::string>(words, "DEL")));

@@ -45,7 +45,7 @@ TEST_CASE("CLIENT PAUSE WRITE lets scripts run that declare no writes") {
   CHECK(c.ask(client, {"EVAL", reads, "0"}, kSecond).empty());
 }
 
-TEST_CASE("EVAL pushes out only scripts that came by EVAL") {
+TEST_CASE("EVAL evicts only scripts that were never loaded by SCRIPT LOAD") {
   ScriptCache cache;
   const std::string loaded = (*cache.load("return 'loaded'"))->sha;
   const std::string both = (*cache.evaluate("return 'both'"))->sha;
@@ -58,7 +58,7 @@ TEST_CASE("EVAL pushes out only scripts that came by EVAL") {
   CHECK(cache.size() == ScriptCache::kScriptsMax + 2);
 }
 
-TEST_CASE("scripts have `server` and a clock, and a function's name is not cut") {
+TEST_CASE("scripts have `server` and os.clock, and a function name with a zero byte is refused") {
   test::NodeCluster c;
   Session& client = c.client(*c.nodes[0]);
   CHECK(c.ask(client, {"EVAL", "return server == redis and server.call('ping')", "0"}) == "+PONG\r\n");
@@ -88,7 +88,7 @@ TEST_CASE("CLIENT KILL MAXAGE closes the connections of that age and more") {
   CHECK_FALSE(young.killed());
 }
 
-TEST_CASE("no error of a script counts as a failure, closes its connection or steers its command") {
+TEST_CASE("an error that a script returns is never taken for a failure of the cluster") {
   test::NodeCluster c;
   const std::string body = "redis.call('incr', 'runs') return {err = ARGV[1]}";
   c.ask(c.client(*c.nodes[0]),

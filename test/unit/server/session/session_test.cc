@@ -657,7 +657,7 @@ TEST_CASE("a client that does not read waits with its commands, unless it goes o
   CHECK(!h.session->resting());
 }
 
-TEST_CASE("a client that has closed its side gets what can run at once, and errors for what would wait") {
+TEST_CASE("after a half-close, commands that can run at once are answered, and those that would wait get an error") {
   SessionHarness h;
   std::vector<Task> timers;
   h.sink.shared.run_after = [&](Duration, Task task) { timers.push_back(std::move(task)); };
@@ -682,7 +682,7 @@ TEST_CASE("a client that has closed its side gets what can run at once, and erro
   CHECK(h.session->idle());
 }
 
-TEST_CASE("no further command begins of a client that has closed its side during a standstill") {
+TEST_CASE("no further command starts if its client has closed the connection during a stall") {
   SessionHarness h;
   const std::string closed = "-" + std::string(kClientClosed) + "\r\n";
   h({"MULTI"});
@@ -716,7 +716,7 @@ TEST_CASE("a large command of a client that has closed its side does not wait fo
   }
 }
 
-TEST_CASE("a large command that comes slowly gives its room to others, and goes on") {
+TEST_CASE("a slowly arriving large command releases its memory reservation, and continues later") {
   const std::string set = request({"SET", "a", std::string(8 << 20, 'x')});
   SessionHarness h;
   h.session->on_input(set.substr(0, 100'000));
@@ -760,7 +760,7 @@ TEST_CASE("a large command that comes slowly gives its room to others, and goes 
   h.sink.shared.remove(7);
 }
 
-TEST_CASE("after a while other connections come first") {
+TEST_CASE("a long pipeline yields to other connections after its time slice") {
   SessionHarness h;
   h.sink.work = 400 * kMicrosecond;
   std::string gets;
@@ -783,7 +783,7 @@ TEST_CASE("after a while other connections come first") {
   CHECK(h.session->idle());
 }
 
-TEST_CASE("a command of very many slots is handed over in pieces, its reply unchanged") {
+TEST_CASE("a command on very many slots is dispatched over several turns, and its reply is unchanged") {
   for (const bool late : {false, true}) {
     SessionHarness h(many_under_way());
     std::vector<std::string> mget = {"MGET"}, del = {"DEL"};
@@ -818,7 +818,7 @@ TEST_CASE("a command of very many slots is handed over in pieces, its reply unch
   }
 }
 
-TEST_CASE("replies of parts that would be too long together are dropped while they come") {
+TEST_CASE("partial replies that together exceed the reply limit are dropped as they arrive") {
   SessionHarness h(many_under_way());
   h.sink.late = true;
   h.session->on_input(request({"MGET", "a", "b", "c"}) + "PING\r\n");

@@ -36,7 +36,7 @@ TEST_CASE("a blocked consumer that closes its connection is told that it may sti
   CHECK(c.ask(client, {"XINFO", "CONSUMERS", "a", "g"}).contains("worker"));
 }
 
-TEST_CASE("a consumer of two ranges is told the same if it closes during a retry") {
+TEST_CASE("a consumer of two ranges that closes during a retry is told that it may still be listed") {
   test::NodeCluster c;
   Session& client = c.client(*c.nodes[0]);
   for (const char* key : {"a", "b"}) c.ask(client, {"XGROUP", "CREATE", key, "g", "0", "MKSTREAM"});

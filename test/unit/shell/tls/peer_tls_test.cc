@@ -112,7 +112,7 @@ TEST_CASE("a plain connection is replaced without a frame being lost or overtake
   }
 }
 
-TEST_CASE("a plain connection stays while its successor is refused, but none is dialled anew") {
+TEST_CASE("a plain peer connection stays open while its TLS replacement is refused, but no new one is opened") {
   TlsPeers peers(false);
   peers.there.step(PeerTls::kAccept);
   peers.send();
@@ -130,7 +130,7 @@ TEST_CASE("a plain connection stays while its successor is refused, but none is 
   CHECK(peers.there.frames.size() == 2);
 }
 
-TEST_CASE("nodes that are two steps apart say so") {
+TEST_CASE("nodes whose peer.tls settings are two steps apart report the mismatch") {
   TlsPeers peers;
   peers.here.step(PeerTls::kDial);
   CHECK(peers.call().contains("its peer.tls may be off"));
@@ -141,7 +141,7 @@ TEST_CASE("nodes that are two steps apart say so") {
   CHECK(peers.there.lines.contains("it comes without TLS"));
 }
 
-TEST_CASE("a port for TLS and a step travel behind the bytes of before") {
+TEST_CASE("the TLS port and the peer.tls step are encoded so that older builds can read the frames") {
   NodeRecord record{{1}, std::string(16, 'u'), {"a:1", "a:2", "a:3"}};
   JoinFrame join{record.uuid, "", record.addresses, kTlsPortsLevel};
   const std::string old_row = record.encode(), old_join = join.encode();

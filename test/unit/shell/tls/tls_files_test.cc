@@ -67,7 +67,7 @@ TEST_CASE("a bad set of files is refused with its cause") {
   CHECK_THAT(fault_of(read_pem_file("/no/such.crt")), Contains("/no/such.crt cannot be read: No such file"));
 }
 
-TEST_CASE("changed files are taken up, and bad ones leave the old set with one warning") {
+TEST_CASE("changed certificate files are reloaded, and invalid ones keep the old set with one warning") {
   const test::TestAuthority authority;
   const TlsFileSet first = authority.node(), next = authority.node(-1, 10);
   const test::TestCertsFolder folder(first);
@@ -114,7 +114,7 @@ TEST_CASE("a step of peer.tls is taken only if every member understands it") {
   }
 }
 
-TEST_CASE("a folder of certificates keeps what it has, and takes only hosts and names") {
+TEST_CASE("creating certificates keeps existing files and CAs, and refuses invalid hosts and names") {
   const test::TestAuthority authority;
   const test::TestCertsFolder parent(authority.node());
   const std::filesystem::path place = parent.settings().dir;
@@ -140,7 +140,7 @@ TEST_CASE("a folder of certificates keeps what it has, and takes only hosts and 
   CHECK(describe_pem_certificates(read_pem_file(folder.dir / "ca.crt").value())->size() == 2);
 }
 
-TEST_CASE("the ports of clients are checked and advertised") {
+TEST_CASE("conflicting client ports are refused, and the TLS port is advertised on the client host") {
   const auto load = [](std::vector<std::pair<std::string, std::string>> flags) {
     flags.emplace_back("data_dir", "/no/such");
     return config::load({"", flags, {}});

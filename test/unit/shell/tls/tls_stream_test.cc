@@ -125,7 +125,7 @@ TEST_CASE("a bad certificate of the other side is refused with its reason") {
   CHECK_THAT(StreamPair(of_client, good).client->failure(), Contains("is made for the other side"));
 }
 
-TEST_CASE("a name counts only if its certificate was asked for and verified") {
+TEST_CASE("a client certificate's name is used only if it was requested and verified") {
   const test::TestAuthority authority;
   const auto ada = context_of(authority.files({"ada", {}, authority.days(-1, 1)}));
   const auto optional = context_of(authority.node(), {.asks = config::TlsAuth::kOptional});
@@ -135,7 +135,7 @@ TEST_CASE("a name counts only if its certificate was asked for and verified") {
   CHECK((without.server->state() == State::kOpen && without.server->common_name().empty()));
 }
 
-TEST_CASE("output of any shape crosses a narrow socket, and leaves its buffer only with its records") {
+TEST_CASE("output of any shape crosses a socket with a small buffer intact") {
   const test::TestAuthority authority;
   const auto context = context_of(authority.node(), kOfNodes);
   StreamPair pair(context, context);

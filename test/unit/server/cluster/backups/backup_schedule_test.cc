@@ -33,7 +33,7 @@ TEST_CASE("backups stay at their time of day, whenever the last one was taken") 
     CHECK_FALSE(BackupSchedule{.every_ms = day_and_hour(0, hours), .at_ms = 0}.check().has_value());
 }
 
-TEST_CASE("a backup that has missed its time of day is made up for, but a new time starts none") {
+TEST_CASE("a backup that has missed its time of day runs late, but changing the time starts none") {
   BackupCatalog catalog;
   BackupSchedule schedule{.every_ms = day_and_hour(1, 0), .at_ms = 0};
   REQUIRE(catalog.set_schedule("main", schedule, day_and_hour(10, 12)).has_value());

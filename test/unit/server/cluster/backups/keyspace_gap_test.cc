@@ -19,7 +19,7 @@ TEST_CASE("the text about gaps is bounded, and names missing ranges first") {
   CHECK(text.size() < 400);
 }
 
-TEST_CASE("incomplete backups make no complete one expire") {
+TEST_CASE("incomplete backups never make a complete backup expire") {
   const BackupSchedule schedule = GENERATE(BackupSchedule{.keep_last = 3}, BackupSchedule{.keep_for_ms = 2500});
   std::vector<RetainedBackup> backups;
   uint64_t now_ms = 0;
@@ -49,7 +49,7 @@ TEST_CASE("the newest intact copy of each range that the newest backup lacks sta
   CHECK(expired_backups(backups, {.keep_last = 1}, {}) == std::vector<std::string>{"damaged", "has an older a"});
 }
 
-TEST_CASE("a backup has saved exactly the keyspaces that it lacks nothing of") {
+TEST_CASE("a backup counts as a full copy of a keyspace only if it has no gap in it") {
   const KeyspaceId flawed{2}, other{3};
   const bool is_good = GENERATE(false, true);
   const Result<std::string> outcome = is_good ? Result<std::string>("done") : Error{ErrorCode::kCorruption, "failed"};

@@ -63,7 +63,8 @@ TEST_CASE_METHOD(RetainingStore, "the last backup before a loss stays for seven 
   CHECK(backups.size() == 2);
 }
 
-TEST_CASE_METHOD(RetainingStore, "small losses and those of a cache do not push a disaster out") {
+TEST_CASE_METHOD(RetainingStore,
+                 "small losses of keys, and losses in a cache, do not displace the backup kept for a large loss") {
   const std::string last = back_up({{0, 1000}});
   for (int round = 0; round < 20; ++round) {
     back_up({{1, 3}, {9, 1'000'000}});
@@ -73,7 +74,8 @@ TEST_CASE_METHOD(RetainingStore, "small losses and those of a cache do not push 
   CHECK(backups.size() <= schedule.keep_last + kLossesHeldMax);
 }
 
-TEST_CASE_METHOD(RetainingStore, "the newest loss is held, however large the earlier ones were") {
+TEST_CASE_METHOD(RetainingStore,
+                 "the backup before the newest loss of keys is kept, even if earlier losses were larger") {
   for (size_t round = 0; round < kLossesHeldMax; ++round) {
     back_up({{0, 1000}});
     back_up({});
@@ -121,7 +123,7 @@ TEST_CASE_METHOD(RetainingStore, "every backup before a flush stays for seven da
   CHECK(backups.size() == 2);
 }
 
-TEST_CASE_METHOD(RetainingStore, "a backup without a census never passes for the newest whole one") {
+TEST_CASE_METHOD(RetainingStore, "backups without a key count do not displace the newest one that has a count") {
   const std::string counted = back_up({{0, 10}});
   for (int round = 0; round < 5; ++round) back_up({{0, 10}}, {.skipped_census = true});
   CHECK((has(counted) && backups.size() == 3));
@@ -129,7 +131,7 @@ TEST_CASE_METHOD(RetainingStore, "a backup without a census never passes for the
   CHECK(backups.size() == 2);
 }
 
-TEST_CASE("sweeps read a fixed number of manifests for each backup, however many the store keeps") {
+TEST_CASE("garbage collection reads a bounded number of manifests per backup, however many backups are kept") {
   for (const uint64_t kept : {2U, 288U, 8640U}) {
     BackupCatalog::Store store;
     uint64_t read = 0;
@@ -143,7 +145,7 @@ TEST_CASE("sweeps read a fixed number of manifests for each backup, however many
   CHECK_FALSE(BackupCatalog::Store().needs_chunk_garbage_collection(0, 288));
 }
 
-TEST_CASE("flushes share a backup that begins after them, and it comes before any other job") {
+TEST_CASE("waiting flushes share one safety backup, which runs before any other job") {
   BackupCatalog catalog;
   CHECK(catalog.request_backup_before_flush("FLUSHALL", 1) == 0);
   REQUIRE(catalog.set_schedule("main", {.before_flush = true}, 1).has_value());
@@ -157,7 +159,7 @@ TEST_CASE("flushes share a backup that begins after them, and it comes before an
   CHECK(catalog.job->order.before == "FLUSHDB");
 }
 
-TEST_CASE("a restore that replaces keeps its fence through its backup, and empties nothing without it") {
+TEST_CASE("a replacing restore keeps its fence during the safety backup, and empties nothing before that ends") {
   BackupCatalog catalog;
   REQUIRE(catalog.start_job({.kind = BackupOrder::Kind::kRestore, .backup = "old", .replace = true}, 1).has_value());
   catalog.job->fence_databases_and_begin_copy({7});

@@ -17,7 +17,7 @@ AdviceFacts advised_zones(const std::vector<std::string>& zones) {
 
 }  // namespace
 
-TEST_CASE("a zone with the majority of a range is a warning where that can be mended, and else a note") {
+TEST_CASE("a zone that holds a range's majority is a warning if another zone could take a replica, and else a note") {
   AdviceFacts facts = advised_zones({"a", "a", "b", "c"});
   REQUIRE(compute_tuning_advice(facts).warnings.size() == 1);
   CHECK(compute_tuning_advice(facts).warnings.front().text == "if zone a is lost, range 1 has no majority");
@@ -68,7 +68,7 @@ TEST_CASE("a restarted node whose handshake is refused is not advised to recover
   CHECK_THAT(advice.warnings.front().hint, Catch::Contains("peer.secret") && !Catch::Contains("recover"));
 }
 
-TEST_CASE("no zones, one zone and spread copies need no advice") {
+TEST_CASE("no advice about zones is given without zones, with one zone, or with spread replicas") {
   const std::vector<std::vector<std::string>> clusters{
       {"", "", ""}, {"a", "a", "a"}, {"a", "b", "c", "a"}, {"", "", "a"}};
   for (const auto& zones : clusters) {
@@ -93,7 +93,7 @@ TEST_CASE("a machine with the majority of a range is named, also if it is the on
   CHECK((spread.warnings.empty() && spread.notes.empty()));
 }
 
-TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
+TEST_CASE("blocked jobs and a half-finished recovery cause warnings") {
   AdviceFacts facts;
   facts.jobs = {{.id = "range-1-1"}};
   CHECK(compute_tuning_advice(facts).warnings.empty());
@@ -107,7 +107,7 @@ TEST_CASE("blocked jobs and a recovery that is half done are warnings") {
   CHECK_FALSE(cancellation_request_for(facts.jobs.front()));
 }
 
-TEST_CASE("a restarted node without a majority names both ways out") {
+TEST_CASE("a restarted node without a majority advises both --join and a recovery") {
   AdviceFacts facts;
   facts.own_address = "new1:7379";
   facts.silent_peers = {{{2}, "n2:7379"}, {{3}, "n3:7379"}};
@@ -126,7 +126,7 @@ TEST_CASE("builds that differ are a note, and an address without an answer is a 
   CHECK(advice.warnings.front().text.ends_with("typo:7379"));
 }
 
-TEST_CASE("a split that is withheld is a note, and one that is near and will hurt is a warning") {
+TEST_CASE("a split that is withheld causes a note, and an imminent costly split a warning") {
   AdviceFacts facts;
   facts.split_bytes = 1U << 20;
   facts.keyspaces = {{"default", {.traffic = {.crosses = true}, .prefix = "bull:"}, 1, 1}};

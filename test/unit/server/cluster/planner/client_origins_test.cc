@@ -31,7 +31,8 @@ bool yields_after(LoopRelief& relief, int rounds, double busy_share, uint64_t lo
 
 }  // namespace
 
-TEST_CASE("a node wins when most commands have come through it for four periods, and else a zone", "[origins]") {
+TEST_CASE("a range's clients are located at a node that has sent most commands for four periods, or else in a zone",
+          "[origins]") {
   WatchedOrigins origins;
   CHECK(origins.after(1, 100'000, 0) == 0);
   CHECK(origins.after(20, 0, 0) == 0);
@@ -46,7 +47,8 @@ TEST_CASE("a node wins when most commands have come through it for four periods,
   CHECK(origins.after(20, 300, 0, 300) == 0);
 }
 
-TEST_CASE("a light load needs more periods, and an idle range keeps its node for long", "[origins]") {
+TEST_CASE("under a light load clients are located more slowly, and an idle range remembers their node for long",
+          "[origins]") {
   WatchedOrigins origins;
   CHECK(origins.after(100, 1, 0) == 0);
   CHECK(origins.after(4, 100, 0) == 1);
@@ -56,7 +58,7 @@ TEST_CASE("a light load needs more periods, and an idle range keeps its node for
   CHECK(origins.after(2, 0, 3) == 2);
 }
 
-TEST_CASE("cluster clients count for no node, and a minority of other clients draws no leader", "[origins]") {
+TEST_CASE("cluster clients, and a minority of other clients, do not attract the leader to a node", "[origins]") {
   WatchedOrigins origins;
   CHECK(origins.after(50, 10, 0, 0, 10'000) == 0);
   // The reader of a feed may send a few commands, or one for each write.
@@ -89,7 +91,7 @@ TEST_CASE("under a steady load of two nodes the winner soon stops changing", "[o
   }
 }
 
-TEST_CASE("a full loop yields, and takes its ranges back if that has harmed them", "[origins]") {
+TEST_CASE("a saturated range loop gives up its ranges, and takes them back if their throughput falls", "[origins]") {
   LoopRelief relief;
   CHECK_FALSE(yields_after(relief, 100, 0.85, 1000));
   CHECK_FALSE(yields_after(relief, 2, 1, 1000));
@@ -108,7 +110,7 @@ TEST_CASE("a full loop yields, and takes its ranges back if that has harmed them
   }
 }
 
-TEST_CASE("only the commands of clients count for their node", "[origins]") {
+TEST_CASE("internal commands are not counted as load of a node's clients", "[origins]") {
   using Kind = ReplyAddress::Kind;
   OriginCounts counts;
   ReplyTarget by_map{{Kind::kSession, {}, 1}};
@@ -124,7 +126,8 @@ TEST_CASE("only the commands of clients count for their node", "[origins]") {
   CHECK(counts.peers == std::vector<std::pair<NodeId, uint64_t>>{{{2}, 1}, {{3}, 1}});
 }
 
-TEST_CASE("the place of the clients travels behind the facts that older builds read", "[origins]") {
+TEST_CASE("the clients' location is appended to the range facts, so that older builds can read the frame",
+          "[origins]") {
   RangeFactsFrame frame{"zone", {{RangeId{4}, {.generation = 1}}}};
   frame.machine = GENERATE("", "m");
   const std::string older = frame.encode();
@@ -137,7 +140,7 @@ TEST_CASE("the place of the clients travels behind the facts that older builds r
   CHECK_FALSE(RangeFactsFrame::decode(frame.encode().substr(0, frame.encode().size() - 1)));
 }
 
-TEST_CASE("leader zones are stored, and refused by name where they cannot be", "[origins]") {
+TEST_CASE("leader zones are stored, and refused below their level or in a leaderless keyspace", "[origins]") {
   KeyspaceRecord record;
   CHECK(check_leader_zones_setting(record, kFirstLevel).empty());
   record.leader_zones = {"east", "west"};

@@ -83,7 +83,7 @@ const HealthMessage* find(const HealthSummary& summary, const std::string& name)
 
 }  // namespace
 
-TEST_CASE("three whole nodes may lose any one, a single one none, and neither has a message about that") {
+TEST_CASE("three healthy nodes survive the loss of one and a single node does not, and neither case is a message") {
   const HealthSummary three = ReportedCluster().look();
   CHECK(three.messages.empty());
   CHECK(three.survives_a_loss());
@@ -94,7 +94,7 @@ TEST_CASE("three whole nodes may lose any one, a single one none, and neither ha
   CHECK(one.decisive == std::map<NodeId, size_t>{{{1}, 7}});
 }
 
-TEST_CASE("what a loss costs follows from the way a range is replicated") {
+TEST_CASE("whether a lost node puts writes at risk depends on the keyspace's protocol and durability") {
   using consensus::Protocol;
   const auto with = [](uint64_t nodes, uint64_t lost, const Replication& chosen) {
     ReportedCluster c(nodes);
@@ -152,7 +152,7 @@ TEST_CASE("replicas are judged by the configured factor, unless the cluster is s
   CHECK(judge(3, 0, true) == "ok");
 }
 
-TEST_CASE("a node that is down has a name, and the next failure costs writes") {
+TEST_CASE("the status names a node that is down, and says that the cluster survives no further loss") {
   ReportedCluster c;
   c.lose(2, 500 * kMillisecond);
   HealthSummary summary = c.look();
@@ -182,7 +182,7 @@ TEST_CASE("with two of three nodes down the cluster is failing at once") {
   CHECK(find(summary, "node_unreachable")->text == "node 2 (n2:6379) and node 3 (n3:6379) do not answer");
 }
 
-TEST_CASE("the advice for a silent node is one that can work") {
+TEST_CASE("the hint for an unreachable node advises a decommission or a recovery, whichever can work") {
   ReportedCluster c;
   const auto hint = [&](const std::string& name) {
     const HealthSummary summary = c.look();
@@ -200,7 +200,7 @@ TEST_CASE("the advice for a silent node is one that can work") {
   CHECK_THAT(hint("no_leader") + hint("node_unreachable"), !Catch::Contains("Start"));
 }
 
-TEST_CASE("a range that goes on by its survivors has a leader, also for a node that knows of no recovery") {
+TEST_CASE("a range that its survivors have recovered counts as led, also on a node that missed the recovery") {
   ReportedCluster c(4);
   for (const uint64_t id : {2, 3}) c.lose(id, 2 * kSecond);
   CHECK(c.look().leaderless == 7);  // its leaders have yet to step down
@@ -213,7 +213,7 @@ TEST_CASE("a range that goes on by its survivors has a leader, also for a node t
   CHECK(c.look().refusing == 0);
 }
 
-TEST_CASE("damaged, lagging and full copies do not count") {
+TEST_CASE("corrupt, lagging and full replicas do not count as healthy replicas") {
   ReportedCluster c;
   SECTION("damaged") {
     c.reports[{3}].unhealthy.push_back({ReplicaCondition::kDamaged, {{4}}});
@@ -269,7 +269,7 @@ TEST_CASE("nodes of a build that sends no reports are judged by what is known he
   CHECK_FALSE(summary.survives_a_loss());
 }
 
-TEST_CASE("a leader that hears a node is believed where this node does not") {
+TEST_CASE("a replica counts as healthy if its leader reaches it, although this node does not") {
   ReportedCluster c;
   HealthView::Node& third = c.view.nodes[2];
   third.reachable = false;
@@ -296,7 +296,7 @@ TEST_CASE("a cut link is no outage while another node hears both ends") {
   CHECK(c.look().leaderless == 2);
 }
 
-TEST_CASE("copies of a node that has just come back do not count until their leaders have looked at them") {
+TEST_CASE("replicas of a node that has just returned count only after their leaders have reported on them") {
   ReportedCluster c;
   HealthView::Node& third = c.view.nodes[2];
   third.changed_at = c.view.now;
@@ -338,7 +338,7 @@ TEST_CASE("a node that is refused by all others blames itself, and advises no re
   }
 }
 
-TEST_CASE("the followers of a slow leader are not blamed for their lag") {
+TEST_CASE("a slow leader is blamed for its followers' lag, and the followers are not") {
   ReportedCluster cluster;
   cluster.reports[{3}].lags = {{{2}, 100, 5000}};
   CHECK(find(cluster.look(), "replica_lags") != nullptr);
@@ -349,7 +349,7 @@ TEST_CASE("the followers of a slow leader are not blamed for their lag") {
   CHECK(summary.messages[0].nodes == std::vector<NodeId>{{3}});
 }
 
-TEST_CASE("a slow node names the others once it has long reached none of them") {
+TEST_CASE("a slow node reports the others as unreachable only after ten seconds") {
   ReportedCluster cluster;
   cluster.view.nodes[0].ailment = Ailment::kSlow;
   const Duration silence = GENERATE(5 * kSecond, 15 * kSecond);
@@ -390,7 +390,7 @@ TEST_CASE("a node with the findings of only some others blames nobody for a bloc
   CHECK(find(cluster.look(), "connection_blocked") == nullptr);
 }
 
-TEST_CASE("failing commands and stalled commits are told although no cause is known") {
+TEST_CASE("failing commands and stalled commits are reported even without a known cause") {
   ReportedCluster cluster;
   cluster.view.nodes[1].outcomes = {.commands_fail = true, .commits_stall = true, .forwards_wait = true};
   const HealthSummary summary = cluster.look();
@@ -401,7 +401,7 @@ TEST_CASE("failing commands and stalled commits are told although no cause is kn
   }
 }
 
-TEST_CASE("a node must not fail if the others could form no quorum over their own links") {
+TEST_CASE("a node is reported as critical if a broken link keeps the others from forming a quorum") {
   ReportedCluster three, five(5);
   three.view.faulty_links[{{2}, {3}}] = Ailment::kSlow;
   CHECK(three.look().survives_a_loss());

@@ -83,7 +83,7 @@ TEST_CASE("job history: a merge fails if it ends with its first move") {
   CHECK(c.state("range-2-1") == "failed");
 }
 
-TEST_CASE("job history: an end that a snapshot has skipped is not guessed") {
+TEST_CASE("job history: a job whose end was skipped by a snapshot has an unknown result") {
   ObservedRanges c;
   c.order_move(1, c.other, true, "it moves");
   c.history.forget_running();
@@ -91,7 +91,7 @@ TEST_CASE("job history: an end that a snapshot has skipped is not guessed") {
   CHECK(c.state("range-1-1") == "unknown");
 }
 
-TEST_CASE("job history: the planner's jobs push out only each other") {
+TEST_CASE("job history: the planner's jobs do not evict an operator's job") {
   ObservedRanges c;
   for (size_t i = 0; i < JobHistory::kEndedKept + 2; ++i) {
     c.order_move(1, c.present, i == 0, "it stays");

@@ -166,7 +166,7 @@ TEST_CASE("the last node of a needed machine may be decommissioned only when it 
   CHECK_THAT(cluster.try_to_decommission_the_last(), Catch::StartsWith("+"));
 }
 
-TEST_CASE("a machine travels and is stored behind all that older builds read", "[machines]") {
+TEST_CASE("a node's machine is appended to its frame and record, so that older builds can read them", "[machines]") {
   RangeFactsFrame frame{"zone", {{RangeId{4}, {.generation = 1, .middle = "m"}}}};
   if (GENERATE(false, true)) frame.transactions[RangeId{9}] = {3, "key"};
   const std::string older_frame = frame.encode();

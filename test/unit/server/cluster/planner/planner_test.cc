@@ -83,7 +83,7 @@ struct PlannedCluster {
 
 }  // namespace
 
-TEST_CASE("only a node that was told to creates a cluster") {
+TEST_CASE("the planner creates a cluster only on a node that was told to bootstrap") {
   PlannedCluster c;
   CHECK(c.idle());
   c.found(1, 4);
@@ -92,7 +92,7 @@ TEST_CASE("only a node that was told to creates a cluster") {
   CHECK(c.directory.nodes().size() == 1);
 }
 
-TEST_CASE("a member learns first, and votes once it has caught up and is reached") {
+TEST_CASE("a new node joins the system range as a learner, and becomes a voter once it is caught up and reachable") {
   PlannedCluster c;
   c.found(3, 6);
   (void)c.next();
@@ -112,7 +112,7 @@ TEST_CASE("a member learns first, and votes once it has caught up and is reached
   CHECK(change.learners.empty());
 }
 
-TEST_CASE("the ranges are created once, when the first nodes are there and vote") {
+TEST_CASE("the first ranges are created once, after all initial nodes have become voters") {
   PlannedCluster c;
   c.found(3, 6);
   (void)c.next();
@@ -134,7 +134,7 @@ TEST_CASE("the ranges are created once, when the first nodes are there and vote"
   CHECK(c.idle());
 }
 
-TEST_CASE("the voters of group 0 spread over the zones") {
+TEST_CASE("the voters of the system range spread over the zones") {
   PlannedCluster c;
   c.found(1, 1);
   (void)c.next();
@@ -163,7 +163,7 @@ TEST_CASE("the voters of group 0 spread over the zones") {
   CHECK(zones_of_voters() == "aabbc");
 }
 
-TEST_CASE("the voters of group 0 spread over the machines of each zone", "[machines]") {
+TEST_CASE("the voters of the system range spread over the machines of each zone", "[machines]") {
   // The nodes with these zones and machines join in this order, and the first five vote at first.
   const auto [zones, machines, wanted] = GENERATE(table<std::string, std::string, std::string>({
       {"xxxxxxxxx", "aaabbbccc", "aabbc"},
@@ -225,7 +225,7 @@ TEST_CASE("the level rises when all members have been able to read it for the de
   CHECK(level_after(kSecond) == kBuildLevel);
 }
 
-TEST_CASE("in a large cluster a move that has ended waits a moment for the others", "[resting]") {
+TEST_CASE("in a large cluster the planner records finished moves in batches", "[resting]") {
   PlannedCluster c;
   c.found(3, 6);
   c.facts.bootstrap_check->first.level = kBuildLevel;

@@ -190,7 +190,7 @@ TEST_CASE("short bursts of crossing commands gather the leaders only once", "[ga
   CHECK(d.after(25 * kSecond, 1000, 500));
 }
 
-TEST_CASE("a restarted node keeps gathered leaders together until it has seen other commands", "[gathering]") {
+TEST_CASE("a restarted planner keeps gathered leaders together until it has seen a different load", "[gathering]") {
   GatheringDecision d;
   d.now = 3600 * kSecond;
   d.together = true;
@@ -206,7 +206,8 @@ TEST_CASE("a restarted node keeps gathered leaders together until it has seen ot
   CHECK_FALSE(ClusterRecord::decode(record.encode().substr(0, record.encode().size() - 1)));
 }
 
-TEST_CASE("whole nodes gather their leaders within seconds, say why, and spread them again", "[gathering]") {
+TEST_CASE("in a running cluster, leaders gather within seconds under cross-range commands, and spread afterwards",
+          "[gathering]") {
   EvenClients c;
   CHECK(c.leaders_after(15 * kSecond, 25).size() == 3);
   CHECK(c.note().empty());
@@ -271,7 +272,8 @@ TEST_CASE("a steady load causes no order in ten minutes once the planner has set
   }
 }
 
-TEST_CASE("the watch judges crossing commands by the last five seconds, and remembers them", "[traffic]") {
+TEST_CASE("a keyspace counts as cross-range by its last five seconds of commands, and stays so for a while",
+          "[traffic]") {
   WorkloadHistory watch;
   const config::NodeSettings settings;
   Instant now = 0;
@@ -294,7 +296,7 @@ TEST_CASE("the watch judges crossing commands by the last five seconds, and reme
   CHECK(!after(3600, 1000, 0, true).crosses);
 }
 
-TEST_CASE("load splits nothing for the settle time after crossing commands have undone a split", "[traffic]") {
+TEST_CASE("after cross-range commands have undone a split, load causes no split during the settle time", "[traffic]") {
   const bool has_split = GENERATE(false, true);
   const config::NodeSettings settings;
   WorkloadHistory watch;
@@ -310,7 +312,7 @@ TEST_CASE("load splits nothing for the settle time after crossing commands have 
   CHECK_FALSE(run(20 * kSecond, 1, 0));
 }
 
-TEST_CASE("a split that was undone is not tried again while commands cross under the same load", "[traffic]") {
+TEST_CASE("an undone split is not tried again while the cross-range load stays the same", "[traffic]") {
   const config::NodeSettings settings;
   WorkloadHistory watch;
   Instant now = 0;
@@ -334,7 +336,8 @@ TEST_CASE("a sample names the prefix that most crossing commands share", "[traff
   CHECK((sample.counts().commands == 7 && sample.counts().crossing == 107));
 }
 
-TEST_CASE("mixes and tallies travel behind the facts that older builds read", "[traffic]") {
+TEST_CASE("command mixes and transaction counts are appended to the range facts, so that older builds can read them",
+          "[traffic]") {
   RangeFactsFrame frame{"zone", {{RangeId{4}, {.generation = 1, .middle = "m"}}}};
   const std::string older = frame.encode();
   frame.ranges[RangeId{4}].mix = {5, 6, true, "bull:"};
@@ -345,7 +348,8 @@ TEST_CASE("mixes and tallies travel behind the facts that older builds read", "[
   CHECK(decoded.encode() == frame.encode());
 }
 
-TEST_CASE("a transaction counts as one command that crosses, and named ranges stay", "[traffic]") {
+TEST_CASE("a cross-range transaction counts as one command, and an explicit number of ranges prevents merges",
+          "[traffic]") {
   CrossingClient c(true);
   c.send_for(8 * kSecond, GENERATE("MSET", "MGET"));
   uint64_t commands = 0, crossing = 0;
@@ -363,7 +367,8 @@ TEST_CASE("a transaction counts as one command that crosses, and named ranges st
   CHECK(c.directory().cluster()->crossing == std::set{KeyspaceId{}});
 }
 
-TEST_CASE("ranges whose commands cross merge within seconds, and then the planner rests", "[traffic]") {
+TEST_CASE("ranges with cross-range commands merge within seconds, and then the planner changes nothing more",
+          "[traffic]") {
   CrossingClient c(false);
   c.h.run_for(10 * kSecond);
   CHECK(c.directory().ranges().size() == 16);

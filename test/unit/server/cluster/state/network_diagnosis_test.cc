@@ -78,7 +78,7 @@ TEST_CASE("nobody is blamed if all links are slow, or if a node is dead") {
   }
 }
 
-TEST_CASE("a node that is heard and reaches nobody is cut off") {
+TEST_CASE("a node that can send but not receive is diagnosed as cut off") {
   DiagnosedCluster cluster(3);
   cluster.views[{3}].reaches.clear();
   cluster.run(2 * kSecond);
@@ -88,7 +88,7 @@ TEST_CASE("a node that is heard and reaches nobody is cut off") {
   CHECK(cluster.blames_nobody());
 }
 
-TEST_CASE("the ends of a link that stays broken lead nothing, unless every node has such a link") {
+TEST_CASE("both ends of a lasting broken link are put on probation, unless every node has such a link") {
   DiagnosedCluster cluster(4);
   std::erase(cluster.views[{1}].reaches, NodeId{2});
   cluster.run(2 * kSecond);
@@ -121,7 +121,7 @@ TEST_CASE("a node whose links turn slow one after the other is blamed, also when
   CHECK(cluster.diagnosis.faulty_links().empty());
 }
 
-TEST_CASE("the healthy end of a slow link leaves its probation when the other end turns out to be slow") {
+TEST_CASE("the healthy end of a slow link leaves probation once the other end is found to be slow") {
   DiagnosedCluster cluster(3);
   cluster.views[{2}].slow = {{3}};
   cluster.run(5 * kSecond);
@@ -132,7 +132,7 @@ TEST_CASE("the healthy end of a slow link leaves its probation when the other en
   CHECK(cluster.diagnosis.on_probation({3}));
 }
 
-TEST_CASE("a slow link stays so for a probation of its ends, however soon a relay relieves it") {
+TEST_CASE("a slow link stays marked during the probation of its ends, even if it recovers at once") {
   DiagnosedCluster cluster(5);
   cluster.first_probation = 30 * kSecond;
   cluster.views[{2}].slow = {{5}};
@@ -175,7 +175,7 @@ TEST_CASE("a link that was slow just before one end died puts nobody on probatio
   CHECK_FALSE(cluster.diagnosis.on_probation({2}));
 }
 
-TEST_CASE("a slow node that hears nobody stays slow until it has other news") {
+TEST_CASE("a slow node that hears no peer stays marked as slow until reports arrive again") {
   DiagnosedCluster cluster(3);
   cluster.slow_node(3);
   cluster.run(kSecond);
@@ -210,7 +210,7 @@ TEST_CASE("each relapse doubles a probation up to a limit, a healthy minute rese
   CHECK(cluster.rest_of_probation({3}) < kSecond);
 }
 
-TEST_CASE("a node that keeps restarting is on probation until a life has lasted") {
+TEST_CASE("a node that keeps restarting is on probation until one of its processes has run long enough") {
   DiagnosedCluster cluster(3);
   cluster.run(kSecond);
   for (uint64_t restarts = 1; restarts <= 5; ++restarts) {
@@ -224,7 +224,7 @@ TEST_CASE("a node that keeps restarting is on probation until a life has lasted"
   CHECK_FALSE(cluster.diagnosis.on_probation({3}));
 }
 
-TEST_CASE("lives that were too short to be heard count for a crash loop") {
+TEST_CASE("restarts that no peer has noticed still count towards a crash loop") {
   DiagnosedCluster cluster(3);
   cluster.views[{3}].life = {1};
   cluster.run(10 * kSecond);
@@ -235,7 +235,7 @@ TEST_CASE("lives that were too short to be heard count for a crash loop") {
   CHECK(cluster.diagnosis.is_possibly_crash_looping({3}, next) == (next.value == 5));
 }
 
-TEST_CASE("a new life is briefed when all members have told of their links, or have had the time to") {
+TEST_CASE("a restarted node's diagnosis is ready when all members have reported their links, or after a timeout") {
   DiagnosedCluster cluster(3);
   cluster.views.erase({3});
   cluster.run(400 * kMillisecond);
@@ -250,7 +250,7 @@ TEST_CASE("a new life is briefed when all members have told of their links, or h
   CHECK(cluster.diagnosis.briefed());
 }
 
-TEST_CASE("a new life doubts what the others find ill, until it has confirmed that") {
+TEST_CASE("a restarted node suspects the nodes and links that others report as faulty, until it confirms them") {
   DiagnosedCluster cluster(5);
   cluster.slow_node(5);
   std::erase(cluster.views[{2}].reaches, NodeId{3});
@@ -266,7 +266,7 @@ TEST_CASE("a new life doubts what the others find ill, until it has confirmed th
   CHECK(cluster.diagnosis.of({5}) == Ailment::kSlow);
 }
 
-TEST_CASE("a new life does not doubt itself, and an old one waits until a finding has lasted") {
+TEST_CASE("a restarted node does not suspect itself, and a long-running node suspects no brief fault") {
   DiagnosedCluster young(3), old(3);
   for (const uint64_t id : {2, 3}) std::erase(young.views[{id}].reaches, NodeId{1});
   young.run(50 * kMillisecond);
@@ -277,7 +277,7 @@ TEST_CASE("a new life does not doubt itself, and an old one waits until a findin
   CHECK_FALSE(old.diagnosis.doubts({3}));
 }
 
-TEST_CASE("a new life blames a slow link on the only end that was on probation before") {
+TEST_CASE("a restarted node blames a slow link on the only end that was already on probation") {
   DiagnosedCluster cluster(5);
   cluster.views[{3}].on_probation = true;
   CHECK_FALSE(cluster.diagnosis.has_judged({2}));
@@ -308,7 +308,7 @@ TEST_CASE("a new life blames a slow link on the only end that was on probation b
   }
 }
 
-TEST_CASE("a node that keeps disappearing is on probation, for as long as it takes to span its absences") {
+TEST_CASE("a node that keeps disappearing gets ever longer probations, until it has stayed for a minute") {
   DiagnosedCluster cluster(GENERATE(3, 5));
   cluster.run(kSecond);
   for (const Duration expected : {0, 5, 10, 20}) {

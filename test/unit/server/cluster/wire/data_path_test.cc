@@ -87,7 +87,7 @@ TEST_CASE("probes that wait behind a long queue are late only if the path moves 
   CHECK(pair.one.path.current_round_trip_time(pair.now) > 9 * kSecond);
 }
 
-TEST_CASE("a range loop that lags makes a data path neither stalled nor late") {
+TEST_CASE("a lagging range loop does not make a data connection count as stalled or late") {
   ProbingPair pair;
   pair.passes = no_probe_passes;
   pair.excused = true;
@@ -107,7 +107,7 @@ TEST_CASE("the small frames of new connections do not hide an MTU black hole") {
   }
 }
 
-TEST_CASE("a connection that only one end has seen go is proven again in time") {
+TEST_CASE("a data connection that only one end has lost does not count as stalled") {
   ProbingPair pair;
   pair.two.path.record_connection_loss(pair.now, Channel::kData, pair.two.traffic);
   for (int tick = 0; tick < 100; ++tick) {
@@ -133,7 +133,7 @@ TEST_CASE("a side channel is blocked only if its connection fails while its prob
   CHECK_FALSE(pair.one.path.blocked(Channel::kLarge));
 }
 
-TEST_CASE("a distant path that moves some packets in each round trip is busy and not late") {
+TEST_CASE("missing probes on a distant connection count as late only if it moves few other bytes") {
   const bool busy = GENERATE(false, true);
   ProbingPair pair;
   pair.distance = 70 * kMillisecond;

@@ -53,7 +53,7 @@ TEST_CASE_METHOD(BundlingSender, "a full bundle leaves, and the next one begins"
   CHECK(sent[{2}] == Frames{{1, 2, 3, 4}, {5, 6, 7}});
 }
 
-TEST_CASE_METHOD(BundlingSender, "a lost connection takes the commands of its open bundle along, and no replies") {
+TEST_CASE_METHOD(BundlingSender, "a lost connection drops its unsent commands, and keeps its unsent replies") {
   add({2}, FrameKind::kCommandBundle, 1);
   add({2}, FrameKind::kReplyBundle, 2);
   add({3}, FrameKind::kCommandBundle, 3);
@@ -62,7 +62,7 @@ TEST_CASE_METHOD(BundlingSender, "a lost connection takes the commands of its op
   CHECK(sent == std::map<NodeId, Frames>{{{2}, {{2}}}, {{3}, {{3}}}});
 }
 
-TEST_CASE("a bundle that is cut short gives its whole frames") {
+TEST_CASE("a truncated bundle yields only its complete frames") {
   std::vector<std::string> frames;
   using namespace std::string_view_literals;
   for_each_bundled("\x35\x01\x00x\x05\x00yz"sv, [&](std::string_view frame) { frames.emplace_back(frame); });

@@ -73,7 +73,7 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   CHECK(HealthReport::decode(HealthReport{}.encode()) == HealthReport{});
 }
 
-TEST_CASE("a health report has its feeds with and without facts, and the worst figures of a keyspace count") {
+TEST_CASE("a health report keeps the worst figures of each feed, and round-trips with and without node facts") {
   HealthReport report = sample();
   HealthReport::Feed{"default", 7000, 100, true, false, "WRONGTYPE"}.join(report.feeds);
   HealthReport::Feed{"carts", 1, 2}.join(report.feeds);

@@ -36,7 +36,7 @@ TEST_CASE("a link is slow only if its delays are harmful and more than twice the
   CHECK(link.slow() == slow);
 }
 
-TEST_CASE("a single delay is expected again for four seconds, and a recurring one for twenty") {
+TEST_CASE("a single delay is expected to recur for four seconds, and a repeated one for twenty") {
   const uint64_t times = GENERATE(1, 3);
   constexpr Duration kDelay = 200 * kMillisecond;
   LateAnswers link;
@@ -49,7 +49,7 @@ TEST_CASE("a single delay is expected again for four seconds, and a recurring on
   CHECK(link.expected() == 0);
 }
 
-TEST_CASE("a delay is usual only if most nodes report it, and not after it has ended") {
+TEST_CASE("a delay counts as usual only while most nodes report it") {
   DelayReports reports;
   reports.run(60 * kSecond, {kSecond});
   CHECK(reports.usual.get() == 0);
@@ -60,7 +60,7 @@ TEST_CASE("a delay is usual only if most nodes report it, and not after it has e
   CHECK(reports.usual.get() == 0);
 }
 
-TEST_CASE("trouble that follows the leader is blamed on it ever more rarely") {
+TEST_CASE("each time a shared delay returns, it takes longer until a single node is blamed for it") {
   DelayReports reports;
   for (const uint64_t expected : {39, 79, 119, 159}) {
     reports.run(20 * kSecond, {kSecond, kSecond});  // The former leader still remembers its delays.
@@ -74,7 +74,7 @@ TEST_CASE("a shared delay is held for ten minutes at most") {
   CHECK(reports.seconds_until_one_node_stands_out() == 600);
 }
 
-TEST_CASE("single pauses beside a slow node neither last nor are held") {
+TEST_CASE("single pauses of other nodes do not excuse a node that is always slow") {
   DelayReports reports;
   for (int pause = 0; pause < 5; ++pause) {
     reports.run(25 * kSecond, {kSecond});

@@ -62,13 +62,13 @@ struct LinkPair {
 
 }  // namespace
 
-TEST_CASE("a dead peer is given up at the end of a short promise, a silent one after a quarter of a second") {
+TEST_CASE("a dead peer loses its lease support after 100 ms, and a silent one after 250 ms") {
   CHECK(LinkPair().until_withdrawn(true) <= 103);
   const uint64_t silent = LinkPair().until_withdrawn(false);
   CHECK((silent >= 225 && silent <= 253));
 }
 
-TEST_CASE("calm nodes hold their leases with fewer heartbeats, and are given up a little later") {
+TEST_CASE("idle nodes keep their leases with fewer heartbeats, and detect a dead peer a little later") {
   LinkPair pair;
   pair.calm = true;
   for (int i = 0; i < 1000; ++i) {
@@ -80,13 +80,13 @@ TEST_CASE("calm nodes hold their leases with fewer heartbeats, and are given up 
   CHECK((dead >= 125 && dead <= 203));
 }
 
-TEST_CASE("a peer that names no lengths gets the long promise that it counts on") {
+TEST_CASE("a peer of the first release gets the long lease promise that it expects") {
   const LinkOptions first_version{.heartbeat = 50 * kMillisecond, .short_promise = 0};
   CHECK(LinkPair(first_version).until_withdrawn(true) >= 350);
   CHECK(LinkPair(first_version).until_withdrawn(false) >= 750);
 }
 
-TEST_CASE("a peer that has stalled lately may stall for longer") {
+TEST_CASE("a peer that has stalled recently gets a longer timeout for a while") {
   LinkPair pair;
   pair.two.runs = false;
   pair.run(150 * kMillisecond);
@@ -106,7 +106,7 @@ TEST_CASE("a node does not count its own pause against its peers") {
   CHECK(pair.one.peer.granted == epoch);
 }
 
-TEST_CASE("a peer that is heard and never answers loses its support, but not before its lease has ended") {
+TEST_CASE("a peer that sends but never answers loses its support, but only after its lease has ended") {
   LinkPair pair;
   pair.two.deaf = true;
   const Instant began = pair.now;
@@ -121,7 +121,7 @@ TEST_CASE("a peer that is heard and never answers loses its support, but not bef
   CHECK((pair.one.peer.reachable && pair.two.peer.reachable && pair.one.peer.granted.value != 0));
 }
 
-TEST_CASE("missing data and a shun end support only after the lease that rests on it") {
+TEST_CASE("a peer with a stalled data connection, or a shunned one, loses its support only after its lease has ended") {
   const bool shuns = GENERATE(false, true);
   LinkPair pair;
   shuns ? pair.one.links.shun({2}, pair.now + kSecond)

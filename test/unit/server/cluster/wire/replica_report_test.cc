@@ -5,7 +5,7 @@
 using namespace cairn;
 using namespace cairn::server;
 
-TEST_CASE("a replica's report comes back from its frame, also with more behind it") {
+TEST_CASE("a replica's report round-trips through its frame, also with unknown bytes at the end") {
   const ReplicaReport report{{2}, "leader", 3, 2, 1, 10, 9, 8, {{7, 1000, 2000, 4, 3, 1, 0, "transfer", "hands over"}}};
   const std::string frame = ReportFrame{5, report}.encode();
   for (const std::string& bytes : {frame, frame + "later"}) {

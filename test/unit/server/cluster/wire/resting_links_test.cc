@@ -89,7 +89,7 @@ class LinkMesh {
 
 }  // namespace
 
-TEST_CASE("resting links carry few frames, and keep their support", "[resting]") {
+TEST_CASE("idle links in a large cluster send few heartbeats, and keep their lease support", "[resting]") {
   const Duration delay = GENERATE(0 * kMillisecond, 150 * kMillisecond);
   LinkMesh mesh(delay);
   const SupportEpoch epoch = mesh.seen(1, 2).granted;
@@ -103,7 +103,7 @@ TEST_CASE("resting links carry few frames, and keep their support", "[resting]")
   CHECK(mesh.hearers_of(2) == LinkMesh::kNodes - 1);
 }
 
-TEST_CASE("all nodes lose a silent one long before their own links would ask it", "[resting]") {
+TEST_CASE("in a large cluster all nodes detect a silent node sooner than their idle links would", "[resting]") {
   LinkMesh mesh;
   mesh.run(GENERATE(0, 400, 800) * kMillisecond);
   mesh.node(7).runs = false;
@@ -116,7 +116,7 @@ TEST_CASE("all nodes lose a silent one long before their own links would ask it"
   CHECK(mesh.hearers_of(7) == LinkMesh::kNodes - 1);
 }
 
-TEST_CASE("a cut between two nodes costs neither of them the support of the others", "[resting]") {
+TEST_CASE("a broken link between two nodes does not cost them the support of other nodes", "[resting]") {
   LinkMesh mesh;
   const SupportEpoch epoch = mesh.seen(3, 2).granted;
   mesh.cut = {{NodeId{1}, NodeId{2}}, {NodeId{2}, NodeId{1}}};
@@ -129,7 +129,7 @@ TEST_CASE("a cut between two nodes costs neither of them the support of the othe
   CHECK(mesh.seen(1, 2).granted.value != 0);
 }
 
-TEST_CASE("a link that was woken holds its promise without a break, and then rests again", "[resting]") {
+TEST_CASE("an idle link that is woken holds its lease without a break, and then becomes idle again", "[resting]") {
   LinkMesh mesh;
   const auto lapses_within = [&](Duration time) {
     bool lapsed = false;
@@ -143,7 +143,7 @@ TEST_CASE("a link that was woken holds its promise without a break, and then res
   CHECK(lapses_within(kSecond));
 }
 
-TEST_CASE("resting links tell at once of slow flushes and of a standstill", "[resting]") {
+TEST_CASE("idle links report slow flushes and a stalled node at once", "[resting]") {
   LinkMesh mesh;
   mesh.node(2).write_delay_ps = 500;
   mesh.node(3).healthy = false;

@@ -56,7 +56,8 @@ TEST_CASE("only a cluster of two zones has a primary", "[zones]") {
   CHECK_FALSE(TwoZones(joining, true).quotas().applies());
 }
 
-TEST_CASE("a primary that commits alone also elects alone", "[zones]") {
+TEST_CASE("the primary zone gets enough replicas to commit and elect alone, unless replication is synchronous",
+          "[zones]") {
   const auto [replicas, accept, in_primary, is_synchronous] =
       GENERATE(table<uint32_t, uint32_t, uint32_t, bool>({{1, 0, 0, false},
                                                           {2, 0, 1, true},
@@ -135,7 +136,7 @@ TEST_CASE("a recovery waits while the vote of a moving range passes between two 
   CHECK(sharding::nodes_of(change.ranges.at(moving.id).value().order.members) == std::vector{NodeId{4}});
 }
 
-TEST_CASE("a recovery fills the keys between current ranges from the newest outdated rows", "[zones]") {
+TEST_CASE("a recovery fills the slots between current ranges from the newest outdated replica", "[zones]") {
   using State = SurvivingReplica::State;
   Directory directory = directory_with_zones({"west", "west", "east", "east", "east"});
   const auto range = [](uint64_t id, uint32_t first_slot, uint32_t last_slot, uint64_t generation) {

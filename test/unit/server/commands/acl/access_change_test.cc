@@ -27,7 +27,7 @@ std::string verdict_on(const AccessSettings& before, const AccessSettings& after
   return judged ? join_with_spaces(*judged) : "refused: " + judged.error().message;
 }
 
-TEST_CASE("a door opens only for who asks for it, and he is told") {
+TEST_CASE("a change that removes a protection is refused unless it asks for that explicitly") {
   const NodeLocks none, password{.requirepass = "a"}, token{.admin_token = true};
   const UserTable fresh, nopass = with_rules(fresh, "default", "nopass"), off = with_rules(fresh, "default", "off");
   CHECK(verdict_on({fresh, password}, {nopass, password}).starts_with("refused: the user `default`"));
@@ -62,7 +62,7 @@ TEST_CASE("no change takes the last login of the last admin") {
   CHECK(verdict_on({bare, certificates}, {bare, none}).contains("neither an admin"));
 }
 
-TEST_CASE("a key without effect is refused to a request, and named after a reload") {
+TEST_CASE("a setting without effect is refused in a request, and reported after a reload") {
   const UserTable fresh, stored = with_rules(fresh, "default", "resetpass >a");
   const NodeLocks old{.requirepass = "a"}, next{.requirepass = "b"}, asks{.asks_client_certificates = true};
   const Intent sets{.keys = {"requirepass", "client.tls_auth"}};

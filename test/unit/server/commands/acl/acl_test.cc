@@ -36,7 +36,7 @@ struct IndexScene final : AccessContext {
   uint32_t database_of(std::string_view key) const override { return key.starts_with("far") ? 7 : 0; }
 };
 
-TEST_CASE("a user prints the rules that still count") {
+TEST_CASE("a user's rules are printed without those that later rules override") {
   const auto printed = [](std::string_view rules) { return join_with_spaces(user_with(rules).to_rule_strings({})); };
   CHECK(printed("on +get -get +set") == "on resetchannels -@all +set");
   CHECK(printed("+@all +get -config|set +config") == "off resetchannels +@all");
@@ -89,7 +89,7 @@ TEST_CASE("a command needs every database that it uses") {
 }
 
 // A new command joins by itself.
-TEST_CASE("every command that reaches rows is held by keys or by a database") {
+TEST_CASE("every command that reads or writes data needs a key or database permission") {
   for (const Invocation& command : with_subcommands(command_table())) {
     const CommandSpec& spec = *command.spec;
     if (spec.place == CommandPlace::kConnection || spec.place == CommandPlace::kHome || has_subcommands(spec)) continue;
@@ -101,7 +101,7 @@ TEST_CASE("every command that reaches rows is held by keys or by a database") {
   }
 }
 
-TEST_CASE("default takes the node's passwords until a rule ends them") {
+TEST_CASE("the default user accepts the node's passwords until a rule resets them or turns the user off") {
   const auto takes = [](std::string_view rules, std::string_view password, NodePasswords node) {
     return user_with(rules, User::make_initial_default_user())
         .accepts_password_hash(sha256_hex_of_secret(password), node);
@@ -115,7 +115,7 @@ TEST_CASE("default takes the node's passwords until a rule ends them") {
   CHECK_FALSE(takes("off", "one", {"one"}));
 }
 
-TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces") {
+TEST_CASE("only an admin may change a user with a role, and a deleted keyspace leaves the db= rules") {
   UserTable table;
   table.next_version();
   table.put({.name = "root", .role = Role::kAdmin});
@@ -130,7 +130,7 @@ TEST_CASE("the table guards roles, and forgets the numbers of deleted keyspaces"
   CHECK(table.find("root")->selectors.front().database_rule_string() == "db=1");
 }
 
-TEST_CASE("a rule may name what only Redis and Valkey have, and gives nothing by it") {
+TEST_CASE("a rule may name a command that only Redis or Valkey has, and grants nothing by it") {
   const std::string rules = "+psync +debug|sleep +cluster|reset +@topk +cf.add +commandlog|get";
   CHECK(join_with_spaces(user_with(rules).to_rule_strings({})) == "off resetchannels -@all " + rules);
   CHECK(denied(rules, "CLUSTER INFO") == "command cluster|info");
@@ -147,7 +147,7 @@ TEST_CASE("a slip in the name of a JSON command is refused, unless a build witho
   CHECK(denied("~* +@all -@json", "JSON.GET k") == "command json.get");
 }
 
-TEST_CASE("an absent index is unknown to who may run the command") {
+TEST_CASE("a user who may run FT.INFO gets the usual error for an absent index, and others get NOPERM") {
   struct NoIndexes final : AccessContext {
     NoIndexes() : AccessContext(0) {}
     bool knows_index(std::string_view /*name*/) const override { return false; }
@@ -163,7 +163,7 @@ TEST_CASE("an absent index is unknown to who may run the command") {
   CHECK(reply("+@all ~*").empty());
 }
 
-TEST_CASE("a changed row shares the users that have not changed") {
+TEST_CASE("decoding a changed user table reuses the objects of unchanged users") {
   UserTable before;
   before.next_version();
   for (const char* name : {"a", "b"})

@@ -271,7 +271,7 @@ TEST_CASE("a small change of a large document writes little, and a read of one i
   CHECK(test::rows_of(h) < rows + 60);  // Runs that split in the middle stay at least half full.
 }
 
-TEST_CASE("a document is a key like any other") {
+TEST_CASE("a JSON document supports DUMP, RESTORE, COPY, RENAME, expiry and DEL") {
   SessionHarness h;
   h.sink.is_whole = true;
   const std::string text = "[" + repeated(R"({"a":"0123456789"},)", 500) + "0]";

@@ -131,7 +131,7 @@ TEST_CASE("FT.INFO has the shapes that clients read") {
             .contains("attributes [[identifier a attribute b type TAG SEPARATOR , SORTABLE]]"));
 }
 
-TEST_CASE("a field from before kIndexOptionsLevel keeps its way to compare several values") {
+TEST_CASE("an index field from before kIndexOptionsLevel keeps its old JSONPath comparison of several values") {
   Definition index = created(R"(ON JSON SCHEMA $[?(@.t[*]=="x")].n AS n TAG $[?(@.t[0]=="x")].n AS m TAG)").value();
   TestHash document = TestHash::of_json("a", R"([{"n":"one","t":["x"]},{"n":"two","t":["y","x"]}])");
   CHECK(extract_document_terms(*Definition::decode(index.encode()), document).terms ==
@@ -145,7 +145,7 @@ TEST_CASE("a field from before kIndexOptionsLevel keeps its way to compare sever
         std::vector{"\0\1one"s, "\1\1one"s, "\2\1two"s});
 }
 
-TEST_CASE_METHOD(Shop, "the terms of a document keep their bytes") {
+TEST_CASE_METHOD(Shop, "the index terms of a document have fixed bytes") {
   CHECK(extract_document_terms(index, hashes[1]).terms ==
         std::vector{"\0\1red"s, "\1\1red"s, "\2\1\x80\0\0\0\0\0\0\0"s,
                     number_term(3, GeoPoint{2.35, 48.86}.to_zset_score()), "\4\1brown"s, "\4\1fox"s, "\4\1ärger"s,
@@ -218,7 +218,7 @@ TEST_CASE("a definition with JSON, a filter and a vector is stored as it was") {
     REQUIRE(!Definition::decode(index.encode().substr(0, bytes)));
 }
 
-TEST_CASE_METHOD(Shop, "a query leaves out the documents that the index does") {
+TEST_CASE_METHOD(Shop, "documents beyond the index limits are left out of query results") {
   std::string words;
   for (size_t word = 1; word < kTermsMax; ++word) words += fmt::format("w{} ", word);
   const std::string long_tag = repeated_text("x", 300);
@@ -281,7 +281,7 @@ TEST_CASE_METHOD(Shop, "each clause of a query finds its documents") {
           {"*;INKEYS;3;d;a;d", "[2 a d]"}});
 }
 
-TEST_CASE_METHOD(Shop, "equalities need single terms of the index") {
+TEST_CASE_METHOD(Shop, "an equality in a query is looked up as a single term, and a range as an interval") {
   const auto question = parsed("EXPLAIN", "(@n:[5 5] (@n==5 @t:{x})) @n:[5] @w:fox -(@n>1 | @v:\"b c*\")").value();
   REQUIRE(question->lookup().kind == Lookup::Kind::kEach);
   CHECK(std::ranges::count(question->lookup().parts, Lookup::Kind::kTerm, &Lookup::kind) == 5);
@@ -333,7 +333,7 @@ TEST_CASE_METHOD(Shop, "FT.AGGREGATE runs its steps in order") {
   CHECK(ask("AGGREGATE", "*;GROUPBY;0;REDUCE;STDDEV;1;n;AS;d;REDUCE;SUM;1;o;AS;s") == "[1 [d 1 s 0.1]]");
 }
 
-TEST_CASE_METHOD(Shop, "expressions compute, and give nothing for what is missing") {
+TEST_CASE_METHOD(Shop, "FT.AGGREGATE expressions compute the expected values, and give nil for missing fields") {
   for (const auto& [expression, value] :
        Cases{{"1 + 2 * 3 - 4 / 8 - 7 % 4", "3.5"},
              {"-2 ^ 2 + 2 ^ 3 ^ 2", "508"},
@@ -429,7 +429,7 @@ struct Chance final : Random {
   }
 };
 
-TEST_CASE_METHOD(Shop, "the index names every hit, and no reply depends on the pages") {
+TEST_CASE_METHOD(Shop, "random queries give the same reply for any page size and order of documents") {
   Chance random;
   hashes.clear();
   while (hashes.size() < 40) hashes.push_back(random.hash(hashes.size()));

@@ -27,7 +27,7 @@ void set_ranges(SizeBalance& balance, const SizeLimit& limit, const std::vector<
 
 uint64_t numbered_hash(uint64_t number) { return hash64(std::to_string(number)); }
 
-TEST_CASE("a node evicts its share of the excess, and no more until it hears of the others") {
+TEST_CASE("a node evicts its share of the excess, and no more until other nodes report again") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(1000), sized_range(3000, SizeLeader::kPeer)});
   CHECK(balance.own_excess() == 201);
@@ -39,14 +39,14 @@ TEST_CASE("a node evicts its share of the excess, and no more until it hears of 
   CHECK(balance.own_excess() == 126);
 }
 
-TEST_CASE("the old size of a silent leader costs the others no keys") {
+TEST_CASE("the last reported size of a silent leader causes no evictions on other nodes") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(1500), sized_range(90'000, SizeLeader::kSilent)});
   CHECK(balance.own_excess() == 0);
   CHECK(balance.can_admit_writes());
 }
 
-TEST_CASE("writes that are not weighed yet make others wait, and evict nothing") {
+TEST_CASE("writes whose size is not measured yet delay further writes, and cause no eviction") {
   SizeBalance balance;
   set_ranges(balance, kLruLimit, {sized_range(3000)});
   balance.record_written_bytes(300);
@@ -81,7 +81,7 @@ TEST_CASE("a keyspace is full only if no range has a key that the policy may evi
   CHECK_FALSE(balance.can_admit_writes());
 }
 
-TEST_CASE("the pieces of unfinished writes fill no keyspace that may evict all keys") {
+TEST_CASE("chunks of unfinished writes make a keyspace full only under a volatile policy") {
   SizeBalance balance;
   const EvictionPolicy policy = GENERATE(EvictionPolicy::kAllKeysLru, EvictionPolicy::kVolatileLru);
   SizeBalance::Range pieces = sized_range(4000);
@@ -135,7 +135,7 @@ TEST_CASE("the counter of uses rises as in Redis, and falls by one each idle min
   CHECK(frequency() == counted - 3);
 }
 
-TEST_CASE("each policy ranks first the key that it would lose most easily") {
+TEST_CASE("each eviction policy ranks its preferred victim highest") {
   using enum EvictionPolicy;
   CHECK(eviction_rank(kAllKeysLru, {2000, 200}, 0, 0) > eviction_rank(kAllKeysLru, {1000, 5}, 0, 9));
   CHECK(eviction_rank(kVolatileLfu, {0, 5}, 1, 0) > eviction_rank(kVolatileLfu, {90'000, 6}, 1, 9));
@@ -148,7 +148,7 @@ TEST_CASE("each policy ranks first the key that it would lose most easily") {
   CHECK((sample.front().rank == 12 && sample.back().rank == 16));
 }
 
-TEST_CASE("a stretch of good keys loses none while worse keys lie elsewhere") {
+TEST_CASE("a run of frequently used keys loses none while colder keys exist elsewhere") {
   constexpr uint64_t kKeys = 20'000;
   const uint64_t good_keys = GENERATE(1000U, 15'000U);
   const std::array ranges{VictimWalk::Range{{1}, kKeys}};
@@ -174,7 +174,7 @@ TEST_CASE("a stretch of good keys loses none while worse keys lie elsewhere") {
   CHECK(victims > kKeys / 10);
 }
 
-TEST_CASE("a node with only good keys leaves the excess to the others") {
+TEST_CASE("a node with only hot keys leaves the eviction to nodes with colder ones") {
   const NodeRanks good{1000, {40, 30, 20, 10}}, bad{1000, {900, 800, 700, 600}};
   SizeBalance balance;
   for (const bool is_good : {true, false}) {
@@ -214,7 +214,7 @@ TEST_CASE("the list of expiring keys follows writes and deletions, and gives up 
   CHECK((keys.size() == 0 && !keys.is_complete()));
 }
 
-TEST_CASE("a size limit, its changes and the sizes of ranges are read back") {
+TEST_CASE("a size limit, its changes and the sizes of ranges round-trip through their encodings") {
   KeyspaceRecord record{.strategy = {}};
   const std::string without = record.encode();
   record.limit = {1U << 30U, EvictionPolicy::kVolatileTtl};

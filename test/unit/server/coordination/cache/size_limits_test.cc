@@ -14,7 +14,7 @@ struct LimitedKeyspace : test::QuietRange {
         }) {}
 };
 
-TEST_CASE_METHOD(LimitedKeyspace, "a split costs a keyspace below its limit no key") {
+TEST_CASE_METHOD(LimitedKeyspace, "a split evicts no key from a keyspace that is below its limit") {
   constexpr int kKeys = 80;
   Session& session = client(*nodes[GENERATE(0U, 1U, 2U)]);
   REQUIRE(ask(session, {"CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "allkeys-lru"}) == "+OK\r\n");

@@ -19,7 +19,7 @@ struct OneCopyEach : test::QuietRange {
   Session& session = client(*nodes[0]);
 };
 
-TEST_CASE("an error of a part says that nothing was applied only if that is true") {
+TEST_CASE("a command on many ranges reports \"not applied\" only if no part can have been applied") {
   const std::string down = "-CLUSTERDOWN no leader; the command was not applied\r\n", unknown = "-INDETERMINATE x\r\n";
   CHECK(error_of_parts(down, false) == down);
   CHECK(error_of_parts(unknown, true) == unknown);
@@ -30,7 +30,7 @@ TEST_CASE("an error of a part says that nothing was applied only if that is true
   CHECK(outcome_of(error_of_parts("-MISCONF full\r\n", true)) == Outcome::kUnknown);
 }
 
-TEST_CASE_METHOD(OneCopyEach, "a write on many ranges admits that some of them have done their part") {
+TEST_CASE_METHOD(OneCopyEach, "a write on many ranges gets INDETERMINATE if one range is unavailable") {
   nodes[0]->node->data_plane().router().hub().settings.cross_range_parts = true;
   for (int key = 0; key < 40; ++key) REQUIRE(ask(session, {"SET", std::to_string(key), "v"}) == "+OK\r\n");
   cut_off(*nodes[2]);
@@ -59,7 +59,7 @@ TEST_CASE_METHOD(OneCopyEach, "no node takes a command for an ordered keyspace t
   }
 }
 
-TEST_CASE_METHOD(OneCopyEach, "a replica holds no key of another keyspace, and group 0 holds none of a client") {
+TEST_CASE_METHOD(OneCopyEach, "a key is within the bounds of its own range only, and not of the system range") {
   const std::array<std::string_view, 3> argv{"SET", "k", "v"};
   const CommandCall call{find_command("SET"), argv, {{}, sharding::key_slot("k")}, 2, {}};
   for (const auto& [id, replica] : nodes[0]->node->replicas()) CHECK(is_within_bounds(*replica, call) == (id == range));

@@ -50,7 +50,9 @@ TEST_CASE_METHOD(ImpatientCluster, "a forwarded command waits as long as the que
   CHECK(replies(waiter, 1)[0] == ":2\r\n");
 }
 
-TEST_CASE_METHOD(ImpatientCluster, "a transaction keeps its place in the queue of a key, and its other locks") {
+TEST_CASE_METHOD(
+    ImpatientCluster,
+    "a cross-range transaction that waits for a busy key keeps its place in the queue and its other locks") {
   const std::string busy = GENERATE("a", "b");
   Session &script = client(leader_of(busy)), &later = client(leader_of(busy));
   Session& across = client(*nodes.at(GENERATE(0U, 1U, 2U)));
@@ -66,7 +68,8 @@ TEST_CASE_METHOD(ImpatientCluster, "a transaction keeps its place in the queue o
   CHECK(replies(later, 1)[0] == test::bulk("first"));
 }
 
-TEST_CASE_METHOD(ImpatientCluster, "a client that has been blocked on two slots for long outlasts a transfer") {
+TEST_CASE_METHOD(ImpatientCluster,
+                 "a client that has been blocked on two slots for long is still served after a leadership transfer") {
   test::HarnessNode &first = leader_of("a"), &heir = beside_leader_of("a");
   Session& waiter = client(heir);
   send(waiter, {{"BLPOP", "a", "b", "0"}});
@@ -108,7 +111,8 @@ TEST_CASE_METHOD(ImpatientCluster, "commands behind a script that leaves its slo
   CHECK(replies(session, 3) == Words{":2\r\n", ":3\r\n", ":4\r\n"});
 }
 
-TEST_CASE_METHOD(ImpatientCluster, "a transaction that its client has given up replaces no newer write") {
+TEST_CASE_METHOD(ImpatientCluster,
+                 "a waiting transaction whose client has disconnected does not overwrite a newer write") {
   const std::string busy = GENERATE("a", "b"), other = busy == "a" ? "b" : "a";
   Session &closing = client(beside_leader_of(busy)), &again = client(beside_leader_of(busy));
   h.background_hangs = true;
@@ -137,7 +141,8 @@ TEST_CASE_METHOD(ImpatientCluster, "a leader that has stood still runs a forward
   CHECK(last_reply(reader, {{"GET", "a"}}) == test::bulk(runs ? "second" : "first"));
 }
 
-TEST_CASE_METHOD(ImpatientCluster, "no DEL overtakes a write that asks for its unique value") {
+TEST_CASE_METHOD(ImpatientCluster,
+                 "a pipelined DEL does not overtake an earlier write that needs the unique value it would free") {
   create_unique_index();
   const std::string dump = dump_of_mail("ada");
   Session& session = client(*nodes.at(GENERATE(0U, 1U, 2U)));

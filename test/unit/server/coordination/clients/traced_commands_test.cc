@@ -27,7 +27,7 @@ TEST_CASE_METHOD(QuietRange, "no invalidation passes a reply that waits for the 
   CHECK(got.find("invalidate\r\n*1\r\n$1\r\nk\r\n", got.find("$3\r\nold\r\n")) != std::string::npos);
 }
 
-TEST_CASE_METHOD(QuietRange, "traces tell their entries however many of them a dead follower has missed") {
+TEST_CASE_METHOD(QuietRange, "traces report their commit although a dead follower has missed many traced entries") {
   constexpr size_t kClients = 30;
   std::vector<Session*> sessions;
   for (size_t i = 0; i < kClients; ++i) sessions.push_back(&client(leader()));

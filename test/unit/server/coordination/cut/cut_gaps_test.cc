@@ -48,7 +48,7 @@ struct FrailKeyspace : UnwellNodes {
   }
 };
 
-TEST_CASE("a snapshot names the replicas that may have acknowledged writes alone") {
+TEST_CASE("a cluster snapshot names the absent replicas that may have acknowledged writes alone") {
   FrailKeyspace c(GENERATE(server::Replication{.protocol = consensus::Protocol::kQuorum, .sloppy = true},
                            server::Replication{.protocol = consensus::Protocol::kQuorum, .write_quorum = 1}),
                   3);
@@ -59,7 +59,7 @@ TEST_CASE("a snapshot names the replicas that may have acknowledged writes alone
   CHECK((gap.missing_ranges.empty() && gap.absent_nodes == std::vector{dead}));
 }
 
-TEST_CASE("a snapshot leaves out unavailable ranges only where it is allowed to") {
+TEST_CASE("a cluster snapshot leaves out unavailable ranges only if its scope allows that") {
   using Gaps = FrailKeyspace::Gaps;
   FrailKeyspace c({.protocol = GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kQuorum)}, 1);
   c.stop(c.nodes[2]);
@@ -77,7 +77,7 @@ TEST_CASE("a snapshot leaves out ranges that have a majority but cannot commit")
   CHECK(c.gap_of_next_cut().missing_ranges.size() == FrailKeyspace::kRanges);
 }
 
-TEST_CASE("a transaction that a dead range has to decide does not stop a snapshot") {
+TEST_CASE("a transaction whose deciding range is dead does not block a cluster snapshot") {
   FrailKeyspace c({.protocol = consensus::Protocol::kRaft}, 1);
   UnwellNode& dying = c.nodes[2];
   REQUIRE(c.ask(dying, {"SELECT", "1"}) == "+OK\r\n");

@@ -45,7 +45,8 @@ TEST_CASE_METHOD(FailingRanges, "a snapshot asks a range again when its majority
   CHECK_FALSE(stalled.gives_up(kFirst, false, now));
 }
 
-TEST_CASE_METHOD(FailingRanges, "a snapshot leaves out a range with a transaction only beside an unavailable one") {
+TEST_CASE_METHOD(FailingRanges,
+                 "a snapshot skips a range that a transaction holds only if another range is unavailable") {
   fail_for(14 * kSecond, kFirst, Cause::kHeldByTransaction);
   CHECK_FALSE(stalled.gives_up(kFirst, true, now));
   fail_for(StalledRanges::kWithoutMajority, kSecondRange, Cause::kNoLeader);

@@ -45,7 +45,7 @@ struct Indexed : test::QuietRange {
   }
 };
 
-TEST_CASE_METHOD(Indexed, "a write that brings a global term is not overtaken on its key") {
+TEST_CASE_METHOD(Indexed, "later commands on a key do not overtake a write that changes a global index") {
   Session& session = any_client();
   create(session, {"SCOPE", "GLOBAL"}, {"n", "NUMERIC"});
   Commands commands;
@@ -151,7 +151,7 @@ TEST_CASE_METHOD(Indexed, "a backfill takes short steps only beside clients, and
   CHECK(last_reply(session, {count("@n:[1 1]")}) == total(kDocuments));
 }
 
-TEST_CASE_METHOD(Indexed, "an index row is no change of a watched key") {
+TEST_CASE_METHOD(Indexed, "updating an asynchronous index does not fail a WATCH of the document") {
   Session &session = any_client(), &other = client(*nodes[0]);
   create(session, {"SCOPE", "GLOBAL", "ASYNC"}, {"t", "TAG"});
   pipeline(other, {{"HSET", "d1", "t", "a"}});

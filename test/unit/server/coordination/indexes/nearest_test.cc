@@ -30,7 +30,7 @@ search::Definition index_of(const std::string& attributes) {
   return search::parse_definition(search::split_at(words, ' ')).value();
 }
 
-TEST_CASE("the codes of a vector bound its distance") {
+TEST_CASE("the quantized codes of a vector give correct bounds on its distance") {
   const std::string metric = GENERATE("L2", "IP", "COSINE");
   const size_t dimensions = GENERATE(1U, 3U, 17U, 384U, 32'768U);
   const search::Definition index =
@@ -63,7 +63,7 @@ TEST_CASE("the codes of a vector bound its distance") {
   }
 }
 
-TEST_CASE("packed vectors keep within the memory budget, and give way") {
+TEST_CASE("packed vectors stay within the memory budget, and are evicted under pressure") {
   const auto budget = std::make_shared<MemoryBudget>(4U << 20);
   const search::Definition index = index_of("TYPE FLOAT32 DIM 512 DISTANCE_METRIC L2");
   SeededRandom random(1);

@@ -86,7 +86,7 @@ TEST_CASE_METHOD(NodesWithoutUsers, "without acl.max_staleness, an isolated node
   CHECK_THAT(ask(third, {"CLIENT", "LIST"}, kMillisecond), Catch::StartsWith("$"));
 }
 
-TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster means that no node is open any more") {
+TEST_CASE_METHOD(NodesWithoutUsers, "setting the first password answers OK only after every node requires a login") {
   const std::vector<std::string> close{"ACL", "SETUSER", "default", "resetpass", ">secret"};
   SECTION("with all nodes") {
     CHECK(ask(first, close) == "+OK\r\n");
@@ -107,7 +107,9 @@ TEST_CASE_METHOD(NodesWithoutUsers, "OK for the change that closes a cluster mea
   }
 }
 
-TEST_CASE_METHOD(NodesWithoutUsers, "the cluster remembers a node that may be open until that node requires a login") {
+TEST_CASE_METHOD(
+    NodesWithoutUsers,
+    "setting the first password stays INDETERMINATE, across restarts and retries, until an isolated node has it") {
   const std::vector<std::string> close{"ACL", "SETUSER", "default", "resetpass", ">secret"};
   isolate_third_node();
   h.run_for(5 * kSecond);

@@ -109,7 +109,7 @@ TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and a
   CHECK(take(listener).empty());
 }
 
-TEST_CASE_METHOD(Listening, "the publisher of a message that has arrived never hears that nothing has happened") {
+TEST_CASE_METHOD(Listening, "a PUBLISH that was delivered but lost its reply gets INDETERMINATE, not a refusal") {
   Session &listener = subscriber(far), &publisher = client(near);
   cut(home, near);
   publisher.on_input("PUBLISH c once\r\n");
@@ -154,14 +154,15 @@ TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgott
   CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":2\r\n"));
 }
 
-TEST_CASE_METHOD(Listening, "a cache is dropped within a second when its node hears nothing of a leader") {
+TEST_CASE_METHOD(Listening, "a tracking client's cache is invalidated within a second when its node is cut off") {
   Session& reader = caching(far);
   isolate(far);
   h.run_for(800 * kMillisecond);
   CHECK(take(reader).starts_with(kAllInvalid));
 }
 
-TEST_CASE_METHOD(Listening, "an invalidation passes late replies, but not the one that it concerns") {
+TEST_CASE_METHOD(Listening,
+                 "an invalidation overtakes unrelated delayed replies, but not the read that it invalidates") {
   Session &reader = caching(leader_of("{}")), &writer = client(leader_of("{}"));
   const std::string invalid = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$2\r\n{}\r\n";
   reader.on_input("WAIT 9 100\r\n");

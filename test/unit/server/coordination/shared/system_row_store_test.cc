@@ -9,7 +9,7 @@
 namespace cairn::server {
 namespace {
 
-TEST_CASE("a lone node that renews its lease replaces no value under the caller that asks for it") {
+TEST_CASE("a single node renews its lease on shared values asynchronously, so they do not change under the caller") {
   using Currency = ClusterWideValues::Currency;
   test::NodeHarness h;
   NodeOptions options = test::NodeHarness::options("one");
@@ -27,7 +27,7 @@ TEST_CASE("a lone node that renews its lease replaces no value under the caller 
   CHECK(hub.keyspaces.imports.empty());
 }
 
-TEST_CASE_METHOD(test::NodeCluster, "an import writes across ranges after it has rested") {
+TEST_CASE_METHOD(test::NodeCluster, "an import that has been idle can still write across ranges") {
   Session& importer = client(*nodes[GENERATE(0U, 1U)]);
   REQUIRE(ask(importer, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");
   h.run_for(3 * kSecond);

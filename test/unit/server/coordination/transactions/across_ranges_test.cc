@@ -65,7 +65,8 @@ TEST_CASE_METHOD(SeveralRanges, "MSETs with many keys that overlap in a chain co
   CHECK(last_reply(*sessions[0], {{"MGET", "99", "100", "300"}}) == "*3\r\n" + bulk("0") + bulk("100") + bulk("300"));
 }
 
-TEST_CASE_METHOD(SeveralRanges, "a script that leaves its slot for the first time is not overtaken on its key") {
+TEST_CASE_METHOD(SeveralRanges,
+                 "later commands on its key do not overtake a script that unexpectedly leaves its slot") {
   Session& session = any_client();
   const std::string work = GENERATE("", "for i = 1, 4e5 do end");
   REQUIRE(last_reply(session, {sometimes_leaving("", work)}) == "$-1\r\n");
@@ -86,7 +87,9 @@ TEST_CASE_METHOD(SeveralRanges, "a script that leaves its slot keeps the consist
   CHECK_THAT(replies(session, 2, 60 * kSecond)[0], Catch::Contains("durability"));
 }
 
-TEST_CASE_METHOD(SeveralRanges, "a decision that outlasts its leader is no success while it lacks a demanded copy") {
+TEST_CASE_METHOD(
+    SeveralRanges,
+    "a transaction with durability all is INDETERMINATE if its leader changes while a replica lacks the decision") {
   test::HarnessNode &origin = leader_of("a"), &heir = leader_of("b");
   REQUIRE(&origin != &heir);
   test::HarnessNode& behind = **std::ranges::find_if(nodes, [&](auto* n) { return n != &origin && n != &heir; });
@@ -111,7 +114,8 @@ TEST_CASE_METHOD(SeveralRanges, "a decision that outlasts its leader is no succe
 }
 
 // An attempt asserts that nobody on the loop looks at an evaluation which a background thread has.
-TEST_CASE_METHOD(SeveralRanges, "a script that loses its locks begins again while its cancelled run is not over") {
+TEST_CASE_METHOD(SeveralRanges,
+                 "a script that loses its locks is retried, and applied once, while its cancelled run is still going") {
   test::HarnessNode& origin = leader_of("b");
   test::HarnessNode& lost = leader_of("a");
   REQUIRE(&origin != &lost);
@@ -217,7 +221,9 @@ TEST_CASE_METHOD(SeveralRanges, "one SCAN in a script locks only the range of it
   CHECK(replies(other, 1)[0] == "+OK\r\n");
 }
 
-TEST_CASE_METHOD(SeveralRanges, "a script waits for each key of a chain, and still guesses the keys that it can") {
+TEST_CASE_METHOD(
+    SeveralRanges,
+    "a script that follows a chain of keys takes one round per link, and fetches independent keys together") {
   Session& session = any_client();
   make_chain(session, 300, "end");
   const uint64_t asked = leader_evaluations();
@@ -229,7 +235,7 @@ TEST_CASE_METHOD(SeveralRanges, "a script waits for each key of a chain, and sti
   CHECK(leader_evaluations() - before < 50);
 }
 
-TEST_CASE_METHOD(SeveralRanges, "more scripts than there are coroutines all come to their end") {
+TEST_CASE_METHOD(SeveralRanges, "all scripts finish although there are more of them than coroutines") {
   make_chain(client(*nodes[0]), 20, "end");
   Words script = behind_chain(20, "return k");
   script[0] = "EVAL_RO";
@@ -266,7 +272,7 @@ TEST_CASE_METHOD(SeveralRanges, "a script that waits for rows ends by SCRIPT KIL
   SECTION("the node stops") {}  // A coroutine asserts that its body has returned before it is destroyed.
 }
 
-TEST_CASE_METHOD(SeveralRanges, "the time of a script rises with the keys that it waits for, and a living key stays") {
+TEST_CASE_METHOD(SeveralRanges, "a script that waits for keys sees a consistent time, also if keys expire meanwhile") {
   Session &session = client(*nodes[0]), &other = client(*nodes[1]);
   make_chain(session, 5, "series");
   REQUIRE(last_reply(other, {{"SET", "brief", "1", "PX", "500"}, {"SET", "late", "1", "PX", "900"}}) == "+OK\r\n");
@@ -346,7 +352,7 @@ TEST_CASE_METHOD(SeveralRanges, "a subscriber gets rename_from before rename_to"
   CHECK_THAT(events[1], Catch::EndsWith("rename_to\r\n" + bulk("b")));
 }
 
-TEST_CASE_METHOD(SeveralRanges, "no rule of time series spans two slots") {
+TEST_CASE_METHOD(SeveralRanges, "a compaction rule of time series cannot span two slots, also not through RENAME") {
   Session& session = client(*nodes[0]);
   pipeline(session, {{"TS.CREATE", "a"}, {"TS.CREATE", "b"}, {"TS.CREATE", "{a}sum"}});
   CHECK_THAT(last_reply(session, {{"TS.CREATERULE", "a", "b", "AGGREGATION", "sum", "10"}}),
@@ -356,7 +362,7 @@ TEST_CASE_METHOD(SeveralRanges, "no rule of time series spans two slots") {
   CHECK(last_reply(session, {{"RENAME", "b", "c"}}) == "+OK\r\n");
 }
 
-TEST_CASE_METHOD(SeveralRanges, "cluster.cross_range: parts refuses keys of two slots, but for MGET and its kin") {
+TEST_CASE_METHOD(SeveralRanges, "with `cluster.cross_range: parts`, MSET across slots is refused and MGET works") {
   nodes[0]->node->data_plane().router().hub().settings.cross_range_parts = true;
   const Words got = pipeline(client(*nodes[0]), {{"MSET", "a", "1", "b", "2"}, {"SET", "a", "1"}, {"MGET", "a", "b"}});
   CHECK_THAT(got[0], Catch::StartsWith("-CROSSSLOT"));
@@ -401,7 +407,7 @@ TEST_CASE_METHOD(SeveralRanges, "a row that a transaction changes many times cou
   CHECK(last_reply(session, {{"HGET", "a", "n"}}) == bulk("11000"));
 }
 
-TEST_CASE_METHOD(SeveralRanges, "a command of a healthy node waits for no lock or intent of a slow node") {
+TEST_CASE_METHOD(SeveralRanges, "a read on a healthy node is not delayed by the locks of a slow node's transaction") {
   test::HarnessNode &healthy = *nodes[0], &slow = *nodes[2];
   h.distances[slow.options.addresses.peer] = 150 * kMillisecond;
   h.run_for(10 * kSecond);

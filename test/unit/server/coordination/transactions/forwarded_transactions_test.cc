@@ -69,7 +69,9 @@ struct GatheredLeaders : test::QuietRange {
   test::HarnessNode &coordinator = *nodes[0], &origin = *nodes[1], &third = *nodes[2];
 };
 
-TEST_CASE_METHOD(GatheredLeaders, "the node that leads all ranges coordinates, and no other") {
+TEST_CASE_METHOD(
+    GatheredLeaders,
+    "a transaction is coordinated by the node that leads all its ranges, and otherwise by the client's node") {
   Session& session = client(origin);
   CHECK(last_reply(session, {increment("a")}) == both(1));
   CHECK(last_reply(session, {{"SUNION", "s", "t", "u"}}) == "*0\r\n");
@@ -89,7 +91,8 @@ TEST_CASE_METHOD(GatheredLeaders, "a forwarded pipeline keeps its order and its 
   CHECK(metrics(coordinator).groups.get() == 2);
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "the users of a hot key share commits on one node, wherever its ranges are led") {
+TEST_CASE_METHOD(GatheredLeaders,
+                 "transactions on a hot key share commits on one node, wherever their ranges are led") {
   if (GENERATE(false, true)) move_leader(range_of("b"), third);
   h.frame_delay = kMillisecond;
   std::vector<Session*> sessions;
@@ -185,7 +188,7 @@ TEST_CASE_METHOD(GatheredLeaders, "a forwarded transaction that waits ends with 
   CHECK(last_reply(client(third), {increment("b")}) == both(1));
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "a client whose forwarded attempt found nothing is woken by a push") {
+TEST_CASE_METHOD(GatheredLeaders, "a blocking pop that was forwarded and found nothing is woken by a later push") {
   Session& session = client(origin);
   send(session, {{"BRPOP", "a", "b", "0"}});
   h.run_for(100 * kMillisecond);
@@ -237,7 +240,7 @@ TEST_CASE_METHOD(GatheredLeaders, "unrelated MSETs share commits on a busy node,
 }
 
 TEST_CASE_METHOD(GatheredLeaders,
-                 "those who wait behind different members of a mixed group do not wait for each other") {
+                 "transactions that wait for different members of a commit group do not wait for each other") {
   std::vector<Session*> sessions(14);
   for (Session*& session : sessions) session = &client(coordinator);
   h.frame_delay = kMillisecond;
@@ -279,7 +282,7 @@ TEST_CASE("MSETs share no commit with those whose ranges may lose their quorum s
   for (size_t i = 0; i < sessions.size(); i += 2) CHECK(c.replies(*sessions[i], 1, 50 * kMillisecond)[0] == "+OK\r\n");
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "one pipeline's long read does not halve the group of a hot key") {
+TEST_CASE_METHOD(GatheredLeaders, "a long read in one pipeline does not split the commit group of a hot key") {
   REQUIRE(last_reply(client(origin), {{"SADD", "s", std::string(20'000, 'm')}}) == ":1\r\n");
   std::vector<Session*> sessions(16);
   for (Session*& session : sessions) session = &client(origin);
@@ -317,7 +320,8 @@ TEST_CASE_METHOD(GatheredLeaders, "MSET replaces collections without reading str
   CHECK(last_reply(session, {{"DBSIZE"}}) == ":2\r\n");
 }
 
-TEST_CASE_METHOD(GatheredLeaders, "a snapshot takes the locks of a short transaction, but not those of a long one") {
+TEST_CASE_METHOD(GatheredLeaders,
+                 "a snapshot takes over the locks of a short transaction, but not those of a long one") {
   const auto renew = [&] {
     std::string reply;
     sender().send(kRenewStep, "b", {"\x01other", {}, "script", {}}, [&](std::string_view got) { reply = got; });

@@ -188,7 +188,7 @@ TEST_CASE("MGET begins again if a key has changed and changed back before the la
   CHECK(c.retries(0) == 1);
 }
 
-TEST_CASE_METHOD(LeadersOnAllNodes, "a key that is written all the time does not send its readers to the locks") {
+TEST_CASE_METHOD(LeadersOnAllNodes, "MGET of a key that is written constantly still completes without locks") {
   const size_t hot_node = GENERATE(0U, 1U, 2U);
   Session &reader = connect(0), &writer = connect(hot_node);
   Words mget = on_all_nodes("MGET");

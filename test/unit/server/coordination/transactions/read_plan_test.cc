@@ -97,7 +97,7 @@ TEST_CASE("the values of several nodes become replies in the order of the keys")
   CHECK_FALSE(convert_reply_to_value(GENERATE(KeyCommand::kMget, KeyCommand::kExists), error, 0));
 }
 
-TEST_CASE("the node with the most contested key reads last, and hot keys on two nodes need locks") {
+TEST_CASE("the node with the most contested key is read last, and hot keys on two nodes need locks") {
   ReadPlan plan = plan_of_three_nodes();
   ContestedKeys contested;
   const auto last_node = [&](Instant now) {
@@ -114,7 +114,7 @@ TEST_CASE("the node with the most contested key reads last, and hot keys on two 
   CHECK(last_node(kSecond + ContestedKeys::kHotFor) == 2);
 }
 
-TEST_CASE("a key counts as written for the marks before its write, and for no later one") {
+TEST_CASE("a write is reported for marks taken before it, and not for later ones") {
   RecentWrites writes;
   const std::string a = prefix_of_test_key("a"), b = prefix_of_test_key("b");
   CHECK(writes.was_written_since(a, 1));
@@ -128,7 +128,7 @@ TEST_CASE("a key counts as written for the marks before its write, and for no la
   CHECK(writes.was_written_since(a, after));
 }
 
-TEST_CASE("a mark is void once the record of writes has had a gap") {
+TEST_CASE("after a flush, a swap or an overflow, earlier marks report every key as written") {
   RecentWrites writes;
   const RecentWrites::Mark before = writes.mark();
   storage::WriteBatch batch;

@@ -106,7 +106,7 @@ TEST_CASE_METHOD(SoleRange, "a client that is blocked on two slots is served bef
   CHECK(replies(pusher, 2, 50 * kMillisecond).back() == text_reply("next"));
 }
 
-TEST_CASE_METHOD(SoleRange, "a read that a split sends back does not hold up its connection for ever") {
+TEST_CASE_METHOD(SoleRange, "a read that must be rerouted after a split does not block its connection") {
   Session& session = any_client();
   begin_split();
   for (int after = 0; after < 5; after += has_split() ? 1 : 0) {
@@ -117,7 +117,7 @@ TEST_CASE_METHOD(SoleRange, "a read that a split sends back does not hold up its
   }
 }
 
-TEST_CASE_METHOD(SoleRange, "of long scripts that take a place unless they list a taken one, only one wins") {
+TEST_CASE_METHOD(SoleRange, "of two long scripts that each write only if KEYS finds nothing, exactly one writes") {
   const std::string script =
       "for i = 1, 300000 do end if #redis.call('keys', 'place:*') > 0 then return 0 end "
       "return redis.call('incr', KEYS[1])";

@@ -74,11 +74,11 @@ struct BusyDisks : test::NodeCluster {
                                          MillisecondWriter(h.machine.loop)};
 };
 
-TEST_CASE_METHOD(BusyDisks, "with 64 clients a durable write of a node serves more than ten writes") {
+TEST_CASE_METHOD(BusyDisks, "with 64 clients, each WAL sync serves more than ten writes") {
   CHECK(syncs_per_write(64, GENERATE(false, true)) < 0.1);
 }
 
-TEST_CASE_METHOD(BusyDisks, "with one client every write has a durable write of its own, and no second one") {
+TEST_CASE_METHOD(BusyDisks, "with one client, each write takes exactly one WAL sync") {
   CHECK(syncs_per_write(1, true) == Approx(1).margin(0.05));
 }
 

@@ -183,7 +183,7 @@ TEST_CASE("full disks serve reads and deletions, and take writes again when half
   }
 }
 
-TEST_CASE("a keyspace without a leader leaves full disks by deletions too") {
+TEST_CASE("a leaderless keyspace on full disks takes writes again after deletions") {
   const uint32_t nodes = GENERATE(1U, 3U);
   SmallDisks c(nodes);
   c.select_keyspace(consensus::Protocol::kQuorum);
@@ -205,7 +205,7 @@ TEST_CASE("a node starts again and again without a free byte") {
   }
 }
 
-TEST_CASE("the reserve does not make up for the space of a compaction that another program has taken") {
+TEST_CASE("when another program takes a compaction's space, the reserve gives up only what a flush needs") {
   constexpr uint64_t kFlushBytes = 10'000;
   SmallDisks c(1);
   c.write_keys(100);
@@ -303,7 +303,7 @@ TEST_CASE("on a full disk a script may read, delete and finish, but not begin by
   CHECK(c.ask({"EXEC"}) == "*1\r\n:1\r\n");
 }
 
-TEST_CASE("a follower with a smaller disk gives up its stale copies for snapshots, also across a start") {
+TEST_CASE("a follower with a smaller disk replaces its stale replicas by snapshots, also across a restart") {
   const bool restarts = GENERATE(false, true);
   SmallDisks c(3, [](server::NodeOptions& o) { o.replica.catchup_bytes = 8U << 10; });
   c.disk(2).set_capacity(SmallDisks::kVolume * 6 / 10);
@@ -332,7 +332,7 @@ TEST_CASE("a follower with a smaller disk gives up its stale copies for snapshot
   for (size_t key = 0; key < keys; key += 4) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}, 2) == ":2000\r\n");
 }
 
-TEST_CASE("a full follower that has missed the deletions gets its room back without further writes") {
+TEST_CASE("a full follower that has missed deletions frees its space without further writes") {
   constexpr size_t kKeys = 600;
   const uint32_t ranges = GENERATE(1U, 4U, 32U);
   const auto protocol =
@@ -353,7 +353,7 @@ TEST_CASE("a full follower that has missed the deletions gets its room back with
     REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == (key % 2 == 0 ? ":0\r\n" : ":2000\r\n"));
 }
 
-TEST_CASE("a full follower keeps its copies while snapshots would free nothing") {
+TEST_CASE("a full follower keeps its replicas while snapshots would free nothing") {
   SmallDisks c(3, [](server::NodeOptions& o) { o.log_budget_bytes = 100 * SmallDisks::kVolume; });
   for (size_t node = 0; node < 3; ++node) c.disk(node).set_capacity(100 * SmallDisks::kVolume);
   c.write_keys(600);
@@ -365,7 +365,7 @@ TEST_CASE("a full follower keeps its copies while snapshots would free nothing")
   CHECK(c.harness().run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
 }
 
-TEST_CASE("a second full follower keeps its copy, and takes deletions, while the first one has none") {
+TEST_CASE("a second full follower keeps its replica, and takes deletions, while the first one waits for a snapshot") {
   constexpr size_t kKeys = 600;
   SmallDisks c(3, [](server::NodeOptions& o) {
     o.ranges = 1;
@@ -386,7 +386,7 @@ TEST_CASE("a second full follower keeps its copy, and takes deletions, while the
   CHECK(c.ask({"STRLEN", SmallDisks::key(2)}) == ":2000\r\n");
 }
 
-TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the log of the other ranges") {
+TEST_CASE("a replica that waits for a snapshot keeps its log entries, but does not stop WAL truncation") {
   const auto protocol =
       GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
   const bool is_corrupt = GENERATE(false, true);
@@ -428,7 +428,7 @@ TEST_CASE("a replica that waits for a snapshot keeps its entries, but not the lo
   CHECK(waiting().core().damaged());
 }
 
-TEST_CASE("a damaged copy keeps its applied entries while the others may lack them") {
+TEST_CASE("a corrupt replica keeps its applied entries while the others may lack them") {
   const uint32_t write_quorum = GENERATE(2U, 3U);
   SmallDisks c(5, [](server::NodeOptions& o) {
     o.replication_factor = 5;

@@ -45,7 +45,8 @@ struct ClusterWithDrainedNode : NodeCluster {
 
 }  // namespace
 
-TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node hands over leadership each time it arrives", "[shutdown]") {
+TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node hands leadership away again each time it receives it",
+                 "[shutdown]") {
   Session& session = client(leader_of("key"));
   for (int round = 1; round <= 3; ++round) {
     transfer_to_stopping_node();
@@ -64,7 +65,9 @@ TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node does not exit as a lea
   CHECK(h.run_until([&] { return another_node_leads(); }, 20 * kMillisecond));
 }
 
-TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node takes no leadership from the first release", "[shutdown]") {
+TEST_CASE_METHOD(ClusterWithDrainedNode,
+                 "a stopping node does not accept a leadership transfer from a node of the first release",
+                 "[shutdown]") {
   HarnessNode& leader = leader_of("key");
   const Identity& identity = leader.node->identity();
   TransportEvents& receiver = stopping.node->data_plane();

@@ -58,7 +58,9 @@ TEST_CASE_METHOD(RestingNodes, "an idle leader lets its lease lapse, and one tha
   }
 }
 
-TEST_CASE_METHOD(RestingNodes, "rare reports keep a cluster healthy, and a change is told at once", "[resting]") {
+TEST_CASE_METHOD(RestingNodes,
+                 "infrequent health reports keep a large cluster healthy, and a drain is reported at once",
+                 "[resting]") {
   const NodeHealthMonitor& health = outsider->node->health();
   CHECK_FALSE(h.run_until([&] { return !health.summary().survives_a_loss(); }, 10 * kSecond));
   const NodeId id = leader->node->identity().node;
@@ -67,7 +69,9 @@ TEST_CASE_METHOD(RestingNodes, "rare reports keep a cluster healthy, and a chang
   CHECK(h.run_until([&] { return !health.can_accept_leadership(id); }, 400 * kMillisecond));
 }
 
-TEST_CASE_METHOD(RestingNodes, "streams of notices do not rest while a client caches", "[resting]") {
+TEST_CASE_METHOD(RestingNodes,
+                 "a tracking client's cache stays valid on an idle link, and is invalidated when notices stop arriving",
+                 "[resting]") {
   ask(*outsider, "INFO keyspace");  // This begins the streams.
   h.run_for(5 * kSecond);
   ask(*outsider, "HELLO 3");

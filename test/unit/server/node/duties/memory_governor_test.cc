@@ -37,7 +37,7 @@ struct SmallBudget : test::QuietRange {
   }
 };
 
-TEST_CASE("a fair cap cuts the largest sizes first") {
+TEST_CASE("a max-min fair cap reduces the largest sizes first") {
   CHECK(max_min_fair_cap({10, 20, 30}, 60) == UINT64_MAX);
   CHECK(max_min_fair_cap({30, 10, 100}, 90) == 50);
   CHECK(max_min_fair_cap({30, 10, 100}, 50) == 20);
@@ -102,7 +102,7 @@ TEST_CASE_METHOD(SmallBudget, "the commands behind MULTI take from the memory bu
   CHECK(nodes[0]->node->memory_budget().used(MemoryConsumer::kTransactions) == 0);
 }
 
-TEST_CASE("many open transactions leave room for a command that runs alone, and a single one may take what is left") {
+TEST_CASE("many open transactions leave memory for one large command, and a single one may take all that is left") {
   constexpr uint64_t kMiB = 1U << 20;
   const uint64_t total = GENERATE(192U, 1600U) * kMiB;
   const auto budget = std::make_shared<MemoryBudget>(total);
@@ -116,7 +116,7 @@ TEST_CASE("many open transactions leave room for a command that runs alone, and 
   CHECK(open.back().reserve(*budget, 1000));
 }
 
-TEST_CASE_METHOD(SmallBudget, "a cursor gives way when it is abandoned, and ends with its index") {
+TEST_CASE_METHOD(SmallBudget, "an abandoned cursor frees its memory for new ones, and FT.DROPINDEX frees the rest") {
   REQUIRE(ask(session, {"FT.CREATE", "i", "PREFIX", "1", "d", "SCHEMA", "at", "NUMERIC"}) == "+OK\r\n");
   h.run_for(3 * kSecond);
   write_documents();
@@ -132,7 +132,8 @@ TEST_CASE_METHOD(SmallBudget, "a cursor gives way when it is abandoned, and ends
   CHECK(nodes[0]->node->memory_budget().used(MemoryConsumer::kQueries) == 0);
 }
 
-TEST_CASE_METHOD(SmallBudget, "the logs of all ranges keep to one share, also for a follower that is away") {
+TEST_CASE_METHOD(SmallBudget,
+                 "the in-memory logs of all ranges stay within their share, and an absent follower still catches up") {
   const bool away = GENERATE(false, true);
   if (away) cut_off(*nodes[2]);
   h.run_for(5 * kSecond);
@@ -148,7 +149,7 @@ TEST_CASE_METHOD(SmallBudget, "the logs of all ranges keep to one share, also fo
   CHECK(h.run_until([&] { return std::ranges::all_of(nodes[2]->node->replicas(), caught_up); }, 60 * kSecond));
 }
 
-TEST_CASE_METHOD(SmallBudget, "the block cache yields to what the process holds otherwise") {
+TEST_CASE_METHOD(SmallBudget, "the block cache shrinks when the process uses more other memory, and grows again") {
   const auto capacity = [&] {
     h.run_for(20 * kSecond);
     return nodes[0]->node->data_plane().store().resources().cache_capacity;

@@ -34,7 +34,7 @@ bool advertised(const UnwellNode& by, NodeId owner) {
 
 }  // namespace
 
-TEST_CASE("every node says how the copies are: all whole, one node down, nobody left") {
+TEST_CASE("the health summary goes from healthy to degraded to failing as nodes stop") {
   UnwellNodes c;
   for (const UnwellNode& node : c.nodes) {
     const HealthSummary& health = node->health().summary();
@@ -62,7 +62,8 @@ TEST_CASE("every node says how the copies are: all whole, one node down, nobody 
   CHECK(why == "7 of the 7 ranges here know no leader; no answer comes from node 2 (n2:6379), node 3 (n3:6379)");
 }
 
-TEST_CASE("a range whose split cannot end makes the cluster fail, and ends it without hard links") {
+TEST_CASE(
+    "a split that cannot link files marks the cluster as failing, and completes by copying if links are unsupported") {
   UnwellNodes c(3, 3, [](NodeOptions& options) { options.balance = false; });
   const auto answer_links_with = [&](ErrorCode code) {
     const auto fail = [code](storage::FileOp op, const std::string& path) {
@@ -98,7 +99,7 @@ TEST_CASE("after one node was bootstrapped and two have joined, no node claims t
   }
 }
 
-TEST_CASE("a node that meets its peers before it has the directory is given copies as soon as it has") {
+TEST_CASE("a new node that reaches its peers before it has the directory gets replicas as soon as it has it") {
   UnwellNodes c;
   NodeOptions options = test::NodeHarness::options("n4");
   options.join = {"n1:7379"};
@@ -113,7 +114,7 @@ TEST_CASE("a node that meets its peers before it has the directory is given copi
 
 // What the last write has put into the log gets durable with the flush's records, before the turn that has put it there
 // ends.
-TEST_CASE("a write that a flush syncs along with its own records is acknowledged like any other") {
+TEST_CASE("a write is acknowledged promptly when a flush has synced it along with its own records") {
   UnwellNodes c;
   c.stop(c.nodes[2]);  // both of the others are needed
   c.h.run_for(5 * kSecond);
@@ -175,7 +176,7 @@ TEST_CASE("with one disk full and another node down, reads go on and writes are 
   c.wait([&] { return c.ask(c.nodes[1], {"SET", "k1", "x"}) == "+OK\r\n"; }, "writes once there is room");
 }
 
-TEST_CASE("after a clock was ahead keys live as long as they shall, under the next leader too") {
+TEST_CASE("after a leader's clock was ahead, new keys expire on time, also under the next leader") {
   const bool moves = GENERATE(false, true);
   UnwellNodes c;
   const RangeId range = c.range_of("k");
@@ -198,7 +199,7 @@ TEST_CASE("after a clock was ahead keys live as long as they shall, under the ne
   CHECK(c.ask(*leader, {"GET", "k"}) == "$-1\r\n");
 }
 
-TEST_CASE("a node starts on a full disk, and gives its reserve up for that") {
+TEST_CASE("a node starts on a full disk by giving up its reserve") {
   UnwellNodes c(1, 1, [](server::NodeOptions& options) { options.reserve_bytes = 1 << 20; });
   UnwellNode& node = c.nodes[0];
   REQUIRE(c.ask(node, {"SET", "k", "v"}) == "+OK\r\n");

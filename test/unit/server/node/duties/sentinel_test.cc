@@ -97,7 +97,7 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   CHECK(c.take(listener) == c.switched("one", next));
 }
 
-TEST_CASE("a question during a failover is answered with the new master", "[sentinel]") {
+TEST_CASE("a Sentinel query during a failover is answered with the new master", "[sentinel]") {
   Sentinels c;
   c.h.stop("one:7379");
   const SessionHub& hub = c.nodes[2]->node->data_plane().router().hub();
@@ -116,7 +116,7 @@ TEST_CASE("a node that is cut off names the likeliest master, and flags it as do
   CHECK(c.sentinel(isolated, {"MASTER", "mymaster"}).contains(c.field("flags", "master,s_down,o_down")));
 }
 
-TEST_CASE("a question right after the master has died is answered with its successor", "[sentinel]") {
+TEST_CASE("a Sentinel query right after the master has died is answered with its successor", "[sentinel]") {
   Sentinels c;
   c.h.stop("one:7379");
   TransportEvents& events = c.nodes[2]->node->data_plane();
@@ -190,7 +190,8 @@ TEST_CASE("with `self`, every node names itself as the master, and the others as
   CHECK(c.sentinel(1, {"get-master-addr-by-name", "other"}) == "_\r\n");
 }
 
-TEST_CASE("with `self`, a node that is cut off names another one, and the others call its clients", "[sentinel]") {
+TEST_CASE("with `self`, a node that is cut off names another master, and the others announce a switch away from it",
+          "[sentinel]") {
   Sentinels c;
   c.name_themselves();
   Session& beside_one = c.listener(0);
@@ -216,7 +217,7 @@ TEST_CASE("with `self`, a node that is cut off names another one, and the others
   CHECK(c.take(beside_one).empty());
 }
 
-TEST_CASE("with `self`, a node that shuts down names another one, under every name of the master", "[sentinel]") {
+TEST_CASE("with `self`, a node that shuts down announces another master under every configured name", "[sentinel]") {
   Sentinels c;
   c.name_themselves();
   c.nodes[1]->node->data_plane().router().hub().settings.sentinel_names = "jobs, cache jobs";
@@ -237,7 +238,7 @@ TEST_CASE("with `self`, a node that shuts down names another one, under every na
   CHECK(c.master_of(1) == "*-1\r\n");
 }
 
-TEST_CASE("a node that has not joined is a master that is down, and no error", "[sentinel]") {
+TEST_CASE("a node that has not joined reports a master that is down, instead of an error", "[sentinel]") {
   Sentinels c;
   NodeOptions options = test::NodeHarness::options("four");
   options.join = {"nobody:7379"};
@@ -305,7 +306,7 @@ TEST_CASE("a drained node is the master only if no other serves, and a node that
   CHECK(messages.back().text == "m a 1 b 2");
 }
 
-TEST_CASE("a rule names SENTINEL only when every node can read it", "[sentinel]") {
+TEST_CASE("an ACL rule may name SENTINEL only from the level at which every node can read it", "[sentinel]") {
   for (const std::string_view rule : {"+sentinel", "+sentinel|masters", "-sentinel|failover"}) {
     CHECK_FALSE(acl::CommandRules().apply_rule(rule, kSentinelRulesLevel - 1).has_value());
     CHECK(acl::CommandRules().apply_rule(rule, kSentinelRulesLevel).has_value());

@@ -12,9 +12,9 @@ using cairn::test::NodeHarness;
 namespace {
 
 // A write ends after `takes`, but not while the disk hangs.
-class TardyWriter final : public storage::DurableWriter {
+class SlowWriter final : public storage::DurableWriter {
  public:
-  explicit TardyWriter(Executor& loop) : loop_(loop) {}
+  explicit SlowWriter(Executor& loop) : loop_(loop) {}
   void write(storage::File& file, uint64_t offset, std::string_view data, Done done) override {
     end_after(takes, {&file, offset, data, std::move(done)});
   }
@@ -55,8 +55,8 @@ class SpinningLoop final : public Executor {
 };
 
 // Three nodes. A client of the first writes to all ranges.
-struct TardyNodes {
-  TardyNodes() {
+struct ClusterWithSlowDisks {
+  ClusterWithSlowDisks() {
     for (size_t i = 0; i < disks.size(); ++i) {
       NodeOptions options = NodeHarness::options("n" + std::to_string(i + 1));
       options.bootstrap = i == 0;
@@ -71,11 +71,11 @@ struct TardyNodes {
     h.run_for(4 * kSecond);
     REQUIRE(led_by_last() == 2);
   }
-  ~TardyNodes() {
+  ~ClusterWithSlowDisks() {
     while (!h.nodes.empty()) h.stop(h.nodes.begin()->first);
   }
-  TardyNodes(const TardyNodes&) = delete;
-  TardyNodes& operator=(const TardyNodes&) = delete;
+  ClusterWithSlowDisks(const ClusterWithSlowDisks&) = delete;
+  ClusterWithSlowDisks& operator=(const ClusterWithSlowDisks&) = delete;
 
   // Returns the number of OKs.
   size_t write_for(Duration time) {
@@ -115,8 +115,7 @@ struct TardyNodes {
 
   static constexpr Duration kPause = 40 * kMillisecond;
   NodeHarness h;
-  std::array<TardyWriter, 3> disks{TardyWriter(h.machine.loop), TardyWriter(h.machine.loop),
-                                   TardyWriter(h.machine.loop)};
+  std::array<SlowWriter, 3> disks{SlowWriter(h.machine.loop), SlowWriter(h.machine.loop), SlowWriter(h.machine.loop)};
   SpinningLoop last_loop{h.machine.loop};
   std::vector<HarnessNode*> nodes;
   size_t written = 0;
@@ -126,7 +125,7 @@ struct TardyNodes {
 
 TEST_CASE("a node whose disk hangs or is slow leads nothing, and the status names it") {
   const bool hangs = GENERATE(true, false);
-  TardyNodes c;
+  ClusterWithSlowDisks c;
   c.disks[2].hangs = hangs;
   c.disks[2].takes = 200 * kMillisecond;
   c.write_for(8 * kSecond);
@@ -142,7 +141,7 @@ TEST_CASE("a node whose disk hangs or is slow leads nothing, and the status name
 }
 
 TEST_CASE("a node whose disk stutters leads nothing between the stalls either") {
-  TardyNodes c;
+  ClusterWithSlowDisks c;
   for (int stall = 0; stall < 6; ++stall) {
     c.disks[2].hangs = true;
     c.write_for(kSecond);
@@ -155,23 +154,24 @@ TEST_CASE("a node whose disk stutters leads nothing between the stalls either") 
 }
 
 TEST_CASE("no leader changes while all disks are slow, or after all have hung") {
-  TardyNodes c;
+  ClusterWithSlowDisks c;
   const uint64_t terms = c.terms();
-  for (TardyWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
+  for (SlowWriter& disk : c.disks) disk.takes = 120 * kMillisecond;
   c.disks[2].takes = 300 * kMillisecond;
   // The log of the slowest node is never idle. Its own ranges must get their writes in all the same.
   const size_t acknowledged = c.write_for(10 * kSecond);
-  CHECK(c.written - acknowledged <= 600 * kMillisecond / TardyNodes::kPause);  // That is two of its log writes.
+  CHECK(c.written - acknowledged <=
+        600 * kMillisecond / ClusterWithSlowDisks::kPause);  // That is two of its log writes.
   CHECK(c.status().empty());
-  for (TardyWriter& disk : c.disks) disk.hangs = true;
+  for (SlowWriter& disk : c.disks) disk.hangs = true;
   c.write_for(8 * kSecond);
-  for (TardyWriter& disk : c.disks) disk.hangs = false;
+  for (SlowWriter& disk : c.disks) disk.hangs = false;
   c.write_for(3 * kSecond);
   CHECK(c.terms() == terms);
 }
 
-TEST_CASE("a range loop that spins loses its leaderships") {
-  TardyNodes c;
+TEST_CASE("a node whose range loop hangs loses its leaderships, and gets them back afterwards") {
+  ClusterWithSlowDisks c;
   const uint64_t terms = c.terms();
   c.last_loop.spin(true);
   c.write_for(3 * kSecond);
@@ -184,7 +184,7 @@ TEST_CASE("a range loop that spins loses its leaderships") {
   c.check_comes_back();
 }
 
-TEST_CASE("long turns of the loop and large writes do not count against a disk") {
+TEST_CASE("long turns of the loop and large writes do not make a disk count as slow") {
   DiskLatencyGauge gauge;
   Instant now = kSecond;
   const auto writes = [&](size_t bytes, int looks, Duration between_looks, bool held_the_loop) {

@@ -18,7 +18,7 @@ LifeFrame life(uint64_t node, uint64_t incarnation, uint64_t number, const std::
 }
 }  // namespace
 
-TEST_CASE("a life is newer if its number is higher, or the same and it is another one") {
+TEST_CASE("an incarnation is outdated if its number is lower, or equal with another random id") {
   const PeerHint known = peer(3, "a:1", 7, 50);
   CHECK(known_incarnation_if_outdated(known, life(3, 6, 49)).value == 7);
   CHECK(known_incarnation_if_outdated(known, life(3, 7, 49)).value == 7);
@@ -29,7 +29,7 @@ TEST_CASE("a life is newer if its number is higher, or the same and it is anothe
   CHECK(known_incarnation_if_outdated(peer(3, "a:1", 0, 0), life(3, 1, 49)).value == 0);
 }
 
-TEST_CASE("a node that loads its data says who it is, and who is an older copy") {
+TEST_CASE("a loading node answers who it is, reports outdated copies of peers, and refuses joins") {
   Identity identity;
   identity.uuid = std::string(16, 'x');
   identity.cluster = kCluster;
@@ -55,7 +55,7 @@ TEST_CASE("a node that loads its data says who it is, and who is an older copy")
   CHECK(refused);
 }
 
-TEST_CASE("PEERS keeps addresses and lives, and is read without the latter too") {
+TEST_CASE("the PEERS file stores addresses and incarnations, and an older one without incarnations loads") {
   storage::MemoryFileSystem fs;
   REQUIRE(fs.create_dirs("d"));
   const std::vector<PeerHint> peers{peer(1, "a:1", 0, 0), peer(2, "", 3, 4), peer(30, "[::1]:7379", 5, ~uint64_t{0})};

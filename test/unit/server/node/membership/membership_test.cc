@@ -44,7 +44,8 @@ Result<std::string> ask_to_join(NodeCluster& c, const std::string& uuid, const s
 
 }  // namespace
 
-TEST_CASE("a node with --bootstrap and --join founds only when the others have answered that they are empty") {
+TEST_CASE(
+    "a node with --bootstrap and --join founds a cluster only after all others have answered that they are empty") {
   NodeHarness h;
   NodeOptions options = of_a_founder("one", {"two:7379", "three:7379"});
   options.initial_nodes = 3;
@@ -75,7 +76,7 @@ TEST_CASE("the founder of a cluster joins it again after the loss of its disk") 
   CHECK(c.ask(*again.session, {"GET", "balance"}) == bulk("100"));
 }
 
-TEST_CASE("a new cluster stops when another one looks for a member at its address") {
+TEST_CASE("a new cluster stops when an existing cluster looks for a member at its address") {
   const std::string other(16, 'c');
   NodeHarness h;
   const NodeOptions options = of_a_founder("one", {});
@@ -93,7 +94,7 @@ TEST_CASE("a new cluster stops when another one looks for a member at its addres
   CHECK_NOTHROW(established.nodes[0]->node->bootstrap_check().claimed(other, {2}, {1}));
 }
 
-TEST_CASE("a node that does not answer at the address that it names neither counts nor replaces a member") {
+TEST_CASE("a join is refused if the node does not answer at its advertised address, or a member still does") {
   NodeCluster c;
   const Directory& directory = c.nodes[0]->node->directory();
   const std::string uuid(16, 'n');
@@ -117,7 +118,7 @@ TEST_CASE("a node that does not answer at the address that it names neither coun
   CHECK(directory.nodes().at(three).membership == Membership::kUp);
 }
 
-TEST_CASE("a recovery ends although new nodes wait to join") {
+TEST_CASE("a recovery completes although new nodes are waiting to join") {
   // At once, the survivor still leads and admits one of them in an entry that nobody else gets.
   const Duration pause = GENERATE(Duration{0}, 4 * kSecond);
   NodeCluster c;
@@ -137,7 +138,7 @@ TEST_CASE("a recovery ends although new nodes wait to join") {
   CHECK(c.ask(*c.h.nodes.at("two:7379").session, {"GET", "k"}) == bulk("v"));
 }
 
-TEST_CASE("a recovery mends a Multi-Paxos range that has a majority and cannot elect") {
+TEST_CASE("a recovery repairs a Multi-Paxos range that has a majority but no election quorum") {
   STATIC_REQUIRE(consensus::can_elect_and_accept(3, 5));
   STATIC_REQUIRE(!consensus::can_elect_and_accept(3, 5, 2));
   STATIC_REQUIRE(!consensus::can_elect_and_accept(3, 5, 4));

@@ -45,7 +45,7 @@ struct MovingNodes : test::NodeCluster {
   }
 };
 
-TEST_CASE_METHOD(MovingNodes, "a node that was down finds the leader of group 0 at its new address") {
+TEST_CASE_METHOD(MovingNodes, "a node that was down finds the leader of the system range at its new address") {
   h.stop("two:7379");
   h.stop("three:7379");
   test::HarnessNode& moved = start("three", "moved");
@@ -66,7 +66,7 @@ TEST_CASE_METHOD(MovingNodes,
   CHECK(all_know_each_other());
 }
 
-TEST_CASE_METHOD(MovingNodes, "a node that moves behind a slow link is called at its new address") {
+TEST_CASE_METHOD(MovingNodes, "peers learn the new address of a node that has moved, also over a slow link") {
   h.stop("three:7379");
   h.call_delay = 1500 * kMillisecond;
   start("three", "moved");
@@ -76,7 +76,7 @@ TEST_CASE_METHOD(MovingNodes, "a node that moves behind a slow link is called at
   CHECK(all_know_each_other());
 }
 
-TEST_CASE_METHOD(MovingNodes, "an older row does not take the place of the address at which a peer answers") {
+TEST_CASE_METHOD(MovingNodes, "an outdated directory row does not replace the address at which a peer answers") {
   h.stop("two:7379");
   h.stop("three:7379");
   start("three", "moved");
@@ -95,7 +95,7 @@ TEST_CASE_METHOD(MovingNodes, "an older row does not take the place of the addre
   CHECK_THAT(peers_file("two"), Catch::Contains("moved:7379"));
 }
 
-TEST_CASE_METHOD(MovingNodes, "a node that moves back before group 0 has noted its move is called at its old address") {
+TEST_CASE_METHOD(MovingNodes, "a node that moves back before its move was recorded is reached at its old address") {
   h.stop("two:7379");
   h.stop("three:7379");
   h.only_heartbeats_to = "moved:7379";  // no row can be written

@@ -12,7 +12,7 @@ NodeRecord record_named(uint64_t id, const std::string& name, Membership members
   return record;
 }
 
-TEST_CASE("a name that another member has is granted with the node's number, for good") {
+TEST_CASE("a name that is taken gets the node's number as a suffix, which stays after the name is free") {
   Directory directory;
   const auto put = [&](const NodeRecord& record) {
     REQUIRE(directory.apply(node_row_key(record.id), record.encode()));

@@ -77,7 +77,7 @@ struct Drill : NodeCluster {
 
 }  // namespace
 
-TEST_CASE("a restored copy runs beside its original, and neither knows the other") {
+TEST_CASE("a cluster restored from copied directories runs beside the original, and neither contacts the other") {
   Drill d;
   CHECK(d.ask("one", {"SET", "who", "production"}) == "+OK\r\n");
   d.back_up("copy-");
@@ -132,7 +132,7 @@ TEST_CASE("a restored copy runs with a majority of its nodes, and takes the last
   CHECK(d.h.run_until([&] { return d.knows("x2", "x1"); }));
 }
 
-TEST_CASE("a mistyped name is corrected until the directory has served in its copy") {
+TEST_CASE("a mistyped name of a restored copy can be corrected until the directory has served under it") {
   Drill d;
   d.back_up("copy-");
   for (const std::string& name : kNames) {
@@ -154,7 +154,7 @@ TEST_CASE("a mistyped name is corrected until the directory has served in its co
         derive_restored_cluster_id(drill, "next"));
 }
 
-TEST_CASE("a copy that was not restored stops while its original runs, and changes nothing there") {
+TEST_CASE("a copied directory that was not restored stops while the original runs, and changes nothing there") {
   Drill d;
   d.back_up("copy-");
   const auto seen = [&] {
@@ -184,7 +184,7 @@ TEST_CASE("a copy that was not restored stops while its original runs, and chang
   CHECK(d.h.run_until([&] { return d.knows("one", "moved"); }, 5 * kSecond));
 }
 
-TEST_CASE("members give no address of a node that still runs to a copy of it") {
+TEST_CASE("a copy of a running node is stopped by the member that it asks, even without a PEERS file") {
   Drill d;
   d.back_up("copy-");
   // Nothing in it tells where the original is, as in directories of earlier versions that were killed.
@@ -202,7 +202,7 @@ TEST_CASE("members give no address of a node that still runs to a copy of it") {
   CHECK(d.ready(kNames));
 }
 
-TEST_CASE("an older copy of a node's own directory is refused for good") {
+TEST_CASE("a node that starts from an older copy of its directory is refused, also on later attempts") {
   Drill d;
   const uint64_t restarts = GENERATE(1, 3);  // of the node since the copy was taken; after one the numbers are equal
   d.stop("two");
@@ -229,7 +229,7 @@ TEST_CASE("an older copy of a node's own directory is refused for good") {
   CHECK(d.ready({"two"}));
 }
 
-TEST_CASE("an older copy that starts while no peer answers is refused when one does") {
+TEST_CASE("an older copy of a directory that starts alone is refused once a peer answers") {
   Drill d;
   d.stop("two");
   copy_tree(d.h.fs, "two", "old");
@@ -243,7 +243,7 @@ TEST_CASE("an older copy that starts while no peer answers is refused when one d
   CHECK_THROWS_WITH(d.h.run_for(5 * kSecond), Contains("older copy"));
 }
 
-TEST_CASE("what can be restored") {
+TEST_CASE("`cairnd restore` refuses a directory in use or an invalid name, and is idempotent") {
   NodeHarness h;
   const auto error = [&](const std::string& dir, const std::string& name) {
     const auto copy = assign_dir_to_restored_cluster(h.fs, dir, name);

@@ -72,7 +72,7 @@ std::vector<std::string> draw_key_command(SeededRandom& random) {
   return commands[random.below(commands.size())];
 }
 
-TEST_CASE("merging rows commutes, associates and repeats, with expiry, purge and all levels among the steps") {
+TEST_CASE("merging rows is commutative, associative and idempotent, also with expiries, purges and level changes") {
   SeededRandom random(13);
   for (int history = 0; history < 300; ++history) {
     KeyReplicas key{.ahead_ms = {0, random.below(8), random.below(2) * 1000}, .siblings = history % 2 == 1};
@@ -155,7 +155,7 @@ TEST_CASE("replicas that meet after every write answer as one key with one deadl
   }
 }
 
-TEST_CASE("what has expired never returns, and an expiry takes no write that was made after its deadline") {
+TEST_CASE("an expired member never returns, and an expiry removes no write made after its deadline") {
   SeededRandom random(16);
   for (int history = 0; history < 500; ++history) {
     KeyReplicas key;
@@ -193,7 +193,7 @@ TEST_CASE("of two SETs in one millisecond, one wins with its value and its expir
   CHECK(key.run(0, {"PTTL", "k"}) == (temporary == 2 ? ":1000\r\n" : ":-1\r\n"));
 }
 
-TEST_CASE("an expiry takes no value of another type, whenever the replicas meet") {
+TEST_CASE("an expiry does not remove a concurrent value of another type, whenever the replicas merge") {
   using Commands = std::vector<std::vector<std::string>>;
   const Commands temporary =
       GENERATE(Commands{{"PSETEX", "k", "100", "v"}}, Commands{{"INCR", "k"}, {"PEXPIRE", "k", "100"}},
@@ -213,7 +213,7 @@ TEST_CASE("an expiry takes no value of another type, whenever the replicas meet"
   CHECK(deletion_or_expiry_time_ms(key.rows[2]) == 0);
 }
 
-TEST_CASE("an expiry is not lifted by one that was set for another type") {
+TEST_CASE("an expiry is not replaced by one that was set for another type") {
   KeyReplicas key;
   key.run(0, {"HSET", "k", "f", "v"});
   key.now_ms += 1;
@@ -263,7 +263,7 @@ TEST_CASE("CAIRN.RESOLVE keeps the increments behind its context, and the expiry
   CHECK(key.run(0, {"PTTL", "k"}) == ":1000\r\n");
 }
 
-TEST_CASE("a stamp that is a day ahead stays in its key, and shields no part from an expiry") {
+TEST_CASE("a write stamped a day ahead is still removed by an expiry, but its row is not purged yet") {
   KeyReplicas key{.ahead_ms = {86'400'000, 0, 0}};
   key.run(0, {"SADD", "k", "early"});
   key.meet();
@@ -276,7 +276,7 @@ TEST_CASE("a stamp that is a day ahead stays in its key, and shields no part fro
   CHECK(key.purged == 0);
 }
 
-TEST_CASE("below level 6 a row has only the first stored form") {
+TEST_CASE("below level 6, rows are stored only in the first format") {
   SeededRandom random(17);
   KeyReplicas key{.siblings = GENERATE(false, true), .level = kProtocolsLevel};
   for (int step = 0; step < 2000; ++step) {

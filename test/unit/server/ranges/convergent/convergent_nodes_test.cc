@@ -130,7 +130,7 @@ TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of
   CHECK(got == wanted);
 }
 
-TEST_CASE("the writes of a connection that is gone do not leave a site that has lost its quorum") {
+TEST_CASE("pending writes of a closed connection are not sent to another site when their own loses its quorum") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
                     [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
   const size_t door =
@@ -145,7 +145,8 @@ TEST_CASE("the writes of a connection that is gone do not leave a site that has 
   CHECK(c.ask(c.nodes[2], {"GET", "k"}) == (gone ? "$-1\r\n" : "$1\r\n2\r\n"));
 }
 
-TEST_CASE_METHOD(LargeKeyNodes, "the loop takes no large key apart, serves other keys meanwhile, and has patience") {
+TEST_CASE_METHOD(LargeKeyNodes,
+                 "a large key is processed in the background without a timeout, and other keys are served meanwhile") {
   const bool writes = GENERATE(false, true);
   h.background_hangs = true;
   CHECK(ask(nodes[0], writes ? std::vector<std::string>{"SADD", "s", "x"} : std::vector<std::string>{"SCARD", "s"},
@@ -167,7 +168,7 @@ TEST_CASE_METHOD(LargeKeyNodes, "writes of all nodes to one large key all count"
   wait([&] { return purged() == 3; }, "the purge");
 }
 
-TEST_CASE_METHOD(LargeKeyNodes, "a pipeline may take longer than one command may wait") {
+TEST_CASE_METHOD(LargeKeyNodes, "a pipeline that makes progress may take longer than wait_for_leader") {
   constexpr size_t kAdds = 250;
   const Instant began = h.machine.clock.now();
   h.events_a_turn = 5;
@@ -186,7 +187,7 @@ TEST_CASE_METHOD(LargeKeyNodes, "a pipeline that finds no quorum is refused afte
   CHECK(h.machine.clock.now() < began + nodes[0].running->options.wait_for_leader + kSecond);
 }
 
-TEST_CASE_METHOD(LargeKeyNodes, "a write that brings more than a key holds is refused before anybody is asked") {
+TEST_CASE_METHOD(LargeKeyNodes, "a write above the size limit of a key is refused without asking other replicas") {
   h.background_hangs = true;
   cut_off(nodes[0]);
   const std::string command = GENERATE("SADD", "SET");
@@ -195,7 +196,7 @@ TEST_CASE_METHOD(LargeKeyNodes, "a write that brings more than a key holds is re
   h.background_hangs = false;
 }
 
-TEST_CASE_METHOD(LargeKeyNodes, "a keyspace may go while a large key is worked on") {
+TEST_CASE_METHOD(LargeKeyNodes, "commands on a large key fail cleanly if their keyspace is deleted meanwhile") {
   h.background_hangs = true;
   send_adds(nodes[0], 2);
   h.run_for(50 * kMillisecond);
@@ -255,7 +256,7 @@ TEST_CASE("a replica that was replaced while cut off hands its writes over, and 
   CHECK(c.ask(home, {"EXISTS", "gone"}) == ":0\r\n");
 }
 
-TEST_CASE("a hint that a stand-in hands on late brings back no deleted key", "[purge-ignores-hints]") {
+TEST_CASE("a hint that is delivered late does not bring back a deleted key", "[purge-ignores-hints]") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   REQUIRE(c.create("sloppy", 2, {.protocol = Protocol::kQuorum, .sloppy = true}, 2, 3) == "+");
   c.h.run_for(3 * kSecond);
@@ -285,7 +286,8 @@ TEST_CASE("a hint that a stand-in hands on late brings back no deleted key", "[p
   CHECK(c.ask(origin, {"CAIRN.WITH", "ALL", "GET", "k"}) == "$-1\r\n");
 }
 
-TEST_CASE("a replica that has lost a write of its own does not remove it from the others", "[actor-reused]") {
+TEST_CASE("a replica that has lost its own write in a power failure does not remove it from the others",
+          "[actor-reused]") {
   UnpoweredWriter disk;
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   UnwellNode& origin = c.nodes[2];
@@ -329,7 +331,8 @@ TEST_CASE_METHOD(QuorumNodes, "a replica that refuses a write does not count for
   CHECK_THAT(ask_all(first, {"SET", "k", "refused"}), Catch::StartsWith("-INDETERMINATE"));
 }
 
-TEST_CASE_METHOD(QuorumNodes, "a SET replaces an acknowledged value whose stamp is ahead of its own", "[no-restamp]") {
+TEST_CASE_METHOD(QuorumNodes, "a SET replaces an acknowledged value that was stamped by a faster clock",
+                 "[no-restamp]") {
   h.only_heartbeats_to = third.name + ":7379";
   first.clock->ahead_ms = 50;
   REQUIRE(ask(first, {"SET", "k", "earlier"}) == "+OK\r\n");
@@ -394,7 +397,7 @@ TEST_CASE("commands on several keys go on when the replica of their origin moves
   CHECK(replies == "*2\r\n" + bulk("v") + "$-1\r\n:1\r\n");
 }
 
-TEST_CASE("an expired key is purged, and a counter that begins meanwhile stays") {
+TEST_CASE("a counter that is created while its expired key is being purged survives") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   for (UnwellNode& node : c.nodes) {
     const uint64_t before = c.purged();
@@ -406,7 +409,7 @@ TEST_CASE("an expired key is purged, and a counter that begins meanwhile stays")
   }
 }
 
-TEST_CASE_METHOD(QuorumNodes, "the expiry on a replica that has missed a purge does not take a new counter",
+TEST_CASE_METHOD(QuorumNodes, "an old expiry on a replica that has missed a purge does not remove a new counter",
                  "[purge-takes-new-counter]") {
   // The third node stops while the last round of the purge is on its way there.
   h.distances[third.name + ":7379"] = 10 * kMillisecond;
@@ -508,7 +511,7 @@ TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   CHECK(node.running->take().contains("invalidate"));
 }
 
-TEST_CASE("no cache hears of a purge") {
+TEST_CASE("a purge sends no invalidation to tracking clients") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   UnwellNode& node = c.nodes[0];
   c.ask(node, {"SET", "k", "v"});
@@ -522,7 +525,7 @@ TEST_CASE("no cache hears of a purge") {
   CHECK_FALSE(node.running->take().contains("$1\r\nk\r\n"));
 }
 
-TEST_CASE("no write is answered by fewer disks than its write_quorum") {
+TEST_CASE("a write_quorum above the number of nodes is refused, and is never met by fewer replicas") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum, .write_quorum = 4}, 5);
   for (const Protocol protocol : {Protocol::kQuorum, Protocol::kMultiPaxos})
     CHECK(c.create("d", 2, {.protocol = protocol, .write_quorum = 5}, 7).contains("the cluster has 4"));

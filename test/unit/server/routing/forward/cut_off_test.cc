@@ -77,7 +77,7 @@ TEST_CASE("a node that is cut off from a leader runs commands there through the 
   }
 }
 
-TEST_CASE("answers are passed on to a node that is not heard again yet") {
+TEST_CASE("replies are relayed to a node whose heartbeats have not arrived again yet") {
   NodeCluster c;
   HarnessNode &one = *c.nodes[0], &two = *c.nodes[1], &three = *c.nodes[2];
   const std::string key = led_keys(c, three, 1)[0];
@@ -113,7 +113,7 @@ TEST_CASE("clients that have closed their side are served while a leadership pas
   for (Session* client : clients) CHECK_THAT(NodeCluster::take(*client), Catch::StartsWith(":"));
 }
 
-TEST_CASE("what a node leads goes to both others when it is stopped in order, and does not come back to it") {
+TEST_CASE("a stopping node hands its leaderships to both other nodes, and gets none back") {
   NodeCluster c;
   HarnessNode& one = *c.nodes[0];
   const std::vector<std::string> keys = led_keys(c, one, 2);

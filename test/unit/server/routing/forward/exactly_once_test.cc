@@ -70,7 +70,7 @@ TEST_CASE_METHOD(LostLeader, "transactions, scripts and long commands are applie
   }
 }
 
-TEST_CASE_METHOD(LostLeader, "a write that arrives after the question about it does not run") {
+TEST_CASE_METHOD(LostLeader, "a forwarded write that arrives after the inquiry about it is not applied twice") {
   for (int steps = 0; steps < 12; ++steps) {
     test::HarnessNode& origin = follower();
     Session& session = client(origin);
@@ -102,7 +102,7 @@ TEST_CASE_METHOD(LostLeader, "the message of a script that writes nothing is nev
   }
 }
 
-TEST_CASE_METHOD(LostLeader, "without a majority nobody can tell, and the client hears that in time") {
+TEST_CASE_METHOD(LostLeader, "without a majority, a write gets INDETERMINATE in time") {
   const bool forwarded = GENERATE(false, true);
   test::HarnessNode& first = leader();
   test::HarnessNode& second = follower(0);

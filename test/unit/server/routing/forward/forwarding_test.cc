@@ -124,7 +124,7 @@ TEST_CASE("a reply that brings the next command of its connection keeps the orde
   CHECK_FALSE(forwarding.busy(7, kRange));
 }
 
-TEST_CASE("a read that waits during a leadership transfer stays behind all commands that the replica hands back") {
+TEST_CASE("a read that waits during a leadership transfer runs after the earlier writes that the replica returns") {
   Host host;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "read", 3);
@@ -155,7 +155,7 @@ TEST_CASE("a reply that ends its connection takes along what waits behind it") {
   CHECK_FALSE(forwarding.busy(7, kRange));
 }
 
-TEST_CASE("a late answer to a former life of the node is for nobody") {
+TEST_CASE("a late reply to a request of the node's previous process is ignored") {
   Host host;
   host.leader = {2};
   Forwarding former(host.loop, host, host.relay, kWaitForLeader), now(host.loop, host, host.relay, kWaitForLeader);
@@ -259,7 +259,7 @@ TEST_CASE("a large command travels alone, by its own way, and in its turn") {
   CHECK(forwarding.waiting() == 0);
 }
 
-TEST_CASE("a long command has longer for its answer") {
+TEST_CASE("a large command gets more time for its reply") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -272,7 +272,7 @@ TEST_CASE("a long command has longer for its answer") {
   CHECK(host.delivered == std::vector<std::string>{"1 -INDETERMINATE"});
 }
 
-TEST_CASE("long commands have time as long as their leader answers one after another") {
+TEST_CASE("large commands do not time out while their leader keeps answering, up to five minutes") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -294,7 +294,7 @@ TEST_CASE("long commands have time as long as their leader answers one after ano
   CHECK(host.delivered.size() == 30);
 }
 
-TEST_CASE("what every node refuses is answered when its time is over") {
+TEST_CASE("a command that every node refuses gets CLUSTERDOWN after wait_for_leader") {
   Host host;
   host.leader = {2};  // some member of the range: this node has none, and asks one after another
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -309,7 +309,7 @@ TEST_CASE("what every node refuses is answered when its time is over") {
   CHECK(forwarding.waiting() == 0);
 }
 
-TEST_CASE("a refused command is not given up while the leader works on an earlier one") {
+TEST_CASE("a refused command does not time out while the leader works on an earlier one") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -332,7 +332,7 @@ TEST_CASE("a refused command is not given up while the leader works on an earlie
   CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "3 +ok"});
 }
 
-TEST_CASE("what a leader never answers is answered by this node, unless others hear of it") {
+TEST_CASE("a command that the leader never answers times out, counted from the leader's last reply") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -408,7 +408,7 @@ TEST_CASE("a PUBLISH that may have reached its subscribers never ends with a ref
   CHECK(forwarding.waiting() == 0);
 }
 
-TEST_CASE("a convergent command behind one that still runs here does not count as lacking a leader") {
+TEST_CASE("a leaderless command does not time out while it waits for an earlier one on this node") {
   Host host;
   host.behind = true;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -427,7 +427,7 @@ TEST_CASE("a convergent command behind one that still runs here does not count a
   CHECK(host.frames.size() == 1);
 }
 
-TEST_CASE("what waits for a leader is not run once its client has closed the connection") {
+TEST_CASE("a command that waits for a leader is not run after its client has closed the connection") {
   Host host;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
@@ -452,7 +452,7 @@ TEST_CASE("what waits for a leader is not run once its client has closed the con
   CHECK_FALSE(forwarding.closed(7));
 }
 
-TEST_CASE("a client that has closed its side waits for a short pause of the leader on its own node") {
+TEST_CASE("a half-closed client's write waits out a short pause of the local leader, but not a long one") {
   Host host;
   host.elected = true;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -470,7 +470,7 @@ TEST_CASE("a client that has closed its side waits for a short pause of the lead
   CHECK(host.ran == std::vector<std::string>{"a"});
 }
 
-TEST_CASE("the grace of a closed client does not run out before its write is sent, but at a leader that stands still") {
+TEST_CASE("a half-closed client's grace period starts when its write is sent, and runs out at a stalled leader") {
   const bool is_first_read_slow = GENERATE(false, true), stands_still = GENERATE(false, true);
   Host host;
   host.leader = {2};
@@ -489,7 +489,7 @@ TEST_CASE("the grace of a closed client does not run out before its write is sen
   CHECK(host.delivered.back() == (stands_still ? "3 -ERR" : "2 +ok"));
 }
 
-TEST_CASE("a closed client waits for the ranges that a merge has made, but only for its grace") {
+TEST_CASE("a half-closed client's commands wait for merged ranges, but only during the grace period") {
   Host host;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   forwarding.ranges_changed({kRange});
@@ -505,7 +505,8 @@ TEST_CASE("a closed client waits for the ranges that a merge has made, but only 
   CHECK(host.delivered == std::vector<std::string>{"1 -ERR", "2 -ERR"});
 }
 
-TEST_CASE("nothing follows a write that was given up before a leader has its fence", "[given-up-write-unfenced]") {
+TEST_CASE("after a write has timed out, later commands wait until a leader has fenced it off",
+          "[given-up-write-unfenced]") {
   Host host;
   host.leader = {2};
   host.log = KnownLog{Term{1}, LogIndex{1}};
@@ -533,7 +534,7 @@ TEST_CASE("nothing follows a write that was given up before a leader has its fen
   }
 }
 
-TEST_CASE("a command without a receipt does not run again behind a read that has one", "[receipt-passes-doubt]") {
+TEST_CASE("a read without a receipt is not retried after a later one that has a receipt", "[receipt-passes-doubt]") {
   Host host;
   host.leader = {2};
   host.log = KnownLog{Term{1}, LogIndex{10}};
@@ -556,7 +557,7 @@ TEST_CASE("a command without a receipt does not run again behind a read that has
   CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "4 +old", "3 -CLUSTERDOWN", "5 +OK"});
 }
 
-TEST_CASE("what is behind a command under way goes on when the client closes its side") {
+TEST_CASE("a command that is queued behind a running one still runs after its client half-closes") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -572,7 +573,7 @@ TEST_CASE("what is behind a command under way goes on when the client closes its
   CHECK(forwarding.waiting() == 0);
 }
 
-TEST_CASE("of a connection that is gone nothing stays, and nodes that have its commands are told") {
+TEST_CASE("a closed connection's commands are dropped, and the nodes that have them are told") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -585,7 +586,7 @@ TEST_CASE("of a connection that is gone nothing stays, and nodes that have its c
   CHECK(forwarding.waiting() == 0);
 }
 
-TEST_CASE("a reply in pieces is put together, and a lost connection begins it again") {
+TEST_CASE("a reply in pieces is reassembled, and starts over after a lost connection") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -610,7 +611,7 @@ TEST_CASE("a reply in pieces is put together, and a lost connection begins it ag
   CHECK(forwarding.waiting() == 0);
 }
 
-TEST_CASE("a command that no frame can carry is answered, and the next one goes") {
+TEST_CASE("a command too large for a frame gets an error, and the next one is forwarded") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -636,7 +637,7 @@ TEST_CASE("a read whose reply is lost does not run again if a later read of its 
   CHECK(host.delivered == std::vector<std::string>{"3 +ok", "1 -CLUSTERDOWN", "2 +OK"});
 }
 
-TEST_CASE("a read whose answer takes the connection along every time is given up") {
+TEST_CASE("a read is given up after a bounded number of lost connections") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -656,7 +657,7 @@ TEST_CASE("a read whose answer takes the connection along every time is given up
   CHECK(host.delivered.size() == 2);
 }
 
-TEST_CASE("refusals of a stream that has ended do not count for the next one") {
+TEST_CASE("a leader's refusal of one stream of commands does not affect the connection's next stream") {
   Host host;
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
@@ -679,7 +680,7 @@ TEST_CASE("refusals of a stream that has ended do not count for the next one") {
   CHECK_FALSE(refused.is_stream_refused(target(), kRange));
 }
 
-TEST_CASE("refusals of a node's former life do not count for the next one") {
+TEST_CASE("refusals of a node's previous process do not affect its next one") {
   RefusedForwardStreams refused;
   const auto target = [](uint64_t life, uint64_t epoch) {
     return ReplyTarget{ReplyTarget::Kind::kPeer, {2}, (life << kRequestBits) + 9, 7, epoch};
@@ -695,7 +696,7 @@ TEST_CASE("refusals of a node's former life do not count for the next one") {
   CHECK_FALSE(refused.is_stream_refused(target(5, 2), kRange));
 }
 
-TEST_CASE("a write is given up when the way is lost that its answer may take") {
+TEST_CASE("a write gets INDETERMINATE when the last route for its reply is lost") {
   Host host;
   host.leader = {2};
   host.clock += kSecond;
@@ -735,7 +736,7 @@ TEST_CASE("replies in any order reach their own commands, once") {
   }
 }
 
-TEST_CASE("a stream that begins while the last reply of another is delivered inherits nothing of it") {
+TEST_CASE("a stream of commands that starts during another's last reply inherits no state from it") {
   const bool ran_here = GENERATE(false, true);
   const uint64_t session = GENERATE(7U, 8U);
   Host host;
@@ -764,7 +765,7 @@ TEST_CASE("a stream that begins while the last reply of another is delivered inh
   CHECK((forwarding.waiting() == 0 && !forwarding.busy(session, kRange)));
 }
 
-TEST_CASE("a command that is sent while others are taken back as unsent is not sent twice") {
+TEST_CASE("a command that is added while unsent ones are requeued is not sent twice") {
   Host host;
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   host.leader = {2};

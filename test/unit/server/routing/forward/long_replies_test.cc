@@ -7,7 +7,7 @@
 using namespace cairn;
 using namespace cairn::server;
 
-TEST_CASE("long replies leave in turns, and no further ahead than the connection takes them") {
+TEST_CASE("large replies are sent in alternating pieces, and only as fast as the connection takes them") {
   LargeReplySender replies;
   constexpr size_t kPieces = 10;
   const std::string bytes(kPieces * LargeReplySender::kPieceBytes, 'x');

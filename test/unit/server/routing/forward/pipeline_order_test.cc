@@ -29,7 +29,7 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
   CHECK(ask(later, {"MGET", "k", "gone"}) == test::request({"second", "second"}));
 }
 
-TEST_CASE_METHOD(test::QuietRange, "a write that runs again sees no more than a later read of its connection",
+TEST_CASE_METHOD(test::QuietRange, "a retried write does not see newer data than a later read of its connection",
                  "[read-passes-write]") {
   test::HarnessNode& first = leader();
   Session &session = client(first), &rival = client(follower());
@@ -58,7 +58,8 @@ TEST_CASE_METHOD(test::QuietRange, "a write of another key does not wait for a f
   CHECK(replies(session, 4) == Words{"$-1\r\n", "+OK\r\n", test::bulk("v"), "+OK\r\n"});
 }
 
-TEST_CASE_METHOD(test::QuietRange, "reads and writes of one key take no round trip each, and survive their leader") {
+TEST_CASE_METHOD(test::QuietRange,
+                 "pipelined reads and writes of one key do not take a round trip each, and survive a failover") {
   constexpr int kPairs = 200;
   const int lost_after_ms = GENERATE(0, 15, 20, 25, 30, 35);  // With 0 the leader stays.
   test::HarnessNode& first = leader();

@@ -7,14 +7,14 @@
 namespace cairn::server {
 namespace {
 
-struct WatchedDoor : test::QuietRange {
-  WatchedDoor()
+struct ForwardingFollower : test::QuietRange {
+  ForwardingFollower()
       : QuietRange([](size_t /*node*/, NodeOptions& options) {
           options.whole = true;
           options.balance = false;
         }) {
     REQUIRE(ask(session, {"SET", "n", "0"}) == "+OK\r\n");
-    door.node->data_plane().sender().set_observer([this](NodeId /*to*/, std::string_view frame) {
+    origin.node->data_plane().sender().set_observer([this](NodeId /*to*/, std::string_view frame) {
       bytes += frame.size();
       bundles += frame_kind(frame) == static_cast<uint8_t>(FrameKind::kCommandBundle) ? 1 : 0;
     });
@@ -24,14 +24,14 @@ struct WatchedDoor : test::QuietRange {
   }
   static std::string integer(int value) { return ":" + std::to_string(value) + "\r\n"; }
 
-  test::HarnessNode& door = follower();
-  Session& session = client(door);
+  test::HarnessNode& origin = follower();
+  Session& session = client(origin);
   const std::string counting = padded("return redis.call('INCR', KEYS[1])");
   size_t bytes = 0, bundles = 0;
 };
 
-TEST_CASE_METHOD(WatchedDoor, "the forwarded commands of several connections share one frame") {
-  Session& other = client(door);
+TEST_CASE_METHOD(ForwardingFollower, "the forwarded commands of several connections share one frame") {
+  Session& other = client(origin);
   send(session, {{"INCR", "n"}, {"INCR", "n"}});
   send(other, {{"INCR", "n"}, {"GET", "absent"}});
   CHECK(replies(session, 2) == Words{integer(1), integer(2)});
@@ -39,10 +39,10 @@ TEST_CASE_METHOD(WatchedDoor, "the forwarded commands of several connections sha
   CHECK(bundles == 1);
 }
 
-TEST_CASE_METHOD(WatchedDoor, "commands whose connection fails before their bundle has left run once") {
+TEST_CASE_METHOD(ForwardingFollower, "commands whose connection fails before their bundle has left run once") {
   const NodeId peer = leader().node->identity().node;
   send(session, {{"INCR", "n"}, {"INCR", "n"}});
-  TransportEvents& events = door.node->data_plane();
+  TransportEvents& events = origin.node->data_plane();
   if (GENERATE(false, true)) {
     events.on_unsent(peer, Channel::kData);
   } else {
@@ -52,7 +52,7 @@ TEST_CASE_METHOD(WatchedDoor, "commands whose connection fails before their bund
   CHECK(ask(session, {"GET", "n"}) == test::bulk("2"));
 }
 
-TEST_CASE_METHOD(WatchedDoor, "a large reply that is dropped with a failed dial is asked for again at once") {
+TEST_CASE_METHOD(ForwardingFollower, "a large reply that is dropped with a failed dial is asked for again at once") {
   const std::string value(2 * kLargeFrameBytes, 'v');
   REQUIRE(ask(session, {"SET", "large", value}) == "+OK\r\n");
   DataPlane& answering = leader().node->data_plane();
@@ -61,12 +61,12 @@ TEST_CASE_METHOD(WatchedDoor, "a large reply that is dropped with a failed dial 
     notices += frame_kind(frame) == static_cast<uint8_t>(FrameKind::kRelayLost) ? 1 : 0;
   });
   const auto fail_dial = [&] {
-    static_cast<TransportEvents&>(answering).on_unsent(door.node->identity().node, Channel::kLarge);
+    static_cast<TransportEvents&>(answering).on_unsent(origin.node->identity().node, Channel::kLarge);
   };
   fail_dial();
   CHECK(notices == 0);  // Only probes have waited for the connection.
 
-  h.only_heartbeats_to = door.options.addresses.peer;
+  h.only_heartbeats_to = origin.options.addresses.peer;
   send(session, {{"GET", "large"}});
   h.run_for(20 * kMillisecond);
   h.only_heartbeats_to.clear();
@@ -78,7 +78,7 @@ TEST_CASE_METHOD(WatchedDoor, "a large reply that is dropped with a failed dial 
   answering.sender().set_observer(nullptr);
 }
 
-TEST_CASE_METHOD(WatchedDoor, "the text of a script travels once, alone, in EXEC or as a function") {
+TEST_CASE_METHOD(ForwardingFollower, "the text of a script travels once, alone, in EXEC or as a function") {
   const std::string library =
       padded("#!lua name=l\nredis.register_function('f', function(keys) return redis.call('INCR', keys[1]) end)");
   REQUIRE(ask(session, {"FUNCTION", "LOAD", library}) == test::bulk("l"));
@@ -93,20 +93,21 @@ TEST_CASE_METHOD(WatchedDoor, "the text of a script travels once, alone, in EXEC
   CHECK(ask(session, {"GET", "n"}) == test::bulk(call.size() == 5 ? "20" : "10"));
 }
 
-TEST_CASE_METHOD(WatchedDoor, "a leader that has forgotten a text gets it again, and nothing overtakes the script") {
+TEST_CASE_METHOD(ForwardingFollower,
+                 "a leader that has forgotten a script's text gets it again, and no command overtakes the script") {
   const Words script{"EVAL", counting, "1", "n"};
   REQUIRE(ask(session, script) == integer(1));
   for (int round = 0; round < 2; ++round) {
-    leader().node->data_plane().range_router().peer_commands().drop_connection_state(door.node->identity().node,
+    leader().node->data_plane().range_router().peer_commands().drop_connection_state(origin.node->identity().node,
                                                                                      Channel::kData);
     send(session, {{"SET", "n", "10"}, script, {"INCRBY", "n", "100"}, script});
     CHECK(replies(session, 4) == Words{"+OK\r\n", integer(11), integer(111), integer(112)});
   }
 }
 
-TEST_CASE_METHOD(WatchedDoor, "more texts than a peer keeps cost no refusal") {
+TEST_CASE_METHOD(ForwardingFollower, "more script texts than a peer caches cause no refusal") {
   constexpr size_t kTextBytes = 200'000;
-  const Counter& refused = door.node->data_plane().range_router().forwarding().metrics().refused;
+  const Counter& refused = origin.node->data_plane().range_router().forwarding().metrics().refused;
   const uint64_t before = refused.get();
   for (int call = 0; call < 30; ++call) {
     const auto filling = static_cast<char>('a' + call % (kPeerTextBytesMax / kTextBytes + 2));
@@ -116,7 +117,7 @@ TEST_CASE_METHOD(WatchedDoor, "more texts than a peer keeps cost no refusal") {
   CHECK(refused.get() == before);
 }
 
-TEST_CASE("a command whose gaps do not fit its words lacks its texts") {
+TEST_CASE("script texts are restored into a forwarded command only if its references are valid") {
   using Gap = ForwardWithoutTextsFrame::Gap;
   const std::string sha(40, 'a'), text(300, 't');
   ReceivedScriptTexts texts;
