@@ -86,6 +86,7 @@ class NodeHarness {
   }
 
   HarnessNode& start(server::NodeOptions options) {
+    nodes.insert(stopped_.extract(options.addresses.peer));
     HarnessNode& n = nodes[options.addresses.peer];
     n.options = options;
     n.data = std::make_unique<HarnessTransport>(*this, options.addresses.peer);
@@ -113,6 +114,7 @@ class NodeHarness {
     n.node->data_plane().router().add_session(*n.session);
     return n;
   }
+  // The HarnessNode keeps its options, and the next start at the same address uses it again.
   void stop(const std::string& address) {
     HarnessNode& n = nodes.at(address);
     n.node->stop();
@@ -120,7 +122,8 @@ class NodeHarness {
     dead_.push_back(std::move(n));  // tasks of its transports may still be queued
     dead_.back().session.reset();
     dead_.back().node.reset();
-    nodes.erase(address);
+    n.options = dead_.back().options;
+    stopped_.insert(nodes.extract(n.options.addresses.peer));
   }
 
   std::set<std::pair<std::string, std::string>> cut;  // addresses: what the first one sends to the second one is lost
@@ -161,6 +164,7 @@ class NodeHarness {
   }
 
   std::vector<HarnessNode> dead_;
+  std::map<std::string, HarnessNode> stopped_;
 };
 
 inline void HarnessTransport::send(NodeId to, server::Channel channel, std::string frame) {

@@ -7,18 +7,14 @@
 
 #include "server/cluster/state/keyspace_record.h"
 #include "server/cluster/wire/requests.h"
-#include "server/resp/reply_parser.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 
 // `default` is whole, and small data takes the long paths.
-struct QuietRange : NodeCluster {
-  using Words = std::vector<std::string>;
-  using Commands = std::vector<Words>;
-
+struct QuietRange : TestCluster {
   static void small_limits(size_t /*node*/, server::NodeOptions& options) {
     options.whole = true;
     options.balance = false;
@@ -30,9 +26,8 @@ struct QuietRange : NodeCluster {
     options.replica.applied_whole_max = 4000;
     options.replica.operations_at_once = 16;
   }
-  explicit QuietRange(const std::function<void(size_t, server::NodeOptions&)>& change = small_limits,
-                      Duration (*processor_time)() = nullptr)
-      : NodeCluster(change, processor_time), range(nodes[0]->node->directory().range_map().find({{}, 0})) {}
+  explicit QuietRange(const Configure& configure = small_limits)
+      : TestCluster(configure), range(nodes[0]->node->directory().range_map().find({{}, 0})) {}
 
   static Words numbered(Words words, int count) {
     for (int i = 0; i < count; ++i) words.push_back(std::to_string(i));
@@ -53,19 +48,8 @@ struct QuietRange : NodeCluster {
     std::erase(others, &leader());
     return *others.at(number);
   }
-  void cut_off(const HarnessNode& node) {
-    for (const HarnessNode* other : nodes) {
-      h.cut.insert({node.options.addresses.peer, other->options.addresses.peer});
-      h.cut.insert({other->options.addresses.peer, node.options.addresses.peer});
-    }
-  }
 
-  void order(const server::Request& wanted) {
-    std::string reply;
-    nodes[0]->node->admin().submit_operator_request(wanted, false, [&](std::string text) { reply = std::move(text); });
-    REQUIRE(h.run_until([&] { return !reply.empty(); }));
-    REQUIRE_THAT(reply, Catch::StartsWith("+"));
-  }
+  void order(const server::Request& wanted) { REQUIRE_THAT(submit(wanted), Catch::StartsWith("+")); }
   // It gets the number 16, and its one range becomes `range`.
   void create_keyspace(server::KeyspaceRecord record) {
     record.name = "other";
@@ -76,31 +60,6 @@ struct QuietRange : NodeCluster {
     range = directory.range_map().find({directory.keyspace_named("other").value(), 0});
   }
 
-  static void send(server::Session& session, const Commands& commands) {
-    std::string input;
-    for (const Words& words : commands) input += request(words);
-    session.on_input(input);
-  }
-  // Those that do not come in time are empty.
-  Words replies(server::Session& session, size_t count, Duration limit = 10 * kSecond) {
-    Words got;
-    std::string bytes;
-    const auto all_there = [&] {
-      bytes += take(session);
-      for (size_t length = 0; server::reply_length(bytes, length) == server::ReplyState::kComplete;) {
-        got.push_back(bytes.substr(0, length));
-        bytes.erase(0, length);
-      }
-      return got.size() >= count;
-    };
-    h.run_until(all_there, limit);
-    got.resize(count);
-    return got;
-  }
-  std::string last_reply(server::Session& session, const Commands& commands) {
-    send(session, commands);
-    return replies(session, commands.size()).back();
-  }
   size_t rows() {
     size_t count = 0;
     replica(leader()).tablet().pin(std::array{std::string()})->scan({}, [&](std::string_view, std::string_view) {

@@ -10,8 +10,8 @@
 #include "server/cli/command_pages.h"
 #include "server/net/client_server.h"
 #include "server/net/peer_transport.h"
-#include "test/support/node_harness.h"
 #include "test/support/source_tree.h"
+#include "test/support/test_cluster.h"
 #include "test/support/tls_files.h"
 
 using namespace cairn;
@@ -65,14 +65,10 @@ TEST_CASE("docs/reference/command-line.md has the commands") {
 }
 
 TEST_CASE("docs/reference/metrics.md has the metrics of a node in a cluster") {
-  test::NodeHarness nodes;
-  NodeOptions first = test::NodeHarness::options("one"), second = test::NodeHarness::options("two");
-  first.bootstrap = true;
-  first.initial_nodes = 2;
-  second.join = {"one:7379"};
-  Node& node = *nodes.start(first).node;
-  nodes.start(second);
-  REQUIRE(nodes.run_until([&] { return node.ready(nullptr) && node.health().clock_offset_ms(NodeId{2}).has_value(); }));
+  test::TestCluster cluster({.nodes = 2, .settle = 0});
+  Node& node = *cluster.nodes[0]->node;
+  REQUIRE(
+      cluster.h.run_until([&] { return node.ready(nullptr) && node.health().clock_offset_ms(NodeId{2}).has_value(); }));
 
   RealClock clock;
   EventLoop loop(clock);

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "storage/tablet/tablet.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
@@ -68,65 +68,60 @@ TEST_CASE("a node that starts with a wrong clock takes the time of the others at
 
 TEST_CASE("one clock that is an hour ahead deletes no key, also if its node starts with it") {
   const bool restarts = GENERATE(false, true);
-  UnwellNodes c;
-  for (int i = 0; i < 20; ++i) REQUIRE(c.ask(c.nodes[0], {"SET", std::to_string(i), "v", "EX", "600"}) == "+OK\r\n");
-  UnwellNode& wrong = c.nodes[2];
-  const server::NodeOptions options = wrong.running->options;
+  TestCluster c;
+  for (int i = 0; i < 20; ++i) REQUIRE(c.ask(*c.nodes[0], {"SET", std::to_string(i), "v", "EX", "600"}) == "+OK\r\n");
+  HarnessNode& wrong = *c.nodes[2];
   if (restarts) c.stop(wrong);
-  wrong.clock->ahead_ms = kHourMs;
-  if (restarts) wrong.running = &c.h.start(options);
+  c.clock_of(wrong).ahead_ms = kHourMs;
+  if (restarts) c.start(wrong);
   c.h.run_for(10 * kSecond);
   REQUIRE(c.led_by(wrong) > 0);
-  for (int i = 0; i < 20; ++i) CHECK(c.ask(c.nodes[0], {"GET", std::to_string(i)}) == bulk("v"));
+  for (int i = 0; i < 20; ++i) CHECK(c.ask(*c.nodes[0], {"GET", std::to_string(i)}) == bulk("v"));
 }
 
 TEST_CASE("after all clocks return from the future, a range's time goes back on all replicas and survives a restart") {
   const bool busy = GENERATE(false, true);
-  UnwellNodes c;
+  TestCluster c;
   const RangeId range = c.range_of("k");
-  for (UnwellNode& node : c.nodes) node.clock->ahead_ms = kHourMs;
+  for (HarnessNode* node : c.nodes) c.clock_of(*node).ahead_ms = kHourMs;
   c.h.run_for(2 * kSecond);
-  REQUIRE(c.ask(c.nodes[0], {"SET", "{k}short", "v", "PX", "500"}) == "+OK\r\n");
-  for (UnwellNode& node : c.nodes) node.clock->ahead_ms = 0;
-  const auto is_ahead = [&](const UnwellNode& node) {
-    return node->replicas().at(range)->tablet().applied().time_ms > node.clock->wall_ms();
+  REQUIRE(c.ask(*c.nodes[0], {"SET", "{k}short", "v", "PX", "500"}) == "+OK\r\n");
+  for (HarnessNode* node : c.nodes) c.clock_of(*node).ahead_ms = 0;
+  const auto is_ahead = [&](const HarnessNode* one) {
+    return one->node->replicas().at(range)->tablet().applied().time_ms > c.clock_of(*one).wall_ms();
   };
-  REQUIRE(is_ahead(*c.leader_of(range)));
+  REQUIRE(is_ahead(c.find_leader(range)));
   for (int i = 0; i < 150; ++i) {
-    if (busy) c.ask(c.nodes[0], {"INCR", "{k}count"});
+    if (busy) c.ask(*c.nodes[0], {"INCR", "{k}count"});
     c.h.run_for(100 * kMillisecond);
   }
   CHECK(std::ranges::none_of(c.nodes, is_ahead));
 
-  for (UnwellNode& node : c.nodes) {
-    const server::NodeOptions options = node.running->options;
-    c.stop(node);
-    node.running = &c.h.start(options);
-  }
-  c.wait([&] { return c.leader_of(range) != nullptr && c.nodes[0]->ready(nullptr); }, "a leader");
-  const std::string soon = std::to_string(c.nodes[0].clock->wall_ms() + 2000);
-  REQUIRE(c.ask(c.nodes[0], {"SET", "k", "v", "PXAT", soon}) == "+OK\r\n");
-  CHECK(c.ask(c.nodes[0], {"MGET", "k", "{k}short"}) == "*2\r\n" + bulk("v") + "$-1\r\n");
+  for (HarnessNode* node : c.nodes) c.restart(*node);
+  c.wait([&] { return c.find_leader(range) != nullptr && c.nodes[0]->node->ready(nullptr); }, "a leader");
+  const std::string soon = std::to_string(c.clock_of(*c.nodes[0]).wall_ms() + 2000);
+  REQUIRE(c.ask(*c.nodes[0], {"SET", "k", "v", "PXAT", soon}) == "+OK\r\n");
+  CHECK(c.ask(*c.nodes[0], {"MGET", "k", "{k}short"}) == "*2\r\n" + bulk("v") + "$-1\r\n");
   c.h.run_for(3 * kSecond);
-  CHECK(c.ask(c.nodes[0], {"DBSIZE"}) == (busy ? ":1\r\n" : ":0\r\n"));
+  CHECK(c.ask(*c.nodes[0], {"DBSIZE"}) == (busy ? ":1\r\n" : ":0\r\n"));
   CHECK(std::ranges::none_of(c.nodes, is_ahead));
 }
 
 TEST_CASE("a range's time does not go back while an expired key awaits deletion, because the key would return") {
   const bool due = GENERATE(false, true);
-  UnwellNodes c;
-  for (UnwellNode& node : c.nodes) node.clock->ahead_ms = kHourMs;
+  TestCluster c;
+  for (HarnessNode* node : c.nodes) c.clock_of(*node).ahead_ms = kHourMs;
   c.h.run_for(2 * kSecond);
-  REQUIRE(c.ask(c.nodes[0], {"SET", "k", "v", "PX", due ? "12000" : "60000"}) == "+OK\r\n");
-  for (UnwellNode& node : c.nodes) node.clock->ahead_ms = 0;
+  REQUIRE(c.ask(*c.nodes[0], {"SET", "k", "v", "PX", due ? "12000" : "60000"}) == "+OK\r\n");
+  for (HarnessNode* node : c.nodes) c.clock_of(*node).ahead_ms = 0;
   c.h.run_for(8 * kSecond);
-  server::Replica& leader = *(*c.leader_of(c.range_of("k")))->replicas().at(c.range_of("k"));
+  server::Replica& leader = *c.find_leader(c.range_of("k"))->node->replicas().at(c.range_of("k"));
   c.h.machine.clock.advance(server::RangeClock::kGoesBackAfter);
   (void)leader.expire_due(0);
   CHECK(leader.has_unproposed() == !due);  // the write that takes the time back
   (void)leader.expire_due(10);
   c.h.run_for(15 * kSecond);
-  CHECK(c.ask(c.nodes[0], {"EXISTS", "k"}) == (due ? ":0\r\n" : ":1\r\n"));
+  CHECK(c.ask(*c.nodes[0], {"EXISTS", "k"}) == (due ? ":0\r\n" : ":1\r\n"));
 }
 
 }  // namespace

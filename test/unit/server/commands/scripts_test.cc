@@ -2,14 +2,14 @@
 #include <catch2/catch.hpp>
 
 #include "server/replica/waiting/key_queues.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 const std::string kLibrary = "#!lua name=lib\nredis.register_function('answer', function() return ";
 
-TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first key is, or across ranges") {
+TEST_CASE_METHOD(test::TestCluster, "a script without keys runs where its first key is, or across ranges") {
   for (test::HarnessNode* node : nodes) {
     Session& session = client(*node);
     for (const std::string key : {"a", "b", "c", "d"}) {
@@ -23,7 +23,7 @@ TEST_CASE_METHOD(test::NodeCluster, "a script without keys runs where its first 
   }
 }
 
-TEST_CASE_METHOD(test::NodeCluster,
+TEST_CASE_METHOD(test::TestCluster,
                  "a connection's later commands wait for its long script, which may use undeclared keys") {
   Session& session = client(leader_of("k"));
   session.on_input(
@@ -33,7 +33,7 @@ TEST_CASE_METHOD(test::NodeCluster,
   CHECK(take(session) == ":1\r\n:2\r\n$2\r\nab\r\n");
 }
 
-TEST_CASE_METHOD(test::NodeCluster, "every node knows a loaded script, also in a transaction, until it is flushed") {
+TEST_CASE_METHOD(test::TestCluster, "every node knows a loaded script, also in a transaction, until it is flushed") {
   Session &one = client(*nodes[0]), &other = client(*nodes[1]);
   const std::string sha = ask(one, {"SCRIPT", "LOAD", "return 7"}).substr(5, 40);
   CHECK(ask(other, {"EVALSHA", sha, "0"}) == ":7\r\n");
@@ -44,7 +44,7 @@ TEST_CASE_METHOD(test::NodeCluster, "every node knows a loaded script, also in a
   CHECK(ask(other, {"EVALSHA", sha, "0"}).starts_with("-NOSCRIPT"));
 }
 
-TEST_CASE_METHOD(test::NodeCluster, "no node runs a function that was replaced, not even one that is cut off") {
+TEST_CASE_METHOD(test::TestCluster, "no node runs a function that was replaced, not even one that is cut off") {
   Session &one = client(*nodes[0]), &other = client(*nodes[2]);
   REQUIRE(ask(one, {"FUNCTION", "LOAD", kLibrary + "1 end)"}) == "$3\r\nlib\r\n");
   CHECK(ask(other, {"FCALL", "answer", "0"}) == ":1\r\n");
@@ -58,7 +58,7 @@ TEST_CASE_METHOD(test::NodeCluster, "no node runs a function that was replaced, 
   CHECK(ask(other, {"FCALL", "answer", "0"}) == ":2\r\n");
 }
 
-TEST_CASE_METHOD(test::NodeCluster, "libraries that are loaded at the same time are all there") {
+TEST_CASE_METHOD(test::TestCluster, "libraries that are loaded at the same time are all there") {
   std::vector<Session*> sessions;
   for (test::HarnessNode* node : nodes) {
     const std::string name = "f" + std::to_string(sessions.size());

@@ -3,14 +3,14 @@
 #include <catch2/catch.hpp>
 
 #include "storage/tablet/tablet.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 
 TEST_CASE("when many ranges pin the WAL, only a few are flushed at a time") {
   constexpr size_t kRanges = 3 * LogTruncation::kFlushesAtOnce;
-  test::NodeCluster c([](size_t /*node*/, NodeOptions& options) { options.ranges = kRanges; });
+  test::TestCluster c([](size_t /*node*/, NodeOptions& options) { options.ranges = kRanges; });
   Node& node = *c.nodes[0]->node;
   std::vector<RangeId> ranges;
   for (const auto& [id, row] : node.directory().ranges()) ranges.push_back(id);

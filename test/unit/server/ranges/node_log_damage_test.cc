@@ -8,14 +8,13 @@
 #include "storage/log/log_format.h"
 #include "storage/log/sector_stamps.h"
 #include "storage/tablet.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
 using cairn::test::HarnessNode;
-using cairn::test::NodeCluster;
-using cairn::test::NodeHarness;
+using cairn::test::TestCluster;
 using storage::join_path;
 
 namespace {
@@ -42,7 +41,7 @@ std::vector<Batch> batches(storage::FileSystem& fs, const NodeOptions& node) {
 }
 
 // A cluster with rows in every range, and one of its nodes.
-struct ClusterWithDamagedNode : NodeCluster {
+struct ClusterWithDamagedNode : TestCluster {
   std::vector<std::string> keys;
   HarnessNode* node;
   NodeOptions options;
@@ -67,11 +66,11 @@ struct ClusterWithDamagedNode : NodeCluster {
   }
   void stop() {
     h.run_for(100 * kMillisecond);
-    h.stop(options.addresses.peer);
+    TestCluster::stop(*node);
     std::erase(nodes, node);
   }
   void start() {
-    node = &h.start(options);
+    TestCluster::start(*node);
     nodes.push_back(node);
   }
   size_t count(const std::function<bool(const Replica&)>& what) const {
@@ -100,13 +99,7 @@ struct ClusterWithDamagedNode : NodeCluster {
     h.run_for(kSecond);
     HarnessNode* other = nodes[0] == node ? nodes[1] : nodes[0];
     std::erase(nodes, other);
-    std::erase_if(clients, [&](const auto& c) {
-      if (c.first != other) return false;
-      other->node->data_plane().router().remove_session(c.second->id());
-      return true;
-    });
-    const std::string address = other->options.addresses.peer;
-    h.stop(address);
+    TestCluster::stop(*other);
     Session& left = client(*node);
     for (const std::string& key : keys) REQUIRE(ask(left, {"GET", key}, 60 * kSecond) == bulk(value(key)));
     CHECK(ask(left, {"SET", "more", "x"}) == "+OK\r\n");
@@ -220,68 +213,59 @@ TEST_CASE("a node with a corrupt manifest gets its data back from the other node
 }
 
 TEST_CASE("a single node with a corrupt manifest keeps its SSTables, and serves nothing") {
-  NodeHarness h;
-  NodeOptions options = NodeHarness::options("one");
-  options.bootstrap = true;
-  HarnessNode* n = &h.start(options);
-  REQUIRE(h.run_until([&] { return n->node->cluster_ready(nullptr); }));
-  n->session->on_input(test::request({"SET", "k", "v"}));
-  std::string got;
-  REQUIRE(h.run_until([&] { return !(got += n->take()).empty(); }));
-  CHECK(got == "+OK\r\n");
-  for (const auto& [range, replica] : n->node->replicas()) replica->tablet().flush();
-  h.run_for(kSecond);
-  for (const auto& [range, replica] : n->node->replicas()) replica->log_compactor().discard_all_flushed();
-  h.run_for(kSecond);
-  h.stop("one:7379");
-  const auto files = *h.fs.list("one/sst");
+  TestCluster c({.nodes = 1, .settle = 0}, [](size_t, NodeOptions& options) { options.ranges = 2; });
+  HarnessNode& n = *c.nodes[0];
+  CHECK(c.ask(n, {"SET", "k", "v"}) == "+OK\r\n");
+  for (const auto& [range, replica] : n.node->replicas()) replica->tablet().flush();
+  c.h.run_for(kSecond);
+  for (const auto& [range, replica] : n.node->replicas()) replica->log_compactor().discard_all_flushed();
+  c.h.run_for(kSecond);
+  c.stop(n);
+  const auto files = *c.h.fs.list("one/sst");
   REQUIRE_FALSE(files.empty());
-  std::string current = *storage::read_file(h.fs, "one/shard-0/CURRENT");
+  std::string current = *storage::read_file(c.h.fs, "one/shard-0/CURRENT");
   current.pop_back();
   const std::string manifest = "one/shard-0/" + current;
-  const std::string whole = *storage::read_file(h.fs, manifest);
-  REQUIRE(h.fs.flip_bit(manifest, 20 * 8));
+  const std::string whole = *storage::read_file(c.h.fs, manifest);
+  REQUIRE(c.h.fs.flip_bit(manifest, 20 * 8));
   for (int life = 0; life < 2; ++life) {
-    n = &h.start(options);
-    h.run_for(10 * kSecond);
-    for (const auto& [range, replica] : n->node->replicas()) {
+    c.start(n);
+    c.h.run_for(10 * kSecond);
+    for (const auto& [range, replica] : n.node->replicas()) {
       CHECK(replica->core().damaged());
       CHECK_FALSE(replica->leads());
     }
-    h.stop("one:7379");
-    for (const std::string& file : files) CHECK(*h.fs.exists("one/sst/" + file));
-    CHECK(*h.fs.exists(manifest + ".damaged"));
+    c.stop(n);
+    for (const std::string& file : files) CHECK(*c.h.fs.exists("one/sst/" + file));
+    CHECK(*c.h.fs.exists(manifest + ".damaged"));
   }
 }
 
 TEST_CASE("a single node with a corrupt WAL keeps a copy of it, and serves nothing") {
-  NodeHarness h;
-  NodeOptions options = NodeHarness::options("one");
-  options.bootstrap = true;
-  HarnessNode* n = &h.start(options);
-  REQUIRE(h.run_until([&] { return n->node->cluster_ready(nullptr); }));
-  h.stop("one:7379");
-  const auto log = batches(h.fs, options);
+  TestCluster c({.nodes = 1, .settle = 0}, [](size_t, NodeOptions& options) { options.ranges = 2; });
+  HarnessNode& n = *c.nodes[0];
+  c.stop(n);
+  const auto log = batches(c.h.fs, n.options);
   REQUIRE(log.size() > 4);
-  REQUIRE(h.fs.flip_bit(log[2].path, (log[2].found.offset + 50) * 8));
-  const std::string whole = *storage::read_file(h.fs, log[2].path);
+  REQUIRE(c.h.fs.flip_bit(log[2].path, (log[2].found.offset + 50) * 8));
+  const std::string whole = *storage::read_file(c.h.fs, log[2].path);
   for (int life = 0; life < 2; ++life) {
-    n = &h.start(options);
-    h.run_for(10 * kSecond);
-    REQUIRE_FALSE(n->node->replicas().empty());
-    for (const auto& [range, replica] : n->node->replicas()) {
+    c.start(n);
+    c.h.run_for(10 * kSecond);
+    REQUIRE_FALSE(n.node->replicas().empty());
+    for (const auto& [range, replica] : n.node->replicas()) {
       CHECK(replica->core().suspect());
       CHECK_FALSE(replica->leads());
     }
-    h.stop("one:7379");
+    c.stop(n);
     const size_t name = log[2].path.rfind('/') + 1;
-    CHECK(*storage::read_file(h.fs, "one/log/0/damaged/" + log[2].path.substr(name)) == whole);
+    CHECK(*storage::read_file(c.h.fs, "one/log/0/damaged/" + log[2].path.substr(name)) == whole);
   }
 }
 
 // A node that comes back with a damaged log never campaigns, so nothing would wake a follower that believes in it.
 TEST_CASE("a replica ignores an append from an earlier process of its sender") {
-  NodeCluster c;
+  TestCluster c;
   Node& sender = *c.nodes[0]->node;
   Node& receiver = *c.nodes[1]->node;
   const RangeId range{1};

@@ -3,24 +3,23 @@
 
 #include "server/replica/replica.h"
 #include "storage/tablet.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
-using cairn::test::UnwellNode;
-using cairn::test::UnwellNodes;
+using cairn::test::HarnessNode;
+using cairn::test::TestCluster;
 
 namespace {
 
 // Three nodes; the third one was away for so long that it needs snapshots. Background work is slow from now on.
 struct Slow {
   std::vector<std::string> log;
-  UnwellNodes c;
-  NodeOptions options;
+  TestCluster c;
 
   Slow()
-      : c(3, 3, [](NodeOptions& o) {
+      : c([](size_t, NodeOptions& o) {
           o.ranges = 1;
           o.store.compression = storage::Compression::kNone;
           o.replica.catchup_bytes = 1 << 10;
@@ -29,18 +28,17 @@ struct Slow {
           o.snapshot_chunk_bytes = 4 << 10;
           o.snapshot_window_bytes = 16 << 10;
         }) {
-    options = c.nodes[2].running->options;
-    c.stop(c.nodes[2]);
+    c.stop(*c.nodes[2]);
     for (int i = 0; i < 100; ++i) REQUIRE(ask({"SET", "k" + std::to_string(i), std::string(2000, 'v')}) == "+OK\r\n");
     for (int round = 0; round < 3; ++round) {
       REQUIRE(ask({"SET", "more", std::string(2000, 'v')}) == "+OK\r\n");
       for (size_t node = 0; node < 2; ++node) replica(node).tablet().flush();
       c.h.run_for(kSecond);
     }
-    c.nodes[2].running = &c.h.start(options);
+    c.start(*c.nodes[2]);
   }
-  std::string ask(const std::vector<std::string>& argv) { return c.ask(c.nodes[0], argv); }
-  Replica& replica(size_t node) { return *c.nodes[node]->replicas().at({1}); }
+  std::string ask(const std::vector<std::string>& argv) { return c.ask(*c.nodes[0], argv); }
+  Replica& replica(size_t node) { return *c.nodes[node]->node->replicas().at({1}); }
   // One slice of background work in every `pause`.
   template <class Done>
   bool crawl(Done done, Duration pause, Duration limit) {
@@ -55,7 +53,7 @@ struct Slow {
   }
   uint64_t failed() {
     uint64_t sum = 0;
-    for (const UnwellNode& node : c.nodes) sum += node->data_plane().snapshots().metrics().failed.get();
+    for (const HarnessNode* node : c.nodes) sum += node->node->data_plane().snapshots().metrics().failed.get();
     return sum;
   }
 };
@@ -64,7 +62,7 @@ struct Slow {
 
 TEST_CASE("a snapshot whose files take minutes to read arrives at the first attempt") {
   Slow s;
-  const auto received = [&] { return s.c.nodes[2]->data_plane().snapshots().metrics().received.get() > 0; };
+  const auto received = [&] { return s.c.nodes[2]->node->data_plane().snapshots().metrics().received.get() > 0; };
   CHECK(s.crawl(received, 2 * kSecond, 1200 * kSecond));
   CHECK(s.failed() == 0);
   REQUIRE(s.ask({"SET", "last", "x"}) == "+OK\r\n");
@@ -79,11 +77,11 @@ TEST_CASE("what is written while a snapshot is on its way comes from the log, no
     if (++written % 10 == 0) {  // after it the log may begin later
       for (size_t node = 0; node < 2; ++node) s.replica(node).tablet().flush();
     }
-    return s.c.nodes[2]->data_plane().snapshots().metrics().received.get() > 0;
+    return s.c.nodes[2]->node->data_plane().snapshots().metrics().received.get() > 0;
   };
   CHECK(s.crawl(received, 100 * kMillisecond, 1200 * kSecond));
   REQUIRE(written > 50);
   s.c.wait([&] { return s.replica(2).applied() == s.replica(0).applied(); }, "the third node to catch up");
-  CHECK(s.c.nodes[2]->data_plane().snapshots().metrics().received.get() == 1);
+  CHECK(s.c.nodes[2]->node->data_plane().snapshots().metrics().received.get() == 1);
   CHECK(s.failed() == 0);
 }

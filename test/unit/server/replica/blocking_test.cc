@@ -1,24 +1,15 @@
 // Blocked clients in whole nodes, where messages are lost. test/process/commands/run_blocking.py compares with Redis.
 #include <catch2/catch.hpp>
 
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
-struct BlockedClient : test::NodeCluster {
+struct BlockedClient : test::TestCluster {
   BlockedClient() {
     waiter.on_input("BLPOP q 0\r\n");
     h.run_for(kSecond);
-  }
-  void cut(const test::HarnessNode& from, const test::HarnessNode& to) {
-    h.cut.emplace(from.options.addresses.peer, to.options.addresses.peer);
-  }
-  void isolate(const test::HarnessNode& node) {
-    for (const test::HarnessNode* other : nodes) {
-      cut(node, *other);
-      cut(*other, node);
-    }
   }
 
   test::HarnessNode& leader = leader_of("q");
@@ -42,9 +33,9 @@ TEST_CASE_METHOD(BlockedClient,
 }
 
 TEST_CASE_METHOD(BlockedClient, "a blocked client gets its element from the next leader if the reply was lost") {
-  cut(leader, follower);
+  cut_one_way(leader, follower);
   REQUIRE(ask(pusher, {"RPUSH", "q", "a", "b"}) == ":2\r\n");
-  isolate(leader);
+  cut_off(leader);
   REQUIRE(take(waiter).empty());
   h.run_for(5 * kSecond);
   CHECK(take(waiter) == test::request({"q", "a"}));
@@ -52,7 +43,7 @@ TEST_CASE_METHOD(BlockedClient, "a blocked client gets its element from the next
 }
 
 TEST_CASE_METHOD(BlockedClient, "a blocked client whose node is cut off takes no element, and gets INDETERMINATE") {
-  isolate(follower);
+  cut_off(follower);
   h.run_for(3 * kSecond);
   ask(pusher, {"RPUSH", "q", "a"});
   CHECK(ask(pusher, {"LLEN", "q"}) == ":1\r\n");

@@ -5,14 +5,14 @@
 
 #include "base/random.h"
 #include "server/replica/replica.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
 using cairn::test::HarnessNode;
-using cairn::test::NodeCluster;
 using cairn::test::request;
+using cairn::test::TestCluster;
 
 namespace {
 // All writes but those without a key, and entries of more than a few rows.
@@ -56,7 +56,7 @@ std::vector<std::string> random_command(Random& random) {
 }  // namespace
 
 TEST_CASE("others go on while a write with many arguments is evaluated") {
-  NodeCluster c([](size_t, NodeOptions& options) {
+  TestCluster c([](size_t, NodeOptions& options) {
     options.ranges = 1;
     options.replica.arguments_here_max = 100;
   });
@@ -71,16 +71,12 @@ TEST_CASE("others go on while a write with many arguments is evaluated") {
   CHECK(c.take(writer).empty());
   CHECK(c.take(same_key).empty());
   c.h.background_hangs = false;
-  std::string got;
-  CHECK(c.h.run_until([&] { return !(got += c.take(writer)).empty(); }));
-  CHECK(got == ":200\r\n");
-  got.clear();
-  CHECK(c.h.run_until([&] { return !(got += c.take(same_key)).empty(); }));
-  CHECK(got == ":200\r\n");
+  CHECK(c.receive(writer) == ":200\r\n");
+  CHECK(c.receive(same_key) == ":200\r\n");
 }
 
 TEST_CASE("a write with many arguments does not see fields that a concurrent FLUSHALL has deleted") {
-  NodeCluster c([](size_t, NodeOptions& options) {
+  TestCluster c([](size_t, NodeOptions& options) {
     options.ranges = 1;
     options.replica.arguments_here_max = 100;
   });
@@ -92,15 +88,13 @@ TEST_CASE("a write with many arguments does not see fields that a concurrent FLU
   c.h.run_for(20 * kMillisecond);
   CHECK(c.ask(flusher, {"FLUSHALL"}) == "+OK\r\n");
   c.h.background_hangs = false;
-  std::string got;
-  CHECK(c.h.run_until([&] { return !(got += c.take(writer)).empty(); }));
-  CHECK(got == ":150\r\n");
+  CHECK(c.receive(writer) == ":150\r\n");
   CHECK(c.ask(flusher, {"HLEN", "hash"}) == ":150\r\n");
 }
 
 TEST_CASE("commands give the same replies in the background as on the range loop") {
-  NodeCluster usual([](size_t, NodeOptions& options) { options.ranges = 1; });
-  NodeCluster detached([](size_t, NodeOptions& options) {
+  TestCluster usual([](size_t, NodeOptions& options) { options.ranges = 1; });
+  TestCluster detached([](size_t, NodeOptions& options) {
     options.ranges = 1;
     detach_all(options);
   });
@@ -124,7 +118,7 @@ TEST_CASE("commands give the same replies in the background as on the range loop
 }
 
 TEST_CASE("a row that an entry writes twice never shows its first value while the entry is applied in parts") {
-  NodeCluster c([](size_t, NodeOptions& options) {
+  TestCluster c([](size_t, NodeOptions& options) {
     options.ranges = 1;
     options.replica.applied_whole_max = 64;
     options.replica.operations_at_once = 2;
@@ -144,26 +138,20 @@ TEST_CASE("a row that an entry writes twice never shows its first value while th
 }
 
 TEST_CASE("a node learns of all ranges at once, however small the parts of an entry are") {
-  cairn::test::NodeHarness h;
-  const std::vector<std::string> names{"one", "two", "three"};
-  for (const std::string& name : names) {
-    NodeOptions options = cairn::test::NodeHarness::options(name);
-    options.bootstrap = name == "one";
-    options.initial_nodes = 3;
+  TestCluster c({.nodes = 0, .founders = 3}, [](size_t, NodeOptions& options) {
     options.ranges = 8;
     detach_all(options);
-    if (name != "one") options.join = {"one:7379"};
-    h.start(options);
-  }
+  });
+  while (c.nodes.size() < 3) c.add_node();
   bool torn = false;
-  const bool ready = h.run_until([&] {
+  const bool ready = c.h.run_until([&] {
     size_t complete = 0;
-    for (const auto& [address, n] : h.nodes) {
+    for (const auto& [address, n] : c.h.nodes) {
       const Directory& directory = n.node->directory();
       torn = torn || directory.range_map().covers({}) == directory.ranges().empty();
       complete += directory.ranges().size() == 8 ? 1 : 0;
     }
-    return complete == names.size();
+    return complete == c.nodes.size();
   });
   CHECK(ready);
   CHECK_FALSE(torn);

@@ -6,16 +6,16 @@
 #include "server/commands/import.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/shared/system_row_store.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 using Words = std::vector<std::string>;
 
-struct FencedCluster : test::NodeCluster {
+struct FencedCluster : test::TestCluster {
   FencedCluster()
-      : NodeCluster([](size_t /*node*/, NodeOptions& options) { options.replica.arguments_here_max = 100; }) {}
+      : TestCluster([](size_t /*node*/, NodeOptions& options) { options.replica.arguments_here_max = 100; }) {}
 
   void raise_fence() { REQUIRE(ask(importer, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n"); }
 
@@ -32,8 +32,8 @@ struct FencedCluster : test::NodeCluster {
     REQUIRE(take(writer).empty());
     meanwhile();
     h.background_hangs = false;
-    std::string reply;
-    REQUIRE(h.run_until([&] { return !(reply += take(writer)).empty(); }));
+    std::string reply = receive(writer);
+    REQUIRE_FALSE(reply.empty());
     return reply;
   }
 

@@ -3,12 +3,14 @@
 
 #include "base/clock_jump_detector.h"
 #include "server/session/hub.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
 
-uint64_t reads_by_lease(const UnwellNode& node) { return node->data_plane().counters().replica.reads_by_lease.get(); }
+uint64_t reads_by_lease(const HarnessNode& node) {
+  return node.node->data_plane().counters().replica.reads_by_lease.get();
+}
 
 TEST_CASE("only a change of the distance between the two clocks counts as a jump") {
   constexpr uint64_t kWallMs = 1'700'000'000'000;
@@ -24,56 +26,54 @@ TEST_CASE("only a change of the distance between the two clocks counts as a jump
 }
 
 TEST_CASE("a leader answers no read by its lease after its wall clock has jumped") {
-  UnwellNodes cluster;
-  UnwellNode& leader = *cluster.leader_of(cluster.range_of("key"));
+  TestCluster cluster;
+  HarnessNode& leader = cluster.leader_of("key");
   REQUIRE(cluster.ask(leader, {"SET", "key", "old"}) == "+OK\r\n");
   const uint64_t before = reads_by_lease(leader);
   REQUIRE(cluster.ask(leader, {"GET", "key"}) == "$3\r\nold\r\n");
   REQUIRE(reads_by_lease(leader) == before + 1);
 
-  leader.clock->ahead_ms += 1000;
-  leader.running->session->on_input(request({"GET", "key"}));
-  CHECK(leader.running->take().empty());
-  std::string reply;
-  cluster.wait([&] { return !(reply += leader.running->take()).empty(); }, "the confirmed read");
-  CHECK(reply == "$3\r\nold\r\n");
+  cluster.clock_of(leader).ahead_ms += 1000;
+  leader.session->on_input(request({"GET", "key"}));
+  CHECK(leader.take().empty());
+  CHECK(cluster.receive(*leader.session) == "$3\r\nold\r\n");
   CHECK(reads_by_lease(leader) == before + 1);
 
   cluster.h.run_for(500 * kMillisecond);
-  leader.running->session->on_input(request({"GET", "key"}));
-  CHECK(leader.running->take() == "$3\r\nold\r\n");
+  leader.session->on_input(request({"GET", "key"}));
+  CHECK(leader.take() == "$3\r\nold\r\n");
 }
 
 TEST_CASE("a jump of the wall clock ends the lease on users and functions") {
   using Currency = server::ClusterWideValues::Currency;
-  UnwellNodes cluster;
-  UnwellNode& node = cluster.nodes.at(1);
-  server::ClusterWideValues& shared = *node->data_plane().router().hub().shared;
+  TestCluster cluster;
+  HarnessNode& node = *cluster.nodes[1];
+  server::ClusterWideValues& shared = *node.node->data_plane().router().hub().shared;
   cluster.wait([&] { return shared.check_freshness_and_renew_lease() == Currency::kCurrent; }, "a lease");
   cluster.h.run_for(10 * kMillisecond);
-  node.clock->ahead_ms += 1000;
-  node.running->session->on_input(request({"PING"}));
+  cluster.clock_of(node).ahead_ms += 1000;
+  node.session->on_input(request({"PING"}));
   CHECK(shared.check_freshness_and_renew_lease() == Currency::kAsking);
   cluster.wait([&] { return shared.check_freshness_and_renew_lease() == Currency::kCurrent; }, "a new lease",
                100 * kMillisecond);
 }
 
 TEST_CASE("without lease reads, a leader that is cut off answers no read") {
-  UnwellNodes cluster(3, 3, [](server::NodeOptions& options) { options.failures.lease_reads = false; });
-  UnwellNode& leader = *cluster.leader_of(cluster.range_of("key"));
+  TestCluster cluster([](size_t, server::NodeOptions& options) { options.failures.lease_reads = false; });
+  HarnessNode& leader = cluster.leader_of("key");
   REQUIRE(cluster.ask(leader, {"SET", "key", "old"}) == "+OK\r\n");
   CHECK(cluster.ask(leader, {"GET", "key"}) == "$3\r\nold\r\n");
   CHECK(reads_by_lease(leader) == 0);
-  for (const UnwellNode& other : cluster.nodes) cluster.h.cut.emplace(leader.name + ":7379", other.name + ":7379");
+  for (const HarnessNode* other : cluster.nodes) cluster.cut_one_way(leader, *other);
   CHECK(cluster.ask(leader, {"GET", "key"}, 50 * kMillisecond).empty());
 }
 
 TEST_CASE("without lease reads, the sole replica of a range still answers at once") {
-  UnwellNodes cluster(1, 1, [](server::NodeOptions& options) { options.failures.lease_reads = false; });
-  UnwellNode& node = cluster.nodes.front();
+  TestCluster cluster({.nodes = 1}, [](size_t, server::NodeOptions& options) { options.failures.lease_reads = false; });
+  HarnessNode& node = *cluster.nodes[0];
   REQUIRE(cluster.ask(node, {"SET", "key", "1"}) == "+OK\r\n");
-  node.running->session->on_input(request({"GET", "key"}));
-  CHECK(node.running->take() == "$1\r\n1\r\n");
+  node.session->on_input(request({"GET", "key"}));
+  CHECK(node.take() == "$1\r\n1\r\n");
 }
 
 }  // namespace

@@ -3,27 +3,23 @@
 
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet.h"
-#include "test/support/node_cluster.h"
 #include "test/support/row_audit.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
-struct LargeSet : test::NodeCluster {
+struct LargeSet : test::TestCluster {
   static void small_limits(size_t, NodeOptions& options) {
     options.whole = true;
     options.replica.work_here_max = 200;
     options.replica.bulk_piece_bytes = 1000;
   }
-  LargeSet() : NodeCluster(small_limits) { REQUIRE(ask(first, numbered({"SADD", "set"}, 1000)) == ":1000\r\n"); }
+  LargeSet() : TestCluster(small_limits) { REQUIRE(ask(first, numbered({"SADD", "set"}, 1000)) == ":1000\r\n"); }
 
   static std::vector<std::string> numbered(std::vector<std::string> argv, int count) {
     for (int i = 0; i < count; ++i) argv.push_back(std::to_string(i));
     return argv;
-  }
-  std::string reply_of(Session& session) {
-    h.run_until([&] { return !session.output().empty(); });
-    return take(session);
   }
   static Replica& replica(test::HarnessNode& node) { return *node.node->replicas().rbegin()->second; }
   static std::string audit(test::HarnessNode& node) {
@@ -45,7 +41,7 @@ TEST_CASE_METHOD(LargeSet, "a long read blocks no write to its key, and answers 
   CHECK(ask(second, {"SET", "set", "gone"}) == "+OK\r\n");
   CHECK(take(first).empty());
   h.background_hangs = false;
-  CHECK(reply_of(first) == ":1000\r\n");
+  CHECK(receive(first) == ":1000\r\n");
   CHECK(audit(leader).empty());
 }
 
@@ -75,7 +71,7 @@ TEST_CASE_METHOD(LargeSet, "a large copy becomes visible atomically or not at al
 TEST_CASE_METHOD(LargeSet, "a long transaction sees its own writes") {
   first.on_input("MULTI\r\nSREM set 5\r\nRENAME set new\r\nSADD new x y\r\nSINTERCARD 1 new\r\nEXEC\r\n");
   take(first);
-  CHECK(reply_of(first) == "*4\r\n:1\r\n+OK\r\n:2\r\n:1001\r\n");
+  CHECK(receive(first) == "*4\r\n:1\r\n+OK\r\n:2\r\n:1001\r\n");
   CHECK(audit(leader).empty());
 }
 
@@ -102,7 +98,7 @@ TEST_CASE_METHOD(LargeSet,
   CHECK(ask(second, {"SET", "other", "v"}) == "+OK\r\n");
   CHECK(take(first).empty());
   h.background_hangs = false;
-  CHECK(reply_of(first).ends_with(":60000\r\n"));
+  CHECK(receive(first).ends_with(":60000\r\n"));
   CHECK(ask(second, {"STRLEN", "log"}) == ":60000\r\n");
 }
 
@@ -113,7 +109,7 @@ TEST_CASE_METHOD(LargeSet, "a blocked client that pops many elements is served i
   h.run_for(kSecond);
   CHECK(take(first).empty());
   h.background_hangs = false;
-  CHECK(reply_of(first) == "*2\r\n" + test::bulk("list") + test::request(numbered({}, 999)));
+  CHECK(receive(first) == "*2\r\n" + test::bulk("list") + test::request(numbered({}, 999)));
   CHECK(ask(second, {"LRANGE", "list", "0", "-1"}) == test::request({"999"}));
 }
 

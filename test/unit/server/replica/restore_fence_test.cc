@@ -5,7 +5,7 @@
 #include "server/cluster/wire/requests.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/shared/system_row_store.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
@@ -13,47 +13,32 @@ using consensus::Protocol;
 using server::Request;
 
 // The keyspace `carts` has one range. The node `stale` will not hear from `system_leader`, but from `witness`.
-struct ReplacedKeyspace : UnwellNodes {
+struct ReplacedKeyspace : TestCluster {
   static constexpr uint32_t kNumber = 1;
 
-  explicit ReplacedKeyspace(server::Replication replication) {
+  explicit ReplacedKeyspace(server::Replication replication) : TestCluster({.settle = 5 * kSecond}) {
     server::KeyspaceRecord record{.strategy = {}, .name = "carts", .number = kNumber, .ranges = 1};
     record.replication = replication;
     order({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
-    for (UnwellNode& node : nodes) REQUIRE(ask(node, {"SELECT", "1"}) == "+OK\r\n");
+    for (HarnessNode* node : nodes) REQUIRE(ask(*node, {"SELECT", "1"}) == "+OK\r\n");
     REQUIRE(ask(stale, {"SET", "early", "1"}) == "+OK\r\n");
-    REQUIRE(leader_of(server::kSystemRange) == &system_leader);
+    REQUIRE(find_leader(server::kSystemRange) == &system_leader);
   }
 
   void order(const Request& request) {
-    std::string reply;
-    system_leader->admin().submit_operator_request(request, false, [&](std::string text) { reply = std::move(text); });
-    wait([&] { return !reply.empty(); }, "the answer to a request");
-    REQUIRE_THAT(reply, !Catch::StartsWith("-"));
+    REQUIRE_THAT(submit(request), !Catch::StartsWith("-"));
     h.run_for(3 * kSecond);
   }
-  RangeId range() { return system_leader->directory().ranges().rbegin()->first; }
+  RangeId range() { return system_leader.node->directory().ranges().rbegin()->first; }
 
-  void connect(const UnwellNode& one, const UnwellNode& other, bool is_connected) {
-    for (const auto& [from, to] : {std::pair(one.name, other.name), std::pair(other.name, one.name)}) {
-      const std::pair link(from + ":7379", to + ":7379");
-      is_connected ? void(h.cut.erase(link)) : void(h.cut.insert(link));
-    }
-  }
-  void isolate_stale_node() {
-    connect(stale, system_leader, false);
-    connect(stale, witness, false);
-  }
-  void restart(UnwellNode& node) {
-    const server::NodeOptions options = node.running->options;
-    stop(node);
-    node.running = &h.start(options);
+  void restart_and_select(HarnessNode& node) {
+    restart(node);
     REQUIRE(ask(node, {"SELECT", "1"}) == "+OK\r\n");
   }
 
   void write_catalog(const server::BackupCatalog& catalog) {
     std::string reply;
-    system_leader->data_plane().system_rows().change(
+    system_leader.node->data_plane().system_rows().change(
         server::ClusterWideValues::Name::kBackups,
         [&](std::string_view /*row*/) { return Result<std::string>(catalog.encode()); },
         [&](std::string_view text) { reply = text; });
@@ -68,7 +53,7 @@ struct ReplacedKeyspace : UnwellNodes {
     catalog.job->pause_restore_for_safety_backup("main", 0);
     write_catalog(catalog);
     std::optional<Result<server::Cut>> cut;
-    system_leader->data_plane().cuts().take_cluster_snapshot(
+    system_leader.node->data_plane().cuts().take_cluster_snapshot(
         [&](Result<server::Cut> got) { cut = std::move(got); },
         {.allowed_gaps = server::CutScope::Gaps::kAny, .replaced = {kNumber}});
     wait([&] { return cut.has_value(); }, "the snapshot");
@@ -79,22 +64,22 @@ struct ReplacedKeyspace : UnwellNodes {
   // Returns the reply to a write through the stale node, which must still be unaware of the restore afterwards.
   std::string write_unaware(const std::vector<std::string>& command) {
     std::string reply = ask(stale, command);
-    REQUIRE(stale->directory().imports().empty());
+    REQUIRE(stale.node->directory().imports().empty());
     return reply;
   }
   void check_that_writes_resume() {
     h.cut.clear();
     h.run_for(3 * kSecond);
-    for (UnwellNode& node : nodes) CHECK(ask(node, {"SET", "afterwards", "1"}) == "+OK\r\n");
+    for (HarnessNode* node : nodes) CHECK(ask(*node, {"SET", "afterwards", "1"}) == "+OK\r\n");
   }
 
-  UnwellNode &system_leader = nodes[0], &witness = nodes[1], &stale = nodes[2];
+  HarnessNode &system_leader = *nodes[0], &witness = *nodes[1], &stale = *nodes[2];
 };
 
 TEST_CASE("replicas do not acknowledge the write of a coordinator that has missed a restore",
           "[fence-only-at-coordinator]") {
   ReplacedKeyspace c({.protocol = GENERATE(Protocol::kQuorum, Protocol::kSites)});
-  c.connect(c.stale, c.system_leader, false);
+  c.cut_link(c.stale, c.system_leader);
   REQUIRE(c.begin_restore());
   SECTION("a write that reads first is not applied") {
     CHECK_THAT(c.write_unaware({"INCR", "late"}), Catch::StartsWith("-READONLY"));
@@ -106,7 +91,7 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
     CHECK_THAT(c.write_unaware({"SET", "later", "1"}), Catch::StartsWith("-READONLY"));
   }
   SECTION("a replica knows the fence after a restart") {
-    c.restart(c.witness);
+    c.restart_and_select(c.witness);
     c.h.run_for(300 * kMillisecond);
     CHECK_THAT(c.write_unaware({"INCR", "late"}), Catch::StartsWith("-READONLY"));
   }
@@ -116,21 +101,19 @@ TEST_CASE("replicas do not acknowledge the write of a coordinator that has misse
 
 TEST_CASE("a write that has waited for its replicas learns of a restore before it is stored") {
   ReplacedKeyspace c({.protocol = Protocol::kQuorum});
-  c.isolate_stale_node();
+  c.cut_off(c.stale);
   REQUIRE(c.begin_restore());
-  c.stale.running->session->on_input(request({"SET", "late", "1"}));
+  c.stale.session->on_input(request({"SET", "late", "1"}));
   c.h.run_for(100 * kMillisecond);
   c.h.cut.clear();
-  std::string reply;
-  c.wait([&] { return !(reply += c.stale.running->take()).empty(); }, "the reply");
-  CHECK_THAT(reply, Catch::StartsWith("-READONLY"));
+  CHECK_THAT(c.receive(*c.stale.session), Catch::StartsWith("-READONLY"));
   CHECK(c.ask(c.stale, {"CAIRN.WITH", "ALL", "EXISTS", "late"}) == ":0\r\n");
 }
 
 TEST_CASE("a safety backup needs every replica that can acknowledge a write without the others") {
   ReplacedKeyspace c(GENERATE(server::Replication{.protocol = Protocol::kQuorum, .sloppy = true},
                               server::Replication{.protocol = Protocol::kQuorum, .write_quorum = 1}));
-  c.isolate_stale_node();
+  c.cut_off(c.stale);
   const Result<server::Cut> cut = c.begin_restore();
   REQUIRE(!cut);
   CHECK_THAT(cut.error().message, Catch::Contains("cairnd node decommission"));
@@ -141,36 +124,36 @@ TEST_CASE("a safety backup needs every replica once a client has written to fewe
   const std::string level = GENERATE("ONE", "TWO", "QUORUM", "SESSION");
   REQUIRE(c.ask(c.stale, {"CAIRN.WITH", level, "SET", "early", "1"}) == "+OK\r\n");
   c.h.run_for(kSecond);
-  c.isolate_stale_node();
+  c.cut_off(c.stale);
   CHECK(c.begin_restore().has_value() == (level != "ONE"));
 }
 
 TEST_CASE("the cluster learns of a minority's write after a long network partition") {
   ReplacedKeyspace c({.protocol = Protocol::kQuorum});
-  c.isolate_stale_node();
+  c.cut_off(c.stale);
   REQUIRE(c.ask(c.stale, {"CAIRN.WITH", "ONE", "SET", "early", "1"}) == "+OK\r\n");
-  c.h.run_for(3 * c.stale.running->options.wait_for_leader);
+  c.h.run_for(3 * c.stale.options.wait_for_leader);
   c.h.cut.clear();
   c.h.run_for(10 * kSecond);
-  c.isolate_stale_node();
+  c.cut_off(c.stale);
   CHECK_FALSE(c.begin_restore());
 }
 
 TEST_CASE("a safety backup still needs every replica after a write quorum of 1 was raised") {
   ReplacedKeyspace c({.protocol = Protocol::kQuorum, .write_quorum = 1});
-  const server::Directory& directory = c.system_leader->directory();
+  const server::Directory& directory = c.system_leader.node->directory();
   server::KeyspaceRecord record = directory.keyspace(directory.keyspace_named("carts").value());
   record.replication.write_quorum = 2;
   c.order({.kind = Request::Kind::kChangeKeyspace, .text = record.encode()});
-  c.isolate_stale_node();
+  c.cut_off(c.stale);
   CHECK_FALSE(c.begin_restore());
 }
 
 TEST_CASE("a replica that is cut off after the safety backup acknowledges no write at the level ONE") {
   ReplacedKeyspace c({.protocol = Protocol::kQuorum});
   REQUIRE(c.begin_restore());
-  c.isolate_stale_node();
-  if (const bool restarts = GENERATE(false, true); restarts) c.restart(c.stale);
+  c.cut_off(c.stale);
+  if (const bool restarts = GENERATE(false, true); restarts) c.restart_and_select(c.stale);
   const std::vector<std::string> write{"CAIRN.WITH", "ONE", "SET", "late", "1"};
   CHECK_THAT(c.ask(c.stale, write), Catch::StartsWith("-READONLY"));
   c.end_restore();
@@ -181,24 +164,25 @@ TEST_CASE("a replica that is cut off after the safety backup acknowledges no wri
 TEST_CASE("a leader knows the fence of a restore after a restart or a snapshot", "[fence-not-stored]") {
   ReplacedKeyspace c({.protocol = GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab)});
   const RangeId range = c.range();
-  c.order({.kind = Request::Kind::kTransfer, .range = range, .node = c.witness->identity().node});
-  c.connect(c.stale, c.system_leader, false);
+  c.order({.kind = Request::Kind::kTransfer, .range = range, .node = c.witness.node->identity().node});
+  c.cut_link(c.stale, c.system_leader);
   REQUIRE(c.begin_restore());
   c.h.run_for(100 * kMillisecond);
   if (const bool gets_snapshot = GENERATE(false, true); gets_snapshot) {
-    server::ReplicaRepairs& repairs = c.stale->data_plane().repairs();
+    server::ReplicaRepairs& repairs = c.stale.node->data_plane().repairs();
     repairs.mark_replica_corrupt(range, {ErrorCode::kCorruption, "a block is corrupt"});
     REQUIRE(!repairs.ranges_awaiting_repair().empty());
     c.wait([&] { return repairs.ranges_awaiting_repair().empty(); }, "the snapshot");
   }
-  c.restart(c.stale);
+  c.restart_and_select(c.stale);
   c.wait(
       [&] {
-        if (UnwellNode* leader = c.leader_of(range); leader != nullptr && leader != &c.stale) {
-          (*leader)->data_plane().transfer_leadership(*(*leader)->replicas().at(range), c.stale->identity().node);
+        if (HarnessNode* leader = c.find_leader(range); leader != nullptr && leader != &c.stale) {
+          leader->node->data_plane().transfer_leadership(*leader->node->replicas().at(range),
+                                                         c.stale.node->identity().node);
           c.h.run_for(100 * kMillisecond);
         }
-        return c.leader_of(range) == &c.stale;
+        return c.find_leader(range) == &c.stale;
       },
       "the stale node leads");
   CHECK_THAT(c.write_unaware({"SET", "late", "1"}), Catch::StartsWith("-READONLY"));
@@ -211,12 +195,12 @@ TEST_CASE("the fence of a restore stays with the ranges through splits and merge
   const RangeId left = c.range();
   REQUIRE(c.begin_restore());
   c.h.run_for(100 * kMillisecond);
-  const LogIndex fence_index = (*c.leader_of(left))->replicas().at(left)->shape().fence_index;
+  const LogIndex fence_index = c.find_leader(left)->node->replicas().at(left)->shape().fence_index;
   REQUIRE(fence_index.value != 0);
   const auto check_ranges = [&](size_t count) {
-    for (UnwellNode& node : c.nodes) {
+    for (HarnessNode* node : c.nodes) {
       std::vector<LogIndex> found;
-      for (const auto& [id, replica] : node->replicas()) {
+      for (const auto& [id, replica] : node->node->replicas()) {
         if (replica->shape().number == ReplacedKeyspace::kNumber) found.push_back(replica->shape().fence_index);
       }
       CHECK(found == std::vector(count, fence_index));

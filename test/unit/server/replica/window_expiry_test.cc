@@ -18,9 +18,7 @@ struct WindowedKeys : QuietRange {
               "+OK\r\n");
   }
   void restart(size_t node) {
-    const server::NodeOptions options = nodes[node]->options;
-    h.stop(options.addresses.peer);
-    nodes[node] = &h.start(options);
+    QuietRange::restart(*nodes[node]);
     h.run_for(2 * kSecond);
   }
   void check_key_count(size_t keys) {

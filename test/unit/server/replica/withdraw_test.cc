@@ -2,14 +2,14 @@
 #include <catch2/catch.hpp>
 
 #include "server/replica/replica.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
 using cairn::test::HarnessNode;
-using cairn::test::NodeCluster;
 using cairn::test::request;
+using cairn::test::TestCluster;
 
 namespace {
 const std::string kClosed = "-" + std::string(kClientClosed) + "\r\n";
@@ -21,7 +21,7 @@ void little_memory(NodeOptions& options) {
   options.log.first_segment_bytes = 32 << 20;
 }
 // Writes through `writer` until one has to wait. The number of the key that waits.
-int fill_memory(NodeCluster& c, Session& writer) {
+int fill_memory(TestCluster& c, Session& writer) {
   const std::string value(4096, 'x');
   for (int i = 0; i < 1000; ++i) {
     if (c.ask(writer, {"SET", "{f}" + std::to_string(i), value}, 50 * kMillisecond).empty()) return i;
@@ -34,7 +34,7 @@ int fill_memory(NodeCluster& c, Session& writer) {
 TEST_CASE("writes that wait for memory are not run once their client has closed the connection") {
   // At the node that leads, and at one that forwards.
   const bool forwarded = GENERATE(false, true);
-  NodeCluster c([](size_t, NodeOptions& options) { little_memory(options); });
+  TestCluster c([](size_t, NodeOptions& options) { little_memory(options); });
   HarnessNode& leader = c.leader_of("{f}");
   HarnessNode& other = *c.nodes[c.nodes[0] == &leader ? 1 : 0];
   HarnessNode& near = forwarded ? other : leader;
@@ -56,9 +56,7 @@ TEST_CASE("writes that wait for memory are not run once their client has closed 
   CHECK(c.ask(leaves, {"SET", "{f}a", "later"}, 100 * kMillisecond) == kClosed);
 
   c.h.background_hangs = false;
-  std::string got;
-  CHECK(c.h.run_until([&] { return !(got += c.take(stays)).empty(); }));
-  CHECK(got == "+OK\r\n");
+  CHECK(c.receive(stays) == "+OK\r\n");
   Session& reader = c.client(other);
   CHECK(c.ask(reader, {"GET", "{f}a"}) == "$-1\r\n");
   CHECK(c.ask(reader, {"GET", "{f}b"}) == "$-1\r\n");
@@ -66,11 +64,9 @@ TEST_CASE("writes that wait for memory are not run once their client has closed 
 }
 
 TEST_CASE("a write that waits for a leader is not carried out after its client has closed the connection") {
-  NodeCluster c;
+  TestCluster c;
   HarnessNode& stays = *c.nodes[0];
-  const std::vector<NodeOptions> others{c.nodes[1]->options, c.nodes[2]->options};
-  c.nodes.resize(1);
-  for (const NodeOptions& options : others) c.h.stop(options.addresses.peer);
+  for (HarnessNode* other : {c.nodes[1], c.nodes[2]}) c.stop(*other);
   c.h.run_for(kSecond);
   Session& old = c.client(stays);
   old.on_input(request({"SET", "k", "old"}));
@@ -78,14 +74,14 @@ TEST_CASE("a write that waits for a leader is not carried out after its client h
   REQUIRE(stays.node->data_plane().range_router().forwarding().waiting() > 0);
   stays.node->data_plane().router().client_closed(old.id());
   CHECK(c.take(old) == kClosed);
-  for (const NodeOptions& options : others) c.h.start(options);
+  for (HarnessNode* other : {c.nodes[1], c.nodes[2]}) c.start(*other);
   CHECK(c.ask(c.client(stays), {"SET", "k", "new"}) == "+OK\r\n");
   c.h.run_for(5 * kSecond);
   CHECK(c.ask(c.client(stays), {"GET", "k"}) == bulk("new"));
 }
 
 TEST_CASE("when followers accept no entries, every command still gets a reply in time") {
-  NodeCluster c([](size_t i, NodeOptions& options) {
+  TestCluster c([](size_t i, NodeOptions& options) {
     options.ranges = 1;
     options.log.first_segment_bytes = 32 << 20;
     if (i != 0) little_memory(options);
@@ -120,7 +116,7 @@ TEST_CASE("when followers accept no entries, every command still gets a reply in
 }
 
 TEST_CASE("a long reply comes in pieces through a node that does not lead") {
-  NodeCluster c([](size_t, NodeOptions& options) { options.ranges = 1; });
+  TestCluster c([](size_t, NodeOptions& options) { options.ranges = 1; });
   HarnessNode& leader = c.leader_of("k");
   HarnessNode& other = *c.nodes[c.nodes[0] == &leader ? 1 : 0];
   const std::string value(500'000, 'x');

@@ -3,11 +3,11 @@
 #include <set>
 
 #include "server/cluster/state/identity.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
-using cairn::test::NodeCluster;
+using cairn::test::TestCluster;
 
 TEST_CASE("node ids differ in their first digits, and those of older clusters stay unchanged") {
   std::string cluster = "0123456789abcdef";
@@ -28,7 +28,7 @@ TEST_CASE("node ids differ in their first digits, and those of older clusters st
 }
 
 TEST_CASE("a node that is gone has the flag fail, and MOVED names an IPv6 address without brackets") {
-  NodeCluster c([](size_t i, NodeOptions& options) {
+  TestCluster c([](size_t i, NodeOptions& options) {
     if (i == 2) options.addresses.client = "[fd00::3]:6379";
   });
   Session& client = c.client(*c.nodes[0]);

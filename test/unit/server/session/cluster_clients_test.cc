@@ -5,14 +5,14 @@
 #include <set>
 
 #include "server/resp/reply_parser.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
 using cairn::test::HarnessNode;
-using cairn::test::NodeCluster;
 using cairn::test::request;
+using cairn::test::TestCluster;
 
 TEST_CASE("a library on a host is known for an hour after it asked for the slot map") {
   ClusterClientDetector clients;
@@ -50,12 +50,12 @@ int64_t number(const std::string& reply) {
   REQUIRE(reply.starts_with(":"));
   return std::stoll(reply.substr(1));
 }
-void fill(NodeCluster& c) {
+void fill(TestCluster& c) {
   Session& writer = c.client(*c.nodes[0]);
   for (int i = 0; i < kKeys; ++i) REQUIRE(c.ask(writer, {"SET", "key:" + std::to_string(i), "v"}) == "+OK\r\n");
 }
 // Of SCAN or CLUSTERSCAN, until the cursor is 0.
-std::vector<std::string> scan(NodeCluster& c, Session& session, const std::string& command,
+std::vector<std::string> scan(TestCluster& c, Session& session, const std::string& command,
                               const std::vector<std::string>& options = {}) {
   std::vector<std::string> keys;
   std::string cursor = "0";
@@ -86,7 +86,7 @@ std::vector<std::string> scan(NodeCluster& c, Session& session, const std::strin
 
 TEST_CASE(
     "a cluster client's counts add up over the nodes to the total, and plain clients see the total on each node") {
-  NodeCluster c;
+  TestCluster c;
   fill(c);
   int64_t sum = 0;
   std::vector<std::string> found;
@@ -129,7 +129,7 @@ TEST_CASE(
 }
 
 TEST_CASE("CLUSTERSCAN goes through the slots of any cursor that Valkey's clients make") {
-  NodeCluster c;
+  TestCluster c;
   fill(c);
   Session& client = c.client(*c.nodes[1]);
   const std::string slot = std::to_string(sharding::key_slot("key:7"));
@@ -179,11 +179,11 @@ namespace {
 void offer_cluster_port(size_t number, NodeOptions& options) {
   options.cluster_address = "host:" + std::to_string(9379 + number);
 }
-Session& at_cluster_port(NodeCluster& c, HarnessNode& node) { return c.client(node, "10.0.0.9:1", true); }
+Session& at_cluster_port(TestCluster& c, HarnessNode& node) { return c.client(node, "10.0.0.9:1", true); }
 }  // namespace
 
 TEST_CASE("the port says who is a cluster client, whatever its host and library have done") {
-  NodeCluster c(offer_cluster_port);
+  TestCluster c(offer_cluster_port);
   fill(c);
   int64_t sum = 0;
   for (HarnessNode* n : c.nodes) {
@@ -204,7 +204,7 @@ TEST_CASE("the port says who is a cluster client, whatever its host and library 
 }
 
 TEST_CASE("with `redirect: always` a node lists only the keys that it serves") {
-  NodeCluster c([](size_t, NodeOptions& options) { options.redirect = RedirectMode::kAlways; });
+  TestCluster c([](size_t, NodeOptions& options) { options.redirect = RedirectMode::kAlways; });
   for (int i = 0; i < kKeys; ++i) {
     const std::string key = "key:" + std::to_string(i);
     REQUIRE(c.ask(c.client(c.leader_of(key)), {"SET", key, "v"}) == "+OK\r\n");
@@ -221,7 +221,7 @@ TEST_CASE("with `redirect: always` a node lists only the keys that it serves") {
 }
 
 TEST_CASE("a refused CLUSTER SLOTS does not turn the connection into a cluster client") {
-  NodeCluster c([](size_t, NodeOptions& options) { options.whole = true; });
+  TestCluster c([](size_t, NodeOptions& options) { options.whole = true; });
   REQUIRE(c.ask(c.client(*c.nodes[0]), {"CONFIG", "SET", "notify-keyspace-events", "KA"}) == "+OK\r\n");
   for (HarnessNode* n : c.nodes) {
     Session& listener = c.client(*n);
@@ -236,7 +236,7 @@ TEST_CASE("a refused CLUSTER SLOTS does not turn the connection into a cluster c
 
 TEST_CASE("shard subscriptions survive the move of their slot, unless the library follows the slot by itself") {
   constexpr size_t kChannels = 2500;  // more than one turn ends
-  NodeCluster c(offer_cluster_port);
+  TestCluster c(offer_cluster_port);
   HarnessNode& old = c.leader_of("news");
   HarnessNode& next = *c.nodes[&old == c.nodes[0] ? 1 : 0];
   Session &follows = at_cluster_port(c, old), &plain = c.client(old);
@@ -273,7 +273,7 @@ TEST_CASE("shard subscriptions survive the move of their slot, unless the librar
 }
 
 TEST_CASE("in standalone mode only the cluster port shows a cluster") {
-  NodeCluster c(offer_cluster_port);
+  TestCluster c(offer_cluster_port);
   fill(c);
   HarnessNode& node = *c.nodes[0];
   node.node->data_plane().router().hub().settings.mode = config::ClientMode::kStandalone;
@@ -299,7 +299,7 @@ TEST_CASE("a library that detects clusters causes one log hint, unless the node 
   using Words = std::vector<std::string>;
   const Words greeting =
       GENERATE(Words{"CLIENT", "SETINFO", "LIB-NAME", "rueidis"}, Words{"HELLO", "3", "SETNAME", "web(SE.Redis-v2.6)"});
-  NodeCluster c(offer_cluster_port);
+  TestCluster c(offer_cluster_port);
   HarnessNode& node = *c.nodes[0];
   SessionHub& hub = node.node->data_plane().router().hub();
   int hints = 0;

@@ -4,7 +4,7 @@
 #include "base/random.h"
 #include "server/call/outcome.h"
 #include "server/session/parts/key_sample.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
@@ -63,14 +63,14 @@ TEST_CASE_METHOD(SampledClients, "each key of a sampled command counts once, unl
 }
 
 TEST_CASE("HOTKEYS adds up the clients of all nodes, and names only the keys that the user may read") {
-  UnwellNodes c;
+  TestCluster c;
   REQUIRE(c.range_of("shop:cart") != c.range_of("secret"));
   // Two samples on each node would not be listed alone.
-  for (UnwellNode& node : c.nodes) {
+  for (HarnessNode* node : c.nodes) {
     for (uint32_t i = 0; i < 2 * server::KeySample::kEvery; ++i)
-      REQUIRE(c.ask(node, {"MGET", "shop:cart", "secret"})[0] == '*');
+      REQUIRE(c.ask(*node, {"MGET", "shop:cart", "secret"})[0] == '*');
   }
-  UnwellNode& first = c.nodes[0];
+  HarnessNode& first = *c.nodes[0];
   const std::string entry = "*6\r\n$3\r\nkey\r\n$9\r\nshop:cart\r\n$2\r\ndb\r\n:0\r\n$3\r\nqps\r\n";
   CHECK_THAT(c.ask(first, {"HOTKEYS", "GET"}),
              Catch::StartsWith("*2\r\n") && Catch::Contains(entry) && Catch::Contains("secret"));
@@ -80,10 +80,10 @@ TEST_CASE("HOTKEYS adds up the clients of all nodes, and names only the keys tha
   REQUIRE(c.ask(first, {"AUTH", "shop", "any"}) == "+OK\r\n");
   CHECK_THAT(c.ask(first, {"HOTKEYS", "GET"}), Catch::StartsWith("*1\r\n" + entry));
 
-  const NodeId third = c.nodes[2]->identity().node;
-  c.stop(c.nodes[2]);
+  const NodeId third = c.nodes[2]->node->identity().node;
+  c.stop(*c.nodes[2]);
   std::optional<server::BusyKeys> busy;
-  first->admin().find_busy_keys([&](server::BusyKeys found) { busy = std::move(found); });
+  first.node->admin().find_busy_keys([&](server::BusyKeys found) { busy = std::move(found); });
   c.wait([&] { return busy.has_value(); }, "the busiest keys");
   CHECK(busy->missing == std::vector{third});
   CHECK(busy->keys.size() == 2);

@@ -2,13 +2,13 @@
 #include <catch2/catch.hpp>
 
 #include "server/call/outcome.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 TEST_CASE("the commands of a script count on the node of its client, and each error once") {
-  test::NodeCluster c;
+  test::TestCluster c;
   for (test::HarnessNode* node : c.nodes) {
     CommandStats stats;
     node->node->data_plane().router().hub().stats = &stats;
@@ -28,7 +28,7 @@ TEST_CASE("the commands of a script count on the node of its client, and each er
 }
 
 TEST_CASE("CLIENT PAUSE WRITE lets scripts run that declare no writes") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   const std::string reads = "#!lua flags=no-writes\nreturn 1";
   c.ask(client, {"FUNCTION", "LOAD",
@@ -59,7 +59,7 @@ TEST_CASE("EVAL evicts only scripts that were never loaded by SCRIPT LOAD") {
 }
 
 TEST_CASE("scripts have `server` and os.clock, and a function name with a zero byte is refused") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   CHECK(c.ask(client, {"EVAL", "return server == redis and server.call('ping')", "0"}) == "+PONG\r\n");
   CHECK(c.ask(client, {"EVAL", "local t = os.clock() while os.clock() < t + 1e-4 do end return os.exit", "0"}) ==
@@ -69,14 +69,14 @@ TEST_CASE("scripts have `server` and os.clock, and a function name with a zero b
 }
 
 TEST_CASE("a subscription is confirmed after CLIENT REPLY OFF") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   client.on_input(GENERATE("CLIENT REPLY OFF\r\n", "CLIENT REPLY SKIP\r\n"));
   CHECK(c.ask(client, {"SUBSCRIBE", "c"}) == "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
 }
 
 TEST_CASE("CLIENT KILL MAXAGE closes the connections of that age and more") {
-  test::NodeCluster c;
+  test::TestCluster c;
   const Session& old = c.client(*c.nodes[0]);
   c.h.run_for(2 * kSecond);
   const Session& young = c.client(*c.nodes[0]);
@@ -89,7 +89,7 @@ TEST_CASE("CLIENT KILL MAXAGE closes the connections of that age and more") {
 }
 
 TEST_CASE("an error that a script returns is never taken for a failure of the cluster") {
-  test::NodeCluster c;
+  test::TestCluster c;
   const std::string body = "redis.call('incr', 'runs') return {err = ARGV[1]}";
   c.ask(c.client(*c.nodes[0]),
         {"FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function(_, ARGV) " + body + " end)"});
@@ -118,7 +118,7 @@ TEST_CASE("an error that a script returns is never taken for a failure of the cl
 }
 
 TEST_CASE("an EXEC whose scripts would exceed a frame if each call carried its text runs through any node") {
-  test::NodeCluster c;
+  test::TestCluster c;
   const std::string text = "return redis.call('exists', KEYS[1]) + ARGV[1] --" + std::string(1U << 20, 'x');
   const std::string sha = c.ask(c.client(*c.nodes[0]), {"SCRIPT", "LOAD", text}).substr(5, 40);
   for (test::HarnessNode* node : c.nodes) {
@@ -135,7 +135,7 @@ TEST_CASE("an EXEC whose scripts would exceed a frame if each call carried its t
 }
 
 TEST_CASE("a transaction lists the keys of all ranges, with its own writes") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   c.ask(client, {"SELECT", GENERATE("0", "5")});
   const auto exec = [&](const std::vector<std::vector<std::string>>& commands) {

@@ -1,13 +1,13 @@
 // Consumers that block on a stream, in a cluster.
 #include <catch2/catch.hpp>
 
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 TEST_CASE("blocking polls keep their consumer listed, with few log entries") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   c.ask(client, {"XGROUP", "CREATE", "a", "g", "0", "MKSTREAM"});
   const RangeId range = c.nodes[0]->node->directory().range_map().find({{}, sharding::key_slot("a")});
@@ -25,7 +25,7 @@ TEST_CASE("blocking polls keep their consumer listed, with few log entries") {
 }
 
 TEST_CASE("a blocked consumer that closes its connection is told that it may still be listed") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session &client = c.client(*c.nodes[0]), &consumer = c.client(*c.nodes[1]);
   c.ask(client, {"XGROUP", "CREATE", "a", "g", "0", "MKSTREAM"});
   REQUIRE(c.ask(consumer, {"XREADGROUP", "GROUP", "g", "worker", "BLOCK", "0", "STREAMS", "a", ">"}, kSecond).empty());
@@ -37,7 +37,7 @@ TEST_CASE("a blocked consumer that closes its connection is told that it may sti
 }
 
 TEST_CASE("a consumer of two ranges that closes during a retry is told that it may still be listed") {
-  test::NodeCluster c;
+  test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   for (const char* key : {"a", "b"}) c.ask(client, {"XGROUP", "CREATE", key, "g", "0", "MKSTREAM"});
   // This wakes the consumer, but leaves it nothing to read.
@@ -59,7 +59,7 @@ TEST_CASE("a blocked CLAIM is served when an entry becomes idle, even behind a c
   const bool across_ranges = GENERATE(false, true);
   const std::string pending = GENERATE("1", "5000");  // So many are examined in the background.
   CAPTURE(across_ranges, pending);
-  test::NodeCluster c;
+  test::TestCluster c;
   Session &plain = c.client(*c.nodes[0]), &claiming = c.client(*c.nodes[1]);
   const std::string other = across_ranges ? "b" : "{a}b";
   for (const std::string& key : {std::string("a"), other})
@@ -79,8 +79,8 @@ TEST_CASE("a blocked CLAIM is served when an entry becomes idle, even behind a c
   CHECK(claim("200") == "*-1\r\n");
   CHECK(claim("0").empty());
   c.h.run_for(kSecond);
-  CHECK(test::NodeCluster::take(claiming).contains("*1\r\n*4\r\n" + test::bulk("1-0")));
-  CHECK(test::NodeCluster::take(plain).empty());
+  CHECK(test::TestCluster::take(claiming).contains("*1\r\n*4\r\n" + test::bulk("1-0")));
+  CHECK(test::TestCluster::take(plain).empty());
 }
 
 }  // namespace

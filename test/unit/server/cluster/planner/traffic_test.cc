@@ -5,7 +5,7 @@
 #include "server/cluster/planner/workload_history.h"
 #include "server/replica/commit/load_sample.h"
 #include "test/support/model_cluster.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -77,9 +77,9 @@ class SteadyLoad {
 };
 
 // Three nodes with the default number of ranges, and a client whose commands cross.
-struct CrossingClient : test::NodeCluster {
+struct CrossingClient : test::TestCluster {
   explicit CrossingClient(bool named)
-      : NodeCluster([named](size_t /*node*/, NodeOptions& options) {
+      : TestCluster([named](size_t /*node*/, NodeOptions& options) {
           options.ranges = 16;
           options.ranges_named = named;
           options.follow_clients = !named;  // A leader that hands over its range loses the counts on their way to it.
@@ -121,9 +121,9 @@ struct GatheringDecision {
 };
 
 // Three nodes with eight ranges that never merge, and a client on each node.
-struct EvenClients : test::NodeCluster {
+struct EvenClients : test::TestCluster {
   explicit EvenClients(const std::function<void(NodeOptions&)>& change = [](NodeOptions& /*options*/) {})
-      : NodeCluster([&](size_t /*node*/, NodeOptions& options) {
+      : TestCluster([&](size_t /*node*/, NodeOptions& options) {
           options.ranges = 8;
           options.follow_clients = true;
           options.follow_clients_time = 4 * kSecond;

@@ -8,7 +8,7 @@
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/generic/scan.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
@@ -31,14 +31,11 @@ TaggedKeys keys_in_reply(std::string_view reply) {
   return keys;
 }
 
-struct CompoundCluster : test::NodeCluster {
+struct CompoundCluster : test::TestCluster {
   CompoundCluster() {
     const KeyspaceRecord record{
         .strategy = {}, .name = "tagged", .number = 20, .sharding = Sharding::kCompound, .ranges = 3};
-    std::string reply;
-    nodes[0]->node->admin().submit_operator_request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()},
-                                                    false, [&](std::string text) { reply = std::move(text); });
-    REQUIRE(h.run_until([&] { return !reply.empty(); }));
+    const std::string reply = submit({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
     INFO(reply);
     REQUIRE(reply.starts_with('+'));
     h.run_for(5 * kSecond);

@@ -5,14 +5,14 @@
 #include <sstream>
 
 #include "server/cluster/wire/requests.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 // Pages are small, so that a few hundred keys need many.
-struct SearchCluster : test::NodeCluster {
-  SearchCluster() : NodeCluster([](size_t, NodeOptions& options) { options.replica.first_page_rows = 7; }) {}
+struct SearchCluster : test::TestCluster {
+  SearchCluster() : TestCluster([](size_t, NodeOptions& options) { options.replica.first_page_rows = 7; }) {}
 
   // The reply has blanks in place of its line ends, and no lengths of strings.
   std::string say(const std::string& line) {
@@ -28,9 +28,7 @@ struct SearchCluster : test::NodeCluster {
     return text;
   }
   void order(const Request& request) {
-    std::string reply;
-    nodes[0]->node->admin().submit_operator_request(request, false, [&](std::string text) { reply = std::move(text); });
-    REQUIRE(h.run_until([&] { return !reply.empty(); }));
+    const std::string reply = submit(request);
     INFO(reply);
     REQUIRE(!reply.starts_with('-'));
   }

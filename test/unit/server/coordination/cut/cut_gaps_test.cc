@@ -3,32 +3,31 @@
 
 #include "server/cluster/wire/requests.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
 
 // Besides `default`, there is the keyspace `frail`, which may suffer from the death of the third node.
-struct FrailKeyspace : UnwellNodes {
+struct FrailKeyspace : TestCluster {
   using Gaps = server::CutScope::Gaps;
   static constexpr uint32_t kNumber = 1, kRanges = 6;
 
   FrailKeyspace(server::Replication replication, uint32_t replicas, uint32_t count = 3)
-      : UnwellNodes(count, count, [count](server::NodeOptions& options) { options.replication_factor = count; }) {
+      : TestCluster({.nodes = count},
+                    [count](size_t, server::NodeOptions& options) { options.replication_factor = count; }) {
     server::KeyspaceRecord record{.strategy = {}, .name = "frail", .number = kNumber, .ranges = kRanges};
     record.replication = replication;
     record.replication_factor = replicas;
-    std::string reply;
-    nodes[0]->admin().submit_operator_request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()},
-                                              false, [&](std::string text) { reply = std::move(text); });
-    wait([&] { return !reply.empty(); }, "the keyspace");
-    REQUIRE_THAT(reply, !Catch::StartsWith("-"));
+    REQUIRE_THAT(submit({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}),
+                 !Catch::StartsWith("-"));
     h.run_for(3 * kSecond);
   }
 
   Result<server::Cut> take_cut(const server::CutScope& scope) {
     std::optional<Result<server::Cut>> cut;
-    nodes[0]->data_plane().cuts().take_cluster_snapshot([&](Result<server::Cut> got) { cut = std::move(got); }, scope);
+    nodes[0]->node->data_plane().cuts().take_cluster_snapshot([&](Result<server::Cut> got) { cut = std::move(got); },
+                                                              scope);
     wait([&] { return cut.has_value(); }, "the snapshot");
     return *cut;
   }
@@ -40,7 +39,7 @@ struct FrailKeyspace : UnwellNodes {
     REQUIRE(cut->gaps.size() == 1);
     const server::KeyspaceGap& gap = cut->gaps.front();
     CHECK((gap.name == "frail" && gap.awaits_node));
-    for (const auto& [id, range] : nodes[0]->directory().ranges()) {
+    for (const auto& [id, range] : nodes[0]->node->directory().ranges()) {
       const auto is_it = [wanted = id](const server::CutPart& part) { return part.range.id == wanted; };
       CHECK(std::ranges::count_if(cut->parts, is_it) + std::ranges::count(gap.missing_ranges, id) == 1);
     }
@@ -53,8 +52,8 @@ TEST_CASE("a cluster snapshot names the absent replicas that may have acknowledg
                            server::Replication{.protocol = consensus::Protocol::kQuorum, .write_quorum = 1}),
                   3);
   CHECK(c.take_cut({.allowed_gaps = FrailKeyspace::Gaps::kAny}).value().gaps.empty());
-  const NodeId dead = c.nodes[2]->identity().node;
-  c.stop(c.nodes[2]);
+  const NodeId dead = c.nodes[2]->node->identity().node;
+  c.stop(*c.nodes[2]);
   const server::KeyspaceGap gap = c.gap_of_next_cut();
   CHECK((gap.missing_ranges.empty() && gap.absent_nodes == std::vector{dead}));
 }
@@ -62,7 +61,7 @@ TEST_CASE("a cluster snapshot names the absent replicas that may have acknowledg
 TEST_CASE("a cluster snapshot leaves out unavailable ranges only if its scope allows that") {
   using Gaps = FrailKeyspace::Gaps;
   FrailKeyspace c({.protocol = GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kQuorum)}, 1);
-  c.stop(c.nodes[2]);
+  c.stop(*c.nodes[2]);
   const size_t missing = c.gap_of_next_cut().missing_ranges.size();
   CHECK((missing > 0 && missing < FrailKeyspace::kRanges));
   CHECK_FALSE(c.take_cut({.allowed_gaps = Gaps::kAny, .replaced = {FrailKeyspace::kNumber}}).has_value());
@@ -72,29 +71,29 @@ TEST_CASE("a cluster snapshot leaves out unavailable ranges only if its scope al
 
 TEST_CASE("a snapshot leaves out ranges that have a majority but cannot commit") {
   FrailKeyspace c({.protocol = consensus::Protocol::kMultiPaxos, .write_quorum = 4}, 5, 5);
-  c.stop(c.nodes[3]);
-  c.stop(c.nodes[4]);
+  c.stop(*c.nodes[3]);
+  c.stop(*c.nodes[4]);
   CHECK(c.gap_of_next_cut().missing_ranges.size() == FrailKeyspace::kRanges);
 }
 
 TEST_CASE("a transaction whose deciding range is dead does not block a cluster snapshot") {
   FrailKeyspace c({.protocol = consensus::Protocol::kRaft}, 1);
-  UnwellNode& dying = c.nodes[2];
+  HarnessNode& dying = *c.nodes[2];
   REQUIRE(c.ask(dying, {"SELECT", "1"}) == "+OK\r\n");
-  const server::Directory& directory = dying->directory();
+  const server::Directory& directory = dying.node->directory();
   const KeyspaceId keyspace = directory.keyspace_named("frail").value();
-  const auto key_on = [&](UnwellNode& node) {
+  const auto key_on = [&](HarnessNode& node) {
     for (size_t number = 0;; ++number) {
       const std::string key = std::to_string(number);
       const RangeId range = directory.range_map().find({keyspace, sharding::key_slot(key)});
-      if (c.leader_of(range) == &node) return std::pair(key, range);
+      if (c.find_leader(range) == &node) return std::pair(key, range);
     }
   };
-  const auto own = key_on(dying), other = key_on(c.nodes[1]);
-  const server::Replica& participant = *c.nodes[1]->replicas().at(other.second);
+  const auto own = key_on(dying), other = key_on(*c.nodes[1]);
+  const server::Replica& participant = *c.nodes[1]->node->replicas().at(other.second);
   const LogIndex before = participant.applied();
   // The range with the larger write decides.
-  dying.running->session->on_input(request({"MSET", own.first, std::string(100, 'v'), other.first, "1"}));
+  dying.session->on_input(request({"MSET", own.first, std::string(100, 'v'), other.first, "1"}));
   c.wait([&] { return participant.applied() > before; }, "the intent");
   c.stop(dying);
   CHECK(std::ranges::count(c.gap_of_next_cut().missing_ranges, other.second) == 1);

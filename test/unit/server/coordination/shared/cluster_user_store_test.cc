@@ -4,46 +4,43 @@
 #include "server/cluster/planner/advice.h"
 #include "server/coordination/shared/cluster_user_store.h"
 #include "server/session/hub.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
 
-struct NodesWithoutUsers : UnwellNodes {
+struct NodesWithoutUsers : TestCluster {
   static constexpr const char* kOutdated = "-CLUSTERDOWN this node cannot tell whether its users are current";
 
-  NodesWithoutUsers() : UnwellNodes(3, 3, [](server::NodeOptions& options) { options.asks_for_users = true; }) {}
+  NodesWithoutUsers() : TestCluster([](size_t, server::NodeOptions& options) { options.asks_for_users = true; }) {}
 
   void limit_staleness(Duration limit) {
-    server::SessionHub& hub = third->data_plane().router().hub();
+    server::SessionHub& hub = third.node->data_plane().router().hub();
     server::SharedSettings settings = hub.settings;
     settings.users_staleness_max = limit;
     hub.set_settings(settings);
   }
-  void isolate_third_node() {
-    for (const char* other : {"n1:7379", "n2:7379"}) h.cut.insert({{"n3:7379", other}, {other, "n3:7379"}});
-  }
   void create_user(const std::string& name) { REQUIRE(ask(first, {"ACL", "SETUSER", name}) == "+OK\r\n"); }
   std::vector<std::string> unconfirmed_users_warnings() {
     std::vector<std::string> texts;
-    for (const auto& warning : first->admin().advice().warnings) {
+    for (const auto& warning : first.node->admin().advice().warnings) {
       if (warning.name == "users_unconfirmed") texts.push_back(warning.text);
     }
     return texts;
   }
 
-  UnwellNode &first = nodes[0], &third = nodes[2];
+  HarnessNode &first = *nodes[0], &third = *nodes[2];
 };
 
 TEST_CASE_METHOD(NodesWithoutUsers, "a login on a node without loaded users waits for a leader of the system range") {
-  const server::NodeOptions& options = third.running->options;
-  isolate_third_node();
+  const server::NodeOptions& options = third.options;
+  cut_off(third);
   h.run_for(2 * kSecond);
-  third->data_plane().user_store().note_version_of_peer(1);
-  REQUIRE(!third->admin().users().loaded());
+  third.node->data_plane().user_store().note_version_of_peer(1);
+  REQUIRE(!third.node->admin().users().loaded());
   CHECK(ask(third, {"HELLO", "2"}, options.wait_for_leader / 2).empty());
   std::string reply;
-  const auto is_answered = [&] { return !(reply += third.running->take()).empty(); };
+  const auto is_answered = [&] { return !(reply += third.take()).empty(); };
   SECTION("which answers in time") {
     h.cut.clear();
     REQUIRE(h.run_until(is_answered, options.wait_for_leader));
@@ -61,7 +58,7 @@ TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness also limits a node that h
   limit_staleness(10 * kSecond);
   h.run_for(100 * kSecond);  // An idle node must not count as cut off.
   REQUIRE(ask(third, read) == "$-1\r\n");
-  isolate_third_node();
+  cut_off(third);
   create_user("ada");
   CHECK_THAT(ask(third, local), Catch::StartsWith("$"));
   h.run_for(12 * kSecond);
@@ -74,13 +71,13 @@ TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness also limits a node that h
 TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness counts from the isolation of an idle node") {
   limit_staleness(30 * kSecond);
   h.run_for(100 * kSecond);
-  isolate_third_node();
+  cut_off(third);
   h.run_for(10 * kSecond);
   CHECK_THAT(ask(third, {"CLIENT", "LIST"}), Catch::StartsWith("$"));
 }
 
 TEST_CASE_METHOD(NodesWithoutUsers, "without acl.max_staleness, an isolated node without users keeps serving") {
-  isolate_third_node();
+  cut_off(third);
   create_user("ada");
   h.run_for(60 * kSecond);
   CHECK_THAT(ask(third, {"CLIENT", "LIST"}, kMillisecond), Catch::StartsWith("$"));
@@ -90,18 +87,18 @@ TEST_CASE_METHOD(NodesWithoutUsers, "setting the first password answers OK only 
   const std::vector<std::string> close{"ACL", "SETUSER", "default", "resetpass", ">secret"};
   SECTION("with all nodes") {
     CHECK(ask(first, close) == "+OK\r\n");
-    isolate_third_node();
+    cut_off(third);
     CHECK(ask(first, close) == "+OK\r\n");
-    CHECK_FALSE(server::acl::lets_anybody_in(*third->admin().users().table(), false));
+    CHECK_FALSE(server::acl::lets_anybody_in(*third.node->admin().users().table(), false));
   }
   SECTION("with an isolated node, also if it has the users from before") {
     if (GENERATE(false, true)) create_user("ada");
-    isolate_third_node();
+    cut_off(third);
     h.run_for(5 * kSecond);
     CHECK_THAT(ask(first, close),
                Catch::StartsWith("-INDETERMINATE the change is stored") &&
-                   Catch::Contains("node " + std::to_string(third->identity().node.value) + " has not"));
-    CHECK_FALSE(server::acl::lets_anybody_in(*nodes[1]->admin().users().table(), false));
+                   Catch::Contains("node " + std::to_string(third.node->identity().node.value) + " has not"));
+    CHECK_FALSE(server::acl::lets_anybody_in(*nodes[1]->node->admin().users().table(), false));
     CHECK_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
     create_user("bob");  // Later changes do not wait for that node.
   }
@@ -111,15 +108,12 @@ TEST_CASE_METHOD(
     NodesWithoutUsers,
     "setting the first password stays INDETERMINATE, across restarts and retries, until an isolated node has it") {
   const std::vector<std::string> close{"ACL", "SETUSER", "default", "resetpass", ">secret"};
-  isolate_third_node();
+  cut_off(third);
   h.run_for(5 * kSecond);
   REQUIRE_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
   SECTION("through restarts of all other nodes") {
-    for (UnwellNode* node : {&first, &nodes[1]}) {
-      const server::NodeOptions options = node->running->options;
-      stop(*node);
-      node->running = &h.start(options);
-    }
+    restart(first);
+    restart(*nodes[1]);
     h.run_for(10 * kSecond);
     REQUIRE(ask(first, {"AUTH", "secret"}) == "+OK\r\n");
     CHECK_THAT(ask(first, close), Catch::StartsWith("-INDETERMINATE the change is stored"));
@@ -131,21 +125,21 @@ TEST_CASE_METHOD(
   SECTION("but not after the node has been back, although nobody has asked meanwhile") {
     h.cut.clear();
     h.run_for(10 * kSecond);
-    isolate_third_node();
+    cut_off(third);
     h.run_for(5 * kSecond);
     CHECK(ask(first, close) == "+OK\r\n");
-    CHECK_FALSE(server::acl::lets_anybody_in(*third->admin().users().table(), false));
+    CHECK_FALSE(server::acl::lets_anybody_in(*third.node->admin().users().table(), false));
   }
 }
 
 TEST_CASE_METHOD(NodesWithoutUsers, "the status names an unreachable node that has not confirmed the current users") {
-  isolate_third_node();
+  cut_off(third);
   h.run_for(5 * kSecond);
   CHECK(unconfirmed_users_warnings().empty());
   create_user("bob");
   const std::vector<std::string> texts = unconfirmed_users_warnings();
   REQUIRE(texts.size() == 1);
-  CHECK_THAT(texts.front(), Catch::StartsWith("node " + std::to_string(third->identity().node.value) + " "));
+  CHECK_THAT(texts.front(), Catch::StartsWith("node " + std::to_string(third.node->identity().node.value) + " "));
   h.cut.clear();
   h.run_for(5 * kSecond);
   CHECK(unconfirmed_users_warnings().empty());

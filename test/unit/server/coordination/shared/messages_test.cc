@@ -2,23 +2,14 @@
 // Redis.
 #include <catch2/catch.hpp>
 
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 const std::string kAllInvalid = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
-struct Listening : test::NodeCluster {
-  void cut(const test::HarnessNode& from, const test::HarnessNode& to) {
-    h.cut.emplace(from.options.addresses.peer, to.options.addresses.peer);
-  }
-  void isolate(const test::HarnessNode& node) {
-    for (const test::HarnessNode* other : nodes) {
-      cut(node, *other);
-      cut(*other, node);
-    }
-  }
+struct Listening : test::TestCluster {
   Session& subscriber(test::HarnessNode& node) {
     Session& session = client(node);
     ask(session, {"SUBSCRIBE", "c"});
@@ -99,11 +90,11 @@ TEST_CASE_METHOD(Listening, "BCAST sends one message for each prefix and atomic 
 
 TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and arrives once") {
   Session &listener = subscriber(far), &publisher = client(near);
-  cut(home, near);
+  cut_one_way(home, near);
   publisher.on_input("PUBLISH c once\r\n");
   h.run_for(10 * kMillisecond);
   REQUIRE(take(listener) == message("once"));
-  isolate(home);
+  cut_off(home);
   h.run_for(4 * kSecond);
   CHECK(take(publisher) == ":1\r\n");
   CHECK(take(listener).empty());
@@ -111,11 +102,11 @@ TEST_CASE_METHOD(Listening, "a message whose reply was lost is sent again, and a
 
 TEST_CASE_METHOD(Listening, "a PUBLISH that was delivered but lost its reply gets INDETERMINATE, not a refusal") {
   Session &listener = subscriber(far), &publisher = client(near);
-  cut(home, near);
+  cut_one_way(home, near);
   publisher.on_input("PUBLISH c once\r\n");
   h.run_for(10 * kMillisecond);
   REQUIRE(take(listener) == message("once"));
-  isolate(near);
+  cut_off(near);
   if (GENERATE(false, true)) publisher.on_client_end(/*gave_up=*/false);
   std::string reply;
   REQUIRE(h.run_until([&] { return !(reply = take(publisher)).empty(); }));
@@ -124,7 +115,7 @@ TEST_CASE_METHOD(Listening, "a PUBLISH that was delivered but lost its reply get
 
 TEST_CASE_METHOD(Listening, "the message of a script leaves with its commit, or never") {
   Session &listener = subscriber(home), &writer = client(home);
-  isolate(home);
+  cut_off(home);
   CHECK(ask(writer, {"EVAL", "redis.call('SET', KEYS[1], 1) redis.call('PUBLISH', 'c', 'x')", "1", ""})
             .starts_with("-INDETERMINATE"));
   h.cut.clear();
@@ -134,8 +125,8 @@ TEST_CASE_METHOD(Listening, "the message of a script leaves with its commit, or 
 
 TEST_CASE_METHOD(Listening, "messages reach a node that only a third node reaches") {
   Session &listener = subscriber(far), &publisher = client(near);
-  cut(home, far);
-  cut(far, home);
+  cut_one_way(home, far);
+  cut_one_way(far, home);
   h.run_for(3 * kSecond);
   CHECK(ask(publisher, {"PUBLISH", "c", "around"}) == ":1\r\n");
   h.run_for(10 * kMillisecond);
@@ -145,7 +136,7 @@ TEST_CASE_METHOD(Listening, "messages reach a node that only a third node reache
 TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgotten, and known again afterwards") {
   subscriber(far);
   Session& asking = client(home);
-  isolate(far);
+  cut_off(far);
   h.run_for(2 * kSecond);
   CHECK(ask(asking, {"PUBSUB", "NUMSUB", "c"}).ends_with(":0\r\n"));
   ask(client(far), {"SUBSCRIBE", "c"});
@@ -156,7 +147,7 @@ TEST_CASE_METHOD(Listening, "the listeners of a node that is cut off are forgott
 
 TEST_CASE_METHOD(Listening, "a tracking client's cache is invalidated within a second when its node is cut off") {
   Session& reader = caching(far);
-  isolate(far);
+  cut_off(far);
   h.run_for(800 * kMillisecond);
   CHECK(take(reader).starts_with(kAllInvalid));
 }

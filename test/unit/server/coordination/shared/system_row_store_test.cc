@@ -4,7 +4,7 @@
 #include "server/cluster/wire/requests.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/session/hub.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
@@ -27,7 +27,7 @@ TEST_CASE("a single node renews its lease on shared values asynchronously, so th
   CHECK(hub.keyspaces.imports.empty());
 }
 
-TEST_CASE_METHOD(test::NodeCluster, "an import that has been idle can still write across ranges") {
+TEST_CASE_METHOD(test::TestCluster, "an import that has been idle can still write across ranges") {
   Session& importer = client(*nodes[GENERATE(0U, 1U)]);
   REQUIRE(ask(importer, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");
   h.run_for(3 * kSecond);
@@ -35,7 +35,7 @@ TEST_CASE_METHOD(test::NodeCluster, "an import that has been idle can still writ
              !Catch::StartsWith("-") && !Catch::Contains("TRYAGAIN"));
 }
 
-TEST_CASE_METHOD(test::NodeCluster, "a request that is queued when the system range changes its leader is granted") {
+TEST_CASE_METHOD(test::TestCluster, "a request that is queued when the system range changes its leader is granted") {
   const auto leads = [](const test::HarnessNode* n) { return n->node->data_plane().leads_system(); };
   DataPlane& leader = (*std::ranges::find_if(nodes, leads))->node->data_plane();
   const NodeId next = (*std::ranges::find_if_not(nodes, leads))->node->identity().node;

@@ -18,13 +18,12 @@ Duration steadily_rising_cpu_time() {
 // The first node leads all ranges of which it has a replica. The keys `a` and `b` lie in different ones.
 struct GatheredLeaders : test::QuietRange {
   explicit GatheredLeaders(uint32_t ranges = 4, uint32_t replicas = 3)
-      : QuietRange(
-            [=](size_t /*node*/, NodeOptions& options) {
-              options.balance = false;
-              options.ranges = ranges;
-              options.replication_factor = replicas;
-            },
-            steadily_rising_cpu_time) {
+      : QuietRange([=, this](size_t /*node*/, NodeOptions& options) {
+          h.processor_time = steadily_rising_cpu_time;
+          options.balance = false;
+          options.ranges = ranges;
+          options.replication_factor = replicas;
+        }) {
     h.run_for(3 * kSecond);
     for (const auto& span : coordinator.node->directory().range_map().spans({})) {
       if (coordinator.node->replicas().contains(span.range)) move_leader(span.range, coordinator);

@@ -1,7 +1,7 @@
 // Writes that arrive while the disk is busy share its next durable write, whichever ranges they belong to.
 #include <catch2/catch.hpp>
 
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
@@ -23,24 +23,18 @@ class MillisecondWriter final : public storage::DurableWriter {
 };
 
 // Three nodes with such disks, and clients that each wait for a reply before they send the next write.
-struct BusyDisks : test::NodeCluster {
+struct BusyDisks : test::TestCluster {
   static constexpr uint64_t kWrites = 4000;
 
   BusyDisks() {
     for (size_t i = 0; i < nodes.size(); ++i) {
-      const NodeOptions options = nodes[i]->options;
-      h.stop(options.addresses.peer);
-      h.writers[options.data_dir] = &disks.at(i);
-      nodes[i] = &h.start(options);
+      h.writers[nodes[i]->options.data_dir] = &disks.at(i);
+      restart(*nodes[i]);
     }
     h.run_for(10 * kSecond);
     h.events_a_turn = 256;  // a real loop takes all events that are ready
   }
-  ~BusyDisks() {
-    for (auto& [node, session] : std::exchange(clients, {}))
-      node->node->data_plane().router().remove_session(session->id());
-    while (!h.nodes.empty()) h.stop(h.nodes.begin()->first);
-  }
+  ~BusyDisks() { stop_all(); }
   BusyDisks(const BusyDisks&) = delete;
   BusyDisks& operator=(const BusyDisks&) = delete;
 

@@ -10,56 +10,44 @@
 #include "storage/tablet/store_space.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/tablet/tablet_store.h"
-#include "test/support/node_harness.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
 
-class SmallDisks {
+// A base class, so that the volumes outlive the nodes.
+struct Volumes {
+  std::vector<storage::MemoryFileSystem> volumes;
+};
+
+class SmallDisks : Volumes, public TestCluster {
  public:
   static constexpr uint64_t kVolume = 4U << 20;
 
   explicit SmallDisks(uint32_t count, const std::function<void(server::NodeOptions&)>& change = nullptr)
-      : disks_(count), options_(count) {
-    for (size_t node = 0; node < count; ++node) {
-      server::NodeOptions& o = options_[node] = NodeHarness::options("n" + std::to_string(node + 1));
-      o.bootstrap = node == 0;
-      o.initial_nodes = count;
-      if (node != 0) o.join = {"n1:7379"};
-      o.ranges = 4;
-      o.rebalancing = sharding::Rebalancing::kFixed;
-      o.reserve_bytes = o.volume_bytes = kVolume;
-      o.log = {.first_segment_bytes = 64U << 10, .segment_bytes = 64U << 10, .batch_bytes_max = 32U << 10};
-      o.log_budget_bytes = kVolume / 16;
-      o.store.memtable_bytes = o.store.memtable_budget_bytes = kVolume / 32;
-      o.store.compaction.ics.table_bytes_max = kVolume / 128;
-      o.store.compaction.space.reserve_bytes = kVolume / 8;
-      o.store.compression = storage::Compression::kNone;
-      if (change) change(o);
-      disks_[node].set_capacity(kVolume);
-      h_.disks[o.data_dir] = &disks_[node];
-      h_.start(o);
+      : Volumes{std::vector<storage::MemoryFileSystem>(count)}, TestCluster({.nodes = 0, .founders = count}) {
+    for (storage::MemoryFileSystem& volume : volumes) {
+      volume.set_capacity(kVolume);
+      add_node([&](server::NodeOptions& o) {
+        o.ranges = 4;
+        o.rebalancing = sharding::Rebalancing::kFixed;
+        o.reserve_bytes = o.volume_bytes = kVolume;
+        o.log = {.first_segment_bytes = 64U << 10, .segment_bytes = 64U << 10, .batch_bytes_max = 32U << 10};
+        o.log_budget_bytes = kVolume / 16;
+        o.store.memtable_bytes = o.store.memtable_budget_bytes = kVolume / 32;
+        o.store.compaction.ics.table_bytes_max = kVolume / 128;
+        o.store.compaction.space.reserve_bytes = kVolume / 8;
+        o.store.compression = storage::Compression::kNone;
+        if (change) change(o);
+        h.disks[o.data_dir] = &volume;
+      });
     }
     wait_until_ready();
   }
-  SmallDisks(const SmallDisks&) = delete;
-  SmallDisks& operator=(const SmallDisks&) = delete;
-  ~SmallDisks() {
-    while (!h_.nodes.empty()) h_.stop(h_.nodes.begin()->first);
-    h_.machine.settle();  // What is under way refers to the disks.
-  }
 
-  NodeHarness& harness() { return h_; }
-  server::Node& node(size_t number) { return *running(number).node; }
-  storage::MemoryFileSystem& disk(size_t number) { return disks_[number]; }
-
-  std::string ask(const std::vector<std::string>& argv, size_t number = 0) {
-    running(number).session->on_input(request(argv));
-    std::string got;
-    h_.run_until([&] { return !(got += running(number).take()).empty(); });
-    return got;
-  }
+  server::Node& node(size_t number) { return *nodes.at(number)->node; }
+  storage::MemoryFileSystem& disk(size_t number) { return volumes[number]; }
+  std::string ask(const Words& command, size_t number = 0) { return TestCluster::ask(*nodes.at(number), command); }
 
   // The client of the first node goes on in a new keyspace of this protocol.
   void select_keyspace(consensus::Protocol protocol, uint32_t ranges = 4, uint32_t write_quorum = 0) {
@@ -71,7 +59,7 @@ class SmallDisks {
     node(0).admin().submit_operator_request({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()},
                                             false,
                                             [](const std::string& reply) { REQUIRE_FALSE(reply.starts_with('-')); });
-    h_.run_for(5 * kSecond);
+    h.run_for(5 * kSecond);
     REQUIRE(ask({"SELECT", "1"}) == "+OK\r\n");
   }
 
@@ -84,26 +72,26 @@ class SmallDisks {
     for (size_t keys = 0;; ++keys) {
       const auto write = [&] { return ask({"SET", key(keys), value()}); };
       std::string reply = write();
-      for (int tries = 0; tries < 10 && is_refusal(reply); ++tries, reply = write()) h_.run_for(kSecond);
+      for (int tries = 0; tries < 10 && is_refusal(reply); ++tries, reply = write()) h.run_for(kSecond);
       if (is_refusal(reply)) return keys;
       REQUIRE(reply == "+OK\r\n");
-      if (keys % 20 == 0) h_.run_for(50 * kMillisecond);
+      if (keys % 20 == 0) h.run_for(50 * kMillisecond);
     }
   }
 
   void write_keys(size_t count) {
     for (size_t number = 0; number < count; ++number) {
       REQUIRE(ask({"SET", key(number), value()}) == "+OK\r\n");
-      if (number % 20 == 0) h_.run_for(50 * kMillisecond);
+      if (number % 20 == 0) h.run_for(50 * kMillisecond);
     }
   }
 
   // The disk shrinks and a client writes, until the node has stayed full for some seconds and leads nothing.
   void make_full(size_t number) {
     const auto leads = [](const auto& entry) { return entry.first != server::kSystemRange && entry.second->leads(); };
-    for (size_t full_rounds = 0, added = 0; full_rounds < 50; h_.run_for(100 * kMillisecond)) {
+    for (size_t full_rounds = 0, added = 0; full_rounds < 50; h.run_for(100 * kMillisecond)) {
       if (node(number).has_room()) {
-        disks_[number].set_capacity(disks_[number].used_bytes());
+        disk(number).set_capacity(disk(number).used_bytes());
         ask({"SET", "added:" + std::to_string(added++), value()});
       }
       full_rounds =
@@ -113,27 +101,27 @@ class SmallDisks {
 
   // The process dies, and another program takes every free byte before the start.
   void restart_without_space(size_t number) {
-    h_.stop(options_[number].addresses.peer);
-    h_.machine.settle();
-    disks_[number].set_capacity(disks_[number].used_bytes());
-    h_.start(options_[number]);
+    stop(*nodes.at(number));
+    h.machine.settle();
+    disk(number).set_capacity(disk(number).used_bytes());
+    start(*nodes.at(number));
   }
 
   bool takes_writes_within(Duration time) {
     for (Duration waited = 0; waited < time; waited += kSecond) {
       if (ask({"SET", "probe", "1"}) == "+OK\r\n") return true;
-      h_.run_for(kSecond);
+      h.run_for(kSecond);
     }
     return false;
   }
 
   bool all_say(std::string_view name) {
-    return std::ranges::all_of(h_.nodes, [&](const auto& entry) {
+    return std::ranges::all_of(h.nodes, [&](const auto& entry) {
       return std::ranges::count(entry.second.node->health().summary().messages, name, &server::HealthMessage::name) > 0;
     });
   }
   bool any_says(std::string_view name) {
-    return std::ranges::any_of(h_.nodes, [&](const auto& entry) {
+    return std::ranges::any_of(h.nodes, [&](const auto& entry) {
       return std::ranges::count(entry.second.node->health().summary().messages, name, &server::HealthMessage::name) > 0;
     });
   }
@@ -148,23 +136,11 @@ class SmallDisks {
   }
   bool is_well() {
     return std::ranges::all_of(
-        h_.nodes, [](const auto& entry) { return entry.second.node->health().summary().messages.empty(); });
-  }
-  void wait_until_ready() {
-    REQUIRE(h_.run_until([&] {
-      return std::ranges::all_of(h_.nodes, [](const auto& entry) { return entry.second.node->ready(nullptr); });
-    }));
+        h.nodes, [](const auto& entry) { return entry.second.node->health().summary().messages.empty(); });
   }
 
   static std::string key(size_t number) { return "key:" + std::to_string(number); }
   static std::string value() { return std::string(2000, 'v'); }
-
- private:
-  HarnessNode& running(size_t number) { return h_.nodes.at(options_[number].addresses.peer); }
-
-  std::vector<storage::MemoryFileSystem> disks_;  // They outlive the harness.
-  std::vector<server::NodeOptions> options_;
-  NodeHarness h_;
 };
 
 }  // namespace
@@ -178,7 +154,7 @@ TEST_CASE("full disks serve reads and deletions, and take writes again when half
     CHECK(c.all_say("disk_full"));
     for (size_t key = 0; key < keys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
     REQUIRE(c.takes_writes_within(30 * kSecond));
-    CHECK(c.harness().run_until([&] { return c.is_well(); }, 90 * kSecond));
+    CHECK(c.h.run_until([&] { return c.is_well(); }, 90 * kSecond));
     for (size_t key = 1; key < keys; key += 2) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == ":2000\r\n");
   }
 }
@@ -201,7 +177,7 @@ TEST_CASE("a node starts again and again without a free byte") {
     c.wait_until_ready();
     CHECK(c.ask({"DEL", SmallDisks::key(start)}) == ":1\r\n");
     CHECK(c.ask({"STRLEN", SmallDisks::key(keys - 1)}) == ":2000\r\n");
-    c.harness().run_for(kSecond);
+    c.h.run_for(kSecond);
   }
 }
 
@@ -209,61 +185,58 @@ TEST_CASE("when another program takes a compaction's space, the reserve gives up
   constexpr uint64_t kFlushBytes = 10'000;
   SmallDisks c(1);
   c.write_keys(100);
-  c.harness().run_for(kSecond);
+  c.h.run_for(kSecond);
   const auto& env = dynamic_cast<storage::StoreImpl&>(c.node(0).data_plane().store()).env();
-  const auto reserve = [&] { return c.disk(0).status("n1/RESERVE")->bytes; };
+  const auto reserve = [&] { return c.disk(0).status("one/RESERVE")->bytes; };
   const auto compaction = env.claim(SmallDisks::kVolume / 4, storage::DiskUse::kCompaction);
   REQUIRE(compaction);
   c.disk(0).set_capacity(c.disk(0).used_bytes());
   const uint64_t before = reserve();
 
   const auto flush = env.claim(kFlushBytes, storage::DiskUse::kOwed);
-  CHECK(*c.disk(0).free_bytes("n1") >= kFlushBytes);
+  CHECK(*c.disk(0).free_bytes("one") >= kFlushBytes);
   CHECK(reserve() >= before - 2 * kFlushBytes);
   CHECK(env.on_no_space());
   CHECK(reserve() >= before / 2);
 }
 
 TEST_CASE("a node starts at a new address although the disk has no space to record it") {
-  UnwellNodes c(1, 1);
-  UnwellNode& node = c.nodes[0];
+  TestCluster c({.nodes = 1});
+  HarnessNode& node = *c.nodes[0];
   REQUIRE(c.ask(node, {"SET", "k", "v"}) == "+OK\r\n");
-  server::NodeOptions options = node.running->options;
   c.stop(node);
+  server::NodeOptions options = node.options;
   options.addresses.peer = "moved:7379";
-  node.running = &c.h.start(options);
+  HarnessNode& moved = c.h.start(options);
   size_t refused = 0;
-  node.disk->set_policy({.fail = [&](storage::FileOp op, const std::string& path) -> std::optional<Error> {
+  c.disk_of(node).set_policy({.fail = [&](storage::FileOp op, const std::string& path) -> std::optional<Error> {
     if (op != storage::FileOp::kWrite || !path.contains("IDENTITY")) return std::nullopt;
     ++refused;
     return Error{ErrorCode::kNoSpace, path};
   }});
-  c.wait([&] { return node->ready(nullptr); }, "the node");
+  c.wait([&] { return moved.node->ready(nullptr); }, "the node");
   CHECK(refused > 0);
-  CHECK(c.ask(node, {"GET", "k"}) == "$1\r\nv\r\n");
-  node.disk->set_policy({});
+  CHECK(c.ask(moved, {"GET", "k"}) == "$1\r\nv\r\n");
+  c.repair_disk(node);
 }
 
 TEST_CASE("a snapshot whose installation finds no space waits for some, and its node keeps running") {
-  UnwellNodes c;
+  TestCluster c;
   const RangeId range = c.range_of("k");
-  UnwellNode& leader = *c.leader_of(range);
-  UnwellNode& follower = c.nodes[&leader == c.nodes.data() ? 1 : 0];
+  HarnessNode& leader = *c.find_leader(range);
+  HarnessNode& follower = *c.nodes[&leader == c.nodes.front() ? 1 : 0];
   REQUIRE(c.ask(leader, {"SET", "k", "v"}) == "+OK\r\n");
   c.h.run_for(kSecond);
-  follower.disk->set_policy({.fail = [](storage::FileOp op, const std::string& path) -> std::optional<Error> {
-    if (op == storage::FileOp::kWrite && path.contains("MANIFEST")) return Error{ErrorCode::kNoSpace, path};
-    return std::nullopt;
-  }});
-  const auto replica = [&]() -> server::Replica& { return *follower->replicas().at(range); };
+  c.fill_disk(follower, "MANIFEST");
+  const auto replica = [&]() -> server::Replica& { return *follower.node->replicas().at(range); };
   dynamic_cast<storage::TabletImpl&>(replica().tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
   c.wait([&] { return replica().applier().changes_tablet(); }, "the installation");
   c.h.run_for(90 * kSecond);
   REQUIRE(replica().core().damaged());
   CHECK(c.ask(follower, {"SET", "k", "w"}) == "+OK\r\n");
 
-  follower.disk->set_policy({});
-  const server::Replica& leading = *(*c.leader_of(range))->replicas().at(range);
+  c.repair_disk(follower);
+  const server::Replica& leading = *c.find_leader(range)->node->replicas().at(range);
   c.wait([&] { return !replica().core().damaged() && replica().applied() >= leading.applied(); }, "the repair");
 }
 
@@ -310,13 +283,13 @@ TEST_CASE("a follower with a smaller disk replaces its stale replicas by snapsho
   const size_t keys = c.fill();
   CHECK(keys * SmallDisks::value().size() > SmallDisks::kVolume * 6 / 10);
   // The small node learns of the deletions only when all are done.
-  c.harness().only_heartbeats_to = "n3:7379";
-  c.harness().run_for(10 * kSecond);
+  c.h.only_heartbeats_to = "three:7379";
+  c.h.run_for(10 * kSecond);
   for (size_t key = 0; key < keys; ++key) {
     if (key % 4 != 0) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
   }
-  c.harness().only_heartbeats_to.clear();
-  REQUIRE(c.harness().run_until([&] { return c.has_given_up(2); }, 120 * kSecond));
+  c.h.only_heartbeats_to.clear();
+  REQUIRE(c.h.run_until([&] { return c.has_given_up(2); }, 120 * kSecond));
   if (restarts) {
     const RangeId range = std::ranges::find_if(c.node(2).replicas(), [](const auto& entry) {
                             return entry.second->core().damaged();
@@ -326,8 +299,8 @@ TEST_CASE("a follower with a smaller disk replaces its stale replicas by snapsho
     CHECK(c.node(2).replicas().at(range)->core().term() == term);
     c.disk(2).set_capacity(SmallDisks::kVolume * 6 / 10);
   }
-  REQUIRE(c.harness().run_until([&] { return c.is_well(); }, 180 * kSecond));
-  c.harness().stop("n2:7379");
+  REQUIRE(c.h.run_until([&] { return c.is_well(); }, 180 * kSecond));
+  c.stop(*c.nodes[1]);
   REQUIRE(c.takes_writes_within(10 * kSecond));
   for (size_t key = 0; key < keys; key += 4) REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}, 2) == ":2000\r\n");
 }
@@ -345,9 +318,9 @@ TEST_CASE("a full follower that has missed deletions frees its space without fur
   c.write_keys(kKeys);
   c.make_full(2);
   for (size_t key = 0; key < kKeys; key += 2) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
-  REQUIRE(c.harness().run_until([&] { return c.node(2).has_room() && !c.any_says("disk_full"); }, 60 * kSecond));
-  REQUIRE(c.harness().run_until([&] { return c.has_caught_up(2); }, 60 * kSecond));
-  c.harness().stop("n2:7379");
+  REQUIRE(c.h.run_until([&] { return c.node(2).has_room() && !c.any_says("disk_full"); }, 60 * kSecond));
+  REQUIRE(c.h.run_until([&] { return c.has_caught_up(2); }, 60 * kSecond));
+  c.stop(*c.nodes[1]);
   REQUIRE(c.takes_writes_within(10 * kSecond));
   for (size_t key = 0; key < kKeys; ++key)
     REQUIRE(c.ask({"STRLEN", SmallDisks::key(key)}) == (key % 2 == 0 ? ":0\r\n" : ":2000\r\n"));
@@ -360,9 +333,9 @@ TEST_CASE("a full follower keeps its replicas while snapshots would free nothing
   c.make_full(2);
   for (size_t key = 600; key < 700; ++key)
     REQUIRE(c.ask({"SET", SmallDisks::key(key), SmallDisks::value()}) == "+OK\r\n");
-  CHECK_FALSE(c.harness().run_until([&] { return c.has_given_up(2) || c.node(2).has_room(); }, 60 * kSecond));
+  CHECK_FALSE(c.h.run_until([&] { return c.has_given_up(2) || c.node(2).has_room(); }, 60 * kSecond));
   c.disk(2).set_capacity(100 * SmallDisks::kVolume);
-  CHECK(c.harness().run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
+  CHECK(c.h.run_until([&] { return c.has_caught_up(2); }, 5 * kSecond));
 }
 
 TEST_CASE("a second full follower keeps its replica, and takes deletions, while the first one waits for a snapshot") {
@@ -377,11 +350,11 @@ TEST_CASE("a second full follower keeps its replica, and takes deletions, while 
   c.write_keys(kKeys);
   c.make_full(2);
   for (size_t key = 0; key < kKeys; key += 4) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
-  REQUIRE(c.harness().run_until([&] { return c.has_given_up(2); }, 60 * kSecond));
+  REQUIRE(c.h.run_until([&] { return c.has_given_up(2); }, 60 * kSecond));
   c.disk(2).set_capacity(100 * SmallDisks::kVolume);
   c.make_full(1);
   for (size_t key = 1; key < kKeys; key += 4) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":1\r\n");
-  CHECK_FALSE(c.harness().run_until([&] { return c.has_given_up(1); }, 30 * kSecond));
+  CHECK_FALSE(c.h.run_until([&] { return c.has_given_up(1); }, 30 * kSecond));
   REQUIRE(c.has_given_up(2));
   CHECK(c.ask({"STRLEN", SmallDisks::key(2)}) == ":2000\r\n");
 }
@@ -400,15 +373,15 @@ TEST_CASE("a replica that waits for a snapshot keeps its log entries, but does n
   const RangeId range = c.node(2).replicas().rbegin()->first;
   const auto waiting = [&]() -> server::Replica& { return *c.node(2).replicas().at(range); };
   if (is_corrupt) {
-    c.harness().run_for(kSecond);
+    c.h.run_for(kSecond);
     c.write_keys(1);
-    REQUIRE(c.harness().run_until([&] { return waiting().tablet().flushed().index < waiting().applied(); }));
+    REQUIRE(c.h.run_until([&] { return waiting().tablet().flushed().index < waiting().applied(); }));
     dynamic_cast<storage::TabletImpl&>(waiting().tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
   } else {
     REQUIRE(c.node(2).data_plane().store().space()->discard_tablet_data(range, "for the test"));
     waiting().step(consensus::Damaged{});
   }
-  c.harness().run_for(5 * kSecond);
+  c.h.run_for(5 * kSecond);
   c.write_keys(10);
 
   REQUIRE(c.ask({"SELECT", "0"}) == "+OK\r\n");
@@ -416,7 +389,7 @@ TEST_CASE("a replica that waits for a snapshot keeps its log entries, but does n
     c.write_keys(100);
     REQUIRE(c.node(2).data_plane().log().live_bytes() <= SmallDisks::kVolume / 2);
   }
-  c.harness().run_for(2 * kSecond);
+  c.h.run_for(2 * kSecond);
   REQUIRE(c.has_given_up(2));
   CHECK(c.node(2).has_room());
   CHECK(c.node(2).data_plane().log().live_bytes() <= SmallDisks::kVolume / 8);
@@ -437,17 +410,17 @@ TEST_CASE("a corrupt replica keeps its applied entries while the others may lack
   });
   c.select_keyspace(consensus::Protocol::kMultiPaxos, 1, write_quorum);
   c.write_keys(100);
-  c.harness().run_for(kSecond);
+  c.h.run_for(kSecond);
   c.write_keys(1);
   server::Replica& damaged = *c.node(2).replicas().rbegin()->second;
-  REQUIRE(c.harness().run_until([&] { return damaged.tablet().flushed().index < damaged.applied(); }));
+  REQUIRE(c.h.run_until([&] { return damaged.tablet().flushed().index < damaged.applied(); }));
   dynamic_cast<storage::TabletImpl&>(damaged.tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
-  c.harness().stop("n5:7379");
-  c.harness().run_for(5 * kSecond);
+  c.stop(*c.nodes[4]);
+  c.h.run_for(5 * kSecond);
 
   REQUIRE(c.ask({"SELECT", "0"}) == "+OK\r\n");
   for (int round = 0; round < 6; ++round) c.write_keys(100);  // That is more than the budget of the log.
-  c.harness().run_for(5 * kSecond);
+  c.h.run_for(5 * kSecond);
   REQUIRE(damaged.core().damaged());
   // Three sound voters of five share a member with every three, but not with every two.
   CHECK((damaged.core().first_index() <= damaged.applied()) == (write_quorum == 2));
@@ -471,12 +444,12 @@ TEST_CASE("a range takes writes again within a second when the follower that it 
   SmallDisks c(3);
   c.write_keys(300);
   c.make_full(2);
-  c.harness().stop("n2:7379");
-  c.harness().run_for(5 * kSecond);
+  c.stop(*c.nodes[1]);
+  c.h.run_for(5 * kSecond);
   c.make_full(2);  // It may have freed some room meanwhile.
   REQUIRE(c.ask({"SET", "probe", "1"}).starts_with("-MISCONF"));
   c.disk(2).set_capacity(SmallDisks::kVolume);
-  c.harness().run_for(kSecond);
+  c.h.run_for(kSecond);
   CHECK(c.ask({"SET", "probe", "1"}) == "+OK\r\n");
 }
 

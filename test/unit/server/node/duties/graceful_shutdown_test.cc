@@ -5,7 +5,7 @@
 
 #include "server/cluster/wire/peer_frames.h"
 #include "server/replica/replica.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -14,7 +14,7 @@ using namespace cairn::test;
 namespace {
 
 // A cluster in which one node has handed over all its leaderships, but still runs.
-struct ClusterWithDrainedNode : NodeCluster {
+struct ClusterWithDrainedNode : TestCluster {
   HarnessNode& stopping = leader_of("key");
   const RangeId range = stopping.node->directory().range_map().find({{}, sharding::key_slot("key")});
 
@@ -81,7 +81,7 @@ TEST_CASE_METHOD(ClusterWithDrainedNode,
 }
 
 TEST_CASE("nodes that all stop at once do not wait a second time for a successor", "[shutdown]") {
-  NodeCluster cluster;
+  TestCluster cluster;
   size_t drained = 0, left = 0;
   for (HarnessNode* node : cluster.nodes) node->node->drain(2 * kSecond, [&] { ++drained; });
   REQUIRE(cluster.h.run_until([&] { return drained == cluster.nodes.size(); }));

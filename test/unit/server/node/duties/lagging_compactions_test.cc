@@ -3,37 +3,34 @@
 
 #include "server/node/duties/compaction_gauge.h"
 #include "server/replica/replica.h"
-#include "test/support/node_harness.h"
 #include "test/support/starved_background.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 // Three nodes with one range. The client is at the last node.
-class NodesWithRuns {
+class NodesWithRuns : test::TestCluster {
  public:
-  NodesWithRuns() {
+  NodesWithRuns() : TestCluster({.nodes = 0, .founders = 3}) {
     for (test::StarvedBackground& background : backgrounds_) {
-      NodeOptions options = test::NodeHarness::options("n" + std::to_string(nodes_.size() + 1));
-      options.bootstrap = nodes_.empty();
-      options.initial_nodes = 3;
-      options.ranges = 1;
-      options.log.first_segment_bytes = options.log.segment_bytes = 8 << 20;  // A starved node gets no second one.
-      if (!options.bootstrap) options.join = {"n1:7379"};
-      harness_.background = &background;
-      nodes_.push_back(&harness_.start(options));
+      h.background = &background;
+      add_node([](NodeOptions& options) {
+        options.ranges = 1;
+        options.log.first_segment_bytes = options.log.segment_bytes = 8 << 20;  // A starved node gets no second one.
+      });
     }
-    REQUIRE(harness_.run_until([&] { return nodes_[0]->node->cluster_ready(nullptr); }));
-    harness_.run_for(4 * kSecond);
-    for (test::HarnessNode* one : nodes_) {
+    REQUIRE(h.run_until([&] { return nodes[0]->node->cluster_ready(nullptr); }));
+    h.run_for(4 * kSecond);
+    for (test::HarnessNode* one : nodes) {
       NodeAdmin& admin = one->node->admin();  // The daemon's admin service collects the facts for the health reports.
       admin.set_reported_node_facts({.version = {}, .load = LoadFacts(), .disk = admin.disk_facts()});
     }
   }
   ~NodesWithRuns() {
     for (test::StarvedBackground& background : backgrounds_) background.release();
-    while (!harness_.nodes.empty()) harness_.stop(harness_.nodes.begin()->first);
-    harness_.machine.settle();
+    stop_all();
+    h.machine.settle();
   }
   NodesWithRuns(const NodesWithRuns&) = delete;
   NodesWithRuns& operator=(const NodesWithRuns&) = delete;
@@ -42,34 +39,32 @@ class NodesWithRuns {
   void pile_up(size_t ill, uint64_t runs) {
     for (size_t node = 0; node < ill; ++node) backgrounds_.at(node).starve();
     for (uint64_t run = 0; run < runs; ++run) {
-      nodes_[2]->session->on_input(test::request({"SET", "k", "v"}));
-      harness_.run_for(200 * kMillisecond);
-      REQUIRE(nodes_[2]->take() == "+OK\r\n");
-      for (test::HarnessNode* one : nodes_) one->node->replicas().at({1})->tablet().flush();
+      nodes[2]->session->on_input(test::request({"SET", "k", "v"}));
+      h.run_for(200 * kMillisecond);
+      REQUIRE(nodes[2]->take() == "+OK\r\n");
+      for (test::HarnessNode* one : nodes) one->node->replicas().at({1})->tablet().flush();
     }
-    harness_.run_for(2 * kSecond);
+    h.run_for(2 * kSecond);
   }
   void compact_for(Duration time) {
     for (test::StarvedBackground& background : backgrounds_) background.release();
-    harness_.run_for(time);
+    h.run_for(time);
   }
   void check_every_status_blames(size_t count) const {
-    for (const test::HarnessNode* one : nodes_) {
+    for (const test::HarnessNode* one : nodes) {
       const std::vector<HealthMessage>& messages = one->node->health().summary().messages;
       REQUIRE(messages.size() == std::min<size_t>(count, 1));
       if (count == 0) continue;
       CHECK(messages.front().name == "compactions_lag");
       CHECK(messages.front().nodes.size() == count);
-      CHECK_THAT(messages.front().text, Catch::Contains("n1:6379"));
+      CHECK_THAT(messages.front().text, Catch::Contains("one:6379"));
     }
   }
 
  private:
-  test::NodeHarness harness_;
-  std::array<test::StarvedBackground, 3> backgrounds_{test::StarvedBackground(harness_.machine.background),
-                                                      test::StarvedBackground(harness_.machine.background),
-                                                      test::StarvedBackground(harness_.machine.background)};
-  std::vector<test::HarnessNode*> nodes_;
+  std::array<test::StarvedBackground, 3> backgrounds_{test::StarvedBackground(h.machine.background),
+                                                      test::StarvedBackground(h.machine.background),
+                                                      test::StarvedBackground(h.machine.background)};
 };
 
 }  // namespace

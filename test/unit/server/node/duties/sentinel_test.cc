@@ -4,15 +4,15 @@
 
 #include "server/commands/acl/command_rules.h"
 #include "server/session/parts/sentinel_view.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 
 namespace {
 
-struct Sentinels : test::NodeCluster {
-  using NodeCluster::NodeCluster;
+struct Sentinels : test::TestCluster {
+  using TestCluster::TestCluster;
 
   std::string sentinel(size_t node, std::vector<std::string> words) {
     words.insert(words.begin(), "SENTINEL");
@@ -47,10 +47,7 @@ struct Sentinels : test::NodeCluster {
     return named;
   }
 
-  void cut(size_t a, size_t b) {
-    h.cut.insert({nodes[a]->options.addresses.peer, nodes[b]->options.addresses.peer});
-    h.cut.insert({nodes[b]->options.addresses.peer, nodes[a]->options.addresses.peer});
-  }
+  void cut(size_t a, size_t b) { cut_link(*nodes[a], *nodes[b]); }
 
   static std::string address(const std::string& host) { return test::request({host, "6379"}); }
   static std::string field(const std::string& name, const std::string& value) {
@@ -70,13 +67,12 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   Session& listener = c.listener(2);
   CHECK(c.masters_during(5 * kSecond) == std::set<std::string>{"one"});
   const std::string next = c.successor();
-  const NodeOptions options = c.nodes[0]->options;
   const auto order = [&](Request::Kind kind) {
     c.nodes[1]->node->data_plane().system_rows().submit_to_system_leader(
         {.kind = kind, .node = NodeId{1}}, [](std::string_view reply) { CHECK(reply.starts_with('+')); });
   };
 
-  if (fault == "crash") c.h.stop("one:7379");
+  if (fault == "crash") c.stop(*c.nodes[0]);
   if (fault == "shutdown") c.nodes[0]->node->drain(kSecond, [] {});
   if (fault == "drain") order(Request::Kind::kDrain);
   if (fault == "certificate") c.nodes[0]->node->admin().set_reported_tls_facts({.client_certificate_expired = true});
@@ -90,8 +86,8 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
   c.h.cut.clear();
   if (fault == "certificate") c.nodes[0]->node->admin().set_reported_tls_facts({});
   if (fault == "drain") order(Request::Kind::kResume);
-  if (fault == "shutdown") c.h.stop("one:7379");
-  if (!c.h.nodes.contains("one:7379")) c.nodes[0] = &c.h.start(options);
+  if (fault == "shutdown") c.stop(*c.nodes[0]);
+  if (c.nodes[0]->node == nullptr) c.start(*c.nodes[0]);
   CHECK(c.masters_during(20 * kSecond) == std::set{next});
   for (size_t node = 0; node < 3; ++node) CHECK(c.master_of(node) == c.address(next));
   CHECK(c.take(listener) == c.switched("one", next));
@@ -99,7 +95,7 @@ TEST_CASE("all nodes name one master, which changes once when it fails and does 
 
 TEST_CASE("a Sentinel query during a failover is answered with the new master", "[sentinel]") {
   Sentinels c;
-  c.h.stop("one:7379");
+  c.stop(*c.nodes[0]);
   const SessionHub& hub = c.nodes[2]->node->data_plane().router().hub();
   REQUIRE(c.h.run_until([&] { return !hub.sentinel_view({}).advertised_master()->serves(); }));
   CHECK(c.master_of(2) == c.address(c.successor()));
@@ -118,7 +114,7 @@ TEST_CASE("a node that is cut off names the likeliest master, and flags it as do
 
 TEST_CASE("a Sentinel query right after the master has died is answered with its successor", "[sentinel]") {
   Sentinels c;
-  c.h.stop("one:7379");
+  c.stop(*c.nodes[0]);
   TransportEvents& events = c.nodes[2]->node->data_plane();
   events.on_disconnected(NodeId{1}, Channel::kData, false);
   REQUIRE(c.nodes[2]->node->data_plane().router().hub().sentinel_view({}).advertised_master()->serves());
@@ -132,7 +128,7 @@ TEST_CASE("the master stays when another node or a single link fails", "[sentine
   c.cut(0, 2);
   CHECK(c.masters_during(5 * kSecond) == std::set<std::string>{"one"});
   CHECK(c.sentinel(2, {"MASTER", "mymaster"}).contains(c.field("flags", "master")));
-  c.h.stop("three:7379");
+  c.stop(*c.nodes[2]);
   CHECK(c.masters_during(5 * kSecond) == std::set<std::string>{"one"});
   CHECK(c.take(listener).empty());
   CHECK(c.take(failures).contains("slave three:6379 three 6379 @ mymaster one 6379"));
@@ -240,9 +236,7 @@ TEST_CASE("with `self`, a node that shuts down announces another master under ev
 
 TEST_CASE("a node that has not joined reports a master that is down, instead of an error", "[sentinel]") {
   Sentinels c;
-  NodeOptions options = test::NodeHarness::options("four");
-  options.join = {"nobody:7379"};
-  c.nodes.push_back(&c.h.start(options));
+  c.add_node([](NodeOptions& options) { options.join = {"nobody:7379"}; });
   CHECK(c.master_of(3) == "*-1\r\n");
   CHECK(c.sentinel(3, {"MASTER", "mymaster"}).contains(c.field("flags", "master,s_down,o_down")));
   CHECK(c.sentinel(3, {"SENTINELS", "mymaster"}) == "*0\r\n");

@@ -2,12 +2,10 @@
 #include <catch2/catch.hpp>
 
 #include "server/node/data_plane/timed_log_writer.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
-using cairn::test::HarnessNode;
-using cairn::test::NodeHarness;
 
 namespace {
 
@@ -55,25 +53,19 @@ class SpinningLoop final : public Executor {
 };
 
 // Three nodes. A client of the first writes to all ranges.
-struct ClusterWithSlowDisks {
-  ClusterWithSlowDisks() {
-    for (size_t i = 0; i < disks.size(); ++i) {
-      NodeOptions options = NodeHarness::options("n" + std::to_string(i + 1));
-      options.bootstrap = i == 0;
-      options.initial_nodes = 3;
-      options.ranges = 6;
-      if (i != 0) options.join = {"n1:7379"};
-      h.writers[options.data_dir] = &disks.at(i);
-      if (i == 2) h.loops[options.data_dir] = &last_loop;
-      nodes.push_back(&h.start(options));
+struct ClusterWithSlowDisks : test::TestCluster {
+  ClusterWithSlowDisks() : TestCluster({.nodes = 0, .founders = 3}) {
+    for (SlowWriter& disk : disks) {
+      add_node([&](const NodeOptions& options) {
+        h.writers[options.data_dir] = &disk;
+        if (&disk == &disks.back()) h.loops[options.data_dir] = &last_loop;
+      });
     }
     REQUIRE(h.run_until([&] { return nodes[0]->node->cluster_ready(nullptr); }));
     h.run_for(4 * kSecond);
     REQUIRE(led_by_last() == 2);
   }
-  ~ClusterWithSlowDisks() {
-    while (!h.nodes.empty()) h.stop(h.nodes.begin()->first);
-  }
+  ~ClusterWithSlowDisks() { stop_all(); }
   ClusterWithSlowDisks(const ClusterWithSlowDisks&) = delete;
   ClusterWithSlowDisks& operator=(const ClusterWithSlowDisks&) = delete;
 
@@ -114,10 +106,8 @@ struct ClusterWithSlowDisks {
   }
 
   static constexpr Duration kPause = 40 * kMillisecond;
-  NodeHarness h;
   std::array<SlowWriter, 3> disks{SlowWriter(h.machine.loop), SlowWriter(h.machine.loop), SlowWriter(h.machine.loop)};
   SpinningLoop last_loop{h.machine.loop};
-  std::vector<HarnessNode*> nodes;
   size_t written = 0;
 };
 
@@ -130,7 +120,7 @@ TEST_CASE("a node whose disk hangs or is slow leads nothing, and the status name
   c.disks[2].takes = 200 * kMillisecond;
   c.write_for(8 * kSecond);
   CHECK(c.led_by_last() == 0);
-  CHECK_THAT(c.status(), Catch::Contains(hangs ? "(n3:6379) hangs" : "(n3:6379) is much slower"));
+  CHECK_THAT(c.status(), Catch::Contains(hangs ? "(three:6379) hangs" : "(three:6379) is much slower"));
   const uint64_t terms = c.terms();
   c.write_for(4 * kSecond);
   CHECK(c.every_write_is_quick());
@@ -150,7 +140,7 @@ TEST_CASE("a node whose disk stutters leads nothing between the stalls either") 
     if (stall == 0) CHECK(c.led_by_last() == 2);
   }
   CHECK(c.led_by_last() == 0);
-  CHECK_THAT(c.status(), Catch::Contains("(n3:6379) is much slower"));
+  CHECK_THAT(c.status(), Catch::Contains("(three:6379) is much slower"));
 }
 
 TEST_CASE("no leader changes while all disks are slow, or after all have hung") {
@@ -178,7 +168,7 @@ TEST_CASE("a node whose range loop hangs loses its leaderships, and gets them ba
   CHECK(c.terms() == terms);
   c.write_for(3 * kSecond);
   CHECK(c.led_by_last() == 0);
-  CHECK_THAT(c.status(), Catch::Contains("(n3:6379) runs, but"));
+  CHECK_THAT(c.status(), Catch::Contains("(three:6379) runs, but"));
   CHECK(c.every_write_is_quick());
   c.last_loop.spin(false);
   c.check_comes_back();

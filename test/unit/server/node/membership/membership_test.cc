@@ -2,14 +2,14 @@
 #include <catch2/catch.hpp>
 
 #include "consensus/quorum_rule.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
 using cairn::test::HarnessNode;
-using cairn::test::NodeCluster;
 using cairn::test::NodeHarness;
+using cairn::test::TestCluster;
 
 namespace {
 
@@ -33,7 +33,7 @@ bool gets_ready(NodeHarness& h, const HarnessNode& node) {
 
 // The harness delivers a call to whoever listens at an address, so a node that advertises another address than its own
 // is only its request.
-Result<std::string> ask_to_join(NodeCluster& c, const std::string& uuid, const std::string& cluster,
+Result<std::string> ask_to_join(TestCluster& c, const std::string& uuid, const std::string& cluster,
                                 const std::string& advertised) {
   const JoinFrame frame{uuid, cluster, {advertised, "new:6379", "new:8379"}, kBuildLevel, ""};
   std::optional<Result<std::string>> answer;
@@ -67,7 +67,7 @@ TEST_CASE("nodes that all have --bootstrap and name each other found one cluster
 }
 
 TEST_CASE("the founder of a cluster joins it again after the loss of its disk") {
-  NodeCluster c;
+  TestCluster c;
   REQUIRE(c.ask(*c.nodes[1]->session, {"SET", "balance", "100"}) == "+OK\r\n");
   c.h.stop("one:7379");
   const HarnessNode& again = c.h.start(of_a_founder("one", {"two:7379", "nobody:7379"}));
@@ -90,12 +90,12 @@ TEST_CASE("a new cluster stops when an existing cluster looks for a member at it
   REQUIRE(gets_ready(h, own));
   CHECK_NOTHROW(own.node->bootstrap_check().claimed(other, {2}, {1}));
 
-  const NodeCluster established;
+  const TestCluster established;
   CHECK_NOTHROW(established.nodes[0]->node->bootstrap_check().claimed(other, {2}, {1}));
 }
 
 TEST_CASE("a join is refused if the node does not answer at its advertised address, or a member still does") {
-  NodeCluster c;
+  TestCluster c;
   const Directory& directory = c.nodes[0]->node->directory();
   const std::string uuid(16, 'n');
   const Identity two = c.nodes[1]->node->identity();
@@ -121,7 +121,7 @@ TEST_CASE("a join is refused if the node does not answer at its advertised addre
 TEST_CASE("a recovery completes although new nodes are waiting to join") {
   // At once, the survivor still leads and admits one of them in an entry that nobody else gets.
   const Duration pause = GENERATE(Duration{0}, 4 * kSecond);
-  NodeCluster c;
+  TestCluster c;
   Node& survivor = *c.nodes[0]->node;
   REQUIRE(c.ask(*c.nodes[0]->session, {"SET", "k", "v"}) == "+OK\r\n");
   c.h.run_for(kSecond);
@@ -177,7 +177,7 @@ TEST_CASE("a recovery repairs a Multi-Paxos range that has a majority but no ele
 }
 
 TEST_CASE("a node reports the cluster's Redis version from the moment that it is accepted") {
-  NodeCluster c;
+  TestCluster c;
   Session& session = *c.nodes[0]->session;
   // The new node replays a log in which the founding version comes long before the current one.
   for (int i = 0; i < 200; ++i)

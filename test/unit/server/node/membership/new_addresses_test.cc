@@ -1,13 +1,13 @@
 // Nodes that are restarted at other addresses, and peers that learn of it late.
 #include <catch2/catch.hpp>
 
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::server {
 namespace {
 
 // The data directories are one, two and three.
-struct MovingNodes : test::NodeCluster {
+struct MovingNodes : test::TestCluster {
   test::HarnessNode& start(const std::string& directory, const std::string& host, std::vector<std::string> join = {}) {
     NodeOptions options = test::NodeHarness::options(host);
     options.data_dir = directory;

@@ -2,14 +2,14 @@
 #include <catch2/catch.hpp>
 
 #include "server/node/membership/restore.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
 using cairn::test::bulk;
 using cairn::test::HarnessNode;
-using cairn::test::NodeCluster;
 using cairn::test::NodeHarness;
+using cairn::test::TestCluster;
 using Catch::Matchers::Contains;
 
 namespace {
@@ -31,7 +31,7 @@ void copy_tree(storage::FileSystem& fs, const std::string& from, const std::stri
 
 const std::vector<std::string> kNames{"one", "two", "three"};
 
-struct Drill : NodeCluster {
+struct Drill : TestCluster {
   std::map<std::string, HarnessNode*> by_name{{"one", nodes[0]}, {"two", nodes[1]}, {"three", nodes[2]}};
 
   HarnessNode& start(const std::string& dir, const std::string& host, std::vector<std::string> join = {}) {

@@ -3,7 +3,7 @@
 
 #include "consensus/convergent/replica_set.h"
 #include "server/cluster/wire/requests.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
@@ -11,18 +11,15 @@ using consensus::Protocol;
 using server::Request;
 
 // Every client has selected the keyspace, which has one range.
-struct ConvergentNodes : UnwellNodes {
-  ConvergentNodes(size_t count, server::Replication chosen, uint32_t copies,
-                  const std::function<void(server::NodeOptions&)>& change = nullptr)
-      : UnwellNodes(count, static_cast<uint32_t>(count), change) {
+struct ConvergentNodes : TestCluster {
+  ConvergentNodes(uint32_t count, server::Replication chosen, uint32_t copies, const Configure& configure = nullptr)
+      : TestCluster({.nodes = count, .settle = 5 * kSecond}, configure) {
     REQUIRE(create("c", 1, chosen, copies).starts_with('+'));
     h.run_for(3 * kSecond);
-    for (UnwellNode& node : nodes) REQUIRE(ask(node, {"SELECT", "1"}) == "+OK\r\n");
+    for (HarnessNode* node : nodes) REQUIRE(ask(*node, {"SELECT", "1"}) == "+OK\r\n");
   }
   std::string order(const Request& request) {
-    std::string reply;
-    nodes[0]->admin().submit_operator_request(request, false, [&](std::string text) { reply = std::move(text); });
-    wait([&] { return !reply.empty(); }, "the answer to a request");
+    const std::string reply = submit(request);
     return reply.starts_with('-') ? reply : "+";
   }
   std::string create(const std::string& name, uint32_t number, server::Replication chosen, uint32_t copies,
@@ -35,26 +32,11 @@ struct ConvergentNodes : UnwellNodes {
     record.replication = chosen;
     return order({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()});
   }
-  const sharding::RangeDescriptor& row() { return nodes[0]->directory().ranges().rbegin()->second; }
-  bool is_member(const UnwellNode& node) { return row().replica_on(node->identity().node).value != 0; }
-  void cut_off(const UnwellNode& node) {
-    for (const UnwellNode& other : nodes) {
-      h.cut.insert({node.name + ":7379", other.name + ":7379"});
-      h.cut.insert({other.name + ":7379", node.name + ":7379"});
-    }
-  }
-  void heal(const UnwellNode& one, const UnwellNode& other) {
-    h.cut.erase({one.name + ":7379", other.name + ":7379"});
-    h.cut.erase({other.name + ":7379", one.name + ":7379"});
-  }
-  void restart(UnwellNode& node) {
-    const server::NodeOptions options = node.running->options;
-    stop(node);
-    node.running = &h.start(options);
-  }
+  const sharding::RangeDescriptor& row() { return nodes[0]->node->directory().ranges().rbegin()->second; }
+  bool is_member(const HarnessNode& node) { return row().replica_on(node.node->identity().node).value != 0; }
   uint64_t purged() {
     uint64_t rows = 0;
-    for (UnwellNode& node : nodes) rows += node->data_plane().convergent().metrics().rows_purged.get();
+    for (HarnessNode* node : nodes) rows += node->node->data_plane().convergent().metrics().rows_purged.get();
     return rows;
   }
 };
@@ -74,12 +56,12 @@ class UnpoweredWriter final : public storage::DurableWriter {
 // Three replicas with majority quorums.
 struct QuorumNodes : ConvergentNodes {
   QuorumNodes() : ConvergentNodes(3, {.protocol = Protocol::kQuorum}, 3) {}
-  std::string ask_all(UnwellNode& node, std::vector<std::string> words) {
+  std::string ask_all(HarnessNode& node, std::vector<std::string> words) {
     words.insert(words.begin(), {"CAIRN.WITH", "ALL"});
     return ask(node, words);
   }
 
-  UnwellNode &first = nodes[0], &second = nodes[1], &third = nodes[2];
+  HarnessNode &first = *nodes[0], &second = *nodes[1], &third = *nodes[2];
 };
 
 // The key "s" has more members than the loop takes apart.
@@ -88,20 +70,20 @@ struct LargeKeyNodes : ConvergentNodes {
   LargeKeyNodes() : ConvergentNodes(3, {.protocol = Protocol::kQuorum}, 3) {
     std::vector<std::string> add{"CAIRN.WITH", "ALL", "SADD", "s"};
     for (size_t i = 0; i < kMembers; ++i) add.push_back(std::string(100, 'm') + std::to_string(i));
-    REQUIRE(ask(nodes[0], add) == count(kMembers));
+    REQUIRE(ask(*nodes[0], add) == count(kMembers));
   }
   static std::string count(size_t number) { return ":" + std::to_string(number) + "\r\n"; }
-  static void send_adds(UnwellNode& node, size_t adds) {
+  static void send_adds(HarnessNode& node, size_t adds) {
     for (size_t i = 0; i < adds; ++i)
-      node.running->session->on_input(request({"SADD", "s", node.name + std::to_string(i)}));
+      node.session->on_input(request({"SADD", "s", node.options.data_dir + std::to_string(i)}));
   }
   std::string lines(
-      UnwellNode& node, size_t wanted, const std::function<void()>& each_turn = [] {}) {
+      HarnessNode& node, size_t wanted, const std::function<void()>& each_turn = [] {}) {
     std::string got;
     wait(
         [&] {
           each_turn();
-          return std::cmp_equal(std::ranges::count(got += node.running->take(), '\n'), wanted);
+          return std::cmp_equal(std::ranges::count(got += node.take(), '\n'), wanted);
         },
         "the replies", 120 * kSecond);
     return got;
@@ -110,12 +92,13 @@ struct LargeKeyNodes : ConvergentNodes {
 
 TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of its commands") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
-                    [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
-  const size_t door =
-      c.nodes[0]->data_plane().convergent().coordinator_of(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
-  HarnessNode& client = *c.nodes[door].running;
-  REQUIRE(c.ask(c.nodes[door], {"SET", "k", "0"}) == "+OK\r\n");
-  c.cut_off(c.nodes[1 - door]);
+                    [](size_t index, server::NodeOptions& options) { options.zone = index < 2 ? "east" : "west"; });
+  const size_t origin =
+      c.nodes[0]->node->data_plane().convergent().coordinator_of(c.row().id) == c.nodes[0]->node->identity().node ? 0
+                                                                                                                  : 1;
+  HarnessNode& client = *c.nodes[origin];
+  REQUIRE(c.ask(*c.nodes[origin], {"SET", "k", "0"}) == "+OK\r\n");
+  c.cut_off(*c.nodes[1 - origin]);
   client.session->on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) +
                            request({"CAIRN.WITH", "QUORUM", "SET", "k", "2"}) + request({"GET", "k"}));
   // Commands keep coming while the earlier ones leave the site.
@@ -132,39 +115,40 @@ TEST_CASE("a pipeline keeps its order when its site loses the quorum for some of
 
 TEST_CASE("pending writes of a closed connection are not sent to another site when their own loses its quorum") {
   ConvergentNodes c(4, {.protocol = Protocol::kSites}, 4,
-                    [](server::NodeOptions& options) { options.zone = options.data_dir < "n3" ? "east" : "west"; });
-  const size_t door =
-      c.nodes[0]->data_plane().convergent().coordinator_of(c.row().id) == c.nodes[0]->identity().node ? 0 : 1;
-  server::Session& session = *c.nodes[door].running->session;
-  c.cut_off(c.nodes[1 - door]);
+                    [](size_t index, server::NodeOptions& options) { options.zone = index < 2 ? "east" : "west"; });
+  const size_t origin =
+      c.nodes[0]->node->data_plane().convergent().coordinator_of(c.row().id) == c.nodes[0]->node->identity().node ? 0
+                                                                                                                  : 1;
+  server::Session& session = *c.nodes[origin]->session;
+  c.cut_off(*c.nodes[1 - origin]);
   session.on_input(request({"GET", "k"}) + request({"SET", "k", "1"}) + request({"SET", "k", "2"}));
   c.h.run_for(10 * kMillisecond);
   const bool gone = GENERATE(false, true);
-  if (gone) c.nodes[door]->data_plane().router().remove_session(session.id());
+  if (gone) c.nodes[origin]->node->data_plane().router().remove_session(session.id());
   c.h.run_for(10 * kSecond);
-  CHECK(c.ask(c.nodes[2], {"GET", "k"}) == (gone ? "$-1\r\n" : "$1\r\n2\r\n"));
+  CHECK(c.ask(*c.nodes[2], {"GET", "k"}) == (gone ? "$-1\r\n" : "$1\r\n2\r\n"));
 }
 
 TEST_CASE_METHOD(LargeKeyNodes,
                  "a large key is processed in the background without a timeout, and other keys are served meanwhile") {
   const bool writes = GENERATE(false, true);
   h.background_hangs = true;
-  CHECK(ask(nodes[0], writes ? std::vector<std::string>{"SADD", "s", "x"} : std::vector<std::string>{"SCARD", "s"},
+  CHECK(ask(*nodes[0], writes ? std::vector<std::string>{"SADD", "s", "x"} : std::vector<std::string>{"SCARD", "s"},
             100 * kMillisecond)
             .empty());
-  CHECK(ask(nodes[1], {"GET", "other"}, 100 * kMillisecond) == "$-1\r\n");
-  h.run_for(2 * nodes[0].running->options.wait_for_leader);
+  CHECK(ask(*nodes[1], {"GET", "other"}, 100 * kMillisecond) == "$-1\r\n");
+  h.run_for(2 * nodes[0]->options.wait_for_leader);
   h.background_hangs = false;
-  CHECK(lines(nodes[0], 1) == count(writes ? 1 : kMembers));
+  CHECK(lines(*nodes[0], 1) == count(writes ? 1 : kMembers));
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "writes of all nodes to one large key all count") {
   constexpr size_t kAdds = 10;
-  for (UnwellNode& node : nodes) send_adds(node, kAdds);
-  for (UnwellNode& node : nodes) CHECK(lines(node, kAdds).size() == kAdds * count(1).size());
+  for (HarnessNode* node : nodes) send_adds(*node, kAdds);
+  for (HarnessNode* node : nodes) CHECK(lines(*node, kAdds).size() == kAdds * count(1).size());
   h.run_for(kSecond);
-  for (UnwellNode& node : nodes) CHECK(ask(node, {"CAIRN.WITH", "ONE", "SCARD", "s"}) == count(kMembers + 3 * kAdds));
-  CHECK(ask(nodes[1], {"DEL", "s"}) == count(1));
+  for (HarnessNode* node : nodes) CHECK(ask(*node, {"CAIRN.WITH", "ONE", "SCARD", "s"}) == count(kMembers + 3 * kAdds));
+  CHECK(ask(*nodes[1], {"DEL", "s"}) == count(1));
   wait([&] { return purged() == 3; }, "the purge");
 }
 
@@ -172,40 +156,40 @@ TEST_CASE_METHOD(LargeKeyNodes, "a pipeline that makes progress may take longer 
   constexpr size_t kAdds = 250;
   const Instant began = h.machine.clock.now();
   h.events_a_turn = 5;
-  send_adds(nodes[0], kAdds);
-  const std::string replies = lines(nodes[0], kAdds, [&] { h.machine.clock.advance(10 * kMillisecond); });
-  REQUIRE(h.machine.clock.now() > began + nodes[0].running->options.wait_for_leader);
+  send_adds(*nodes[0], kAdds);
+  const std::string replies = lines(*nodes[0], kAdds, [&] { h.machine.clock.advance(10 * kMillisecond); });
+  REQUIRE(h.machine.clock.now() > began + nodes[0]->options.wait_for_leader);
   CHECK(replies.size() == kAdds * count(1).size());
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "a pipeline that finds no quorum is refused after one wait") {
   constexpr size_t kAdds = 6;
-  cut_off(nodes[0]);
+  cut_off(*nodes[0]);
   const Instant began = h.machine.clock.now();
-  send_adds(nodes[0], kAdds);
-  CHECK(std::ranges::count(lines(nodes[0], kAdds), '-') == kAdds);
-  CHECK(h.machine.clock.now() < began + nodes[0].running->options.wait_for_leader + kSecond);
+  send_adds(*nodes[0], kAdds);
+  CHECK(std::ranges::count(lines(*nodes[0], kAdds), '-') == kAdds);
+  CHECK(h.machine.clock.now() < began + nodes[0]->options.wait_for_leader + kSecond);
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "a write above the size limit of a key is refused without asking other replicas") {
   h.background_hangs = true;
-  cut_off(nodes[0]);
+  cut_off(*nodes[0]);
   const std::string command = GENERATE("SADD", "SET");
-  CHECK_THAT(ask(nodes[0], {command, "s", std::string((4U << 20) + 1, 'x')}, 10 * kMillisecond),
+  CHECK_THAT(ask(*nodes[0], {command, "s", std::string((4U << 20) + 1, 'x')}, 10 * kMillisecond),
              Catch::Contains("holds at most 4194304 bytes"));
   h.background_hangs = false;
 }
 
 TEST_CASE_METHOD(LargeKeyNodes, "commands on a large key fail cleanly if their keyspace is deleted meanwhile") {
   h.background_hangs = true;
-  send_adds(nodes[0], 2);
+  send_adds(*nodes[0], 2);
   h.run_for(50 * kMillisecond);
   server::KeyspaceRecord record;
   record.name = "c";
   REQUIRE(order({.kind = Request::Kind::kDeleteKeyspace, .text = record.encode()}) == "+");
   h.run_for(50 * kMillisecond);
   h.background_hangs = false;
-  CHECK(std::ranges::count(lines(nodes[0], 2), '-') == 2);
+  CHECK(std::ranges::count(lines(*nodes[0], 2), '-') == 2);
 }
 
 TEST_CASE("the first write to a new convergent range waits for the own replica, and needs no other node") {
@@ -213,7 +197,7 @@ TEST_CASE("the first write to a new convergent range waits for the own replica, 
   chosen.protocol = Protocol::kQuorum;
   chosen.write_quorum = 1;
   ConvergentNodes c(3, chosen, 3);
-  UnwellNode& node = c.nodes[0];
+  HarnessNode& node = *c.nodes[0];
   REQUIRE(c.create("new", 2, chosen, 3) == "+");
   REQUIRE(c.ask(node, {"SELECT", "2"}) == "+OK\r\n");
   c.cut_off(node);
@@ -222,12 +206,12 @@ TEST_CASE("the first write to a new convergent range waits for the own replica, 
 
 TEST_CASE("a replica that was replaced while cut off hands its writes over, and brings back nothing that was deleted") {
   const bool restarts = GENERATE(false, true);
-  ConvergentNodes c(4, {.protocol = Protocol::kSites}, 2, [](server::NodeOptions& options) {
-    options.zone = options.data_dir < "n3" ? "east" : "west";
+  ConvergentNodes c(4, {.protocol = Protocol::kSites}, 2, [](size_t index, server::NodeOptions& options) {
+    options.zone = index < 2 ? "east" : "west";
     options.replace_after = 3 * kSecond;
   });
-  UnwellNode& away = c.is_member(c.nodes[2]) ? c.nodes[2] : c.nodes[3];
-  UnwellNode& home = c.nodes[0];
+  HarnessNode& away = c.is_member(*c.nodes[2]) ? *c.nodes[2] : *c.nodes[3];
+  HarnessNode& home = *c.nodes[0];
   for (const char* key : {"gone", "emptied", "set"})
     REQUIRE(c.ask(away, {"CAIRN.WITH", "ALL", "SADD", key, "old", "other"}) == ":2\r\n");
   REQUIRE(c.ask(away, {"CAIRN.WITH", "ALL", "INCR", "count"}) == ":1\r\n");
@@ -245,10 +229,10 @@ TEST_CASE("a replica that was replaced while cut off hands its writes over, and 
   c.h.run_for(kSecond);
   if (restarts) c.restart(away);
   c.h.cut.clear();
-  c.wait([&] { return away->directory().ranges_version() != 0 && away->ready(nullptr); }, "its return");
+  c.wait([&] { return away.node->directory().ranges_version() != 0 && away.node->ready(nullptr); }, "its return");
   c.h.run_for(5 * kSecond);
 
-  CHECK(away->replicas().contains(c.row().id) == c.is_member(away));
+  CHECK(away.node->replicas().contains(c.row().id) == c.is_member(away));
   CHECK(c.ask(home, {"GET", "new"}) == bulk("v"));
   CHECK(c.ask(home, {"GET", "count"}) == bulk("2"));
   CHECK(c.ask(home, {"SMEMBERS", "emptied"}) == "*1\r\n" + bulk("new"));
@@ -260,14 +244,14 @@ TEST_CASE("a hint that is delivered late does not bring back a deleted key", "[p
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   REQUIRE(c.create("sloppy", 2, {.protocol = Protocol::kQuorum, .sloppy = true}, 2, 3) == "+");
   c.h.run_for(3 * kSecond);
-  const server::Directory& directory = c.nodes[0]->directory();
+  const server::Directory& directory = c.nodes[0]->node->directory();
   const RangeId range = directory.range_map().find({*directory.keyspace_named("sloppy"), sharding::key_slot("k")});
-  std::vector<UnwellNode*> replicas, others;
-  for (UnwellNode& node : c.nodes) (node->replicas().contains(range) ? replicas : others).push_back(&node);
+  std::vector<HarnessNode*> replicas, others;
+  for (HarnessNode* node : c.nodes) (node->node->replicas().contains(range) ? replicas : others).push_back(node);
   REQUIRE(others.size() == 1);
   if (GENERATE(false, true)) std::ranges::reverse(replicas);  // Only one of the two begins purges.
-  UnwellNode &origin = *replicas[0], &away = *replicas[1], &stand_in = *others[0];
-  const auto& hints = stand_in->data_plane().convergent().metrics();
+  HarnessNode &origin = *replicas[0], &away = *replicas[1], &stand_in = *others[0];
+  const auto& hints = stand_in.node->data_plane().convergent().metrics();
   REQUIRE(c.ask(origin, {"SELECT", "2"}) == "+OK\r\n");
 
   c.cut_off(away);
@@ -275,7 +259,7 @@ TEST_CASE("a hint that is delivered late does not bring back a deleted key", "[p
   REQUIRE(c.ask(origin, {"SET", "k", "v"}) == "+OK\r\n");
   REQUIRE(hints.hints_stored.get() == 1);
   // The stand-in keeps its hint until it reaches both replicas.
-  c.heal(origin, away);
+  c.heal_link(origin, away);
   c.h.run_for(kSecond);
   REQUIRE(c.ask(origin, {"CAIRN.WITH", "ALL", "DEL", "k"}) == ":1\r\n");
   c.h.run_for(10 * kSecond);
@@ -290,12 +274,12 @@ TEST_CASE("a replica that has lost its own write in a power failure does not rem
           "[actor-reused]") {
   UnpoweredWriter disk;
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
-  UnwellNode& origin = c.nodes[2];
+  HarnessNode& origin = *c.nodes[2];
   const auto restart_origin = [&] {
     c.restart(origin);
     REQUIRE(c.ask(origin, {"SELECT", "1"}) == "+OK\r\n");
   };
-  c.h.writers[origin.name] = &disk;
+  c.h.writers[origin.options.data_dir] = &disk;
   restart_origin();
   c.h.run_for(3 * kSecond);
   disk.power_failed = true;
@@ -303,19 +287,19 @@ TEST_CASE("a replica that has lost its own write in a power failure does not rem
 
   // The origin writes the key again before anybody can tell it of the lost write.
   c.h.writers.clear();
-  c.h.only_heartbeats_to = origin.name + ":7379";
+  c.h.only_heartbeats_to = origin.options.addresses.peer;
   restart_origin();
   REQUIRE(c.ask(origin, {"CAIRN.WITH", "ONE", "SADD", "s", "after"}) == ":1\r\n");
   REQUIRE(c.ask(origin, {"CAIRN.WITH", "ONE", "SCARD", "s"}) == ":1\r\n");
   c.h.only_heartbeats_to.clear();
   c.h.run_for(3 * kSecond);
-  CHECK(c.ask(c.nodes[0], {"CAIRN.WITH", "ALL", "SCARD", "s"}) == ":2\r\n");
+  CHECK(c.ask(*c.nodes[0], {"CAIRN.WITH", "ALL", "SCARD", "s"}) == ":2\r\n");
 }
 
 TEST_CASE("a replica does not acknowledge a write before its disk has it", "[merge-ack-before-sync]") {
   UnpoweredWriter disk;
   QuorumNodes c;
-  c.h.writers[c.third.name] = &disk;
+  c.h.writers[c.third.options.data_dir] = &disk;
   c.restart(c.third);
   c.h.run_for(3 * kSecond);
   REQUIRE(c.ask_all(c.first, {"SET", "k", "durable"}) == "+OK\r\n");
@@ -325,36 +309,36 @@ TEST_CASE("a replica does not acknowledge a write before its disk has it", "[mer
 
 TEST_CASE_METHOD(QuorumNodes, "a replica that refuses a write does not count for its quorum", "[refusal-counts]") {
   REQUIRE(ask_all(first, {"SET", "k", "stored"}) == "+OK\r\n");
-  third.fill_disk(true);
-  for (const auto& [id, replica] : third->replicas()) replica->tablet().flush();
-  wait([&] { return !third->has_room(); }, "a full disk");
+  fill_disk(third);
+  for (const auto& [id, replica] : third.node->replicas()) replica->tablet().flush();
+  wait([&] { return !third.node->has_room(); }, "a full disk");
   CHECK_THAT(ask_all(first, {"SET", "k", "refused"}), Catch::StartsWith("-INDETERMINATE"));
 }
 
 TEST_CASE_METHOD(QuorumNodes, "a SET replaces an acknowledged value that was stamped by a faster clock",
                  "[no-restamp]") {
-  h.only_heartbeats_to = third.name + ":7379";
-  first.clock->ahead_ms = 50;
+  h.only_heartbeats_to = third.options.addresses.peer;
+  clock_of(first).ahead_ms = 50;
   REQUIRE(ask(first, {"SET", "k", "earlier"}) == "+OK\r\n");
   h.only_heartbeats_to.clear();
   REQUIRE(ask(third, {"SET", "k", "later"}) == "+OK\r\n");
   CHECK(ask_all(second, {"GET", "k"}) == bulk("later"));
-  CHECK(third->data_plane().convergent().metrics().restamps.get() == 1);
+  CHECK(third.node->data_plane().convergent().metrics().restamps.get() == 1);
 }
 
 TEST_CASE_METHOD(QuorumNodes, "a replica that has lost its rows is in no read quorum until it has them again",
                  "[filled-at-once]") {
   const RangeId range = row().id;
-  h.only_heartbeats_to = third.name + ":7379";
+  h.only_heartbeats_to = third.options.addresses.peer;
   REQUIRE(ask(first, {"SET", "k", "v"}) == "+OK\r\n");
   // The second replica is corrupt and begins empty, so only the first one has the write.
-  second->replicas().at(range)->step(consensus::Damaged{});
-  wait([&] { return !second->replicas().contains(range) || !second->replicas().at(range)->core().damaged(); },
+  second.node->replicas().at(range)->step(consensus::Damaged{});
+  wait([&] { return !second.node->replicas().contains(range) || !second.node->replicas().at(range)->core().damaged(); },
        "the empty replica");
   cut_off(first);
   h.only_heartbeats_to.clear();
   h.run_for(kSecond);
-  REQUIRE(second->replicas().contains(range));
+  REQUIRE(second.node->replicas().contains(range));
   CHECK_THAT(ask(third, {"GET", "k"}), Catch::StartsWith("-CLUSTERDOWN"));
   h.cut.clear();
   CHECK(ask(third, {"GET", "k"}) == bulk("v"));
@@ -362,7 +346,7 @@ TEST_CASE_METHOD(QuorumNodes, "a replica that has lost its rows is in no read qu
 
 TEST_CASE_METHOD(QuorumNodes, "a replica that has missed a deletion does not bring the key back",
                  "[purge-without-all]") {
-  UnwellNode& away = GENERATE(false, true) ? second : third;  // At least one of them does not run the purge.
+  HarnessNode& away = GENERATE(false, true) ? second : third;  // At least one of them does not run the purge.
   REQUIRE(ask_all(first, {"SET", "k", "v"}) == "+OK\r\n");
   cut_off(away);
   REQUIRE(ask(first, {"DEL", "k"}) == ":1\r\n");
@@ -374,82 +358,84 @@ TEST_CASE_METHOD(QuorumNodes, "a replica that has missed a deletion does not bri
 
 TEST_CASE("commands on several keys go on when the replica of their origin moves away") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
-  UnwellNode& from = *std::ranges::find_if(
-      c.nodes, [&](const UnwellNode& node) { return c.is_member(node) && &node != c.leader_of(RangeId{0}); });
-  UnwellNode& to = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) { return !c.is_member(node); });
+  const auto is_movable = [&](const HarnessNode* node) {
+    return c.is_member(*node) && node != c.find_leader(RangeId{0});
+  };
+  HarnessNode& from = **std::ranges::find_if(c.nodes, is_movable);
+  HarnessNode& to = **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return !c.is_member(*node); });
   REQUIRE(c.ask(from, {"SET", "{a}1", "v"}) == "+OK\r\n");
   // The commands wait for a replica that their origin does not reach, until the origin has none itself.
-  const UnwellNode& hidden = *std::ranges::find_if(c.nodes, [&](const UnwellNode& node) {
-    return c.is_member(node) && &node != &from && &node != c.leader_of(RangeId{0});
-  });
-  c.h.cut = {{from.name + ":7379", hidden.name + ":7379"}, {hidden.name + ":7379", from.name + ":7379"}};
+  const HarnessNode& hidden =
+      **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return is_movable(node) && node != &from; });
+  c.cut_link(from, hidden);
   c.h.run_for(2 * kSecond);
   REQUIRE(c.ask(from, {"CAIRN.CONSISTENCY", "ALL", "ALL"}) == "+OK\r\n");
-  from.running->session->on_input(request({"MGET", "{a}1", "{a}2"}) + request({"DEL", "{a}1", "{a}2"}));
-  to->admin().submit_operator_request(
-      {.kind = Request::Kind::kMove, .range = c.row().id, .node = to->identity().node, .from = from->identity().node},
-      false, [](const std::string&) {});
+  from.session->on_input(request({"MGET", "{a}1", "{a}2"}) + request({"DEL", "{a}1", "{a}2"}));
+  to.node->admin().submit_operator_request({.kind = Request::Kind::kMove,
+                                            .range = c.row().id,
+                                            .node = to.node->identity().node,
+                                            .from = from.node->identity().node},
+                                           false, [](const std::string&) {});
   const RangeId range = c.row().id;
-  c.wait([&] { return !from->replicas().contains(range); }, "the move", 3 * kSecond);
+  c.wait([&] { return !from.node->replicas().contains(range); }, "the move", 3 * kSecond);
   c.h.cut.clear();
   std::string replies;
-  c.wait([&] { return (replies += from.running->take()).contains(':'); }, "the replies");
+  c.wait([&] { return (replies += from.take()).contains(':'); }, "the replies");
   CHECK(replies == "*2\r\n" + bulk("v") + "$-1\r\n:1\r\n");
 }
 
 TEST_CASE("a counter that is created while its expired key is being purged survives") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
-  for (UnwellNode& node : c.nodes) {
+  for (HarnessNode* node : c.nodes) {
     const uint64_t before = c.purged();
-    REQUIRE(c.ask(node, {"SET", "k", "7", "PX", "100"}) == "+OK\r\n");
+    REQUIRE(c.ask(*node, {"SET", "k", "7", "PX", "100"}) == "+OK\r\n");
     c.wait([&] { return c.purged() > before; }, "the first replica to purge");
-    REQUIRE(c.ask(node, {"INCR", "k"}) == ":1\r\n");
+    REQUIRE(c.ask(*node, {"INCR", "k"}) == ":1\r\n");
     c.h.run_for(5 * kSecond);
-    CHECK(c.ask(node, {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("1"));
+    CHECK(c.ask(*node, {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("1"));
   }
 }
 
 TEST_CASE_METHOD(QuorumNodes, "an old expiry on a replica that has missed a purge does not remove a new counter",
                  "[purge-takes-new-counter]") {
   // The third node stops while the last round of the purge is on its way there.
-  h.distances[third.name + ":7379"] = 10 * kMillisecond;
+  h.distances[third.options.addresses.peer] = 10 * kMillisecond;
   REQUIRE(ask_all(first, {"SET", "k", "7", "PX", "100"}) == "+OK\r\n");
   wait([&] { return purged() == 2; }, "the purge on two replicas");
-  REQUIRE(third->data_plane().convergent().metrics().rows_purged.get() == 0);
-  const server::NodeOptions options = third.running->options;
+  REQUIRE(third.node->data_plane().convergent().metrics().rows_purged.get() == 0);
   stop(third);
   h.run_for(100 * kMillisecond);
   REQUIRE(ask(first, {"INCR", "k"}) == ":1\r\n");
-  third.running = &h.start(options);
+  start(third);
   h.run_for(5 * kSecond);
   CHECK(ask_all(first, {"GET", "k"}) == bulk("1"));
 }
 
 TEST_CASE("a write through a node whose clock has stepped ahead deletes nothing, and decides no later conflict") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum, .read_quorum = 1, .write_quorum = 1}, 3);
-  REQUIRE(c.ask(c.nodes[0], {"SADD", "set", "a"}) == ":1\r\n");
-  REQUIRE(c.ask(c.nodes[0], {"EXPIRE", "set", "600"}) == ":1\r\n");
+  REQUIRE(c.ask(*c.nodes[0], {"SADD", "set", "a"}) == ":1\r\n");
+  REQUIRE(c.ask(*c.nodes[0], {"EXPIRE", "set", "600"}) == ":1\r\n");
   c.h.run_for(kSecond);
-  c.nodes[1].clock->ahead_ms = 3'600'000;
-  CHECK(c.ask(c.nodes[1], {"SADD", "set", "b"}) == ":1\r\n");
-  CHECK(c.ask(c.nodes[1], {"CAIRN.WITH", "ALL", "SCARD", "set"}) == ":2\r\n");
+  c.clock_of(*c.nodes[1]).ahead_ms = 3'600'000;
+  CHECK(c.ask(*c.nodes[1], {"SADD", "set", "b"}) == ":1\r\n");
+  CHECK(c.ask(*c.nodes[1], {"CAIRN.WITH", "ALL", "SCARD", "set"}) == ":2\r\n");
   // All clocks are ahead for a while, and the nodes follow them.
   for (const int64_t ahead_ms : {3'600'000, 0}) {
-    for (UnwellNode& node : c.nodes) node.clock->ahead_ms = ahead_ms;
+    for (HarnessNode* node : c.nodes) c.clock_of(*node).ahead_ms = ahead_ms;
     c.h.run_for(2 * kSecond);
-    if (ahead_ms != 0) REQUIRE(c.ask(c.nodes[1], {"SET", "unrelated", "v"}) == "+OK\r\n");
+    if (ahead_ms != 0) REQUIRE(c.ask(*c.nodes[1], {"SET", "unrelated", "v"}) == "+OK\r\n");
   }
-  c.cut_off(c.nodes[1]);
-  for (int i = 0; i < 10; ++i) REQUIRE(c.ask(c.nodes[1], {"SET", "k", "earlier"}) == "+OK\r\n");
+  c.cut_off(*c.nodes[1]);
+  for (int i = 0; i < 10; ++i) REQUIRE(c.ask(*c.nodes[1], {"SET", "k", "earlier"}) == "+OK\r\n");
   c.h.run_for(kSecond);
-  REQUIRE(c.ask(c.nodes[0], {"SET", "k", "later"}) == "+OK\r\n");
+  REQUIRE(c.ask(*c.nodes[0], {"SET", "k", "later"}) == "+OK\r\n");
   c.h.cut.clear();
-  CHECK(c.ask(c.nodes[1], {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("later"));
+  CHECK(c.ask(*c.nodes[1], {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("later"));
 }
 
 TEST_CASE("every read of one key answers as in a keyspace with a leader") {
   ConvergentNodes c(1, {.protocol = Protocol::kQuorum}, 1);
-  UnwellNode& node = c.nodes[0];
+  HarnessNode& node = *c.nodes[0];
   std::vector<std::vector<std::string>> reads{{"OBJECT", "HELP"}, {"SINTERCARD", "0", "set"}};
   for (const std::string key : {"text", "set", "hash", "none"}) {
     reads.insert(reads.end(), {{"OBJECT", "ENCODING", key},
@@ -488,32 +474,31 @@ TEST_CASE("every read of one key answers as in a keyspace with a leader") {
 
 TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
-  UnwellNode& node = c.nodes[0];
+  HarnessNode& node = *c.nodes[0];
   // Only a session that begins after the join has the number of its node in its id.
   if (GENERATE(false, true)) {
-    server::CommandRouter& router = node->data_plane().router();
-    router.remove_session(node.running->session->id());
-    node.running->session =
-        std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});
-    router.add_session(*node.running->session);
+    server::CommandRouter& router = node.node->data_plane().router();
+    router.remove_session(node.session->id());
+    node.session = std::make_unique<server::Session>(router.new_session_id(), router, server::SessionOptions{});
+    router.add_session(*node.session);
   }
   c.ask(node, {"SELECT", "1"});
   c.ask(node, {"HELLO", "3"});
   REQUIRE(c.ask(node, {"CLIENT", "TRACKING", "ON", "NOLOOP"}).ends_with("+OK\r\n"));
   c.h.run_for(kSecond);
-  node.running->take();
+  node.take();
   c.ask(node, {"GET", "k"});
   CHECK(c.ask(node, {"SET", "k", "own"}) == "+OK\r\n");
   c.h.run_for(kSecond);
-  CHECK(node.running->take().empty());
-  c.ask(c.nodes[1], {"SET", "k", "other"});
+  CHECK(node.take().empty());
+  c.ask(*c.nodes[1], {"SET", "k", "other"});
   c.h.run_for(kSecond);
-  CHECK(node.running->take().contains("invalidate"));
+  CHECK(node.take().contains("invalidate"));
 }
 
 TEST_CASE("a purge sends no invalidation to tracking clients") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
-  UnwellNode& node = c.nodes[0];
+  HarnessNode& node = *c.nodes[0];
   c.ask(node, {"SET", "k", "v"});
   c.ask(node, {"DEL", "k"});
   c.h.run_for(100 * kMillisecond);
@@ -522,14 +507,14 @@ TEST_CASE("a purge sends no invalidation to tracking clients") {
   REQUIRE(c.purged() == 0);
   c.wait([&] { return c.purged() == 3; }, "the purge");
   c.h.run_for(kSecond);
-  CHECK_FALSE(node.running->take().contains("$1\r\nk\r\n"));
+  CHECK_FALSE(node.take().contains("$1\r\nk\r\n"));
 }
 
 TEST_CASE("a write_quorum above the number of nodes is refused, and is never met by fewer replicas") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum, .write_quorum = 4}, 5);
   for (const Protocol protocol : {Protocol::kQuorum, Protocol::kMultiPaxos})
     CHECK(c.create("d", 2, {.protocol = protocol, .write_quorum = 5}, 7).contains("the cluster has 4"));
-  CHECK(c.ask(c.nodes[0], {"SET", "k", "v"}) == "+OK\r\n");
+  CHECK(c.ask(*c.nodes[0], {"SET", "k", "v"}) == "+OK\r\n");
 
   const consensus::ReplicaSet three{{{1}, {2}, {3}}, {}, {{1}, {2}, {3}}, 1};
   CHECK_FALSE(consensus::Quorum::at_least(three, 4).can_be_met());

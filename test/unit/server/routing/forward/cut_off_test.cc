@@ -2,8 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/replica/replica.h"
-#include "test/support/node_cluster.h"
-#include "test/support/unwell_nodes.h"
+#include "test/support/test_cluster.h"
 
 using namespace cairn;
 using namespace cairn::server;
@@ -12,7 +11,7 @@ using namespace cairn::test;
 namespace {
 
 // Keys that the node leads.
-std::vector<std::string> led_keys(NodeCluster& c, const HarnessNode& n, size_t count) {
+std::vector<std::string> led_keys(TestCluster& c, const HarnessNode& n, size_t count) {
   std::vector<std::string> keys;
   for (int i = 0; keys.size() < count && i < 10'000; ++i) {
     std::string key = "key" + std::to_string(i);
@@ -22,28 +21,15 @@ std::vector<std::string> led_keys(NodeCluster& c, const HarnessNode& n, size_t c
   return keys;
 }
 
-void cut(NodeCluster& c, HarnessNode& a, HarnessNode& b) {
-  c.h.cut.insert({a.options.addresses.peer, b.options.addresses.peer});
-  c.h.cut.insert({b.options.addresses.peer, a.options.addresses.peer});
-}
-
-size_t led_by(const HarnessNode& n) {
-  size_t leading = 0;
-  for (const auto& [id, replica] : n.node->replicas()) {
-    leading += replica->core().role() == consensus::Role::kLeader ? 1 : 0;
-  }
-  return leading;
-}
-
 }  // namespace
 
 TEST_CASE("a node that is cut off from a leader runs commands there through the third node") {
-  NodeCluster c;
+  TestCluster c;
   HarnessNode &one = *c.nodes[0], &three = *c.nodes[2];
   const std::vector<std::string> keys = led_keys(c, three, 3);
   Session& client = c.client(one);
   CHECK(c.ask(client, {"SET", keys[0], "before"}) == "+OK\r\n");
-  cut(c, one, three);
+  c.cut_link(one, three);
   c.h.run_for(kSecond);  // what was sent before they notice it may have been applied
   CHECK(c.ask(client, {"SET", keys[0], "during"}) == "+OK\r\n");
   CHECK(c.ask(client, {"GET", keys[0]}) == "$6\r\nduring\r\n");
@@ -54,7 +40,7 @@ TEST_CASE("a node that is cut off from a leader runs commands there through the 
     CHECK(c.ask(client, {"SET", keys[1], large}) == "+OK\r\n");
     client.on_input(request({"GET", keys[1]}));
     std::string got;
-    REQUIRE(c.h.run_until([&] { return (got += NodeCluster::take(client)).size() >= large.size() + 12; }));
+    REQUIRE(c.h.run_until([&] { return (got += TestCluster::take(client)).size() >= large.size() + 12; }));
     CHECK(got == "$" + std::to_string(large.size()) + "\r\n" + large + "\r\n");
   }
   SECTION("in the order in which they were sent, also when the network heals meanwhile") {
@@ -66,24 +52,23 @@ TEST_CASE("a node that is cut off from a leader runs commands there through the 
       if (i % 10 == 0) c.h.run_for(20 * kMillisecond);
     }
     std::string got;
-    CHECK(c.h.run_until([&] { return (got += NodeCluster::take(client)).size() >= expected.size(); }));
+    CHECK(c.h.run_until([&] { return (got += TestCluster::take(client)).size() >= expected.size(); }));
     CHECK(got == expected);
   }
   SECTION("and says so when the node between them goes") {
-    const std::string between = c.nodes[1]->options.addresses.peer;
-    cut(c, *c.nodes[1], three);
-    cut(c, *c.nodes[1], one);
+    c.cut_link(*c.nodes[1], three);
+    c.cut_link(*c.nodes[1], one);
     CHECK(c.ask(client, {"SET", keys[0], "lost"}).starts_with("-"));
   }
 }
 
 TEST_CASE("replies are relayed to a node whose heartbeats have not arrived again yet") {
-  NodeCluster c;
+  TestCluster c;
   HarnessNode &one = *c.nodes[0], &two = *c.nodes[1], &three = *c.nodes[2];
   const std::string key = led_keys(c, three, 1)[0];
   Session& client = c.client(one);
-  cut(c, one, three);
-  c.h.cut.insert({one.options.addresses.peer, two.options.addresses.peer});
+  c.cut_link(one, three);
+  c.cut_one_way(one, two);
   c.h.run_for(3 * kSecond);
   // From now on the second node gets commands of the first one. Its next heartbeat is still to come.
   c.h.cut.erase({one.options.addresses.peer, two.options.addresses.peer});
@@ -91,7 +76,7 @@ TEST_CASE("replies are relayed to a node whose heartbeats have not arrived again
 }
 
 TEST_CASE("clients that have closed their side are served while a leadership passes between healthy nodes") {
-  NodeCluster c;
+  TestCluster c;
   HarnessNode &from = *c.nodes[0], &to = *c.nodes[1];
   const std::string key = led_keys(c, from, 1)[0];
   const RangeId range = from.node->directory().range_map().find({{}, sharding::key_slot(key)});
@@ -110,26 +95,26 @@ TEST_CASE("clients that have closed their side are served while a leadership pas
   }
   REQUIRE(has_passed);
   c.h.run_for(kSecond);
-  for (Session* client : clients) CHECK_THAT(NodeCluster::take(*client), Catch::StartsWith(":"));
+  for (Session* client : clients) CHECK_THAT(TestCluster::take(*client), Catch::StartsWith(":"));
 }
 
 TEST_CASE("a stopping node hands its leaderships to both other nodes, and gets none back") {
-  NodeCluster c;
+  TestCluster c;
   HarnessNode& one = *c.nodes[0];
   const std::vector<std::string> keys = led_keys(c, one, 2);
   Session& client = c.client(one);
   CHECK(c.ask(client, {"SET", keys[0], "a"}) == "+OK\r\n");
-  const size_t led = led_by(one), before[] = {led_by(*c.nodes[1]), led_by(*c.nodes[2])};
+  const size_t led = c.led_by(one), before[] = {c.led_by(*c.nodes[1]), c.led_by(*c.nodes[2])};
   REQUIRE(led >= 2);
   bool drained = false;
   one.node->drain(5 * kSecond, [&] { drained = true; });
   REQUIRE(c.h.run_until([&] { return drained; }));
   for (int i = 0; i < 100; ++i) {
     c.h.run_for(50 * kMillisecond);
-    REQUIRE(led_by(one) == 0);
+    REQUIRE(c.led_by(one) == 0);
   }
-  CHECK(led_by(*c.nodes[1]) > before[0]);
-  CHECK(led_by(*c.nodes[2]) > before[1]);
+  CHECK(c.led_by(*c.nodes[1]) > before[0]);
+  CHECK(c.led_by(*c.nodes[2]) > before[1]);
   CHECK(c.ask(client, {"GET", keys[0]}) == "$1\r\na\r\n");
 
   bool left = false;
@@ -143,24 +128,21 @@ TEST_CASE("a stopping node hands its leaderships to both other nodes, and gets n
 }
 
 TEST_CASE("five nodes in a ring, each of which reaches only its neighbours, serve every range that has a leader") {
-  constexpr size_t kNodes = 5;
+  constexpr uint32_t kNodes = 5;
   constexpr uint32_t kRanges = 10;
   // With the steps 1 and 2, each link is cut once.
   const size_t step = GENERATE(size_t{1}, size_t{2});
-  UnwellNodes c(kNodes, kNodes, [](NodeOptions& options) { options.ranges = kRanges; });
+  TestCluster c({.nodes = kNodes}, [](size_t, NodeOptions& options) { options.ranges = kRanges; });
   std::map<RangeId, std::string> keys;
   for (int i = 0; keys.size() < kRanges; ++i) keys.try_emplace(c.range_of(std::to_string(i)), std::to_string(i));
-  for (size_t i = 0; i < kNodes; ++i) {
-    const std::string one = c.nodes[i].name + ":7379", other = c.nodes[(i + step) % kNodes].name + ":7379";
-    c.h.cut.insert({{one, other}, {other, one}});
-  }
+  for (size_t i = 0; i < kNodes; ++i) c.cut_link(*c.nodes[i], *c.nodes[(i + step) % kNodes]);
   c.h.run_for(10 * kSecond);
   for (const auto& [range, key] : keys) {
-    REQUIRE(c.leader_of(range) != nullptr);
+    REQUIRE(c.find_leader(range) != nullptr);
     int count = 0;
-    for (UnwellNode& node : c.nodes) {
-      INFO("range " << range.value << " through " << node.name);
-      REQUIRE(c.ask(node, {"INCR", key}) == ":" + std::to_string(++count) + "\r\n");
+    for (HarnessNode* node : c.nodes) {
+      INFO("range " << range.value << " through " << node->options.data_dir);
+      REQUIRE(c.ask(*node, {"INCR", key}) == ":" + std::to_string(++count) + "\r\n");
     }
   }
 }
