@@ -4,7 +4,8 @@ add_executable(cairn-bench main.cc compaction_tablets.cc engine.cc engine_before
   ${CMAKE_SOURCE_DIR}/server/runtime/background_pool.cc ${CMAKE_SOURCE_DIR}/server/runtime/cpu_pace.cc
   ${CMAKE_SOURCE_DIR}/server/runtime/control_groups.cc ${CMAKE_SOURCE_DIR}/server/runtime/polled_reads.cc
   ${CMAKE_SOURCE_DIR}/server/runtime/uring_reads.cc)
-add_library(cairn_growth OBJECT growth.cc growth_keys.cc growth_node.cc ../sim/crossing/command.cc ../sim/crossing/command_draw.cc)
+add_library(cairn_growth OBJECT growth.cc growth_keys.cc growth_node.cc ../sim/crossing/command.cc ../sim/crossing/command_draw.cc
+  ../sim/harness/reply.cc)
 cairn_cold(cairn_growth)
 target_compile_options(cairn_growth PRIVATE -O1)  # most of its time goes into the node
 target_link_libraries(cairn_growth PRIVATE cairn_server_core)

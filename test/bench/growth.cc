@@ -120,7 +120,7 @@ void add_probes(GrowthNode& node, GrowthKeys& keys, const CommandSpec& spec, Gro
   for (form.seed = 1; form.seed <= wanted * kDrawsAForm && probes.size() < start + wanted; ++form.seed) {
     const auto [words, is_new] = known.insert(keys.draw(spec, form));
     if (!is_new) continue;
-    probe = {&spec, form, sim::crossing::to_text(*words).substr(0, kTextBytes)};
+    probe = {&spec, form, sim::to_text(*words).substr(0, kTextBytes)};
     if (!run_forked(node, keys, probe, false).first.refused) probes.push_back(probe);
   }
   if (probes.size() == start && form.type.empty() && !form.many) probes.push_back(probe);

@@ -101,7 +101,7 @@ std::string GrowthNode::ask(const Words& command) {
 
 void GrowthNode::require(const Words& command) {
   const std::string reply = ask(command);
-  if (reply.empty() || reply.starts_with('-')) throw std::runtime_error(sim::crossing::to_text(command) + ": " + reply);
+  if (reply.empty() || reply.starts_with('-')) throw std::runtime_error(sim::to_text(command) + ": " + reply);
 }
 
 Spent GrowthNode::measure(const Words& command) {

@@ -9,7 +9,7 @@
 
 namespace cairn::bench {
 
-using sim::crossing::Words;
+using sim::Words;
 
 struct Spent {
   uint64_t rows = 0;     // looked at, on the loop and in the background; the upkeep of the tree does not count

@@ -13,7 +13,7 @@ target_compile_definitions(cairn_sim_parts PRIVATE CAIRN_WITHOUT_PLANTS=1)
 cairn_cold(cairn_sim_parts)
 target_compile_options(cairn_sim_parts PRIVATE -O1)  # most of its time goes into the nodes
 target_link_libraries(cairn_sim_parts PRIVATE cairn_server_core)
-cairn_unity(cairn_sim_parts crossing "stays steady" zones "directed backups traces sizes")
+cairn_unity(cairn_sim_parts "crossing harness" "stays steady" zones "directed backups traces sizes")
 # The linker takes the first copy of an inline function. As an archive that comes last, the less optimized parts supply
 # none to the nodes.
 add_library(cairn_sim_workloads STATIC $<TARGET_OBJECTS:cairn_sim_parts>)

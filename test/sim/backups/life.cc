@@ -10,15 +10,10 @@
 #include "storage/tablet/tablet_image.h"
 #include "test/sim/backups/slow_writers.h"
 #include "test/sim/backups/worker.h"
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::backups {
 namespace {
-using crossing::Cluster;
-using crossing::Connection;
-using crossing::Reply;
-using crossing::Violation;
-using crossing::Words;
 using server::BackupCatalog;
 using server::BackupJob;
 using server::Census;

@@ -11,7 +11,7 @@ constexpr std::string_view kSlowScript =
 constexpr uint64_t kScriptMsMax = 600;
 }  // namespace
 
-SlowWriters::SlowWriters(crossing::Cluster& cluster, uint32_t database) : cluster_(cluster) {
+SlowWriters::SlowWriters(Cluster& cluster, uint32_t database) : cluster_(cluster) {
   Random& random = cluster.world().random;
   for (const auto& machine : cluster.machines()) machine->script_time = random.between(1, kScriptMsMax) * kMillisecond;
   start(database, {"slow:alone"}, false);
@@ -20,12 +20,12 @@ SlowWriters::SlowWriters(crossing::Cluster& cluster, uint32_t database) : cluste
   cluster.run_for(random.between(1, 50) * kMillisecond);
 }
 
-void SlowWriters::start(uint32_t database, const crossing::Words& keys, bool in_transaction) {
+void SlowWriters::start(uint32_t database, const Words& keys, bool in_transaction) {
   Writer& writer = writers_.emplace_back(cluster_, cluster_.any_running(cluster_.world().random));
   writer.connection.require({"SELECT", std::to_string(database)});
-  crossing::Words script{"EVAL", std::string(kSlowScript), std::to_string(keys.size())};
+  Words script{"EVAL", std::string(kSlowScript), std::to_string(keys.size())};
   script.insert(script.end(), keys.begin(), keys.end());
-  std::vector<crossing::Words> commands{script};
+  std::vector<Words> commands{script};
   if (in_transaction) commands = {{"MULTI"}, script, {"EXEC"}};
   writer.connection.send(commands);
   writer.keys = keys;
@@ -35,12 +35,12 @@ void SlowWriters::start(uint32_t database, const crossing::Words& keys, bool in_
 std::set<std::string> SlowWriters::finish() {
   std::set<std::string> written;
   for (Writer& writer : writers_) {
-    crossing::Reply reply;
+    Reply reply;
     for (; writer.replies > 0; --writer.replies) reply = writer.connection.receive();
     const std::string text = to_text(reply);
     if (text.contains("READONLY")) continue;
     if (reply.error() || text.contains("ERR"))
-      throw crossing::Violation(fmt::format("the write of {} is answered: {}", writer.keys.front(), text));
+      throw Violation(fmt::format("the write of {} is answered: {}", writer.keys.front(), text));
     written.insert(writer.keys.begin(), writer.keys.end());
   }
   for (const auto& machine : cluster_.machines()) machine->script_time = 0;

@@ -6,29 +6,29 @@
 #include <set>
 #include <string>
 
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::backups {
 
 class SlowWriters {
  public:
   // Sends long scripts to `database`: alone, in a transaction, and with keys of several slots. They run until finish().
-  SlowWriters(crossing::Cluster& cluster, uint32_t database);
+  SlowWriters(Cluster& cluster, uint32_t database);
 
   // Waits for all replies, and returns the keys whose writes were acknowledged.
   std::set<std::string> finish();
 
  private:
   struct Writer {
-    Writer(crossing::Cluster& cluster, SimMachine& machine) : connection(cluster, machine) {}
-    crossing::Connection connection;
-    crossing::Words keys;
+    Writer(Cluster& cluster, SimMachine& machine) : connection(cluster, machine) {}
+    Connection connection;
+    Words keys;
     size_t replies = 0;
   };
 
-  void start(uint32_t database, const crossing::Words& keys, bool in_transaction);
+  void start(uint32_t database, const Words& keys, bool in_transaction);
 
-  crossing::Cluster& cluster_;
+  Cluster& cluster_;
   std::list<Writer> writers_;
 };
 

@@ -5,8 +5,7 @@
 
 namespace cairn::sim::backups {
 
-Worker::Worker(crossing::Cluster& cluster, SimMachine& machine, server::BackupJob job, size_t share,
-               std::deque<Batch> batches)
+Worker::Worker(Cluster& cluster, SimMachine& machine, server::BackupJob job, size_t share, std::deque<Batch> batches)
     : cluster_(cluster),
       machine_(machine),
       job_(std::move(job)),
@@ -35,7 +34,7 @@ void Worker::prepare_batch() {
   if (!catalog.job_still_awaits_step(job_, share_)) return;
   server::LocalSession::RestoreBatch batch{.commands = {},
                                            .import = server::import_number(catalog.job->restore_write_fence().import)};
-  for (const crossing::Words& command : batches_.front()) batch.commands += command_bytes(command);
+  for (const Words& command : batches_.front()) batch.commands += command_bytes(command);
   sent_++ == stands_still_at_ ? void(held_ = std::move(batch)) : send(batch);
 }
 
@@ -52,7 +51,7 @@ void Worker::send(const server::LocalSession::RestoreBatch& batch) {
 void Worker::take_replies(std::string_view replies) {
   bool passed = true;
   while (!replies.empty()) {
-    const crossing::Reply reply = crossing::Reply::read(replies);
+    const Reply reply = Reply::read(replies);
     if (!reply.error()) continue;
     passed = false;
     if (reply.text == server::kOtherImport) ++refusals_;

@@ -7,18 +7,17 @@
 
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/coordination/clients/local_session.h"
-#include "test/sim/crossing/cluster.h"
-#include "test/sim/crossing/command.h"
+#include "test/sim/harness/cluster.h"
+#include "test/sim/harness/reply.h"
 
 namespace cairn::sim::backups {
 
 // Each batch is sent until no reply is a passing error. A batch must follow the one before it.
-using Batch = std::vector<crossing::Words>;
+using Batch = std::vector<Words>;
 
-class Worker final : private crossing::Cluster::Observer {
+class Worker final : private Cluster::Observer {
  public:
-  Worker(crossing::Cluster& cluster, SimMachine& machine, server::BackupJob job, size_t share,
-         std::deque<Batch> batches);
+  Worker(Cluster& cluster, SimMachine& machine, server::BackupJob job, size_t share, std::deque<Batch> batches);
   ~Worker() override;
 
   SimMachine& machine() const { return machine_; }
@@ -42,7 +41,7 @@ class Worker final : private crossing::Cluster::Observer {
   void send(const server::LocalSession::RestoreBatch& batch);
   void take_replies(std::string_view replies);
 
-  crossing::Cluster& cluster_;
+  Cluster& cluster_;
   SimMachine& machine_;
   const server::BackupJob job_;
   const size_t share_;

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::crossing {
 

@@ -6,9 +6,9 @@
 #include <string>
 
 #include "test/sim/crossing/choices.h"
-#include "test/sim/crossing/cluster.h"
 #include "test/sim/crossing/command_draw.h"
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/cluster.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::crossing {
 

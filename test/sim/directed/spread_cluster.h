@@ -6,15 +6,9 @@
 #include <string_view>
 #include <vector>
 
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::directed {
-
-using crossing::Cluster;
-using crossing::Connection;
-using crossing::Reply;
-using crossing::Violation;
-using crossing::Words;
 
 // Group 0 and the two ranges of `default` have three different leaders, and a fourth node leads nothing.
 class SpreadCluster {

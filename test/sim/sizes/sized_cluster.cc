@@ -12,11 +12,10 @@
 #include "server/replica/replica.h"
 #include "server/session/session.h"
 #include "sharding/slot.h"
-#include "test/sim/crossing/command.h"
+#include "test/sim/harness/reply.h"
 
 namespace cairn::sim::sizes {
 namespace {
-using crossing::Violation;
 using server::FrameKind;
 
 constexpr uint32_t kZones = 3, kCopies = 3;
@@ -27,7 +26,7 @@ constexpr Duration kPlannerDoneAfter = 4 * kSecond;  // The system range has com
 constexpr Duration kComesToRest = 10 * kSecond;
 
 server::NodeOptions options_of(const Shape& shape) {
-  server::NodeOptions options = crossing::Cluster::quiet_options();
+  server::NodeOptions options = Cluster::quiet_options();
   options.link = {};
   if (shape.all_to_all) options.link.full_rate_peers = std::numeric_limits<uint32_t>::max();
   options.ranges = shape.ranges;
@@ -84,7 +83,7 @@ Totals SizedCluster::totals() {
   return totals_;
 }
 
-void SizedCluster::await(std::string_view what, const crossing::Cluster::Condition& done) {
+void SizedCluster::await(std::string_view what, const Cluster::Condition& done) {
   for (const Instant end = cluster_.world().now() + kWaitMax; !done(); cluster_.run_for(kLookEvery)) {
     if (cluster_.world().now() >= end) throw Violation(fmt::format("{} has not come in time", what));
   }
@@ -141,7 +140,7 @@ std::string SizedCluster::run(SimMachine& machine, const std::string& commands) 
     session.open({.limits = {}, .peer_address = "client:1", .local_address = machine.address()});
     session.run_commands(commands, [&](std::string text, bool /*answered*/) { replies = std::move(text); });
   });
-  if (!cluster_.run_until([&] { return replies.has_value(); }, crossing::Cluster::kPatience))
+  if (!cluster_.run_until([&] { return replies.has_value(); }, Cluster::kPatience))
     throw Violation("a client has got no answer");
   return *replies;
 }

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "test/sim/crossing/cluster.h"
+#include "test/sim/harness/cluster.h"
 
 namespace cairn::sim::sizes {
 
@@ -37,7 +37,7 @@ struct Recovery {
   Totals until_whole;         // From the loss until every range has its copies. It is empty if too few nodes are left.
 };
 
-// Every function throws a crossing::Violation if the cluster does not get there in time, or loses a key.
+// Every function throws a Violation if the cluster does not get there in time, or loses a key.
 class SizedCluster {
  public:
   SizedCluster(uint64_t seed, Shape shape, bool verbose);
@@ -55,7 +55,7 @@ class SizedCluster {
  private:
   void count(std::string_view frame);
   Totals totals();
-  void await(std::string_view what, const crossing::Cluster::Condition& done);
+  void await(std::string_view what, const Cluster::Condition& done);
   Totals await_planner();
   std::map<RangeId, SimMachine*> leaders() const;
   server::Node* system_leader() const;
@@ -70,7 +70,7 @@ class SizedCluster {
   std::set<const SimMachine*> lost_;
   std::set<NodeId> lost_nodes_;
   std::map<RangeId, std::string> keys_;
-  crossing::Cluster cluster_;
+  Cluster cluster_;
 };
 
 }  // namespace cairn::sim::sizes

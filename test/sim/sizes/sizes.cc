@@ -10,7 +10,7 @@
 #include <string>
 
 #include "sharding/slot.h"
-#include "test/sim/crossing/command.h"
+#include "test/sim/harness/reply.h"
 #include "test/sim/sizes/sized_cluster.h"
 
 namespace cairn::sim::sizes {
@@ -136,7 +136,7 @@ int run(uint64_t seed, const Options& options, bool verbose) {
     const auto ranges = std::clamp<uint64_t>(uint64_t{nodes} * options.ranges_per_node, 1, sharding::kSlots);
     try {
       columns.push_back(measure(seed, {nodes, static_cast<uint32_t>(ranges), options.all_to_all}, verbose));
-    } catch (const crossing::Violation& violation) {
+    } catch (const Violation& violation) {
       violations.push_back(fmt::format("{} nodes: {}", nodes, violation.what()));
     }
   }

@@ -13,7 +13,6 @@
 
 namespace cairn::sim::steady {
 namespace {
-using crossing::Violation;
 
 // The times of the planner are a fifth of their defaults or less, so kSteadyJudged stands for ten minutes.
 constexpr Duration kSteadyFollowTime = 4 * kSecond, kSteadyJudged = 120 * kSecond;
@@ -70,7 +69,7 @@ struct SteadyPlan {
   }
 
   server::NodeOptions options() const {
-    server::NodeOptions options = crossing::Cluster::quiet_options();
+    server::NodeOptions options = Cluster::quiet_options();
     options.link = {};
     options.balance = true;
     options.ranges = ranges;
@@ -257,7 +256,7 @@ class SteadyLife {
   }
 
   const SteadyPlan plan_;
-  crossing::Cluster cluster_;
+  Cluster cluster_;
   KeyspaceId keyspace_;
   uint32_t number_ = 0;
   bool has_split_ = false, has_undone_split_ = false;

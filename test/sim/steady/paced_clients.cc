@@ -13,16 +13,16 @@ constexpr uint64_t kPacedKeys = 2000;
 constexpr double kPacedWrites = 0.05, kPacedJobs = 0.02;
 }  // namespace
 
-PacedClients::PacedClients(crossing::Cluster& cluster, uint32_t keyspace_number, LoadShape shape)
+PacedClients::PacedClients(Cluster& cluster, uint32_t keyspace_number, LoadShape shape)
     : cluster_(cluster), shape_(std::move(shape)) {
   for (size_t node = 0; node < cluster.machines().size(); ++node) clients_.push_back(connect(node, keyspace_number));
   while (workers_.size() < shape_.workers) workers_.push_back(connect(draw_node("queue:high"), keyspace_number));
 }
 
 PacedClients::Client PacedClients::connect(size_t node, uint32_t keyspace_number) {
-  using Port = crossing::Connection::Port;
-  Client client{std::make_unique<crossing::Connection>(cluster_, *cluster_.machines()[node],
-                                                       shape_.weights.empty() ? Port::kCluster : Port::kPlain)};
+  using Port = Connection::Port;
+  Client client{std::make_unique<Connection>(cluster_, *cluster_.machines()[node],
+                                             shape_.weights.empty() ? Port::kCluster : Port::kPlain)};
   if (keyspace_number != 0) client.connection->require({"SELECT", std::to_string(keyspace_number)});
   return client;
 }
@@ -44,7 +44,7 @@ size_t PacedClients::draw_node(const std::string& key) {
 void PacedClients::send_one() {
   Random& random = cluster_.world().random;
   const auto draw_key = [&] { return fmt::format("page:{}", random.below(kPacedKeys)); };
-  crossing::Words words{"GET", draw_key()};
+  Words words{"GET", draw_key()};
   if (random.chance(shape_.crossing)) {
     words = {"MGET", draw_key(), draw_key()};
   } else if (shape_.workers != 0 && random.chance(kPacedJobs)) {
@@ -59,11 +59,10 @@ void PacedClients::send_one() {
 }
 
 void PacedClients::receive(Client& client) {
-  const crossing::Reply reply = client.connection->receive();
+  const Reply reply = client.connection->receive();
   --client.open;
   if (reply.in_doubt() || (reply.error() && !(shape_.weights.empty() && reply.text.starts_with("MOVED"))))
-    throw crossing::Violation(
-        fmt::format("a client of {} gets {}", client.connection->machine().address(), to_text(reply)));
+    throw Violation(fmt::format("a client of {} gets {}", client.connection->machine().address(), to_text(reply)));
 }
 
 void PacedClients::run_for(Duration time) {

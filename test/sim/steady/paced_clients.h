@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::steady {
 
@@ -20,14 +20,14 @@ struct LoadShape {
 // An error reply is a Violation, unless it redirects a cluster client.
 class PacedClients {
  public:
-  PacedClients(crossing::Cluster& cluster, uint32_t keyspace_number, LoadShape shape);
+  PacedClients(Cluster& cluster, uint32_t keyspace_number, LoadShape shape);
 
   void run_for(Duration time);
   uint64_t finish();  // Waits for all replies but those of the workers, and returns the number of commands.
 
  private:
   struct Client {
-    std::unique_ptr<crossing::Connection> connection;
+    std::unique_ptr<Connection> connection;
     uint64_t open = 0;
   };
   Client connect(size_t node, uint32_t keyspace_number);
@@ -35,7 +35,7 @@ class PacedClients {
   void send_one();
   void receive(Client& client);
 
-  crossing::Cluster& cluster_;
+  Cluster& cluster_;
   const LoadShape shape_;
   std::vector<Client> clients_;  // There is one for each node.
   std::vector<Client> workers_;

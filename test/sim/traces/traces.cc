@@ -6,18 +6,14 @@
 
 #include "server/replica/replica.h"
 #include "sharding/slot.h"
-#include "test/sim/crossing/connection.h"
 #include "test/sim/crossing/trace_reply.h"
+#include "test/sim/harness/connection.h"
 #include "test/sim/traces/witness.h"
 
 namespace cairn::sim::traces {
 namespace {
 using consensus::Protocol;
-using crossing::Cluster;
-using crossing::Connection;
 using crossing::TraceReply;
-using crossing::Violation;
-using crossing::Words;
 
 constexpr uint32_t kTracedKeyspace = 20;
 constexpr int kRepairTriesMax = 8;
@@ -120,7 +116,7 @@ class TraceLife {
     // What the command still does after the reply of CAIRN.TRACE is missing in the trace.
     cluster_.run_until([&] { return witness.look_at_replicas(), false; }, 50 * kMillisecond);
     const TraceReply trace = TraceReply::of(client->receive());
-    if (trace.reply.text != reply) throw Violation(crossing::to_text(command) + " gets " + to_text(trace.reply));
+    if (trace.reply.text != reply) throw Violation(to_text(command) + " gets " + to_text(trace.reply));
     compare_with_witness(trace, witness.facts(), began);
     require_kinds(trace, kinds);
     return trace;

@@ -12,7 +12,7 @@
 
 namespace cairn::sim::traces {
 
-Witness::Witness(crossing::Cluster& cluster, std::string mark) : cluster_(cluster), mark_(std::move(mark)) {
+Witness::Witness(Cluster& cluster, std::string mark) : cluster_(cluster), mark_(std::move(mark)) {
   cluster_.network().on_data = [this](NodeId from, NodeId to, std::string_view frame) { see_frame(from, to, frame); };
 }
 

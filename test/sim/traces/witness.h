@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "consensus/message.h"
-#include "test/sim/crossing/cluster.h"
+#include "test/sim/harness/cluster.h"
 
 namespace cairn::sim::traces {
 
@@ -23,7 +23,7 @@ using Facts = std::multimap<Fact, Instant>;  // Each has the time at which it ha
 
 class Witness {
  public:
-  Witness(crossing::Cluster& cluster, std::string mark);
+  Witness(Cluster& cluster, std::string mark);
   ~Witness() { cluster_.network().on_data = nullptr; }
   Witness(const Witness&) = delete;
   Witness& operator=(const Witness&) = delete;
@@ -38,7 +38,7 @@ class Witness {
   void see_consensus(NodeId from, NodeId to, RangeId range, const consensus::Message& message);
   void note_once(const Fact& fact);
 
-  crossing::Cluster& cluster_;
+  Cluster& cluster_;
   const std::string mark_;
   Facts facts_;
   std::set<Request> commands_, notes_;

@@ -8,8 +8,6 @@
 
 namespace cairn::sim::zones {
 namespace {
-using crossing::Reply;
-using crossing::Violation;
 
 constexpr uint64_t kCounters = 24, kAccounts = 8;
 constexpr size_t kClients = 6;
@@ -29,11 +27,11 @@ bool has_rival(const std::vector<Operation>& history, const Operation& write) {
 }
 }  // namespace
 
-Ledger::Ledger(crossing::Cluster& cluster, KeyspaceId keyspace)
+Ledger::Ledger(Cluster& cluster, KeyspaceId keyspace)
     : cluster_(cluster), keyspace_(keyspace), number_(cluster.directory().keyspace(keyspace).number) {}
 
-std::unique_ptr<crossing::Connection> Ledger::open_connection(SimMachine& machine) {
-  auto connection = std::make_unique<crossing::Connection>(cluster_, machine);
+std::unique_ptr<Connection> Ledger::open_connection(SimMachine& machine) {
+  auto connection = std::make_unique<Connection>(cluster_, machine);
   connection->require({"SELECT", std::to_string(number_)});
   return connection;
 }
@@ -46,7 +44,7 @@ void Ledger::connect(const std::vector<SimMachine*>& machines) {
 
 void Ledger::send(Client& client) {
   Random& random = cluster_.world().random;
-  std::vector<crossing::Words> commands;
+  std::vector<Words> commands;
   client.operation.reset();
   if (random.chance(0.15)) {
     commands = {{"MULTI"},
@@ -137,7 +135,7 @@ size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
 }
 
 int64_t Ledger::bank_total(SimMachine& machine) {
-  crossing::Words words{"MGET"};
+  Words words{"MGET"};
   for (uint64_t i = 0; i < kAccounts; ++i) words.push_back(account_key(i));
   const Reply balances = open_connection(machine)->require(words);
   int64_t total = 0;

@@ -9,14 +9,14 @@
 #include <vector>
 
 #include "test/sim/checker.h"
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 namespace cairn::sim::zones {
 
 // Every check throws a Violation.
 class Ledger {
  public:
-  Ledger(crossing::Cluster& cluster, KeyspaceId keyspace);
+  Ledger(Cluster& cluster, KeyspaceId keyspace);
 
   void connect(const std::vector<SimMachine*>& machines);  // Replaces the clients. Open commands stay in doubt.
   void step();                                             // Takes the replies, and lets some idle clients send.
@@ -34,16 +34,16 @@ class Ledger {
 
  private:
   struct Client {
-    std::unique_ptr<crossing::Connection> connection;
+    std::unique_ptr<Connection> connection;
     size_t open = 0;
     std::optional<size_t> operation = {};  // The last open command has this place in the history.
   };
-  std::unique_ptr<crossing::Connection> open_connection(SimMachine& machine);
+  std::unique_ptr<Connection> open_connection(SimMachine& machine);
   void send(Client& client);
   void receive(Client& client);
   RangeId range_of(const std::string& key);
 
-  crossing::Cluster& cluster_;
+  Cluster& cluster_;
   const KeyspaceId keyspace_;
   const uint32_t number_;
   std::vector<Client> clients_;

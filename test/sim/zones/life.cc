@@ -14,7 +14,6 @@
 
 namespace cairn::sim::zones {
 namespace {
-using crossing::Violation;
 using Machines = std::vector<SimMachine*>;
 using RequestKind = server::Request::Kind;
 
@@ -67,7 +66,7 @@ struct ZonesPlan {
   }
 
   server::NodeOptions options() const {
-    server::NodeOptions options = crossing::Cluster::quiet_options();
+    server::NodeOptions options = Cluster::quiet_options();
     options.link = {};
     options.balance = true;
     options.follow_clients = false;
@@ -457,7 +456,7 @@ class ZonesLife {
   }
 
   const ZonesPlan plan_;
-  crossing::Cluster cluster_;
+  Cluster cluster_;
   stays::Wires wires_{cluster_.world(), cluster_.network()};
   Machines primary_, standby_;
   KeyspaceId keyspace_;

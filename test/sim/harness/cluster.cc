@@ -1,4 +1,4 @@
-#include "test/sim/crossing/cluster.h"
+#include "test/sim/harness/cluster.h"
 
 #include <fmt/format.h>
 
@@ -8,9 +8,9 @@
 #include "server/replica/undeclared_reads.h"
 #include "storage/compaction/output_job.h"
 #include "storage/tablet.h"
-#include "test/sim/crossing/command.h"
+#include "test/sim/harness/reply.h"
 
-namespace cairn::sim::crossing {
+namespace cairn::sim {
 
 server::NodeOptions Cluster::quiet_options() {
   server::NodeOptions options;
@@ -233,4 +233,4 @@ void Cluster::have_granted(const server::Request& request) {
   settle();
 }
 
-}  // namespace cairn::sim::crossing
+}  // namespace cairn::sim

@@ -12,7 +12,7 @@
 #include "test/sim/operator.h"
 #include "test/sim/sim_node.h"
 
-namespace cairn::sim::crossing {
+namespace cairn::sim {
 
 // Every wait throws a Violation if an invariant breaks or a process ends by itself.
 class Cluster {
@@ -83,4 +83,4 @@ class Cluster {
   std::map<std::string, Instant> last_transfers_;  // The keys are the names of ranges in the log, such as "range 4".
 };
 
-}  // namespace cairn::sim::crossing
+}  // namespace cairn::sim

@@ -8,10 +8,10 @@
 
 #include "base/lifetime.h"
 #include "server/session/session.h"
-#include "test/sim/crossing/cluster.h"
-#include "test/sim/crossing/command.h"
+#include "test/sim/harness/cluster.h"
+#include "test/sim/harness/reply.h"
 
-namespace cairn::sim::crossing {
+namespace cairn::sim {
 
 class Connection final : private Cluster::Observer {
  public:
@@ -57,4 +57,4 @@ class Connection final : private Cluster::Observer {
   std::vector<Reply> pushes_;
 };
 
-}  // namespace cairn::sim::crossing
+}  // namespace cairn::sim

@@ -1,4 +1,4 @@
-#include "test/sim/crossing/connection.h"
+#include "test/sim/harness/connection.h"
 
 #include <fmt/format.h>
 
@@ -6,7 +6,7 @@
 #include "server/session/answers/loading_session.h"
 #include "test/sim/client.h"
 
-namespace cairn::sim::crossing {
+namespace cairn::sim {
 
 Connection::Connection(Cluster& cluster, SimMachine& machine, Port port)
     : cluster_(cluster), machine_(machine), port_(port) {
@@ -141,4 +141,4 @@ void Connection::expect_silence() const {
     throw Violation(fmt::format("{} sends a reply too many: {}", machine_.address(), to_text(replies_.back())));
 }
 
-}  // namespace cairn::sim::crossing
+}  // namespace cairn::sim
