@@ -49,9 +49,8 @@ json range_loss_json(const NodeAdmin& node, const RangeLoss& loss) {
           {"bounds", loss.bounds},
           {"survivors", survivors},
           {"outdated", loss.outdated_copy_ms ? json::array({node.identity().node.value}) : json::array()},
-          {"applied_here_until_ms", loss.outdated_copy_ms ? json(*loss.outdated_copy_ms)
-                                    : here                ? json(here->tablet.applied.time_ms)
-                                                          : json(nullptr)}};
+          {"outdated_until_ms", loss.outdated_copy_ms.value_or(0)},
+          {"applied_here_until_ms", here ? json(here->tablet.applied.time_ms) : json(nullptr)}};
 }
 
 // Builds the error for a recovery request when no range has lost its majority.

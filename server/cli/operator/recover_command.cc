@@ -32,7 +32,9 @@ std::string recovery_view(const json& plan) {
   const auto survivors = [](const json& range) -> std::string {
     const json& nodes = range.at("survivors");
     if (nodes.empty()) return "none: it begins empty";
-    return value_cell(nodes) + (nodes == range.value("outdated", json()) ? " (outdated copy)" : "");
+    if (nodes != range.value("outdated", json())) return value_cell(nodes);
+    return fmt::format("{} (outdated copy of {})", value_cell(nodes),
+                       unix_ms_to_utc_cell(range.at("outdated_until_ms")));
   };
   const JsonView ranges = table_view({{"RANGE", "/range"},
                                       {"KEYSPACE", "/keyspace"},
@@ -58,6 +60,8 @@ void correct_plan_for_node(json& plan, uint64_t node, const json& plan_of_node) 
       if (known->second->value(list, std::set<uint64_t>()).contains(node)) nodes.insert(node);
       range[list] = nodes;
     }
+    const auto copy_ms = [](const json& loss) { return loss.value("outdated_until_ms", uint64_t{0}); };
+    range["outdated_until_ms"] = std::max(copy_ms(range), copy_ms(*known->second));
   }
   plan["effect"] = RecoveryEffect(plan.at("ranges")).text();
 }

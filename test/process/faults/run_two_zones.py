@@ -208,7 +208,7 @@ def plan_names_a_half_that_is_outdated(workspace):
         plan = json.loads(cairnd_at(node, "recover", "--lost-zone", "east", "--dry-run", "--json"))
         expect(all(loss["survivors"] for loss in plan["ranges"]), str(plan))
         [outdated] = [loss for loss in plan["ranges"] if loss["outdated"] == loss["survivors"]]
-        expect(outdated["applied_here_until_ms"] > 0, "the plan does not tell the age of the copy: %s" % plan)
+        expect(outdated["outdated_until_ms"] > 0, "the plan does not tell the age of the copy: %s" % plan)
         question = cairnd_at(node, "recover", "--lost-zone", "east", code=None)
         expect("all keys" not in question and "1 range goes back to an outdated copy" in question, question)
     follow_manual(west[0], "Promote the standby")
