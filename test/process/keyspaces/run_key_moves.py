@@ -224,6 +224,7 @@ def full_disk(workspace):
 
 
 def without_faults(workspace, keys):
+    """A prefix moves under 5,000 writes a second, and the check prints the length of the pause."""
     cluster = make_cluster(workspace, ranges=16)
     writer = Writer(cluster, keys)
     with running(client := writer.start()):
@@ -262,6 +263,7 @@ def kill_in_each_stage(workspace, keys):
 
 
 def bullmq(workspace):
+    """Each job of a real queue runs exactly once while its keys move from 16 ranges into one."""
     install_modules()
     cluster = make_cluster(workspace, ranges=16, rebalancing="fixed")
     environment = {**os.environ, "NODE_PATH": os.path.join(MODULES, "node_modules"), "PORT": ",".join(map(str, cluster.ports()))}
@@ -300,6 +302,7 @@ def blocked_and_cancelled(workspace):
 
 
 def refusals(workspace):
+    """What cannot be moved or converted is refused with its reason, before any work begins."""
     cluster = make_cluster(workspace, 1)
     for line in ("keyspace create plain --number 20", "keyspace create loose --consensus quorum", "keyspace create fed --prefix fed:",
                  "keyspace set fed --feed changes"):

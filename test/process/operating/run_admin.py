@@ -37,7 +37,7 @@ def raw(port, data, timeout=8.0):
 # keyspace that is not ordered, or a store of backups (run_backups.py has one).
 OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409,
              **{"/v1/backup" + rest: 404 for rest in ("s", "s/{id}", "s/{id}/verify", "s/{id}/restore", "-schedules/{store}")}}
-ONCE = ("createKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
+ONCE = ("createKeyspace", "convertKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
 PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them
 OF_USERS = ("putUser", "deleteUser", "createToken", "revokeToken", "importUsers")  # run_roles.py does
 
@@ -131,6 +131,8 @@ def every_operation(workspace):
                     expect(answer.status == wanted, "%s with %s answers %d" % (what, wrong, answer.status))
                     check_against(document, operation, answer, what)
     for method, path, target, body, statuses in (("post", "/v1/keyspaces", "", '{"name": "new"}', (201, 409)),
+                                                 ("post", "/v1/keyspaces/{name}/convert", "/new/convert?dry_run=true", '{"consensus": "zab"}', (200,)),
+                                                 ("post", "/v1/keyspaces/{name}/convert", "/default/convert", '{"consensus": "zab"}', (409,)),
                                                  ("delete", "/v1/keyspaces/{name}", "/new", None, (200, 404))):
         for status in statuses:
             answer = ask(port, method.upper(), "/v1/keyspaces" + target, body, {"Content-Type": "application/json"} if body else {})

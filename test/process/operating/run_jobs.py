@@ -66,14 +66,14 @@ class Tour:
                            for path, methods in self.document["paths"].items() for method, operation in methods.items()}
         self.missing = {name for name, (_, _, operation) in self.operations.items() if "202" in operation["responses"]}
 
-    def begin(self, name, subject=None, **body):
+    def begin(self, name, subject=None, /, **body):
         method, path, operation = self.operations[name]
         answer = accept(self.nodes[0], method, path.replace("{id}", str(subject)).replace("{name}", str(subject)), body or None)
         check_against(self.document, operation, answer, name)
         self.missing.discard(name)
         return answer
 
-    def run(self, name, subject=None, **body):
+    def run(self, name, subject=None, /, **body):
         answer = self.begin(name, subject, **body)
         job = expect_result(self.nodes, answer)
         check_against(self.document, self.operations["getJob"][2], send(self.nodes[0], "GET", answer.headers["location"]), job["id"])
@@ -121,6 +121,9 @@ def every_202_has_a_job(workspace):
     for name in ("flushStorage", "compactStorage"):
         tour.run(name, wait="0s")
     tour.run("startScrub")
+    tour.run("createKeyspace", name="moved", prefixes=["key1"], ranges=1, move_keys=True)
+    tour.run("convertKeyspace", "moved", consensus="zab")
+    expect(send(cluster.nodes[0], "DELETE", "/v1/keyspaces/moved").status == 200, "the deletion")
     tour_of_backups(tour, bucket)
 
     def holders(number):

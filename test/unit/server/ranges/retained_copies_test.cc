@@ -6,7 +6,7 @@
 #include "server/ranges/retained_copies.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
-#include "test/support/node_cluster.h"
+#include "test/support/test_cluster.h"
 
 namespace cairn::test {
 namespace {
@@ -16,12 +16,12 @@ struct StandbyDisk {
 };
 
 // The third node is the standby, and `default` has one range. The disk comes first, because it outlives the nodes.
-struct OutdatedStandby : StandbyDisk, NodeCluster {
+struct OutdatedStandby : StandbyDisk, TestCluster {
   static constexpr int kKeys = 64;
   static constexpr Duration kReplaceAfter = 20 * kSecond;
 
   OutdatedStandby()
-      : NodeCluster([this](size_t node, server::NodeOptions& options) {
+      : TestCluster([this](size_t node, server::NodeOptions& options) {
           options.zone = node == 2 ? "west" : "east";
           options.ranges = 1;
           options.balance = false;

@@ -26,6 +26,7 @@ TEST_CASE_METHOD(test::QuietRange, "a pipeline keeps its order when the leader i
   CHECK_THAT(got[0], Catch::StartsWith(forwarded ? "+OK" : "-INDETERMINATE"));  // the leader stays cut off
   CHECK_FALSE(got[2].empty());
   CHECK_FALSE(got[2].contains("second"));
+  if (forwarded) CHECK_FALSE(got[2].starts_with('-'));  // A command that was overtaken could only fail.
   CHECK(ask(later, {"MGET", "k", "gone"}) == test::request({"second", "second"}));
 }
 
