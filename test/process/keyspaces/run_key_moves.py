@@ -18,7 +18,7 @@ from harness.resp import Error
 from harness.runner import Runner
 from harness.sample_data import every_type
 
-BATCH, BATCHES_A_SECOND = 50, 100
+WRITES_A_SECOND, BATCH_MIN = 5000, 50
 BUSY_SCRIPT = "local n = 0; for i = 1, 1e7 do n = n + i end; return redis.call('EXISTS', KEYS[1])"
 
 
@@ -55,11 +55,11 @@ def running(*clients):
 
 
 class Writer:
-    """Overwrites and deletes random keys at a fixed rate, and knows what each must hold."""
+    """Overwrites and deletes random keys at a fixed rate, and knows what each must hold. A slow reply makes the next pipeline longer."""
 
     def __init__(self, cluster, keys, database=0):
         self.cluster, self.keys, self.database = cluster, keys, database
-        self.chance, self.changed, self.due = random.Random(1), {}, 0
+        self.chance, self.changed, self.began, self.written = random.Random(1), {}, 0, 0
         for first in range(0, keys, 10_000):
             cluster.send([("SELECT", database), *(("SET", self.key(i), self.first_value(i)) for i in range(first, min(first + 10_000, keys)))])
 
@@ -72,18 +72,23 @@ class Writer:
         return b"%0100d" % i
 
     def start(self):
-        self.due = time.monotonic()
+        self.began = time.monotonic()
         return BusyClient(self.cluster.asked.client, self.step)
 
     def step(self, client, number):
-        self.due += 1 / BATCHES_A_SECOND
-        time.sleep(max(0, self.due - time.monotonic()))
+        due = int((time.monotonic() - self.began) * WRITES_A_SECOND) - self.written
+        time.sleep(max(0, BATCH_MIN - due) / WRITES_A_SECOND)
+        batch = min(max(due, BATCH_MIN), WRITES_A_SECOND)
         if number == 0:
             client("SELECT", self.database)
-        writes = [(self.chance.randrange(self.keys), None if i % 10 == 0 else b"%d.%d" % (len(self.changed), number)) for i in range(BATCH)]
+        writes = [(self.chance.randrange(self.keys), None if i % 10 == 0 else b"%d.%d" % (len(self.changed), number)) for i in range(batch)]
         replies = client.pipeline([("SET", self.key(i), value) if value else ("DEL", self.key(i)) for i, value in writes])
         expect(not any(isinstance(reply, Error) for reply in replies), str([reply for reply in replies if isinstance(reply, Error)][:1]))
         self.changed.update(writes)
+        self.written += batch
+
+    def rate(self):
+        return self.written / (time.monotonic() - self.began)
 
     def check(self):
         with self.cluster.nodes[-1].client_connection(60) as client:
@@ -244,8 +249,8 @@ def kill_in_each_stage(workspace, keys):
     """Each job moves all keys, by a longer prefix. The node that carries it out dies, unless that has the clients."""
     cluster = make_cluster(workspace, ranges=16)
     cluster.asked = cluster.nodes[2]
-    writer, began = Writer(cluster, keys), time.monotonic()
-    with running(client := writer.start()):
+    writer = Writer(cluster, keys)
+    with running(writer.start()):
         for prefix, stage in (("p", "copying"), ("pa", "comparing the copy"), ("pag", "pausing"), ("page", "deleting the old rows")):
             leader = get(cluster, "/v1/ranges/0")["leader"]
             victim = next((node for node in cluster.nodes[:2] if id_of(node) == leader), cluster.nodes[0])
@@ -256,10 +261,11 @@ def kill_in_each_stage(workspace, keys):
                 print("  node %d died %s: %s" % (victim.number, "in the stage " + stage if seen is True else seen, await_job(cluster, job)["text"]), flush=True)
             victim.start().wait_ready(120)
             wait_whole(cluster, 120)
+        rate = writer.rate()
     writer.check()
     counts = [cluster.call("DBSIZE", database=cluster.number(name)) for name in ("default", "p", "pa", "pag", "page")]
     expect(counts == [0, 0, 0, 0, writer.count()], "the keyspaces have %s keys" % counts)
-    print("  %d keys, %d writes a second, none lost" % (keys, client.done * BATCH / (time.monotonic() - began)), flush=True)
+    print("  %d keys, %d writes a second, none lost" % (keys, rate), flush=True)
 
 
 def bullmq(workspace):
