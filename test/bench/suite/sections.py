@@ -65,6 +65,7 @@ FEATURES = {
     "backup-series": Section(backups.backup_series, rounds=7, keys=20_000, bytes=1024),
     "backup-times": Section(backups.backup_times, rounds=3, keys=500_000, bytes=1024, before=None),
     "restore-cpu": Section(restores.restore_cpu, rounds=3, mib=1024, nodes=1, before=None),
+    "key-move-cpu": Section(restores.key_move_cpu, rounds=3, keys=1_000_000, bytes=100),
     "rank": Section(collections.rank, rounds=7, keys=1_000_000),
     "trim": Section(collections.trim, rounds=3, keys=1_000_000),
     "drain": Section(collections.drain, rounds=5, keys=1_000_000),

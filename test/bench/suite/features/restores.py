@@ -1,18 +1,19 @@
-"""The CPU time of a restore of all types of values."""
+"""The CPU time of restores, and of moving keys into another keyspace."""
 import itertools
 import json
 import random
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from harness.cluster import BINARY, expect
+from harness.cluster import BINARY, cpu_seconds, expect
 from harness.command_line import cairnd
 
-from ..clients import ask, pipe
+from ..clients import ask, pipe, pipe_file, seconds
+from ..processes import wait_quiet
 from ..results import BEFORE, CAIRN, Figures
 from ..run import Run
-from ..servers import Servers
-from .backups import address, cluster_with, timed_job
+from ..servers import Servers, pids_of
+from .backups import address, cluster_with, random_strings, timed_job
 
 ELEMENT_BYTES = 100
 Commands = Iterator[tuple[object, ...]]
@@ -68,3 +69,28 @@ def restore_cpu(run: Run) -> None:
             expect(ask(target.ports()[0], "DBSIZE") == keys, "keys are missing")
         return figures
     run.compare("restore", {side: partial(restore, program) for side, program in programs.items()})
+
+
+def key_move_cpu(run: Run) -> None:
+    """the CPU time of moving strings into another keyspace on three nodes, vs. restoring the same keys into one"""
+    commands, store = random_strings(run), run.servers.folder()
+    with Servers() as servers:
+        source = cluster_with(servers, store)
+        pipe_file(source.ports()[0], commands)
+        cairnd("backup", "create", address(source))
+
+    def measure(moves: bool) -> Figures:
+        with Servers() as servers:
+            if moves:  # A cluster with a store would take a backup after the move.
+                cluster = servers.cluster(3, {}, BINARY)
+                pipe_file(cluster.ports()[0], commands)
+            else:
+                cluster = cluster_with(servers, store)
+            pids = pids_of(cluster)
+            wait_quiet(pids, share=0.2)
+            used = cpu_seconds(*pids)
+            line = "keyspace create moved --prefix key: --move-keys --yes" if moves else "backup restore"
+            took = seconds(cairnd, *line.split(), address(cluster))
+            wait_quiet(pids, share=0.2)
+            return {"CPU seconds": cpu_seconds(*pids) - used, "seconds": took}
+    run.compare("strings", {"move": partial(measure, True), "restore": partial(measure, False)})
