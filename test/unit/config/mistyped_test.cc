@@ -278,7 +278,7 @@ TEST_CASE("an unclosed quote or a comment that swallows the next lines is refuse
   }
 }
 
-TEST_CASE("an open quote that drops keys also stops a node that has data") {
+TEST_CASE("an unclosed quote that swallows later settings is an error, even for a node that has data") {
   const Folder folder;
   fs::create_directory(folder.path + "/d");
   folder.file("d/IDENTITY", "");

@@ -287,7 +287,8 @@ TEST_CASE_METHOD(
   CHECK(g.core(4).role() == Role::kFollower);
 }
 
-TEST_CASE_METHOD(LearnerAhead, "a learner that loses its quorum before its first commit wakes its followers") {
+TEST_CASE_METHOD(LearnerAhead,
+                 "a voter becomes leader after an elected learner loses its quorum before its first commit") {
   elect_learner([&](const Packet& packet) {
     const auto* reply = std::get_if<AppendReply>(&packet.message);
     return packet.from.value == 1 && reply != nullptr && reply->ok;

@@ -90,7 +90,7 @@ TEST_CASE("a lookup that ends after a clear or a full count does not change the 
   CHECK(census.total() == RowSum{});
 }
 
-TEST_CASE("sums of rows are read back, and damaged ones count as none") {
+TEST_CASE("saved row counts round-trip, and a corrupt or truncated encoding yields no counts") {
   const StoredSums sums{{7, {{100}, {5, 2}}}, {900, {{1ull << 40}, {1ll << 40, 0}}}};
   std::string bytes = encode_row_sums(sums);
   const StoredSums read = decode_row_sums(bytes);
