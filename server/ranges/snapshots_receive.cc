@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/checksum.h"
-#include "base/codec.h"
+#include "base/fields.h"
 #include "server/cluster/state/data_plane_host.h"
 #include "server/cluster/state/node_state.h"
 #include "server/ranges/dispensable_copy.h"
@@ -102,16 +102,15 @@ std::string incoming_snapshot_dir(const std::string& snapshots_dir, uint64_t sna
   return join_path(snapshots_dir, "in-" + std::to_string(snapshot_id));
 }
 
+void fields(auto& io, SnapshotMeta& meta) {
+  constexpr uint8_t kFormat = 1;
+  storage::AppliedPosition& at = meta.position;
+  io.constant(kFormat);
+  io(meta.range, at.index, at.term, at.time_ms, at.version_counter, meta.configuration, meta.manifest);
+}
+
 std::string SnapshotMeta::encode() const {
-  std::string out;
-  put_u8(out, 1);
-  put_varint(out, range.value);
-  put_varint(out, position.index.value);
-  put_varint(out, position.term.value);
-  put_varint(out, position.time_ms);
-  put_varint(out, position.version_counter);
-  put_bytes(out, configuration);
-  put_bytes(out, manifest);
+  std::string out = to_bytes(*this);
   put_u32(out, crc32c(out));
   return out;
 }
@@ -120,18 +119,7 @@ std::optional<SnapshotMeta> SnapshotMeta::decode(std::string_view bytes) {
   if (bytes.size() < 5) return std::nullopt;
   const std::string_view body = bytes.substr(0, bytes.size() - 4);
   if (get_fixed<uint32_t>(bytes.data() + body.size()) != crc32c(body)) return std::nullopt;
-  Decoder in(body);
-  if (in.u8() != 1) return std::nullopt;
-  SnapshotMeta meta;
-  meta.range = in.number<RangeIdTag>();
-  meta.position.index = in.number<LogIndexTag>();
-  meta.position.term = in.number<TermTag>();
-  meta.position.time_ms = in.varint();
-  meta.position.version_counter = in.varint();
-  meta.configuration = in.bytes();
-  meta.manifest = in.bytes();
-  if (!in.ok() || !in.at_end()) return std::nullopt;
-  return meta;
+  return from_bytes<SnapshotMeta>(body);
 }
 
 void Snapshots::ask(const Replica& replica, NodeId leader) {

@@ -1,8 +1,8 @@
 #include "server/cluster/wire/range_facts.h"
 
-#include <algorithm>
-#include <ranges>
+#include <vector>
 
+#include "base/fields.h"
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
@@ -11,106 +11,77 @@ namespace {
 // follow. It is the id of the system range, which is never reported.
 constexpr RangeId kMixesFollow{0};
 
-bool has_client_location(const FactsByRange::value_type& range) { return range.second.clients != ClientPlace(); }
-
-bool has_client_section(const RangeFactsFrame& frame) {
-  return frame.loop_is_full || std::ranges::any_of(frame.ranges, has_client_location);
+// Returns the ranges in whose facts this member differs from its default.
+template <class T>
+std::vector<RangeId> ranges_that_have(const FactsByRange& ranges, T RangeFacts::*member) {
+  std::vector<RangeId> found;
+  for (const auto& [range, facts] : ranges) {
+    if (facts.*member != T()) found.push_back(range);
+  }
+  return found;
 }
 
-void encode_client_locations(std::string& out, const RangeFactsFrame& frame) {
-  put_u8(out, frame.loop_is_full ? 1 : 0);
-  put_varint(out, static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_client_location)));
-  for (const auto& [range, facts] : frame.ranges | std::views::filter(has_client_location)) {
-    put_varint(out, range.value);
-    put_varint(out, facts.clients.node.value);
-    put_bytes(out, facts.clients.zone);
-  }
+// One member of a range's facts. The reader refuses a range that the frame has not listed.
+template <class T>
+void member_of_listed_range(auto& io, FactsByRange& ranges, RangeId range, T RangeFacts::*member) {
+  const auto facts = ranges.find(range);
+  io.require(facts != ranges.end());
+  if (facts != ranges.end()) io(facts->second.*member);
 }
 
-void decode_client_locations(Decoder& in, RangeFactsFrame& frame) {
-  frame.loop_is_full = in.u8() != 0;
-  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
-    const auto facts = frame.ranges.find(in.number<RangeIdTag>());
-    if (facts == frame.ranges.end()) return void(in.fail());
-    facts->second.clients = {in.number<NodeIdTag>(), std::string(in.bytes())};
-  }
+// A list of the ranges that have this member, each with its value.
+template <class T>
+void member_of_some_ranges(auto& io, FactsByRange& ranges, T RangeFacts::*member) {
+  std::vector<RangeId> listed = io.kReads ? std::vector<RangeId>() : ranges_that_have(ranges, member);
+  io.list(listed, [&](RangeId& range) {
+    io(range);
+    member_of_listed_range(io, ranges, range, member);
+  });
+  io.require(listed.size() <= kListMax);
 }
 
-void encode_command_mixes(std::string& out, const RangeFactsFrame& frame) {
-  const auto has_mix = [](const auto& range) { return range.second.mix != CommandMix(); };
-  const auto mixes = static_cast<uint64_t>(std::ranges::count_if(frame.ranges, has_mix));
-  if (mixes == 0 && frame.transactions.empty() && frame.machine.empty() && !has_client_section(frame)) return;
-  put_varint(out, kMixesFollow.value);
-  put_varint(out, mixes);
-  for (const auto& [range, facts] : frame.ranges | std::views::filter(has_mix)) {
-    for (const uint64_t number : {range.value, facts.mix.writes, facts.mix.crossing}) put_varint(out, number);
-    put_u8(out, facts.mix.too_large ? 1 : 0);
-    put_bytes(out, facts.mix.prefix);
-  }
-  put_varint(out, frame.transactions.size());
-  for (const auto& [range, tally] : frame.transactions) {
-    put_varint(out, range.value);
-    put_varint(out, tally.count);
-    put_bytes(out, tally.key);
-  }
+// The split keys have no count: they end with the frame, or with kMixesFollow. Returns whether the mixes follow.
+bool split_keys_of_ranges(FieldWriter& io, FactsByRange& ranges, bool mixes_follow) {
+  for (const RangeId range : ranges_that_have(ranges, &RangeFacts::middle)) io(range, ranges.at(range).middle);
+  if (mixes_follow) io(kMixesFollow);
+  return mixes_follow;
 }
-
-void decode_command_mixes(Decoder& in, RangeFactsFrame& frame) {
-  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
-    const auto facts = frame.ranges.find(in.number<RangeIdTag>());
-    if (facts == frame.ranges.end()) return void(in.fail());
-    facts->second.mix = {in.varint(), in.varint(), in.u8() != 0, std::string(in.bytes())};
+bool split_keys_of_ranges(FieldReader& io, FactsByRange& ranges, bool /*mixes_follow*/) {
+  while (!io.in.at_end()) {
+    const RangeId range = io.in.number<RangeIdTag>();
+    if (range == kMixesFollow) return true;
+    member_of_listed_range(io, ranges, range, &RangeFacts::middle);
   }
-  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
-    TransactionTally& tally = frame.transactions[in.number<RangeIdTag>()];
-    tally = {in.varint(), std::string(in.bytes())};
-  }
+  return false;
 }
 }  // namespace
 
-std::string RangeFactsFrame::encode() const {
-  std::string out = begin(FrameKind::kRangeFacts);
-  put_bytes(out, zone);
-  put_varint(out, ranges.size());
-  for (const auto& [range, facts] : ranges) {
-    for (const uint64_t number : {range.value, facts.generation, facts.bytes, facts.load, facts.hot_split})
-      put_varint(out, number);
-    put_u8(out, facts.healthy ? 1 : 0);
-  }
-  for (const auto& [range, facts] : ranges) {
-    if (facts.middle.empty()) continue;
-    put_varint(out, range.value);
-    put_bytes(out, facts.middle);
-  }
-  encode_command_mixes(out, *this);
-  if (!machine.empty() || has_client_section(*this)) put_bytes(out, machine);
-  if (has_client_section(*this)) encode_client_locations(out, *this);
-  return out;
-}
+void fields(auto& io, RangeFacts& f) { io(f.generation, f.bytes, f.load, f.hot_split, as_fixed(f.healthy)); }
+void fields(auto& io, CommandMix& mix) { io(mix.writes, mix.crossing, as_fixed(mix.too_large), mix.prefix); }
+void fields(auto& io, TransactionTally& tally) { io(tally.count, tally.key); }
+void fields(auto& io, ClientPlace& place) { io(place.node, place.zone); }
 
+void fields(auto& io, RangeFactsFrame& f) {
+  // Optional fields are positional, so a later one forces all earlier ones to be written.
+  const bool has_clients = f.loop_is_full || !ranges_that_have(f.ranges, &RangeFacts::clients).empty();
+  const bool has_machine = has_clients || !f.machine.empty();
+  const bool has_mixes =
+      has_machine || !f.transactions.empty() || !ranges_that_have(f.ranges, &RangeFacts::mix).empty();
+  io.constant(FrameKind::kRangeFacts);
+  io(f.zone);
+  io.at_most(kListMax, f.ranges);
+  if (!split_keys_of_ranges(io, f.ranges, has_mixes)) return;
+  member_of_some_ranges(io, f.ranges, &RangeFacts::mix);
+  io.at_most(kListMax, f.transactions);
+  if (!io.continues(has_machine)) return;
+  io(f.machine);
+  if (!io.continues(has_clients)) return;
+  io(as_fixed(f.loop_is_full));
+  member_of_some_ranges(io, f.ranges, &RangeFacts::clients);
+}
+std::string RangeFactsFrame::encode() const { return to_bytes(*this); }
 std::optional<RangeFactsFrame> RangeFactsFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kRangeFacts)) return std::nullopt;
-  RangeFactsFrame f;
-  f.zone = in.bytes();
-  for (uint64_t n = count(in); n > 0 && in.ok(); --n) {
-    RangeFacts& facts = f.ranges[in.number<RangeIdTag>()];
-    for (uint64_t* number : {&facts.generation, &facts.bytes, &facts.load, &facts.hot_split}) *number = in.varint();
-    facts.healthy = in.u8() != 0;
-  }
-  while (in.ok() && !in.at_end()) {
-    const RangeId range = in.number<RangeIdTag>();
-    if (range == kMixesFollow) {
-      decode_command_mixes(in, f);
-      if (in.ok() && !in.at_end()) f.machine = in.bytes();
-      if (in.ok() && !in.at_end()) decode_client_locations(in, f);
-      break;
-    }
-    const auto facts = f.ranges.find(range);
-    if (facts == f.ranges.end()) return std::nullopt;
-    facts->second.middle = in.bytes();
-  }
-  return finish(in, std::move(f));
+  return from_bytes<RangeFactsFrame>(frame);
 }
 
 }  // namespace cairn::server

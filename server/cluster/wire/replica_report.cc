@@ -9,8 +9,8 @@ namespace cairn::server {
 namespace {
 constexpr uint64_t kReportedEventsMax = 1024;
 
-enum class ReportSubject : uint8_t { kDenials = 1, kTrace = 2 };
-constexpr uint8_t kReportDetails = 1;  // This byte stands between the events and the details.
+constexpr uint8_t kAsksForDenials = 1, kAsksForTrace = 2;  // A request may end with one of these subjects.
+constexpr uint8_t kReportDetails = 1;                      // This byte stands between the events and the details.
 
 bool needs_report_extension(const ReplicaReport& report) {
   const auto has_index = [](const ReplicaReport::Event& event) { return event.index != 0; };
@@ -31,26 +31,17 @@ void fields_behind_role(auto& io, ReplicaReport& r) {
 }
 }  // namespace
 
-std::string ReportRequestFrame::encode() const {
-  std::string out = begin(FrameKind::kReportRequest);
-  put_varint(out, request);
-  put_varint(out, range.value);
-  if (of_denials) put_u8(out, static_cast<uint8_t>(ReportSubject::kDenials));
-  if (trace == 0) return out;
-  put_u8(out, static_cast<uint8_t>(ReportSubject::kTrace));
-  put_u32(out, trace);
-  return out;
+void fields(auto& io, ReportRequestFrame& f) {
+  io.constant(FrameKind::kReportRequest);
+  io(f.request, f.range);
+  if (io.marked(kAsksForDenials, f.of_denials) && io.kReads) f.of_denials = true;
+  if (!io.marked(kAsksForTrace, f.trace != 0)) return;
+  io(as_fixed(f.trace));
+  io.require(f.trace != 0 && !f.of_denials);
 }
-
+std::string ReportRequestFrame::encode() const { return to_bytes(*this); }
 std::optional<ReportRequestFrame> ReportRequestFrame::decode(std::string_view frame) {
-  Decoder in(frame);
-  if (!expect(in, FrameKind::kReportRequest)) return std::nullopt;
-  ReportRequestFrame read{in.varint(), RangeId{in.varint()}};
-  if (!in.ok() || in.at_end()) return finish(in, read);
-  const auto subject = static_cast<ReportSubject>(in.u8());
-  read.of_denials = subject == ReportSubject::kDenials;
-  if (subject == ReportSubject::kTrace) read.trace = in.u32();
-  return read.of_denials || read.trace != 0 ? finish(in, read) : std::nullopt;
+  return from_bytes<ReportRequestFrame>(frame);
 }
 
 void fields(auto& io, ReplicaReport::Event& e) {
