@@ -4,45 +4,11 @@
 
 #include <algorithm>
 
-#include "base/codec.h"
+#include "base/fields.h"
 
 namespace cairn::server::acl {
 namespace {
 constexpr uint8_t kRowFormat = 1;
-constexpr uint8_t kEnabledBit = 1, kNoPasswordBit = 2, kNodePasswordsBit = 4;
-
-void encode_acl_user(std::string& out, const User& user) {
-  put_bytes(out, user.name);
-  put_varint(out, user.born);
-  put_u8(out, static_cast<uint8_t>((user.enabled ? kEnabledBit : 0) | (user.no_password ? kNoPasswordBit : 0) |
-                                   (user.node_passwords ? kNodePasswordsBit : 0)));
-  put_u8(out, static_cast<uint8_t>(user.role));
-  put_bytes(out, user.payload_flag);
-  put_bytes(out, user.encoded_selectors);
-  put_varint(out, user.password_hashes.size());
-  for (const std::string& hash : user.password_hashes) put_bytes(out, hash);
-  put_varint(out, user.tokens.size());
-  for (const Token& token : user.tokens) {
-    put_bytes(out, token.name);
-    put_bytes(out, token.hash);
-    put_varint(out, token.expires_ms);
-  }
-}
-
-User decode_acl_user(Decoder& in) {
-  User user{std::string(in.bytes()), in.varint()};
-  const uint8_t bits = in.u8(), role = in.u8();
-  user.enabled = (bits & kEnabledBit) != 0;
-  user.no_password = (bits & kNoPasswordBit) != 0;
-  user.node_passwords = (bits & kNodePasswordsBit) != 0;
-  user.role = role <= static_cast<uint8_t>(Role::kAdmin) ? static_cast<Role>(role) : Role::kNone;
-  user.payload_flag = in.bytes();
-  user.selectors = decode_selectors(in.bytes());
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) user.password_hashes.emplace_back(in.bytes());
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left)
-    user.tokens.push_back({std::string(in.bytes()), std::string(in.bytes()), in.varint()});
-  return user;
-}
 
 Result<void> check_role_may_edit_user(const UserTable::Pointer& user, Role editor) {
   if (user == nullptr || user->role == Role::kNone || editor == Role::kAdmin) return {};
@@ -51,12 +17,22 @@ Result<void> check_role_may_edit_user(const UserTable::Pointer& user, Role edito
 }
 }  // namespace
 
+void fields(auto& io, Token& token) { io(token.name, token.hash, token.expires_ms); }
+void fields(auto& io, User& user) {
+  io(user.name, user.born, as_bits<uint8_t>(user.enabled, user.no_password, user.node_passwords), as_fixed(user.role));
+  io(user.payload_flag, user.encoded_selectors, user.password_hashes, user.tokens);
+  if (!io.kReads) return;
+  if (user.role > Role::kAdmin) user.role = Role::kNone;
+  user.selectors = decode_selectors(user.encoded_selectors);
+}
+
 UserTable::UserTable() { put(User::make_initial_default_user()); }
 
 UserTable UserTable::decode(std::string_view row, const UserTable* known) {
   UserTable table;
   if (row.empty()) return table;
-  Decoder in(row);
+  FieldReader reader{Decoder(row)};
+  Decoder& in = reader.in;
   const bool readable = in.u8() == kRowFormat;
   table.version_ = std::max<uint64_t>(in.varint(), 1);
   table.put({std::string(kDefaultName)});
@@ -69,7 +45,9 @@ UserTable UserTable::decode(std::string_view row, const UserTable* known) {
     // The encoding of a user says where it ends, so equal first bytes mean an equal user.
     const Pointer same = known != nullptr ? known->find(Decoder(in.rest()).bytes()) : nullptr;
     if (same == nullptr || !in.rest().starts_with(same->encoded)) {
-      table.put(decode_acl_user(in));
+      User user;
+      reader(user);
+      table.put(std::move(user));
       continue;
     }
     in.raw(same->encoded.size());
@@ -99,8 +77,7 @@ UserTable::Pointer UserTable::find(std::string_view name) const {
 
 void UserTable::put(User user) {
   user.encoded_selectors = encode_selectors(user.selectors);
-  user.encoded.clear();
-  encode_acl_user(user.encoded, user);
+  user.encoded = to_bytes(user);
   Pointer& place = users_[user.name];
   place = std::make_shared<const User>(std::move(user));
   if (place->name == kDefaultName) default_ = place;

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/ascii.h"
-#include "base/codec.h"
+#include "base/fields.h"
 
 namespace cairn::server {
 
@@ -17,19 +17,16 @@ std::optional<EvictionPolicy> parse_eviction_policy(std::string_view name) {
   return static_cast<EvictionPolicy>(found - kEvictionPolicyNames.begin());
 }
 
-std::string SizeLimitChange::encode() const {
-  std::string out;
-  put_bytes(out, policy ? to_string(*policy) : std::string_view());
-  if (max_bytes) put_varint(out, *max_bytes);
-  return out;
+void fields(auto& io, SizeLimitChange& change) {
+  std::string_view name = change.policy ? to_string(*change.policy) : std::string_view();
+  io(name);
+  if (io.kReads) change.policy = parse_eviction_policy(name);
+  io.require(name.empty() || change.policy);
+  if (io.continues(change.max_bytes.has_value())) io(as_present(change.max_bytes));
 }
-
+std::string SizeLimitChange::encode() const { return to_bytes(*this); }
 std::optional<SizeLimitChange> SizeLimitChange::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  const std::string_view name = in.bytes();
-  SizeLimitChange change{.policy = parse_eviction_policy(name)};
-  if (in.ok() && !in.at_end()) change.max_bytes = in.varint();
-  return in.ok() && in.at_end() && (name.empty() || change.policy) ? std::optional(change) : std::nullopt;
+  return from_bytes<SizeLimitChange>(bytes);
 }
 
 bool parse_memory(std::string_view text, uint64_t& bytes) {

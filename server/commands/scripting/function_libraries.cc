@@ -1,32 +1,31 @@
 #include "server/commands/scripting/function_libraries.h"
 
 #include "base/ascii.h"
-#include "base/codec.h"
+#include "base/fields.h"
 
 namespace cairn::server {
 namespace {
 constexpr uint8_t kLibrariesVersion = 1;
-
-StoredLibrary decode_stored_library(Decoder& in) {
-  StoredLibrary library;
-  for (std::string* part : {&library.declared.name, &library.text, &library.sha}) *part = in.bytes();
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    lua::Function& function = library.declared.functions.emplace_back();
-    function.name = in.bytes();
-    function.flags = in.u8();
-    if (in.u8() != 0) function.description = in.bytes();
-  }
-  return library;
-}
 }  // namespace
+
+void fields(auto& io, StoredLibrary& library) {
+  io(library.declared.name, library.text, library.sha);
+  io.list(library.declared.functions, [&](lua::Function& function) {
+    bool is_described = function.description.has_value();
+    io(function.name, as_fixed(function.flags), as_fixed(is_described));
+    if (is_described) io(as_present(function.description));
+  });
+}
 
 FunctionLibraries FunctionLibraries::decode(std::string_view row) {
   FunctionLibraries all;
-  Decoder in(row);
-  if (in.u8() != kLibrariesVersion) return all;
-  while (in.ok() && !in.at_end()) {
-    StoredLibrary library = decode_stored_library(in);
-    if (in.ok() && !all.add(std::move(library), false)) break;
+  FieldReader reader{Decoder(row)};
+  if (reader.in.u8() != kLibrariesVersion) return all;
+  std::vector<StoredLibrary> stored;
+  reader.until_end(stored);
+  if (!reader.in.ok()) stored.pop_back();  // The last one is malformed.
+  for (StoredLibrary& library : stored) {
+    if (!all.add(std::move(library), false)) break;
   }
   return all;
 }
@@ -34,16 +33,7 @@ FunctionLibraries FunctionLibraries::decode(std::string_view row) {
 std::string FunctionLibraries::encode() const {
   std::string row;
   if (!libraries_.empty()) put_u8(row, kLibrariesVersion);
-  for (const auto& [name, library] : libraries_) {
-    for (const std::string* part : {&name, &library.text, &library.sha}) put_bytes(row, *part);
-    put_varint(row, library.declared.functions.size());
-    for (const lua::Function& function : library.declared.functions) {
-      put_bytes(row, function.name);
-      put_u8(row, function.flags);
-      put_u8(row, function.description.has_value());
-      if (function.description) put_bytes(row, *function.description);
-    }
-  }
+  for (const auto& [name, library] : libraries_) row += to_bytes(library);
   return row;
 }
 
