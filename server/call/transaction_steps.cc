@@ -2,6 +2,7 @@
 // step may run.
 #include "server/call/transaction_steps.h"
 
+#include "base/fields.h"
 #include "base/plant.h"
 #include "server/commands/generic/scan.h"
 #include "server/commands/key_access.h"
@@ -12,6 +13,18 @@
 #include "sharding/range_descriptor.h"
 #include "storage/rows/write_batch.h"
 
+namespace cairn::storage {
+void fields(auto& io, RowPage& page) {
+  io(page.prefix, page.start_after, as_fixed(page.start_included), as_fixed(page.reverse));
+  for (uint64_t* limit : {&page.rows_max, &page.bytes_max, &page.value_bytes_max}) {
+    uint64_t sent = *limit + 1;  // The largest number, which means no limit, becomes 0 and takes one byte.
+    io(sent);
+    if (io.kReads) *limit = sent - 1;
+  }
+  io(page.bound, page.written_from_ms);
+}
+}  // namespace cairn::storage
+
 namespace cairn::server {
 namespace {
 
@@ -20,16 +33,6 @@ constexpr size_t kAnswerBytes = 4U << 20;  // An answer of this size takes no fu
 constexpr std::string_view kMalformedStep = "ERR internal error: the step of a transaction could not be read";
 // The tag in front of each item of an encoded RowAnswer.
 enum class Item : uint8_t { kAbsentRow, kRow, kRowOfPage, kLastPage, kPage, kScriptTime, kKeys };
-// The bits of the third byte of a request.
-constexpr uint8_t kWithoutText = 1, kWantsScriptTime = 2, kWantsKeys = 4, kOverwrites = 8;
-
-storage::RowPage decode_row_page_request(Decoder& in) {
-  storage::RowPage page{std::string(in.bytes()), std::string(in.bytes()), in.u8() != 0, in.u8() != 0};
-  for (uint64_t* most : {&page.rows_max, &page.bytes_max, &page.value_bytes_max}) *most = in.varint() - 1;
-  page.bound = in.bytes();
-  page.written_from_ms = in.varint();
-  return page;
-}
 
 bool any_watched_key_changed(EvalContext& ctx, std::string_view marks) {
   for (Decoder in(marks); !in.at_end();) {
@@ -192,48 +195,19 @@ constexpr CommandSpec step_spec(std::string_view name, StepKind kind, uint64_t f
 
 }  // namespace
 
-std::string encode_row_page_request(const storage::RowPage& page) {
-  std::string out;
-  put_bytes(out, page.prefix);
-  put_bytes(out, page.start_after);
-  put_u8(out, page.start_included ? 1 : 0);
-  put_u8(out, page.reverse ? 1 : 0);
-  for (const uint64_t most : {page.rows_max, page.bytes_max, page.value_bytes_max}) put_varint(out, most + 1);
-  put_bytes(out, page.bound);
-  put_varint(out, page.written_from_ms);
-  return out;
-}
+std::string encode_row_page_request(const storage::RowPage& page) { return to_bytes(page); }
 
-std::string RowRequest::encode() const {
-  std::string out;
-  put_u8(out, static_cast<uint8_t>(mode));
-  put_u8(out, watches ? 1 : 0);
-  put_u8(out, (without_text ? kWithoutText : 0) | (wants_script_time ? kWantsScriptTime : 0) | (keys ? kWantsKeys : 0) |
-                  (overwrites ? kOverwrites : 0));
-  put_bytes(out, marks);
-  if (keys) {
-    put_bytes(out, keys->start_after);
-    put_varint(out, keys->rows_max);
-    put_bytes(out, keys->pattern);
-  }
-  put_strings(out, rows);
-  for (const storage::RowPage& page : pages) out += encode_row_page_request(page);
-  return out;
+void fields(auto& io, KeysRequest& keys) { io(keys.start_after, keys.rows_max, keys.pattern); }
+void fields(auto& io, RowRequest& r) {
+  bool wants_keys = r.keys.has_value();
+  io(as_fixed(r.mode), as_fixed(r.watches));
+  io(as_bits<uint8_t>(r.without_text, r.wants_script_time, wants_keys, r.overwrites), r.marks);
+  if (wants_keys) io(as_present(r.keys));
+  io(r.rows);
+  io.until_end(r.pages);
 }
-
-std::optional<RowRequest> RowRequest::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  RowRequest request{static_cast<LockMode>(in.u8()), in.u8() != 0};
-  const uint8_t options = in.u8();
-  request.without_text = (options & kWithoutText) != 0;
-  request.wants_script_time = (options & kWantsScriptTime) != 0;
-  request.overwrites = (options & kOverwrites) != 0;
-  request.marks = in.bytes();
-  if ((options & kWantsKeys) != 0) request.keys = {std::string(in.bytes()), in.varint(), std::string(in.bytes())};
-  request.rows = take_strings(in);
-  while (!in.at_end()) request.pages.push_back(decode_row_page_request(in));
-  return in.ok() ? std::optional(std::move(request)) : std::nullopt;
-}
+std::string RowRequest::encode() const { return to_bytes(*this); }
+std::optional<RowRequest> RowRequest::decode(std::string_view bytes) { return from_bytes<RowRequest>(bytes); }
 
 std::string RowAnswer::encode_header(std::string_view token, uint64_t version_counter) {
   std::string out(1, kAnswerTag);
@@ -296,19 +270,14 @@ std::optional<PrepareRequest> PrepareRequest::decode(std::string_view bytes) {
   return in.ok() ? std::optional(share) : std::nullopt;
 }
 
-void TransactionReceipt::append_to(std::string& receipts) const {
-  for (const uint64_t part : {uint64_t{origin.value}, request, uint64_t{range.value}, term.value})
-    put_varint(receipts, part);
-  put_bytes(receipts, reply);
-}
+void fields(auto& io, TransactionReceipt& r) { io(r.origin, r.request, r.range, r.term, r.reply); }
+void TransactionReceipt::append_to(std::string& receipts) const { receipts += to_bytes(*this); }
 
 std::vector<TransactionReceipt> TransactionReceipt::decode_all(std::string_view receipts) {
+  FieldReader reader{Decoder(receipts)};
   std::vector<TransactionReceipt> all;
-  for (Decoder in(receipts); in.ok() && !in.at_end();) {
-    const TransactionReceipt one{in.number<NodeIdTag>(), in.varint(), in.number<RangeIdTag>(), in.number<TermTag>(),
-                                 in.bytes()};
-    if (in.ok()) all.push_back(one);
-  }
+  reader.until_end(all);
+  if (!reader.in.ok()) all.pop_back();  // The last one is malformed.
   return all;
 }
 

@@ -1,11 +1,26 @@
 #include "server/ranges/convergent/values/notes.h"
 
-#include "base/codec.h"
+#include "base/fields.h"
 #include "server/cluster/wire/frame_codec.h"
 
 namespace cairn::server {
 namespace {
 constexpr uint8_t kTracedNoteBit = 0x80;  // With this bit in its kind, a note has the id of a trace next.
+
+// The items of a list or map, without a count.
+std::string encode_uncounted(const auto& items) {
+  FieldWriter writer;
+  writer.until_end(items);
+  return std::move(writer.out);
+}
+
+template <class Items>
+std::optional<Items> decode_uncounted(std::string_view bytes) {
+  FieldReader reader{Decoder(bytes)};
+  Items items;
+  reader.until_end(items);
+  return finish(reader.in, std::move(items));
+}
 }  // namespace
 
 void NotesFrame::append_header(std::string& out, Incarnation to_incarnation, uint64_t clock) {
@@ -41,41 +56,11 @@ std::optional<NotesFrame> NotesFrame::decode(std::string_view frame) {
   return finish(in, std::move(decoded));
 }
 
-std::string encode_node_sequence_marks(const Marks& marks) {
-  std::string out;
-  for (const auto& [node, mark] : marks) {
-    for (const uint64_t number : {node.value, mark.life.value, mark.sequence}) put_varint(out, number);
-  }
-  return out;
-}
+void fields(auto& io, Mark& mark) { io(mark.life, mark.sequence); }
+std::string encode_node_sequence_marks(const Marks& marks) { return encode_uncounted(marks); }
+std::optional<Marks> decode_node_sequence_marks(std::string_view bytes) { return decode_uncounted<Marks>(bytes); }
 
-std::optional<Marks> decode_node_sequence_marks(std::string_view bytes) {
-  Decoder in(bytes);
-  Marks marks;
-  while (!in.at_end()) {
-    const NodeId node = in.number<NodeIdTag>();
-    marks[node] = {in.number<IncarnationTag>(), in.varint()};
-  }
-  return finish(in, std::move(marks));
-}
-
-std::string encode_key_rows(const KeyRows& rows) {
-  std::string out;
-  for (const auto& [key, row] : rows) {
-    put_bytes(out, key);
-    put_bytes(out, row);
-  }
-  return out;
-}
-
-std::optional<KeyRows> decode_key_rows(std::string_view bytes) {
-  Decoder in(bytes);
-  KeyRows rows;
-  while (!in.at_end()) {
-    const std::string_view key = in.bytes();
-    rows.emplace_back(key, in.bytes());
-  }
-  return finish(in, std::move(rows));
-}
+std::string encode_key_rows(const KeyRows& rows) { return encode_uncounted(rows); }
+std::optional<KeyRows> decode_key_rows(std::string_view bytes) { return decode_uncounted<KeyRows>(bytes); }
 
 }  // namespace cairn::server
