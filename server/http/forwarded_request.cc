@@ -4,7 +4,7 @@
 #include <array>
 
 #include "base/assert.h"
-#include "base/codec.h"
+#include "base/fields.h"
 #include "server/http/arguments.h"
 #include "server/net/peer_wire.h"
 
@@ -15,24 +15,10 @@ using HeaderList = std::vector<std::pair<std::string, std::string>>;
 
 constexpr auto kForwardedHeaders =
     std::to_array<std::string_view>({"accept", "content-type", "content-encoding", "if-match", "if-none-match"});
-constexpr unsigned kByTls = 1, kFromLoopback = 2, kLoggedIn = 4, kOfSession = 8, kHasRole = 16;
-constexpr unsigned kRoleShift = 5, kRoleMask = 3;  // Older releases ignore the bits that they do not know.
-static_assert(static_cast<unsigned>(Access::kAdmin) == kRoleMask);
+static_assert(static_cast<unsigned>(Access::kAdmin) == 3, "a role is sent as two bits");
 
-void encode_http_headers(std::string& out, const HeaderList& headers) {
-  put_varint(out, headers.size());
-  for (const auto& [name, value] : headers) {
-    put_bytes(out, name);
-    put_bytes(out, value);
-  }
-}
-
-HeaderList decode_http_headers(Decoder& in) {
-  HeaderList headers;
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    const std::string_view name = in.bytes();
-    headers.emplace_back(name, in.bytes());
-  }
+HeaderList only_forwarded_headers(HeaderList headers) {
+  std::erase_if(headers, [](const auto& header) { return std::ranges::count(kForwardedHeaders, header.first) == 0; });
   return headers;
 }
 
@@ -66,69 +52,36 @@ std::expected<AdminDestination, Problem> take_destination(AdminRequest& request)
                                  .field = std::string(destination.field())});
 }
 
-std::string ForwardedRequest::encode() const {
+void fields(auto& io, ForwardedRequest& f) {
+  AdminRequest& request = f.request;
+  if (io.kReads) request.login.emplace();
   CAIRN_ASSERT(request.login.has_value());
-  const HashedLogin& login = *request.login;
-  std::string out(1, kAdminCallKind);
-  put_bytes(out, cluster);
-  put_varint(out, from.value);
-  const unsigned role = verified_role ? kHasRole | (static_cast<unsigned>(*verified_role) << kRoleShift) : 0;
-  put_varint(out, role | (request.tls ? kByTls : 0) | (request.from_loopback ? kFromLoopback : 0) |
-                      (logged_in ? kLoggedIn : 0) | (login.of_session ? kOfSession : 0));
-  put_u8(out, static_cast<uint8_t>(login.kind));
-  for (const std::string* text : {&login.user, &login.hash, &request.certificate_name, &request.peer_host,
-                                  &request.method, &request.target, &request.body}) {
-    put_bytes(out, *text);
-  }
-  HeaderList headers = request.headers;
-  std::erase_if(headers, [](const auto& header) { return std::ranges::count(kForwardedHeaders, header.first) == 0; });
-  encode_http_headers(out, headers);
-  return out;
+  HashedLogin& login = *request.login;
+  const auto role = static_cast<unsigned>(f.verified_role.value_or(Access::kOpen));
+  bool has_role = f.verified_role.has_value(), role_low = (role & 1) != 0, role_high = (role & 2) != 0;
+  io.constant(kAdminCallKind);
+  io(f.cluster, f.from);
+  // Older releases ignore the bits that they do not know.
+  io(as_bits<uint64_t>(request.tls, request.from_loopback, f.logged_in, login.of_session, has_role, role_low,
+                       role_high));
+  if (io.kReads && has_role) f.verified_role = static_cast<Access>((role_low ? 1 : 0) | (role_high ? 2 : 0));
+  io(as_fixed(login.kind), login.user, login.hash, request.certificate_name, request.peer_host);
+  io.require(login.kind <= HashedLogin::Kind::kToken);
+  io(request.method, request.target, request.body);
+  io.kReads ? io(request.headers) : io(only_forwarded_headers(request.headers));
 }
-
+std::string ForwardedRequest::encode() const { return to_bytes(*this); }
 std::optional<ForwardedRequest> ForwardedRequest::decode(std::string_view bytes) {
-  if (!bytes.starts_with(kAdminCallKind)) return std::nullopt;
-  Decoder in(bytes.substr(1));
-  ForwardedRequest forwarded;
-  AdminRequest& request = forwarded.request;
-  HashedLogin& login = request.login.emplace();
-  forwarded.cluster = in.bytes();
-  forwarded.from = in.number<NodeIdTag>();
-  const uint64_t flags = in.varint();
-  request.tls = (flags & kByTls) != 0;
-  request.from_loopback = (flags & kFromLoopback) != 0;
-  forwarded.logged_in = (flags & kLoggedIn) != 0;
-  login.of_session = (flags & kOfSession) != 0;
-  if ((flags & kHasRole) != 0) forwarded.verified_role = static_cast<Access>((flags >> kRoleShift) & kRoleMask);
-  login.kind = static_cast<HashedLogin::Kind>(in.u8());
-  for (std::string* text : {&login.user, &login.hash, &request.certificate_name, &request.peer_host, &request.method,
-                            &request.target, &request.body}) {
-    *text = in.bytes();
-  }
-  request.headers = decode_http_headers(in);
-  if (!in.ok() || !in.at_end() || login.kind > HashedLogin::Kind::kToken) return std::nullopt;
-  return forwarded;
+  return from_bytes<ForwardedRequest>(bytes);
 }
 
-std::string encode_forwarded_reply(const AdminReply& reply) {
-  std::string out;
-  put_varint(out, reply.status);
-  put_bytes(out, reply.type);
-  put_bytes(out, reply.body);
-  encode_http_headers(out, reply.headers);
-  return out;
+void fields(auto& io, AdminReply& reply) {
+  uint64_t status = reply.status;  // It is checked before it is narrowed.
+  io(status, reply.type, reply.body, reply.headers);
+  io.require(status >= 200 && status <= 599);
+  if (io.kReads) reply.status = static_cast<unsigned>(status);
 }
-
-std::optional<AdminReply> decode_forwarded_reply(std::string_view bytes) {
-  Decoder in(bytes);
-  AdminReply reply;
-  const uint64_t status = in.varint();
-  reply.status = static_cast<unsigned>(status);
-  reply.type = in.bytes();
-  reply.body = in.bytes();
-  reply.headers = decode_http_headers(in);
-  if (!in.ok() || !in.at_end() || status < 200 || status > 599) return std::nullopt;
-  return reply;
-}
+std::string encode_forwarded_reply(const AdminReply& reply) { return to_bytes(reply); }
+std::optional<AdminReply> decode_forwarded_reply(std::string_view bytes) { return from_bytes<AdminReply>(bytes); }
 
 }  // namespace cairn::server

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <set>
 
-#include "base/codec.h"
+#include "base/fields.h"
 
 namespace cairn::server {
 namespace {
@@ -32,33 +32,22 @@ std::string Cut::describe_absent_replicas(const std::vector<uint64_t>& databases
                      fmt::join(nodes, ", "), fmt::join(keyspaces, ", "));
 }
 
-std::string Cut::encode() const {
-  std::string out;
-  put_u8(out, kCutFormat);
-  put_u64(out, id);
-  put_varint(out, wall_ms);
-  for (const CutPart& part : parts) {
-    std::string range;
-    sharding::encode(range, part.range);
-    put_bytes(out, range);
-    put_varint(out, part.mark.value);
-    put_varint(out, part.holders.size());
-    for (const NodeId node : part.holders) put_varint(out, node.value);
-  }
-  return out;
+void fields(auto& io, CutPart& part) {
+  std::string descriptor;
+  if (!io.kReads) sharding::encode(descriptor, part.range);
+  io(descriptor, part.mark, part.holders);
+  if (!io.kReads) return;
+  auto range = sharding::decode_range_descriptor(descriptor);
+  io.require(range.has_value());
+  if (range) part.range = std::move(*range);
 }
 
-std::optional<Cut> Cut::decode(std::string_view bytes) {
-  Decoder in(bytes);
-  if (in.u8() != kCutFormat) return std::nullopt;
-  Cut cut{in.u64(), in.varint(), {}};
-  while (!in.at_end()) {
-    auto range = sharding::decode_range_descriptor(in.bytes());
-    if (!range) return std::nullopt;
-    CutPart& part = cut.parts.emplace_back(CutPart{std::move(*range), in.number<LogIndexTag>(), {}});
-    for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) part.holders.push_back(in.number<NodeIdTag>());
-  }
-  return in.ok() ? std::optional(std::move(cut)) : std::nullopt;
+void fields(auto& io, Cut& cut) {
+  io.constant(kCutFormat);
+  io(as_fixed(cut.id), cut.wall_ms);
+  io.until_end(cut.parts);
 }
+std::string Cut::encode() const { return to_bytes(*this); }
+std::optional<Cut> Cut::decode(std::string_view bytes) { return from_bytes<Cut>(bytes); }
 
 }  // namespace cairn::server

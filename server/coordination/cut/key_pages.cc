@@ -4,6 +4,7 @@
 
 #include <set>
 
+#include "base/fields.h"
 #include "consensus/protocol.h"
 #include "server/call/outcome.h"
 #include "server/commands/collection/call.h"
@@ -25,8 +26,6 @@ using KeyClass = Census::KeyClass;
 
 constexpr uint64_t kVersionedPageBytes = 512U << 10;
 constexpr uint64_t kSurveyedPages = 8;
-// The flags of an encoded ExportPageRequest.
-constexpr uint64_t kSurveyFlag = 1, kSkipsUnreadableFlag = 2, kCensusFlag = 4, kRetentionFlag = 8, kPrefixesFlag = 16;
 
 Error unreadable_key_error(const sharding::RangeDescriptor& range, std::string_view key) {
   return {ErrorCode::kCorruption,
@@ -406,52 +405,26 @@ ExportPageRequest make_count_and_digest_request(uint64_t now_ms) {
           .only_counts = true};
 }
 
-std::string ExportPageRequest::encode() const {
-  std::string out;
-  put_bytes(out, dialect);
-  const uint64_t flags = (survey ? kSurveyFlag : 0) | (skips_unreadable ? kSkipsUnreadableFlag : 0) |
-                         (only_counts ? kCensusFlag : 0) | (retention_ms != 0 ? kRetentionFlag : 0) |
-                         (prefixes.empty() ? 0 : kPrefixesFlag);
-  for (const uint64_t number : {flags, now_ms, bytes, checksum}) put_varint(out, number);
-  if (retention_ms != 0) put_varint(out, retention_ms);
-  if (!prefixes.empty()) put_varint(out, prefixes.size());
-  for (const std::string& prefix : prefixes) put_bytes(out, prefix);
-  return out += place;
+void fields(auto& io, ExportPageRequest& r) {
+  bool has_retention = r.retention_ms != 0, has_prefixes = !r.prefixes.empty();
+  io(r.dialect, as_bits<uint64_t>(r.survey, r.skips_unreadable, r.only_counts, has_retention, has_prefixes));
+  io(r.now_ms, r.bytes, r.checksum);
+  io.require(r.bytes > 0);
+  if (has_retention) io(r.retention_ms);
+  if (has_prefixes) io(r.prefixes);
+  io.rest(r.place);
+  if (io.kReads) r.counts = r.only_counts;
 }
-
+std::string ExportPageRequest::encode() const { return to_bytes(*this); }
 std::optional<ExportPageRequest> ExportPageRequest::decode(std::string_view encoded) {
-  Decoder in(encoded);
-  const std::string_view dialect = in.bytes();
-  const uint64_t flags = in.varint();
-  ExportPageRequest page_request{std::string(dialect), (flags & kSurveyFlag) != 0, in.varint(), in.varint(),
-                                 in.varint()};
-  if ((flags & kRetentionFlag) != 0) page_request.retention_ms = in.varint();
-  for (uint64_t left = (flags & kPrefixesFlag) != 0 ? in.varint() : 0; left > 0 && in.ok(); --left)
-    page_request.prefixes.emplace_back(in.bytes());
-  page_request.place = in.rest();
-  page_request.skips_unreadable = (flags & kSkipsUnreadableFlag) != 0;
-  page_request.counts = page_request.only_counts = (flags & kCensusFlag) != 0;
-  return in.ok() && page_request.bytes > 0 ? std::optional(std::move(page_request)) : std::nullopt;
+  return from_bytes<ExportPageRequest>(encoded);
 }
 
-std::string KeyPage::encode() const {
-  std::string out;
-  put_bytes(out, bytes);
-  put_bytes(out, place);
-  for (const uint64_t number : {uint64_t{inside_key}, keys, checksum}) put_varint(out, number);
-  for (const Odd& key : odd) {
-    put_u8(out, static_cast<uint8_t>(key.kind));
-    put_varint(out, key.database);
-    put_bytes(out, key.name);
-  }
-  return out;
+void fields(auto& io, KeyPage& page) {
+  io(page.bytes, page.place, page.inside_key, page.keys, page.checksum);
+  io.until_end(page.odd, [&](Odd& key) { io(as_fixed(key.kind), key.database, key.name); });
 }
-
-std::optional<KeyPage> KeyPage::decode(std::string_view encoded) {
-  Decoder in(encoded);
-  KeyPage page{std::string(in.bytes()), std::string(in.bytes()), in.varint() != 0, in.varint(), in.varint(), {}};
-  while (!in.at_end()) page.odd.push_back({static_cast<Odd::Kind>(in.u8()), in.varint(), std::string(in.bytes())});
-  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
-}
+std::string KeyPage::encode() const { return to_bytes(*this); }
+std::optional<KeyPage> KeyPage::decode(std::string_view encoded) { return from_bytes<KeyPage>(encoded); }
 
 }  // namespace cairn::server
