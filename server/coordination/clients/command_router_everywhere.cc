@@ -248,10 +248,10 @@ void CommandRouter::confirm_flush_of_all_keyspaces(const ReplyTarget& target) {
     const Session* session = hub_.find(target.id);
     const KeyMoves& moves = node_.directory.key_moves();
     const bool may_switch =
-        moves.running && (reply.starts_with('-') || moves.running->stage == KeyMove::Stage::kFencing);
+        reply.starts_with('-') || (moves.running && moves.running->stage == KeyMove::Stage::kFencing);
     const bool has_switched = session != nullptr && session->client().known_switches != moves.switches;
-    range_router_.deliver(target, may_switch || has_switched ? "-INDETERMINATE keys have moved to another keyspace "
-                                                               "meanwhile, and may still exist; repeat the command\r\n"
+    range_router_.deliver(target, may_switch || has_switched ? "-INDETERMINATE keys may have moved to another keyspace "
+                                                               "meanwhile, and still exist; repeat the command\r\n"
                                                              : "+OK\r\n");
   });
 }

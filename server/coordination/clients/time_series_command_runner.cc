@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 
+#include "base/fields.h"
 #include "consensus/protocol.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/key_move.h"
@@ -56,6 +57,13 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     for (const KeyspaceChoices::Rule& rule : choices_.rules) {
       const KeyspaceId taker = choices_.keyspace_of(selected_, rule.prefix);
       if (!consensus::is_convergent(taker)) keyspaces_.insert(taker);
+      given_prefixes_[rule.from].push_back(rule.prefix);
+    }
+    // The ranges also refuse the prefix of a pending rule, but it has no keys.
+    for (const auto& [id, record] : owner.node_.directory.keyspaces()) {
+      for (const PrefixRule& rule : record.rules) {
+        if (!rule.active()) given_prefixes_[rule.from].push_back(rule.prefix);
+      }
     }
   }
 
@@ -90,8 +98,9 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
               [this, cursor](std::string_view reply) { return take_series(cursor, reply); }};
     }
     if (cursor->left.from >= cursor->left.to) return {};
-    return {&series::kKeyPageCommand, series::key_page_arguments(cursor->left, filter_),
-            series::first_slot(cursor->left),
+    std::vector<std::string> arguments = series::key_page_arguments(cursor->left, filter_);
+    if (owner_.node_.level() >= kKeyMovesLevel) arguments.push_back(to_bytes(given_prefixes_[call_.place.keyspace]));
+    return {&series::kKeyPageCommand, std::move(arguments), series::first_slot(cursor->left),
             [this, cursor](std::string_view reply) { return take_keys(cursor, reply); }};
   }
 
@@ -131,7 +140,8 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
   const bool latest_;
   const size_t bytes_max_;
   const Ended ended_;
-  std::set<KeyspaceId> keyspaces_{selected_.keyspace};  // The keyspaces that remain to be searched.
+  std::set<KeyspaceId> keyspaces_{selected_.keyspace};             // The keyspaces that remain to be searched.
+  std::map<KeyspaceId, std::vector<std::string>> given_prefixes_;  // By the keyspace that has given them away.
   Pages pages_;
   size_t bytes_ = 0;
   MemoryReservation memory_;

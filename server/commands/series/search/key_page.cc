@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/fields.h"
+#include "server/commands/databases.h"
 #include "server/commands/index/candidates.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/index/index_rows.h"
@@ -117,11 +118,18 @@ bool find_matching_series_keys(EvalContext& ctx, const Filter& filter, const Str
   return KeyWalk(ctx, filter, stretch, page).run();
 }
 
+// A node that has missed a key move would not search the keyspace that has the series now.
+bool has_unknown_fence(const sharding::RangeDescriptor& range, std::string_view encoded_prefixes) {
+  const auto known = from_bytes<std::vector<std::string>>(encoded_prefixes).value_or(std::vector<std::string>());
+  return std::ranges::any_of(range.fenced, [&](const auto& prefix) { return std::ranges::count(known, prefix) == 0; });
+}
+
 EvalStatus evaluate_key_page(EvalContext& ctx, Argv argv) {
-  const auto filter = argv.size() == 5 ? Filter::decode_cached(argv[4]) : nullptr;
+  const auto filter = argv.size() >= 5 ? Filter::decode_cached(argv[4]) : nullptr;
   if (filter == nullptr) return fail(ctx, kSyntaxError);
   const sharding::RangeDescriptor& range = *ctx.rows.range;
   if (!range.holds(ctx.slot, argv[1])) return fail(ctx, kRangeReshaped);
+  if (argv.size() > 5 && ctx.database == 0 && has_unknown_fence(range, argv[5])) return fail(ctx, kFenced);
   const std::string range_end =
       is_ordered(range.keyspace_id) ? range.end_key : sharding::slot_bound(range.keyspace_id, range.last_slot + 1);
   const Stretch here{with_keyspace_id(ctx.keyspace, argv[2]),
@@ -150,6 +158,6 @@ std::vector<std::string> key_page_arguments(const Stretch& stretch, std::string_
 }
 
 const CommandSpec kKeyPageCommand =
-    internal_command("\x01TSKEYS", 5, kReadOnly | kPlacedByArgument, &evaluate_key_page);
+    internal_command("\x01TSKEYS", -5, kReadOnly | kPlacedByArgument, &evaluate_key_page);
 
 }  // namespace cairn::server::series
