@@ -39,7 +39,7 @@ const FIELDS = [
     applies: (k) => !convergent(k) && k.prefixes !== "" && !controlOf({ name: "prefixes" }).disabled,
   },
   { name: "number", label: "Number for SELECT", fixed: true, most: 65535, usual: "the next one" },
-  { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster" },
+  { name: "replication_factor", label: "Replicas", most: 7, usual: "as the cluster, or as the moved keys" },
   {
     name: "durability",
     label: "Durability",

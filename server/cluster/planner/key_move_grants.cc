@@ -104,10 +104,16 @@ class KeyMoveStart {
     return {};
   }
 
-  Result<void> plan_prefix_move(const KeyspaceRecord& wanted) {
+  Result<void> plan_prefix_move(KeyspaceRecord wanted) {
     if (wanted.rules.empty()) return key_move_refusal("name the keys that shall move, with at least one prefix");
     CAIRN_TRY_VOID(create_target(wanted));
     move_.source = target().rules.front().from;
+    // Unless the request says otherwise, the keys survive the same failures as before. The first plan has only found
+    // their present keyspace.
+    const KeyspaceRecord& source = directory_.keyspace(move_.source);
+    if (wanted.leader_zones.empty()) wanted.leader_zones = source.leader_zones;
+    if (wanted.replication_factor == 0) wanted.replication_factor = source.replication_factor;
+    CAIRN_TRY_VOID(create_target(wanted));
     std::vector<std::string> shown;
     for (PrefixRule& rule : target().rules) {
       if (rule.from != move_.source)
@@ -118,7 +124,7 @@ class KeyMoveStart {
     }
     std::ranges::sort(move_.prefixes);
     // The source has dropped older samples without telling its series, which a longer retention would expect to find.
-    const uint64_t retention_ms = directory_.keyspace(move_.source).retention_ms;
+    const uint64_t retention_ms = source.retention_ms;
     if (retention_ms != 0 && (wanted.retention_ms == 0 || wanted.retention_ms > retention_ms))
       return key_move_refusal("keyspace {} has a retention; choose the same or a shorter one, and raise it afterwards",
                               source_name());

@@ -7,7 +7,6 @@
 #include "base/plant.h"
 #include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
-#include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/wire/requests.h"
@@ -124,21 +123,11 @@ class KeyMoveStep {
     return {};
   }
 
-  // A replica of the target that lags may be the one in a standby zone, which would lose old keys in a promotion.
   Result<void> check_pause_can_be_short() const {
     CAIRN_TRY_VOID(check_source_has_no_orders());
     if (!are_rules_applied_to_all_ranges(directory_, move_.source) ||
         !are_rules_applied_to_all_ranges(directory_, move_.target))
       return refusal("some ranges do not have the present prefix rules yet");
-    if (!two_zones_of(facts_).quotas(move_.target).applies()) return {};
-    for (const sharding::RangeDescriptor* row : rows_of(move_.target)) {
-      const RangeFacts* led = facts_.led(*row);
-      const auto is_reached = [&](const auto& member) {
-        return facts_.reaches(member.first) && facts_.node(member.first).has_room;
-      };
-      if (led != nullptr && !led->healthy && std::ranges::all_of(row->members, is_reached))
-        return refusal(fmt::format("a replica of range {} is behind", row->id.value));
-    }
     return {};
   }
 
@@ -249,7 +238,7 @@ class KeyMoveStep {
     if (outcome == Outcome::kDone) {
       moves_.last_done_ms = facts_.wall_ms;
       ended.description +=
-          fmt::format(": {} keys, with a pause of {} ms", move_.progress.keys, move_.progress.pause_ms);
+          fmt::format(": {} keys compared, with a pause of {} ms", move_.progress.keys, move_.progress.pause_ms);
     } else {
       ended.reason = move_.reason;
       remove_keyspace_and_ranges(directory_, move_.target, edits_);

@@ -7,6 +7,7 @@
 #include "base/codec.h"
 #include "consensus/quorum_rule.h"
 #include "server/cluster/planner/range_change_orders.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
@@ -333,6 +334,7 @@ Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const Pl
   };
   if (is_stuck(kSystemRange, 0)) found.ranges.push_back({kSystemRange, without_lost_nodes(voters, lost), "system", {}});
   for (const auto& [id, row] : directory.ranges()) {
+    if (directory.key_moves().is_unfinished(row.keyspace_id)) continue;  // The job fails, and deletes these ranges.
     voters = sharding::nodes_of(row.members);
     if (is_stuck(id, row.accept_quorum))
       found.ranges.push_back({id, without_lost_nodes(voters, lost), row.keyspace, sharding::bounds_text(row)});

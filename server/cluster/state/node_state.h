@@ -57,6 +57,8 @@ struct NodeState final : consensus::LivenessView {
   NetworkDiagnosis network;  // NetworkMonitor writes it.
   LoopFindings findings;     // The latest results of probing the data connections. PathProber writes them.
   Outcomes outcomes;         // OutcomeMonitor writes it.
+  // The standby zone has all that was written before this time, as far as reports tell. StandbyMonitor writes it.
+  Instant standby_complete_before = 0;
   FollowerPressure follower_pressure;
   LeavingPeers leaving;
   ClusterWallClock time;

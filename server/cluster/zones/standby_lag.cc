@@ -42,13 +42,17 @@ ClusterStandbyLag::Lag ClusterStandbyLag::extrapolate(Instant now, const Range& 
 ClusterStandbyLag::Worst ClusterStandbyLag::update(Instant now, const std::vector<Range>& ranges) {
   LagsByKey lags;
   Worst worst;
+  Instant complete_before = now;
   for (const Range& range : ranges) {
     const Lag lag = range.reported ? *range.reported : extrapolate(now, range);
     if (lags.empty() || lag.age > worst.age) worst = {lag.age, worst.is_known, range.keyspace};
     worst.is_known = worst.is_known && lag.is_known;
+    const Instant up_to = lag.is_known ? lag.measured_at - std::min(lag.measured_at, lag.age) : 0;
+    complete_before = std::min(complete_before, up_to);
     lags[{range.keyspace, range.start_key}] = lag;
   }
   lags_ = std::move(lags);
+  worst.complete_before = complete_before;
   return worst;
 }
 

@@ -52,6 +52,7 @@ class ClusterStandbyLag {
     Duration age = 0;
     bool is_known = true;
     KeyspaceId keyspace;
+    Instant complete_before = 0;  // The standby has all that was written earlier, in every range.
   };
 
   Worst update(Instant now, const std::vector<Range>& ranges);

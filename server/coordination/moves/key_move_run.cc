@@ -6,6 +6,7 @@
 
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/commands/import.h"
 
 namespace cairn::server {
@@ -13,6 +14,7 @@ namespace {
 constexpr Duration kReportProgressEvery = kSecond, kTellObstacleAfter = 2 * kSecond;
 constexpr Duration kRetryStageAfter = 100 * kMillisecond, kRetryInPauseAfter = 2 * kMillisecond;
 constexpr Duration kLeastTimeBetweenPauses = kSecond;
+constexpr Duration kLagReportDelay = kSecond;  // A leader's report of the standby's lag is this old at most.
 constexpr uint64_t kSlowRoundsMax = 10, kPausesForAllNodes = 3;
 constexpr uint64_t kPercentWhenCopied = 70, kPercentWhenChecked = 80;
 
@@ -52,6 +54,7 @@ void KeyMoveRun::update_progress() {
     progress_.percent += deleter_->percent() * (KeyMove::kAllPercent - kPercentWhenChecked) / KeyMove::kAllPercent;
   const bool tells_obstacle = is_hindered() && loop_.now() >= obstacle_since_ + kTellObstacleAfter;
   progress_.waits_for = tells_obstacle ? obstacle_ : copy_ ? copy_->waits_for() : "";
+  if (progress_.waits_for.empty()) progress_.waits_for = standby_obstacle_;
 }
 
 void KeyMoveRun::begin_stage(const KeyMove& move) {
@@ -88,7 +91,7 @@ KeyMoveRun::Step KeyMoveRun::work_on_stage(const KeyMove& move) {
     case Stage::kFencing: return pause(move);
     case Stage::kReopening: return reopen_source(move);
     case Stage::kOpening: return open_target(move);
-    case Stage::kCleaning: return delete_old_rows();
+    case Stage::kCleaning: return delete_old_rows(move);
   }
   return std::nullopt;
 }
@@ -145,6 +148,7 @@ KeyMoveRun::Step KeyMoveRun::check(const KeyMove& move) {
 // A round copies what has changed up to its beginning. The round in the pause will take no longer than one before it.
 KeyMoveRun::Step KeyMoveRun::catch_up(const KeyMove& move) {
   const Instant now = loop_.now();
+  if (round_began_ == kNever && waits_for_standby(move, stage_began_)) return std::nullopt;
   if (now < stage_began_ + move.pauses * std::max(longest_pause(move), kLeastTimeBetweenPauses)) return std::nullopt;
   if (round_began_ != kNever && !copy_->has_caught_up()) return std::nullopt;
   if (round_began_ != kNever) {
@@ -205,14 +209,37 @@ KeyMoveRun::Step KeyMoveRun::open_target(const KeyMove& move) {
   return std::nullopt;
 }
 
-KeyMoveRun::Step KeyMoveRun::delete_old_rows() {
-  if (deleter_->is_done()) return Outcome();
+KeyMoveRun::Step KeyMoveRun::delete_old_rows(const KeyMove& move) {
+  if (deleter_->is_done()) {
+    deleted_at_ = std::min(deleted_at_, loop_.now());
+    return waits_for_standby(move, deleted_at_) ? Step() : Step(Outcome());
+  }
+  if (waits_for_standby(move, stage_began_)) return std::nullopt;
   if (std::string error = deleter_->take_error(); !error.empty()) {
     wait_and_retry("the old rows cannot be deleted: " + error);
     return std::nullopt;
   }
   deleter_->advance();
   return std::nullopt;
+}
+
+// A standby zone receives each range by itself, and may be promoted at any moment. So it must have the copy before the
+// switch, the switch before the deletions, and the deletions before the job ends. Otherwise a promotion could lose all
+// moved keys, or bring their old rows back.
+bool KeyMoveRun::waits_for_standby(const KeyMove& move, Instant written_until) {
+  standby_obstacle_.clear();
+  const Instant needed = written_until + kLagReportDelay;
+  if (node_.standby_complete_before > needed) return false;
+  const TwoZones zones(node_.directory);
+  sharding::ZoneQuotas quotas = zones.quotas(move.target);
+  if (!quotas.applies()) quotas = zones.quotas(move.source);
+  if (!quotas.applies()) return false;
+  if (loop_.now() >= needed + kTellObstacleAfter) {
+    standby_obstacle_ = fmt::format("standby zone {} is behind. To continue without it, {}clear --leader-zones of {}",
+                                    quotas.standby, move.has_switched() ? "" : "cancel the job and ",
+                                    move.has_switched() ? "both keyspaces" : "the keyspace");
+  }
+  return true;
 }
 
 KeyMoveRanges::WriteDone KeyMoveRun::begin_request(bool& succeeded) {

@@ -41,7 +41,8 @@ class KeyMoveRun : DataPlanePart {
   Step pause(const KeyMove& move);
   Step reopen_source(const KeyMove& move);
   Step open_target(const KeyMove& move);
-  Step delete_old_rows();
+  Step delete_old_rows(const KeyMove& move);
+  bool waits_for_standby(const KeyMove& move, Instant written_until);
 
   // Returns a callback for a request to the ranges. It sets `succeeded` if the request has no error.
   KeyMoveRanges::WriteDone begin_request(bool& succeeded);
@@ -65,6 +66,8 @@ class KeyMoveRun : DataPlanePart {
   bool has_succeeded_ = false;   // The request that the stage needs has succeeded.
   Instant stage_began_ = 0, pause_began_ = 0, report_at_ = 0;
   Instant round_began_ = kNever;  // When the present round of catching up has begun.
+  Instant deleted_at_ = kNever;   // When the last old row was deleted.
+  std::string standby_obstacle_;  // Why the job waits for a standby zone, if it has done so for a while.
   uint64_t slow_rounds_ = 0;
   std::set<NodeId> paused_nodes_;
   std::string obstacle_;  // Why the last try has failed.

@@ -93,6 +93,7 @@ void StandbyMonitor::combine_reports(Instant now, const ReportOf& report_of_peer
       ranges.push_back({row.keyspace_id, row.start_key, row.end_key, newest[id]});
   }
   worst_ = cluster_.update(now, ranges);
+  state_.standby_complete_before = worst_.complete_before;
 }
 
 void StandbyMonitor::add_lag_to(HealthSummary& summary) const {

@@ -60,12 +60,17 @@ std::set<NodeId> nodes_of_lost_zone(const Directory& directory, std::string_view
   return nodes;
 }
 
+// The replica of a new keyspace is intact from the start, even if its leader has never reached it.
+bool has_received_entries(const Replica& replica) {
+  return replica.applier().sound() && replica.core().last_index().value != 0;
+}
+
 // A replica that has missed a split or a merge holds the range's keys under another id.
 bool holds_keys_of_range(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
   const Replica* own = data_plane.ranges().find(row.id);
-  if (own != nullptr && own->applier().sound()) return true;
+  if (own != nullptr && has_received_entries(*own)) return true;
   return std::ranges::any_of(data_plane.replicas(), [&](const auto& entry) {
-    return entry.first != kSystemRange && entry.second->applier().sound() && entry.second->shape().overlaps(row);
+    return entry.first != kSystemRange && has_received_entries(*entry.second) && entry.second->shape().overlaps(row);
   });
 }
 }  // namespace

@@ -217,9 +217,38 @@ def plan_names_a_half_that_is_outdated(workspace):
     expect(any("from an outdated copy" in node.tail(1000) for node in west), "the right half has arrived after all")
 
 
+def key_move_waits_for_standby(workspace):
+    """Moved keys keep their primary zone. The job does not switch without the standby, and a promotion keeps the keys."""
+    cluster, east, west = start(workspace)
+    increment(east[0], 1)
+    cluster.wait_caught_up(lag=0)
+    for node in west:
+        node.process.send_signal(signal.SIGSTOP)
+    status, answer, _ = call(east[0], "POST", "/v1/keyspaces", {"name": "moved", "ranges": 2, "prefixes": ["key:"], "move_keys": True})
+    expect(status == 202, str(answer))
+
+    def job(node):
+        return str(call(node, "GET", "/v1/jobs/" + answer["job"])[1])
+    wait_for(lambda: "standby zone west is behind" in job(east[0]), "the reason why the job waits", pause=0.1)
+    expect(call(east[0], "GET", "/v1/keyspaces/moved")[1]["leader_zones"][0] == "east", "the new keyspace has no primary zone")
+    increment(east[0], 2)
+    for node in west:
+        node.process.send_signal(signal.SIGCONT)
+    wait_for(lambda: "deleting the old rows" in job(west[0]), "the switch", 60, 0.05)
+    for node in east:
+        node.kill()
+    for node in west:
+        await_promotable(node, "east")
+    follow_manual(west[0], "Promote the standby")
+    increment(west[1], 3)
+    wait_for(lambda: "'done'" in job(west[0]), "the end of the job", pause=0.1)
+    with west[0].client_connection() as client:
+        expect(client("DBSIZE") == 0, "old rows of the moved keys are back")
+
+
 if __name__ == "__main__":
     runner = Runner(__doc__)
     for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, node_without_a_zone_is_named,
-                  promotion_there_and_back, promotion_with_a_stale_voter, plan_names_a_half_that_is_outdated):
+                  promotion_there_and_back, promotion_with_a_stale_voter, plan_names_a_half_that_is_outdated, key_move_waits_for_standby):
         runner.check(check.__name__, check)
     runner.finish()

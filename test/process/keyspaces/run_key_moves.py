@@ -5,6 +5,7 @@ import json
 import os
 import random
 import re
+import signal
 import subprocess
 import time
 
@@ -193,6 +194,27 @@ def series(workspace):
     wait_for(lambda: cluster.call("DBSIZE", database=21) == 0, "the idle series is deleted")
 
 
+def search_on_a_stale_node(workspace):
+    """A node that has missed the switch returns the moved series or an error, but no empty result."""
+    cluster = make_cluster(workspace)
+    cluster.send([("TS.CREATE", "t:%d" % i, "LABELS", "room", "7") for i in range(20)])
+    leader = get(cluster, "/v1/ranges/0")["leader"]["node"]
+    stale, cluster.asked = [node for node in cluster.nodes if id_of(node) != leader]
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(stale.client_connection(30)) for _ in range(5)]
+        for client in clients:
+            client("PING")
+        stale.process.send_signal(signal.SIGSTOP)
+        stack.callback(stale.process.send_signal, signal.SIGCONT)
+        await_job(cluster, begin(cluster, {"name": "moved", "prefixes": ["t:"], "ranges": 1, "move_keys": True}), limit=60)
+        for client in clients:
+            client.send("TS.QUERYINDEX", "room=7")
+        stale.process.send_signal(signal.SIGCONT)
+        for reply in [client.read() for client in clients]:
+            expect(reply.startswith("TRYAGAIN") if isinstance(reply, Error) else len(reply) == 20, str(reply))
+        wait_for(lambda: isinstance(found := clients[0]("TS.QUERYINDEX", "room=7"), list) and len(found) == 20, "all series")
+
+
 def scans(workspace):
     """A SCAN sees every key across a conversion. CAIRN.RANGE works while the old rows of a prefix are deleted."""
     cluster = make_cluster(workspace, 1)
@@ -252,7 +274,7 @@ def kill_in_each_stage(workspace, keys):
     writer = Writer(cluster, keys)
     with running(writer.start()):
         for prefix, stage in (("p", "copying"), ("pa", "comparing the copy"), ("pag", "pausing"), ("page", "deleting the old rows")):
-            leader = get(cluster, "/v1/ranges/0")["leader"]
+            leader = get(cluster, "/v1/ranges/0")["leader"]["node"]
             victim = next((node for node in cluster.nodes[:2] if id_of(node) == leader), cluster.nodes[0])
             with running(*([slow_script(cluster)] if stage == "pausing" else [])):
                 job = begin(cluster, {"name": prefix, "prefixes": [prefix], "move_keys": True, "max_pause_ms": 10_000})
@@ -352,7 +374,8 @@ def earlier_backups(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (all_types, waiting_clients, series, scans, full_disk, blocked_and_cancelled, refusals, earlier_backups, bullmq):
+    for check in (all_types, waiting_clients, series, search_on_a_stale_node, scans, full_disk, blocked_and_cancelled, refusals,
+                  earlier_backups, bullmq):
         runner.check("key_moves_" + check.__name__, check)
     runner.check("key_moves_conversions", lambda workspace: conversions(workspace, runner.rounds(2000, 100_000)))
     runner.check("key_moves_without_faults", lambda workspace: without_faults(workspace, runner.rounds(20_000, 1_000_000)))

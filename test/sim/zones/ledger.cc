@@ -98,7 +98,7 @@ void Ledger::check_history() const {
 }
 
 RangeId Ledger::range_of(const std::string& key) {
-  return cluster_.directory().range_map().find({keyspace_, sharding::key_slot(key)});
+  return counters_have_moved ? RangeId() : cluster_.directory().range_map().find({keyspace_, sharding::key_slot(key)});
 }
 
 size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
@@ -120,7 +120,7 @@ size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
         throw Violation(fmt::format("the recovery has lost {} of range {}", to_string(write), ranges[write.key].value));
       ++lost;
       lost_at = std::min(lost_at, write.returned);
-    } else if (write.invoked > lost_at && !has_rival(history_, write)) {
+    } else if (write.invoked > lost_at && !counters_have_moved && !has_rival(history_, write)) {
       throw Violation(fmt::format("{} has survived, but an earlier write of its range has not", to_string(write)));
     }
   }
@@ -132,6 +132,10 @@ size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
                           std::to_string(value), 0, 1});
   }
   return lost;
+}
+
+size_t Ledger::counters_in_own_keyspace(SimMachine& machine) {
+  return open_connection(machine)->require({"KEYS", "counter:*"}).items.size();
 }
 
 int64_t Ledger::bank_total(SimMachine& machine) {

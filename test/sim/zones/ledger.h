@@ -23,13 +23,15 @@ class Ledger {
   void finish();                                           // Waits for all replies.
 
   bool tolerates_errors = false;
-  size_t ballast_bytes = 0;  // Each command on a counter comes with a write of this size.
+  bool counters_have_moved = false;  // Their present ranges have not had all of the history.
+  size_t ballast_bytes = 0;          // Each command on a counter comes with a write of this size.
 
   void check_history() const;
   // Each range must hold a prefix of its history, with all writes that were acknowledged before `safe_before`. Returns
   // how many acknowledged writes are lost, and begins a new history from the surviving values.
   size_t check_survivors(SimMachine& machine, Instant safe_before);
   int64_t bank_total(SimMachine& machine);  // It is 0 unless a transfer was partly applied.
+  size_t counters_in_own_keyspace(SimMachine& machine);
   uint64_t acknowledged() const { return acknowledged_; }
 
  private:

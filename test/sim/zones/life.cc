@@ -6,6 +6,7 @@
 #include <array>
 #include <functional>
 
+#include "server/cluster/state/key_move.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
 #include "test/sim/modes.h"
@@ -19,6 +20,8 @@ using RequestKind = server::Request::Kind;
 
 constexpr Duration kStep = 10 * kMillisecond, kReplaceAfter = 20 * kSecond, kSettleLimit = 90 * kSecond;
 constexpr Duration kLagRefresh = 1500 * kMillisecond;  // The reported lag may have been measured so long ago.
+constexpr Duration kCopyDelay =
+    server::KeyMove::kUsualPauseMs * kMillisecond;  // A move copies a write this much later.
 
 // The order is that of dimensions::kIncident.
 enum class Incident : uint8_t { kCut, kLongCut, kDeadNode, kNarrowLink, kSwitchover, kNone };
@@ -30,6 +33,7 @@ struct ZonesPlan {
   Incident incident = Incident::kNone;
   Duration delay = 0;
   bool reshapes = false, switches_in_disaster = false, primary_keeps_running = false, outdates_standby = false;
+  bool moves_keys = false, converts = false;  // The disaster strikes during the move of a prefix, or a conversion.
 
   ZonesPlan(uint64_t seed, const Aim& aim) {
     SeededRandom random(seed);
@@ -52,6 +56,8 @@ struct ZonesPlan {
     primary_keeps_running = random.chance(0.5);
     if (aim.choose("larger-primary", random.chance(0.4)) && west == 2 && incident != Incident::kSwitchover) east = 3;
     outdates_standby = aim.choose("outdated-standby", random.chance(0.4)) && !is_synchronous();
+    moves_keys = aim.choose("key-move", random.chance(0.3)) && write_quorum == 0 && !switches_in_disaster;
+    converts = moves_keys && random.chance(0.5);
   }
 
   bool is_synchronous() const { return write_quorum == 4 || (replicas == 4 && write_quorum == 0); }
@@ -76,10 +82,13 @@ struct ZonesPlan {
   }
 
   std::string text() const {
-    return fmt::format("{} + {} nodes {} ms apart, {} with {} replicas and the write quorum {}, incident: {}{}{}{}",
+    return fmt::format("{} + {} nodes {} ms apart, {} with {} replicas and the write quorum {}, incident: {}{}{}{}{}",
                        east, west, delay / kMillisecond, to_string(protocol), replicas, write_quorum, incident_name(),
                        reshapes ? ", reshapes" : "", switches_in_disaster ? ", a late switchover" : "",
-                       outdates_standby ? ", an outdated standby" : "");
+                       outdates_standby ? ", an outdated standby" : "",
+                       converts     ? ", a conversion"
+                       : moves_keys ? ", a prefix move"
+                                    : "");
   }
 };
 
@@ -138,7 +147,7 @@ class ZonesLife {
 
   void ask_for_reshape() {
     const server::Directory& directory = cluster_.directory();
-    const auto spans = directory.range_map().spans(keyspace_);
+    const auto spans = directory.range_map().spans(directory.keyspace_named("ledger").value_or(keyspace_));
     const sharding::RangeDescriptor& row = *directory.find_range(any_of(spans).range);
     server::Request request{.kind = RequestKind::kMove,
                             .range = row.id,
@@ -149,6 +158,15 @@ class ZonesLife {
     if (random().chance(0.05)) request.kind = RequestKind::kTransfer;
     if (random().chance(0.05)) request.serial = row.serial;  // This cancels a move.
     cluster_.ask(request);
+  }
+
+  void begin_key_move() {
+    server::KeyspaceRecord wanted{.strategy = {}, .name = plan_.converts ? "ledger" : "moved", .ranges = 2};
+    wanted.replication.protocol = static_cast<consensus::Protocol>(random().below(3));
+    if (!plan_.converts) wanted.rules = {{"counter:"}};
+    cluster_.ask({.kind = RequestKind::kBeginKeyMove,
+                  .serial = 1,
+                  .text = server::KeyMoveOrder{plan_.converts, wanted.encode()}.encode()});
   }
 
   void name_primary(const Machines& machines) {
@@ -255,6 +273,7 @@ class ZonesLife {
     record.replication.protocol = plan_.protocol;
     record.replication.write_quorum = plan_.write_quorum;
     if (random().chance(0.5)) record.leader_zones = {"east", "west"};
+    if (plan_.moves_keys) record.rules = {{"c"}};  // The prefix of the counters can then move out of this keyspace.
     cluster_.have_granted({.kind = RequestKind::kCreateKeyspace, .text = record.encode()});
     keyspace_ = cluster_.directory().keyspace_named(record.name).value_or(KeyspaceId());
     name_primary(primary_);
@@ -356,6 +375,10 @@ class ZonesLife {
     }
     ledger_->tolerates_errors = true;
     Instant safe_before = now() - kSecond;
+    if (plan_.moves_keys) {
+      begin_key_move();
+      pass(random().between(0, plan_.outdates_standby ? 3000 : 9000) * kMillisecond);
+    }
     if (plan_.outdates_standby && !plan_.switches_in_disaster) outdate_standby();
     if (!cluster_.directory().with_orders().empty()) count("disaster during a reshape");
     std::ranges::rotate(standby_, standby_.begin() + static_cast<ptrdiff_t>(random().below(standby_.size())));
@@ -366,7 +389,8 @@ class ZonesLife {
     if (random().chance(0.6)) pass(random().between(0, 6000) * kMillisecond);
     for (const auto& machine : cluster_.machines()) {
       const std::optional<Duration> lag = machine->node()->health().summary().standby_lag;
-      if (lag && !plan_.switches_in_disaster) safe_before = std::max(safe_before, now() - *lag - kLagRefresh);
+      const Duration margin = kLagRefresh + (plan_.moves_keys ? kCopyDelay : 0);
+      if (lag && !plan_.switches_in_disaster) safe_before = std::max(safe_before, now() - *lag - margin);
     }
     is_reshaping_ = false;
     ledger_->connect({});
@@ -402,7 +426,9 @@ class ZonesLife {
             const server::Directory& directory = machine->node()->directory();
             if (server::has_unrecorded_lost_nodes(lost, directory))
               return "the recovery does not end on " + machine->name();
-            if (directory.keyspace(keyspace_).leader_zones.front() != zone_of(standby_))
+            if (directory.keyspace().leader_zones.front() != zone_of(standby_) ||
+                directory.keyspace(directory.keyspace_named("ledger").value_or(keyspace_)).leader_zones.front() !=
+                    zone_of(standby_))
               return "the standby is not promoted";
           }
           return {};
@@ -411,7 +437,20 @@ class ZonesLife {
     count("forced recovery");
   }
 
+  // The job fails if the standby has not learned of its switch, and otherwise deletes all old rows.
+  void judge_key_move() {
+    const auto moves = [this]() -> const server::KeyMoves& { return cluster_.directory().key_moves(); };
+    await([&] { return moves().running ? "the key move does not end: " + moves().running->progress.waits_for : ""; });
+    if (moves().ended.empty()) return;
+    const bool is_done = moves().ended.back().outcome == server::KeyMove::Outcome::kDone;
+    count(is_done ? "key move that has switched" : "key move that has failed");
+    ledger_->counters_have_moved = is_done;
+    if (is_done && !plan_.converts && ledger_->counters_in_own_keyspace(*any_of(standby_)) != 0)
+      throw Violation("old rows of the moved keys are back");
+  }
+
   void judge_recovery(Instant safe_before) {
+    judge_key_move();
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
       if (decision.text.contains("begins empty")) throw Violation(decision.text);
       if (decision.text.contains("outdated copy")) count("range from an outdated copy");

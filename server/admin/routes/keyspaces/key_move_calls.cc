@@ -10,6 +10,7 @@
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/commands/acl/user_table.h"
 #include "server/node/node_admin.h"
 #include "server/resp/messages.h"
@@ -37,6 +38,7 @@ class KeyMoveConsequences {
       add_users_who_lose_keys();
       add_weaker_guarantees();
     }
+    add_weaker_placement();
     lines_.push_back(fmt::format(
         "Commands on the keys pause at the switch, which is given up after {} ms. An EXEC returns nil if it "
         "watches one of them then.",
@@ -102,8 +104,26 @@ class KeyMoveConsequences {
     }
     if (target_.retention_ms != 0 && target_.retention_ms != source_.retention_ms)
       lines_.emplace_back("Samples of time series that are older than the retention are dropped.");
-    if (is_weak(target_.replication.gate.value_or(AckGate()).mode))
-      lines_.emplace_back("With this durability, a failover can lose acknowledged writes.");
+    const Durability durability = target_.replication.gate.value_or(AckGate()).mode;
+    if (is_weak(durability)) lines_.emplace_back("With this durability, a failover can lose acknowledged writes.");
+    if (durability == Durability::kQuorum && source_.replication.gate.value_or(AckGate()).mode == Durability::kAll)
+      lines_.emplace_back("Writes will wait for a majority of the replicas, and no longer for all.");
+  }
+
+  void add_weaker_placement() {
+    const uint32_t before = directory_.replication_factor(move_.source);
+    const uint32_t after = target_.replication_factor != 0 ? target_.replication_factor : before;
+    if (after < before)
+      lines_.push_back(fmt::format("The keys will keep only {} of their {} replicas.", after, before));
+    const TwoZones zones(directory_);
+    const sharding::ZoneQuotas was = zones.quotas(move_.source);
+    const sharding::ZoneQuotas is = zones.quotas(target_.leader_zones, after, target_.replication.write_quorum);
+    if (was.applies() && was.primary != is.primary) {
+      lines_.push_back(fmt::format("Zone {} will no longer be their primary zone.", was.primary));
+    } else if (was.is_synchronous && !is.is_synchronous) {
+      lines_.push_back(
+          fmt::format("Writes will no longer wait for zone {}, so its promotion can lose some.", is.standby));
+    }
   }
 
   void add_downsampling_rules() {

@@ -103,6 +103,14 @@ TEST_CASE("the lag of a range without a report grows, also through a split and a
   CHECK(lag.update(40, {{{}, "a", "z", {}}}).age == 24);
 }
 
+TEST_CASE("the standby is complete only up to the oldest report, and not at all if a lag is unknown", "[zones]") {
+  using Lag = ClusterStandbyLag::Lag;
+  ClusterStandbyLag lag;
+  CHECK(lag.update(20, {{{}, "a", "m", Lag{3, 19}}, {{}, "m", "z", {}}}).complete_before == 0);
+  CHECK(lag.update(30, {{{}, "a", "m", Lag{3, 29}}, {{}, "m", "z", Lag{0, 24}}}).complete_before == 24);
+  CHECK(lag.update(40, {{{}, "a", "m", {}}, {{}, "m", "z", Lag{0, 40}}}).complete_before == 26);
+}
+
 TEST_CASE("a health report carries the lag of the standby", "[zones]") {
   HealthReport report;
   report.standby = {{{0}, {3}, {9}}, 70'000};
