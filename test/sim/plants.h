@@ -165,6 +165,7 @@ inline std::vector<std::string_view> plants() {
           "key-move-trusts-incomplete-log",
           "key-move-switches-early",
           "key-move-reuses-versions",
+          "key-move-ignores-standby",
           "start-collects-live-table"};
 }
 inline bool set_plant(std::string_view name) {

@@ -40,6 +40,7 @@ void KeyMoveRanges::send(const CommandSpec& spec, KeyspaceId keyspace, RangeId r
               });
 }
 
+// NOLINTBEGIN(clang-analyzer-cplusplus.NewDeleteLeaks): the analyzer does not see that a std::function frees its target
 void KeyMoveRanges::send_all(const CommandSpec& spec, KeyspaceId keyspace, const std::vector<Write>& writes,
                              WriteDone done) {
   if (writes.empty()) return loop_.run_later(life_.guard([done = std::move(done)] { done({}); }));
@@ -72,6 +73,7 @@ void KeyMoveRanges::read(RangeId range, KeyMoveRead request, ReadDone done) {
          answer ? done(std::move(*answer)) : done(error_in(reply));
        });
 }
+// NOLINTEND(clang-analyzer-cplusplus.NewDeleteLeaks)
 
 void KeyMoveRanges::survey_source(std::function<void(Result<std::vector<RangeStatus>>)> done) {
   struct Survey {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/zones/two_zones.h"
@@ -229,7 +230,7 @@ KeyMoveRun::Step KeyMoveRun::delete_old_rows(const KeyMove& move) {
 bool KeyMoveRun::waits_for_standby(const KeyMove& move, Instant written_until) {
   standby_obstacle_.clear();
   const Instant needed = written_until + kLagReportDelay;
-  if (node_.standby_complete_before > needed) return false;
+  if (node_.standby_complete_before > needed || CAIRN_PLANTED("key-move-ignores-standby")) return false;
   const TwoZones zones(node_.directory);
   sharding::ZoneQuotas quotas = zones.quotas(move.target);
   if (!quotas.applies()) quotas = zones.quotas(move.source);

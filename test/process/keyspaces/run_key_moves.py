@@ -34,7 +34,8 @@ def begin(cluster, body, path="/v1/keyspaces"):
 
 
 def await_job(cluster, job, state="done", limit=600):
-    ended = wait_for(lambda: (one := call(cluster.asked, "GET", "/v1/jobs/%s?wait=5s" % job)[1])["state"] in ("done", "failed", "cancelled") and one, "the end of " + job, limit)
+    ended = wait_for(lambda: (one := call(cluster.asked, "GET", "/v1/jobs/%s?wait=5s" % job)[1])["state"] in ("done", "failed", "cancelled") and one,
+                     "the end of " + job, limit)
     expect(ended["state"] == state, str(ended))
     return ended
 

@@ -352,7 +352,13 @@ class ZonesLife {
 
   // The standby misses reshapes or is replaced, and has only begun to catch up when this returns.
   void outdate_standby() {
+    const bool moves_first = plan_.moves_keys && random().chance(0.4);
+    if (moves_first) {
+      begin_key_move();
+      pass(random().between(0, 6000) * kMillisecond);
+    }
     set_link(standby_, true);
+    if (plan_.moves_keys && !moves_first) begin_key_move();
     pass(random().chance(0.6) ? 8 * kSecond : kReplaceAfter + 8 * kSecond);
     set_link(standby_, false);
     // A standby that has lost its votes in the system range cannot be promoted until it has one again.
@@ -360,7 +366,7 @@ class ZonesLife {
       const auto knows = [&](SimMachine* machine) { return knows_standby_voter(machine); };
       return std::ranges::all_of(standby_, knows) ? "" : "the standby gets no vote in the system range";
     });
-    pass(random().between(0, 2000) * kMillisecond);
+    pass(random().between(0, plan_.moves_keys && random().chance(0.6) ? 500 : 2000) * kMillisecond);
   }
 
   // The standby's nodes lose the link one after another, so they know different parts of each log. Returns the time
@@ -375,9 +381,9 @@ class ZonesLife {
     }
     ledger_->tolerates_errors = true;
     Instant safe_before = now() - kSecond;
-    if (plan_.moves_keys) {
+    if (plan_.moves_keys && !plan_.outdates_standby) {
       begin_key_move();
-      pass(random().between(0, plan_.outdates_standby ? 3000 : 9000) * kMillisecond);
+      pass(random().between(0, 9000) * kMillisecond);
     }
     if (plan_.outdates_standby && !plan_.switches_in_disaster) outdate_standby();
     if (!cluster_.directory().with_orders().empty()) count("disaster during a reshape");
