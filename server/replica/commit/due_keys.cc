@@ -16,6 +16,7 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kKeepsDeletingFor = 600 * kSecond;
+constexpr Duration kReplaysFor = 60 * kSecond;  // A replica has applied its old log entries by then.
 constexpr Duration kRecheckAfter = kSecond;
 constexpr uint64_t kOverdueMs = 30'000;    // Compactions drop what has expired twice as long ago.
 constexpr uint64_t kSweptAfterMs = 5'000;  // A follower expects that its leader has deleted a due key by then.
@@ -81,12 +82,31 @@ void DueKeys::choose_expiry_method() {
 // jump has expired must be deleted through the log. Every replica keeps their rows for that, because it may have to
 // lead.
 void DueKeys::keep_expired_rows_after_jump() {
+  if (finds_jump_after_restart()) replica_.clock.note_jump(replica_.loop.now());
   const bool has_jumped = replica_.shape.members.size() > 1 &&
                           replica_.clock.has_jumped_forward_within(kKeepsDeletingFor, replica_.loop.now());
   const bool had_jumped = std::exchange(keeps_rows_after_jump_, has_jumped);
   if ((has_jumped || had_jumped) && !has_feed())
     replica_.tablet.keep_expired(has_jumped || replica_.retention.import != 0);
   if (has_jumped && !had_jumped) wait_for_end_of_jump();
+}
+
+// A replica forgets a jump when it restarts, but its files or its log still show it. Without a jump, an expired window
+// is dropped soon, and a range with expiring keys gets a new stamp with every beat.
+bool DueKeys::finds_jump_after_restart() {
+  const Instant now = replica_.loop.now();
+  const bool is_first_choice = first_choice_at_ == kNever;
+  if (is_first_choice) first_choice_at_ = now;
+  if (now > first_choice_at_ + kReplaysFor || keeps_rows_after_jump_) return false;
+  const uint64_t applied_ms = replica_.tablet.applied().time_ms;
+  const uint64_t usual_gap_ms = replica_.retention.beat_ms() + RangeClock::kFarAheadMs;
+  const bool skips_beats = applied_ms != 0 && replica_.clock.newest_ms() > applied_ms + usual_gap_ms;
+  if (!skips_beats && !is_first_choice) return false;
+  const auto shows_jump = [&](const storage::SstableInfo& table) {
+    return table.expiring != 0 && (skips_beats || table.max_expiry_ms + usual_gap_ms + 2 * kOverdueMs < applied_ms);
+  };
+  return (skips_beats && replica_.tablet.row_sum().expiring > 0) ||
+         std::ranges::any_of(replica_.tablet.tables(), shows_jump);
 }
 
 // An idle follower applies no entry, so nothing else would make it drop the rows that it has kept.

@@ -45,6 +45,7 @@ class DueKeys {
  private:
   bool needs_each_deletion() const;
   void keep_expired_rows_after_jump();
+  bool finds_jump_after_restart();
   void wait_for_end_of_jump();
   bool has_feed() const;
   bool is_leader() const;
@@ -58,6 +59,7 @@ class DueKeys {
   Instant keeps_due_until_ = 0;
   Instant deletes_each_until_ = 0;  // A leader does not return to time windows before this time.
   uint64_t window_backlog_ms_ = 0;
+  Instant first_choice_at_ = kNever;  // When the expiry method was first chosen.
   bool keeps_rows_after_jump_ = false;
 };
 

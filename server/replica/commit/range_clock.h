@@ -27,6 +27,7 @@ class RangeClock {
   // Another replica leads, so the time since the newest stamp was idle. Otherwise all replicas may have been down, and
   // may have started with clocks that are wrong. The first stamp as a leader then counts as a jump.
   void note_other_leader() { may_have_been_down_ = false; }
+  void note_jump(Instant now) { jumped_at_ = now; }
   // The range comes from a split or a merge of the one with this clock.
   void inherit_jumps(const RangeClock& parent) {
     may_have_been_down_ = may_have_been_down_ && parent.may_have_been_down_;

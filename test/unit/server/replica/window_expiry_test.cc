@@ -146,20 +146,27 @@ TEST_CASE_METHOD(WindowedKeysWithClock,
   check_key_count(0);
 }
 
-TEST_CASE_METHOD(WindowedKeysWithClock, "a new leader deletes the keys that a jump of all clocks has expired") {
-  const server::NodeOptions absent = follower().options;
-  HarnessNode &first = leader(), &second = follower(1);
-  server::NodeOptions former = first.options;
-  former.raft.election_timeout = 60 * kSecond;  // It returns as a follower.
-  std::erase(nodes, &follower());
+TEST_CASE_METHOD(WindowedKeysWithClock,
+                 "the keys that a jump of all clocks has expired are deleted although the leader restarts") {
+  // The restarted leader gets its range back only if it is the preferred one, which leads now.
+  HarnessNode* const stopped = GENERATE(false, true) ? &leader() : &follower();
+  const server::NodeOptions absent = stopped->options;
+  std::erase(nodes, stopped);
   h.stop(absent.addresses.peer);
   h.run_for(3 * kSecond);
+  HarnessNode &first = leader(), &second = follower();
+  server::NodeOptions former = first.options;
+  former.raft.election_timeout = 60 * kSecond;  // It loses the election.
   REQUIRE(run({"SELECT", "16"}) == "+OK\r\n");
   for (int i = 0; i < 3000; ++i) run({"SET", std::to_string(i), "value", "EX", "1000"});
   h.run_for(3 * kSecond);
   const uint64_t before_ms = h.machine.clock.wall_ms();
   ahead_ms = 3'600'000;
   REQUIRE(h.run_until([&] { return replica(second).tablet().applied().time_ms > before_ms + ahead_ms; }));
+  if (GENERATE(false, true)) {  // After its restart, the former leader finds the jump in its log or in its files.
+    replica(first).tablet().flush();
+    h.run_for(10 * kMillisecond);
+  }
   h.stop(former.addresses.peer);
   REQUIRE(replica(second).tablet().row_sum().rows > 0);
   h.run_for(5 * kSecond);
