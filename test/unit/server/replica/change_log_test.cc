@@ -23,10 +23,10 @@ std::string puts_of(std::initializer_list<std::string_view> keys) {
 }
 
 struct RecordedChanges {
-  explicit RecordedChanges(uint64_t bytes_max) : memory(std::make_shared<ChangeLogMemory>(budget, bytes_max)) {}
+  explicit RecordedChanges(uint64_t bytes_max) : memory(std::make_shared<ChangeLogMemory>(*budget, bytes_max)) {}
   std::shared_ptr<ChangeLog> make_log() { return std::make_shared<ChangeLog>(1, prefixes, memory); }
 
-  MemoryBudget budget{1U << 30U};
+  std::shared_ptr<MemoryBudget> budget = std::make_shared<MemoryBudget>(1U << 30U);
   const std::vector<std::string> prefixes{"page:"};
   std::shared_ptr<ChangeLogMemory> memory;
 };
