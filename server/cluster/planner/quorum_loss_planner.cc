@@ -91,7 +91,7 @@ class Rebuild {
         cluster.last_range = std::max({cluster.last_range, shape.id, shape.order.other});
         cluster.last_keyspace = std::max(cluster.last_keyspace, serial_of(shape.keyspace_id));
         last_generation_ = std::max(last_generation_, shape.generation);
-        if (state == HeldAs::kUseless || state == HeldAs::kRetained ||
+        if ((state != HeldAs::kFollows && state != HeldAs::kLeads) ||
             !directory_.keyspaces().contains(shape.keyspace_id))
           continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
@@ -293,7 +293,7 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
     const auto state = static_cast<HeldAs>(first & ~kHasAppliedIndex);
     const LogIndex applied{(first & kHasAppliedIndex) != 0 ? in.varint() : 0};
     auto shape = sharding::decode_range_descriptor(in.bytes());
-    if (!shape || state > HeldAs::kRetained) return std::nullopt;
+    if (!shape || state > HeldAs::kLearns) return std::nullopt;
     replicas.push_back({state, std::move(*shape), applied});
   }
   return replicas;

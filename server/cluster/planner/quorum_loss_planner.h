@@ -20,8 +20,9 @@ namespace cairn::server {
 class RangeChangeOrders;
 
 struct SurvivingReplica {
-  // kUseless: the replica is empty, is corrupt or has no vote. kRetained: it is only a copy; see RetainedCopies.
-  enum class State : uint8_t { kUseless, kFollows, kLeads, kRetained };
+  // kUseless: the replica is empty or corrupt. kRetained: it is only a copy; see RetainedCopies. kLearns: it knows of
+  // no vote, so its range cannot continue with it, but its rows are as good as a copy's.
+  enum class State : uint8_t { kUseless, kFollows, kLeads, kRetained, kLearns };
   State state = State::kUseless;
   // The range as this replica knows it. `members` are the voters, and `joining` are all other replicas.
   sharding::RangeDescriptor shape;

@@ -18,13 +18,18 @@ namespace cairn::server {
 namespace {
 constexpr Duration kTellSurvivorsEvery = 200 * kMillisecond;
 
-SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self) {
+SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self, uint32_t level) {
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
   SurvivingReplica survivor{State::kUseless, replica.shape()};
   // The operator accepts that acknowledged writes may be lost, so an uncertain replica is good enough.
   const bool has_lost_log = replica.core().suspect() && !replica.core().status().uncertain;
-  if (!replica.applier().sound() || has_lost_log || !configuration.is_voter(self)) return survivor;
+  if (!replica.applier().sound() || has_lost_log) return survivor;
+  if (!configuration.is_voter(self)) {
+    // The lost leader may have made it a voter already, and the other nodes may have dropped their copies for that.
+    if (level >= kRetainedCopiesLevel) survivor.state = State::kLearns;
+    return survivor;
+  }
   const bool has_all = replica.core().may_propose() && replica.applied() == replica.core().last_index();
   survivor.state = has_all || replica.leads() ? State::kLeads : State::kFollows;
   survivor.shape.members.clear();
@@ -143,7 +148,7 @@ void QuorumLossRecovery::tick(Instant now) {
       const bool newer = row != nullptr && row->serial >= replica->shape().serial;
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
     } else if (id != kSystemRange) {
-      replicas.push_back(describe_surviving_replica(*replica, state_.identity.node));
+      replicas.push_back(describe_surviving_replica(*replica, state_.identity.node, state_.level()));
       if (state_.level() < kRetainedCopiesLevel) continue;
       replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.
       // A removed replica stays only until its copy is made, so its range must not continue with it.

@@ -135,8 +135,8 @@ TEST_CASE("a recovery waits while the vote of a moving range passes between two 
   facts.given_up = &lost;
 
   QuorumLossPlanner planner;
-  planner.told(NodeId{4}, {{State::kUseless, moving}});  // It is still a learner.
-  planner.told(NodeId{1}, {{State::kUseless, moving}});  // A moment later, this node has handed its vote over.
+  planner.told(NodeId{4}, {{State::kLearns, moving}});
+  planner.told(NodeId{1}, {{State::kLearns, moving}});  // A moment later, this node has handed its vote over.
   CHECK(planner.plan_recovery_step(facts).events.empty());
 
   planner.told(NodeId{4}, {{State::kLeads, sharding::after_move(moving)}});
@@ -173,7 +173,7 @@ TEST_CASE("a recovery fills the slots between current ranges from the newest out
   tell(NodeId{1}, {{State::kLeads, range(1, 0, 199, 1), {7}}, {State::kRetained, range(2, 200, 999, 1), {5}}});
   tell(NodeId{2}, {{State::kLeads, range(9, 100, 299, 3), {20}},
                    {State::kRetained, range(1, 0, 199, 1), {6}},
-                   {State::kRetained, range(3, 500, 599, 2), {9}}});
+                   {State::kLearns, range(3, 500, 599, 2), {9}}});
   std::map<uint32_t, std::string> pieces;
   for (const auto& [id, row] : planner.plan_recovery_step(facts).ranges) {
     if (!row) continue;
