@@ -458,6 +458,8 @@ class ZonesLife {
   void judge_recovery(Instant safe_before) {
     judge_key_move();
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
+      // The target of a failed key move has never served a client.
+      if (plan_.moves_keys && cluster_.directory().find_range(range) == nullptr) continue;
       if (decision.text.contains("begins empty")) throw Violation(decision.text);
       if (decision.text.contains("outdated copy")) count("range from an outdated copy");
     }
