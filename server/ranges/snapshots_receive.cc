@@ -348,8 +348,9 @@ void Snapshots::installed(uint64_t key, const Result<void>& result) {
   if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
   const SnapshotBeginFrame& begin = incoming_.at(key).begin;
   if (Replica* replica = ranges_.find(begin.range)) {
-    replica->applier().end_install(true, begin.position, begin.configuration);
+    // The replica applies the entries behind the snapshot at once, so the node must first forget its older metadata.
     events_.on_snapshot_installed(*replica);
+    replica->applier().end_install(true, begin.position, begin.configuration);
   }
   metrics_.received.add_owned();
   end_incoming(key, "");
