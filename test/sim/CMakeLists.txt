@@ -79,6 +79,7 @@ cairn_seeds(zones 7 100 60 DEEP)
 cairn_lives(zones_behind_narrow_link 30 DEEP FLAGS --mode zones --seeds 2027101021..2027101061 --only nodes=2+2
   --only "incident=narrow link")
 cairn_lives(entries_behind_system_snapshot 2 DEEP FLAGS --mode moves --seeds 270104024)
+cairn_lives(promotion_during_blocked_split 2 DEEP FLAGS --mode zones --seeds 270105174)
 cairn_seeds(stays 7 66 45 DEEP)
 cairn_seeds(keyspaces 2 41 150 DEEP)
 cairn_seeds(feed 2 20 60 DEEP)

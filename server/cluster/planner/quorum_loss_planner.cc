@@ -357,7 +357,10 @@ bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) 
       const RangeDescriptor* row = directory.find_range(shape.id);
       if (!seen.insert(shape.id).second && row != nullptr && !row->joining.empty()) followed.insert(shape.id);
       if (state == HeldAs::kFollows) followed.insert(shape.id);
-      if (state == HeldAs::kLeads && shape.order.kind != sharding::RangeOrder::Kind::kSplit) led.insert(shape.id);
+      // Only an older node still splits a range after it has reported it.
+      const bool may_split =
+          shape.order.kind == sharding::RangeOrder::Kind::kSplit && directory.level() < kRetainedCopiesLevel;
+      if (state == HeldAs::kLeads && !may_split) led.insert(shape.id);
       if (state == HeldAs::kLeads) followed.insert(shape.id);
     }
   }

@@ -143,8 +143,10 @@ void ReplicaDriver::advance_and_report_range_change(Replica& replica) {
   if (!node_.directory_loaded || !node_.directory.with_orders().contains(replica.range())) return;
   const sharding::RangeDescriptor row = *node_.directory.find_range(replica.range());
   if (replica.convergent() && !store_.ranges().is_listed_in_descriptor(replica, row)) return;
-  // A recovery first decides which of the surviving replicas may stay.
-  if (!row.joining.empty() && has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory)) return;
+  // A recovery first decides which of the surviving replicas may stay, and relies on the bounds that they have
+  // reported.
+  const bool changes_report = !row.joining.empty() || row.order.kind == sharding::RangeOrder::Kind::kSplit;
+  if (changes_report && has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory)) return;
   replica.pursue(row);
   const std::pair order(row.id, row.serial);
   const bool carried_out =
