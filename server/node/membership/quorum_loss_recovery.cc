@@ -70,12 +70,14 @@ bool has_received_entries(const Replica& replica) {
   return replica.applier().sound() && replica.core().last_index().value != 0;
 }
 
-// A replica that has missed a split or a merge holds the range's keys under another id.
+// A replica that has missed a split or a merge holds the range's keys under another id. One that has split before the
+// metadata here knows of it is not enough, because the other half may be missing.
 bool holds_keys_of_range(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
   const Replica* own = data_plane.ranges().find(row.id);
-  if (own != nullptr && has_received_entries(*own)) return true;
+  if (own != nullptr && has_received_entries(*own) && own->shape().end_key >= row.end_key) return true;
   return std::ranges::any_of(data_plane.replicas(), [&](const auto& entry) {
-    return entry.first != kSystemRange && has_received_entries(*entry.second) && entry.second->shape().overlaps(row);
+    return entry.first != kSystemRange && entry.first != row.id && has_received_entries(*entry.second) &&
+           entry.second->shape().overlaps(row);
   });
 }
 }  // namespace
