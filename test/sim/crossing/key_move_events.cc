@@ -20,9 +20,11 @@ std::optional<Happening> run_key_move(const Scene& scene, const server::Keyspace
   };
   return Happening{[&cluster, request, reply] { *reply = cluster.ask(request); },
                    [reply, has_ended] { return (*reply)->starts_with('-') || has_ended(); },
-                   [&cluster, has_ended, afterwards] {
+                   [&cluster, has_ended, afterwards, flushes = scene.flushes] {
                      if (!has_ended()) return;  // A command has made an index or a keyspace first.
                      const server::KeyMoves::Ended job = cluster.directory().key_moves().ended.back();
+                     // Each flush makes the copy begin again, and the job gives up after some attempts.
+                     if (flushes && job.reason.starts_with("the copy had to begin")) return;
                      if (job.outcome != server::KeyMove::Outcome::kDone)
                        throw Violation(job.description + " fails without a fault: " + job.reason);
                      afterwards();

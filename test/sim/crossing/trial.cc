@@ -282,7 +282,8 @@ bool Trial::watch(Line& line, const Commands& unit, const Manner& manner) {
   const std::string& key = watch.front().words().back();
   const Command swap({"SWAPDB", std::to_string(stage_.number()), std::to_string(Stage::kSpareDatabase)});
   const bool swaps = stage_.has_databases() && !stage_.stranger_has_rule() && !stage_.indexed() &&
-                     !meanwhile_->has(Meanwhile::kAddsKeys) && stage_.random().chance(0.5);
+                     !meanwhile_->has(Meanwhile::kAddsKeys) && stage_.random().chance(0.5) &&
+                     !choices_.is(kMeanwhile, "prefix move");
   Line other{stage_.connect(selected_), stage_.connect_plain(stage_.plain_number())};
   const Allowance allowed = allowance();
   judge_.allow({.doubt = allowed.doubt, .anything = allowed.anything});
@@ -434,6 +435,8 @@ void Trial::run(bool with_feed) {
       if (!enter(line, selected_, i == 0 && choices_.is(kDoor, "loading node"))) continue;
       cluster.settle();
       blocked.add(*waiting[i], fmt::format("{}wait{}", key_, i), usual, std::move(line));
+      // XREADGROUP creates its consumer before it blocks, and a subscriber must not hear of that on only one cluster.
+      if (waiting[i]->name == "XREADGROUP" && choices_.is(kListener, "subscriber")) cluster.run_for(100 * kMillisecond);
     }
     if (!choices_.is(kListener, "nobody")) listeners.emplace(stage_, choices_.is(kListener, "subscriber"));
     happening = meanwhile_->prepare(
