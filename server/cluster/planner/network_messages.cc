@@ -92,8 +92,18 @@ void add_message_if_node_faulty(const HealthView& view, const HealthView::Node& 
 }
 
 void add_faulty_link_messages(const HealthView& view, std::vector<HealthMessage>& messages) {
+  // If this node cannot reach one end of a slow link between two others, that end is the likely cause. It has its own
+  // message, and naming the link would blame the other end too.
+  auto links = view.faulty_links;
+  std::erase_if(links, [&](const auto& entry) {
+    const auto is_unreached = [&](NodeId end) {
+      return view.find_node(end) != nullptr && !view.find_node(end)->reachable;
+    };
+    const auto [a, b] = entry.first;
+    return entry.second == Ailment::kSlow && a != view.self && b != view.self && (is_unreached(a) || is_unreached(b));
+  });
   size_t told = 0;
-  for (const auto& [link, ailment] : view.faulty_links) {
+  for (const auto& [link, ailment] : links) {
     if (told++ == kLinksToldMax) break;
     const bool slow = ailment == Ailment::kSlow;
     const HealthView::Node* other = link.first == view.self    ? view.find_node(link.second)
@@ -102,8 +112,8 @@ void add_faulty_link_messages(const HealthView& view, std::vector<HealthMessage>
     std::string text = fmt::format("the link between {} and {} is {}{}", view.describe_node(link.first),
                                    view.describe_node(link.second), slow ? "slow or loses packets" : "broken",
                                    slow || other == nullptr ? "" : describe_contact_failure(other->contact));
-    if (told == kLinksToldMax && view.faulty_links.size() > told)
-      text += fmt::format("; {} more links are faulty", view.faulty_links.size() - told);
+    if (told == kLinksToldMax && links.size() > told)
+      text += fmt::format("; {} more links are faulty", links.size() - told);
     messages.push_back({slow ? "link_slow" : "link_broken",
                         false,
                         std::move(text),
