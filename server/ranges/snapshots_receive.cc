@@ -348,9 +348,12 @@ void Snapshots::installed(uint64_t key, const Result<void>& result) {
   if (!result) return storage_.env().fatal(with_context(result.error(), "installing a snapshot"));
   const SnapshotBeginFrame& begin = incoming_.at(key).begin;
   if (Replica* replica = ranges_.find(begin.range)) {
-    // The replica applies the entries behind the snapshot at once, so the node must first forget its older metadata.
-    events_.on_snapshot_installed(*replica);
+    // The system range applies the entries behind the snapshot at once, so the node must first forget its older
+    // metadata. The other ranges must first read their new bounds.
+    const bool is_system = begin.range == kSystemRange;
+    if (is_system) events_.on_snapshot_installed(*replica);
     replica->applier().end_install(true, begin.position, begin.configuration);
+    if (!is_system) events_.on_snapshot_installed(*replica);
   }
   metrics_.received.add_owned();
   end_incoming(key, "");
