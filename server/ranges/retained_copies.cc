@@ -96,11 +96,13 @@ bool RetainedCopies::is_needed(const sharding::RangeDescriptor& shape, std::stri
   const Directory& directory = node_.directory;
   const NodeId self = node_.identity.node;
   const std::string& zone = node_.options.zone;
-  if (zone.empty() || directory.deleted(shape.keyspace_id)) return false;
+  if (directory.deleted(shape.keyspace_id)) return false;
+  // A node without a zone is never a standby, so it makes a copy only when a recovery asks for one.
+  const bool keeps_in_advance = !zone.empty() || departing == nullptr;
   const TwoZones zones(directory);
   const auto* span = directory.range_map().span_at_start(shape);
   // After a restart, the metadata may be too old to know the range, its split, or that it has a standby zone.
-  if (span == nullptr) return true;
+  if (span == nullptr) return keeps_in_advance;
   while (span != nullptr && directory.find_range(span->range)->overlaps(shape)) {
     const sharding::RangeDescriptor& row = *directory.find_range(span->range);
     const ReplicaId listed = row.replica_on(self);
@@ -109,9 +111,8 @@ bool RetainedCopies::is_needed(const sharding::RangeDescriptor& shape, std::stri
     const Replica* own = ranges_.find(row.id);
     const bool has_successor = own != nullptr && own != departing && own->applier().sound() &&
                                own->core().configuration().is_voter(self) && own->shape().end_key >= row.end_key;
-    if (row.end_key > from_key && !has_successor &&
-        (is_outdated || is_source_of(row) || zone_depends_on_node(zones, row, self, zone)))
-      return true;
+    const bool may_be_asked_for = keeps_in_advance && (is_outdated || zone_depends_on_node(zones, row, self, zone));
+    if (row.end_key > from_key && !has_successor && (is_source_of(row) || may_be_asked_for)) return true;
     span = directory.range_map().span_behind(row);
   }
   return false;

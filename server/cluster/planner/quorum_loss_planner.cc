@@ -200,9 +200,7 @@ class Rebuild {
   // Returns the replicas and retained copies that have keys of the gap, the newest first.
   std::vector<Source> outdated_rows_of(const RangeDescriptor& gap) const {
     std::vector<Source> sources;
-    if (directory_.level() < kRetainedCopiesLevel || !TwoZones(directory_).quotas(gap.keyspace_id).applies() ||
-        consensus::is_convergent(gap.keyspace_id))
-      return sources;
+    if (directory_.level() < kRetainedCopiesLevel || consensus::is_convergent(gap.keyspace_id)) return sources;
     for (const auto& [node, replicas] : held_) {
       for (const SurvivingReplica& replica : replicas) {
         if (replica.state != HeldAs::kUseless && replica.shape.overlaps(gap)) sources.emplace_back(node, &replica);
