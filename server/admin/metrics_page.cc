@@ -377,8 +377,7 @@ void add_data_plane(MetricsText& page, const NodeAdmin& node) {
   const DataPlaneFacts facts = node.data_plane_facts();
   add_sessions(page, facts);
   add_convergent(page, facts);
-  page.gauge("cairn_retained_copy_bytes",
-             "Bytes of the outdated copies that a standby keeps until it has new replicas.",
+  page.gauge("cairn_retained_copy_bytes", "Bytes of the outdated copies that this node keeps for a recovery.",
              number(facts.retained_copy_bytes));
   add_log(page, facts);
   add_consensus(page, facts);

@@ -9,6 +9,7 @@
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_families.h"
 #include "server/commands/rows/row_format.h"
+#include "server/ranges/retained_copies.h"
 #include "server/replica/commit/change_log.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -139,6 +140,8 @@ void RangeStore::stop_all_replicas() {
 void RangeStore::notify_replicas_of_liveness(NodeId peer, bool newly_connected) {
   ranges_.stir();
   convergent_.on_peer_liveness_changed(peer, newly_connected);
+  // A copy may have been retained only because its range had no quorum.
+  if (!ranges_.retained_copies().all().empty()) ranges_.rebuild_map_and_reconcile_later();
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 

@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "consensus/quorum_rule.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/index/index_rows.h"
@@ -67,6 +68,13 @@ bool zone_depends_on_node(const TwoZones& zones, const sharding::RangeDescriptor
       std::ranges::count_if(row.members, [&](const auto& member) { return zones.is_in(member.first, zone); }));
   return row.replica_on(node).value != 0 ? 2 * in_zone <= row.members.size() : in_zone == 0;
 }
+
+// Without a quorum, the range cannot send its rows again, and the operator may have to give its other replicas up.
+bool reaches_quorum_of(const NodeState& node, const sharding::RangeDescriptor& row) {
+  const auto reached =
+      std::ranges::count_if(row.members, [&](const auto& member) { return node.reaches(member.first); });
+  return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
+}
 }  // namespace
 
 bool RetainedCopies::is_source_of(const sharding::RangeDescriptor& row) const {
@@ -97,7 +105,7 @@ bool RetainedCopies::is_needed(const sharding::RangeDescriptor& shape, std::stri
   const NodeId self = node_.identity.node;
   const std::string& zone = node_.options.zone;
   if (directory.deleted(shape.keyspace_id)) return false;
-  // A node without a zone is never a standby, so it makes a copy only when a recovery asks for one.
+  // A node without a zone is never a standby, so it makes a copy only for a recovery that may come, or has begun.
   const bool keeps_in_advance = !zone.empty() || departing == nullptr;
   const TwoZones zones(directory);
   const auto* span = directory.range_map().span_at_start(shape);
@@ -111,8 +119,9 @@ bool RetainedCopies::is_needed(const sharding::RangeDescriptor& shape, std::stri
     const Replica* own = ranges_.find(row.id);
     const bool has_successor = own != nullptr && own != departing && own->applier().sound() &&
                                own->core().configuration().is_voter(self) && own->shape().end_key >= row.end_key;
-    const bool may_be_asked_for = keeps_in_advance && (is_outdated || zone_depends_on_node(zones, row, self, zone));
-    if (row.end_key > from_key && !has_successor && (is_source_of(row) || may_be_asked_for)) return true;
+    const bool is_for_recovery = is_source_of(row) || !reaches_quorum_of(node_, row);
+    const bool is_for_zone = keeps_in_advance && (is_outdated || zone_depends_on_node(zones, row, self, zone));
+    if (row.end_key > from_key && !has_successor && (is_for_recovery || is_for_zone)) return true;
     span = directory.range_map().span_behind(row);
   }
   return false;
@@ -153,7 +162,7 @@ void RetainedCopies::install_copy(RangeId tablet, const sharding::RangeDescripto
   auto finish = loop_.unless_stopped([this, tablet, shape](const Result<void>& result) {
     if (result)
       loop_.note(LogLevel::kInfo, shape.id,
-                 fmt::format("a copy of {} is retained until this zone has newer ones", sharding::bounds_text(shape)));
+                 fmt::format("a copy of {} is retained for a recovery", sharding::bounds_text(shape)));
     if (!result) (void)storage_.store().drop(tablet);  // Each attempt begins with a new tablet.
     finish_step({tablet, shape.id}, result);
   });

@@ -1,8 +1,9 @@
-// Keeps the outdated rows of a replica while they are all that its zone has of some keys, and turns them into a range
-// if a recovery finds nothing newer (docs/operating/two-data-centers.md).
+// Keeps the outdated rows of a replica while they are all that a standby zone has of some keys, or while the range of
+// these keys has no quorum. Turns them into a range if a recovery finds nothing newer
+// (docs/operating/two-data-centers.md).
 //
 // A replica gives up rows before their successor is there in two ways. A snapshot from after a split narrows it, while
-// the other half still awaits its own snapshot. Or it is removed, because its zone was silent for too long. In both
+// the other half still awaits its own snapshot. Or it is removed, because its node was silent for too long. In both
 // cases its files are first linked into a *retained copy*: a tablet without a replica or a log, which serves nothing.
 #pragma once
 

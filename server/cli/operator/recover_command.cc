@@ -93,10 +93,15 @@ Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorC
   for (size_t i = 0; i < plan.at("repeat_at").size(); ++i) {
     const auto address = plan.at("repeat_at").at(i).get<std::string>();
     // A node of an older version names only addresses, and does not pass requests on.
-    const AdminClient other = plan.contains("repeat_on")
-                                  ? call.client.through(plan.at("repeat_on").at(i).get<uint64_t>(), address)
-                                  : call.client.at(address);
-    const Result<json> there = other.get("/v1/cluster");
+    AdminClient other = plan.contains("repeat_on")
+                            ? call.client.through(plan.at("repeat_on").at(i).get<uint64_t>(), address)
+                            : call.client.at(address);
+    Result<json> there = other.get("/v1/cluster");
+    // A node that has restarted without a leader may know a survivor only from log entries that it has not applied.
+    if (!there && there.error().code == ErrorCode::kNotFound) {
+      other = call.client.at(address);
+      there = other.get("/v1/cluster");
+    }
     if (!there) return unreached(there.error().message);
     const auto id = there->at("node").get<uint64_t>();
     if (there->at("id") != cluster.at("id") || std::ranges::count(survivors, id, &ClusterMember::id) > 0)

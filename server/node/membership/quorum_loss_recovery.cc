@@ -72,13 +72,14 @@ bool has_received_entries(const Replica& replica) {
 
 // A replica that has missed a split or a merge holds the range's keys under another id. One that has split before the
 // metadata here knows of it is not enough, because the other half may be missing.
-bool holds_keys_of_range(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
-  const Replica* own = data_plane.ranges().find(row.id);
-  if (own != nullptr && has_received_entries(*own) && own->shape().end_key >= row.end_key) return true;
-  return std::ranges::any_of(data_plane.replicas(), [&](const auto& entry) {
-    return entry.first != kSystemRange && entry.first != row.id && has_received_entries(*entry.second) &&
-           entry.second->shape().overlaps(row);
-  });
+Replica* find_replica_with_keys_of(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
+  Replica* own = data_plane.ranges().find(row.id);
+  if (own != nullptr && has_received_entries(*own) && own->shape().end_key >= row.end_key) return own;
+  for (const auto& [id, replica] : data_plane.replicas()) {
+    if (id != kSystemRange && id != row.id && has_received_entries(*replica) && replica->shape().overlaps(row))
+      return replica.get();
+  }
+  return nullptr;
 }
 }  // namespace
 
@@ -106,8 +107,12 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
     if (row == nullptr || consensus::is_convergent(row->keyspace_id)) continue;
     const NodeId self = state_.identity.node;
     const bool is_listed = std::erase(loss.survivors, self) != 0;
-    const bool has_replica = is_listed && holds_keys_of_range(data_plane_, *row);
+    Replica* replica = find_replica_with_keys_of(data_plane_, *row);
+    const bool has_replica = is_listed && replica != nullptr;
     if (!has_replica) loss.outdated_copy_ms = data_plane_.ranges().retained_copies().complete_until_ms(*row);
+    // The rows of a learner, or of a replica that has yet to be removed, serve as such a copy.
+    if (!is_listed && replica != nullptr && facts.directory->level() >= kRetainedCopiesLevel)
+      loss.outdated_copy_ms = replica->tablet().applied().time_ms;
     if (has_replica || loss.outdated_copy_ms)
       loss.survivors.insert(std::ranges::upper_bound(loss.survivors, self), self);
   }

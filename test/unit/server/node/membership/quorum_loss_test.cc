@@ -9,91 +9,101 @@ namespace cairn::server {
 namespace {
 using test::HarnessNode;
 
-// Five nodes without a standby zone. The range of "key" has three replicas, and its last replica is about to move.
-class MovingRange : public test::TestCluster {
- protected:
-  explicit MovingRange(bool has_zones)
+// Five nodes without a standby zone. The range of "key" has three replicas.
+class FiveNodes : public test::TestCluster {
+ public:
+  explicit FiveNodes(bool has_zones)
       : TestCluster({.nodes = 5}, [has_zones](size_t index, NodeOptions& options) {
           if (has_zones) options.zone = "zone" + std::to_string(index);
         }) {
     REQUIRE(ask(*nodes[0], {"SET", "key", "value"}) == "+OK\r\n");
     range = range_of("key");
-    HarnessNode* leader = &leader_of("key");
-    staying.push_back(leader);
+    leader = &leader_of("key");
     for (HarnessNode* node : nodes) {
-      if (!node->node->replicas().contains(range)) {
+      if (node == leader) continue;
+      if (!has_replica(*node)) {
         joining = node;
-      } else if (node != leader && staying.size() < 2) {
-        staying.push_back(node);
-      } else if (node != leader) {
-        leaving = node;
+      } else {
+        (staying == nullptr ? staying : leaving) = node;
       }
     }
+    joining_id = id_of(*joining);
+    leaving_id = id_of(*leaving);
   }
 
   static NodeId id_of(const HarnessNode& node) { return node.node->identity().node; }
-  bool knows_as_voter(const HarnessNode& node, NodeId voter) const {
-    return node.node->replicas().at(range)->core().configuration().is_voter(voter);
+  static bool has_copies(const HarnessNode& node) {
+    return !node.node->data_plane().ranges().retained_copies().all().empty();
+  }
+  bool has_replica(const HarnessNode& node) const { return node.node->replicas().contains(range); }
+  bool knows_new_voter(const HarnessNode& node) const {
+    return node.node->replicas().at(range)->core().configuration().is_voter(joining_id);
   }
 
-  // The new replica has all rows, but its node dies before it learns that it votes. The move ends without it.
-  void finish_move_without_new_voter() {
-    const NodeId voter = id_of(*joining);
+  void order(const Request& request) {
+    leader->node->admin().submit_operator_request(request, false, [](const std::string&) {});
+  }
+  void order_move() { order({.kind = Request::Kind::kMove, .range = range, .node = joining_id, .from = leaving_id}); }
+
+  // The new replica has all rows, but its node dies before it learns that it votes.
+  void move_until_promotion() {
     h.distances[joining->options.addresses.peer] = 5 * kMillisecond;
-    first_running().admin().submit_operator_request(
-        {.kind = Request::Kind::kMove, .range = range, .node = voter, .from = id_of(*leaving)}, false,
-        [](const std::string&) {});
-    wait([&] { return knows_as_voter(*staying[0], voter); }, "the promotion of the learner");
-    REQUIRE_FALSE(knows_as_voter(*joining, voter));
+    order_move();
+    wait([&] { return knows_new_voter(*leader); }, "the promotion of the learner");
+    REQUIRE_FALSE(knows_new_voter(*joining));
     stop(*joining);
-    wait([&] { return !leaving->node->replicas().contains(range); }, "the end of the move");
+  }
+
+  // The key goes into the right half of a split, and the left half moves away from a node that has missed both.
+  void split_and_move_behind_back_of_leaving_node() {
+    const auto is_settled = [&] { return leader->node->directory().with_orders().empty(); };
+    h.run_for(kSecond);
+    stop(*leaving);
+    order({.kind = Request::Kind::kSplit, .range = range, .slot = sharding::key_slot("key")});
+    wait([&] { return range_of("key") != range && is_settled(); }, "the split");
+    h.run_for(3 * kSecond);
+    order_move();
+    wait([&] { return has_replica(*joining) && is_settled(); }, "the move");
     h.run_for(kSecond);
   }
 
-  std::set<NodeId> lose_other_voters() {
-    std::set<NodeId> lost;
-    for (HarnessNode* node : staying) {
+  void lose(std::initializer_list<HarnessNode*> gone) {
+    for (HarnessNode* node : gone) {
       lost.insert(id_of(*node));
       stop(*node);
     }
-    return lost;
   }
 
-  std::vector<NodeId> survivors_in_plan(const std::set<NodeId>& lost) {
-    const auto plan = [&] { return joining->node->admin().assess_loss_of_nodes(lost, {}); };
+  RangeLoss plan_of(const HarnessNode& node) {
+    const auto plan = [&] { return node.node->admin().assess_loss_of_nodes(lost, {}); };
     h.run_for(5 * kSecond);
-    wait([&] { return bool(plan()); }, "a plan");
+    wait([&] { return plan().has_value(); }, "a plan");
     const Losses losses = *plan();
-    const auto loss = std::ranges::find(losses.ranges, range, &RangeLoss::range);
+    const auto loss = std::ranges::find(losses.ranges, range_of("key"), &RangeLoss::range);
     REQUIRE(loss != losses.ranges.end());
-    return loss->survivors;
+    return *loss;
   }
 
-  void recover(const std::set<NodeId>& lost) {
+  void recover() {
     for (auto& [address, node] : h.nodes) REQUIRE(node.node->admin().declare_nodes_lost(lost));
     wait([&] { return !has_unrecorded_lost_nodes(lost, joining->node->directory()); }, "the recovery", 60 * kSecond);
   }
 
-  RangeId range;
-  std::vector<HarnessNode*> staying;  // The first one leads.
-  HarnessNode* leaving = nullptr;
-  HarnessNode* joining = nullptr;
-};
-
-struct NewVoterSurvivesAlone : MovingRange {
-  NewVoterSurvivesAlone(bool has_zones, std::optional<Duration> restart_after) : MovingRange(has_zones) {
-    finish_move_without_new_voter();
-    const std::set<NodeId> lost = lose_other_voters();
-    start(*joining);
-    h.run_for(kSecond);
-    CHECK(survivors_in_plan(lost) == std::vector{id_of(*joining)});
-    recover(lost);
-    if (restart_after) {
-      h.run_for(*restart_after);
-      restart(*joining);
+  void expect_key_and_no_copies() {
+    wait([&] { return find_leader(range_of("key")) != nullptr && all_ready(); }, "a leader");
+    for (auto& [address, node] : h.nodes) {
+      CHECK(ask(node, {"GET", "key"}) == test::bulk("value"));
+      wait([&] { return !has_copies(node); }, "the removal of the copies");
     }
-    wait([&] { return find_leader(range_of("key")) != nullptr; }, "a leader");
   }
+
+  RangeId range;
+  HarnessNode* leader = nullptr;
+  HarnessNode* staying = nullptr;
+  HarnessNode* leaving = nullptr;  // Its replica moves to `joining`.
+  HarnessNode* joining = nullptr;
+  NodeId leaving_id, joining_id;
+  std::set<NodeId> lost;
 };
 }  // namespace
 
@@ -101,12 +111,49 @@ TEST_CASE("a recovery keeps the rows of a new voter that still believes that it 
   const bool has_zones = GENERATE(false, true);
   const auto restart_after = GENERATE(as<std::optional<Duration>>(), std::nullopt, 0, kMillisecond, 100 * kMillisecond);
   CAPTURE(has_zones, restart_after.value_or(kNever));
-  NewVoterSurvivesAlone cluster(has_zones, restart_after);
-  cluster.wait_until_ready();
-  for (auto& [address, node] : cluster.h.nodes) {
-    CHECK(cluster.ask(node, {"GET", "key"}) == test::bulk("value"));
-    cluster.wait([&] { return node.node->data_plane().ranges().retained_copies().all().empty(); }, "no copy is left");
+  FiveNodes cluster(has_zones);
+  cluster.move_until_promotion();
+  cluster.wait([&] { return !cluster.has_replica(*cluster.leaving); }, "the end of the move");
+  cluster.h.run_for(kSecond);
+  cluster.lose({cluster.leader, cluster.staying});
+  cluster.start(*cluster.joining);
+  CHECK(cluster.plan_of(*cluster.joining).survivors == std::vector{cluster.joining_id});
+  cluster.recover();
+  if (restart_after) {
+    cluster.h.run_for(*restart_after);
+    cluster.restart(*cluster.joining);
   }
+  cluster.expect_key_and_no_copies();
+}
+
+TEST_CASE("the plan of a recovery names a learner as an outdated copy if all voters are lost during its move") {
+  FiveNodes cluster(false);
+  cluster.move_until_promotion();
+  cluster.lose({cluster.leader, cluster.staying, cluster.leaving});
+  cluster.start(*cluster.joining);
+  const RangeLoss loss = cluster.plan_of(*cluster.joining);
+  CHECK(loss.survivors == std::vector{cluster.joining_id});
+  CHECK(loss.outdated_copy_ms > 0U);
+  cluster.recover();
+  cluster.expect_key_and_no_copies();
+}
+
+TEST_CASE("a removed replica leaves a copy while a range that was split from it has no quorum") {
+  FiveNodes cluster(GENERATE(false, true));
+  cluster.split_and_move_behind_back_of_leaving_node();
+  cluster.lose({cluster.leader, cluster.staying});
+  cluster.start(*cluster.leaving);
+  cluster.wait([&] { return !cluster.has_replica(*cluster.leaving); }, "the removal of the replica");
+  CHECK(FiveNodes::has_copies(*cluster.leaving));
+  SECTION("a recovery continues with the copy") {
+    CHECK(cluster.plan_of(*cluster.leaving).survivors == std::vector{cluster.leaving_id});
+    cluster.recover();
+  }
+  SECTION("the copy is removed when the quorum is back") {
+    cluster.start(*cluster.leader);
+    cluster.start(*cluster.staying);
+  }
+  cluster.expect_key_and_no_copies();
 }
 
 }  // namespace cairn::server
