@@ -30,6 +30,14 @@ def level_of(node):
         return next((int(line.split()[1]) for line in identity if line.startswith("level ")), 2)
 
 
+def level_of_release(workspace):
+    """Starts the release without settings, because it may not know those that a check needs."""
+    os.mkdir(folder := os.path.join(workspace.path, "plain"))
+    plain = Cluster(folder, binary=RELEASED).start()
+    plain.kill()
+    return level_of(plain.nodes[0])
+
+
 def has_level(node):
     return level_of(node) == LEVEL
 
@@ -219,10 +227,7 @@ def one_range(workspace):
 
 def frozen_ranges(workspace):
     """The released build stops between the freeze of two ranges and their merge, and this build goes on."""
-    os.mkdir(folder := os.path.join(workspace.path, "plain"))
-    plain = Cluster(folder, binary=RELEASED).start()
-    plain.kill()
-    if level_of(plain.nodes[0]) < 4:  # That release merges no ranges, and may not know `cluster.balance`.
+    if level_of_release(workspace) < 4:  # That release merges no ranges.
         return
     cluster = Cluster(workspace.path, settings={"cluster.ranges": 2, "cluster.balance": False}, binary=RELEASED).start()
     keys = ["key%d" % i for i in range(100)]
@@ -401,9 +406,9 @@ def values_changed_in_place(workspace):
 
 def transfers(workspace):
     """Transactions across ranges continue through the upgrade, and begin to be forwarded when the level rises."""
-    cluster = Cluster(workspace.path, settings={"cluster.ranges": 6, "cluster.rebalancing": "fixed"}, binary=RELEASED).start()
-    if level_of(cluster.nodes[0]) < 27:  # This covers the releases from d58c835 on.
+    if level_of_release(workspace) < 27:  # This covers the releases from d58c835 on.
         return
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 6, "cluster.rebalancing": "fixed"}, binary=RELEASED).start()
     bank = Bank(cluster.ports())
     for node in cluster.nodes:
         bank.await_transfers()
