@@ -282,7 +282,13 @@ def moves_keys(workspace):
             look_at(browser, workspace, job, "#keyspace-effects p")
             expect(job not in [one["id"] for one in get(node, "/v1/jobs?all=true")], "the job has begun without confirmation")
             browser.click("#keyspace-yes")
-            wait_for(lambda: get(node, "/v1/jobs/" + job)["state"] == "done", "the end of " + job)
+            wait_for(lambda: has_ended(job), "the end of " + job)
+
+        def has_ended(job):
+            """The console counts the keys of each keyspace with a number, so a temporary keyspace must have none."""
+            numbers = [keyspace["number"] for keyspace in get(node, "/v1/keyspaces") if keyspace["number"] is not None]
+            expect(len(numbers) == len(set(numbers)), "two keyspaces have one number: %s" % numbers)
+            return get(node, "/v1/jobs/" + job)["state"] == "done"
         client("SET", "page:1", "html")
         browser.click("#new-keyspace")
         for name, value in (("name", "pages"), ("prefixes", "page:"), ("move_keys", "true")):

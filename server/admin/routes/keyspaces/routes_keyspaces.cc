@@ -17,6 +17,7 @@
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/key_move.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/status/write_blocks.h"
@@ -82,13 +83,22 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
            {{"algorithm", storage::to_string(facts.compression)}, {"origin", origin(facts.chosen.compression)}}}};
 }
 
+// The target of a conversion has the number of its source, but clients cannot select it before the switch.
+KeyspaceFacts facts_for_clients(const NodeAdmin& node, KeyspaceId id) {
+  KeyspaceFacts facts = node.keyspace(id);
+  const KeyMoves& moves = node.directory().key_moves();
+  if (moves.is_unfinished(id) && moves.running->is_conversion()) facts.chosen.number = 0;
+  return facts;
+}
+
 AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsigned status = 200) {
   if (name == "system") return json_reply(keyspace_facts_json(name, node.system_keyspace()));
   const auto id = node.directory().keyspace_named(name);
   if (!id) return no_keyspace("name").reply();
   const std::vector<WriteBlock> blocks = node.write_blocks();
-  return json_reply(keyspace_facts_json(name, node.keyspace(*id), feed_json(node, *id), write_block_of(blocks, *id)),
-                    status);
+  return json_reply(
+      keyspace_facts_json(name, facts_for_clients(node, *id), feed_json(node, *id), write_block_of(blocks, *id)),
+      status);
 }
 
 AdminReply conflict_reply(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
@@ -506,7 +516,7 @@ json keyspaces_json(const NodeAdmin& node) {
   json list = json::array();
   for (const KeyspaceId id : ids)
     list.push_back(keyspace_facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name,
-                                       node.keyspace(id), feed_json(node, id), write_block_of(blocks, id)));
+                                       facts_for_clients(node, id), feed_json(node, id), write_block_of(blocks, id)));
   return list;
 }
 
