@@ -255,7 +255,9 @@ void SharedLogImpl::work_ahead() {
   } else if (wanted_bytes_ != 0 || (!prepared_ && (half_full || lacks_stamps))) {
     usual_bytes_ = next_segment_bytes(options_, live_bytes(), free_bytes_for_segments());
     spares_max_ = options_.recycled_segments_max;
-    prepare(std::max({wanted_bytes_, usual_bytes_, lacks_stamps ? options_.first_segment_bytes : 0}));
+    const uint64_t bytes = std::max({wanted_bytes_, usual_bytes_, lacks_stamps ? options_.first_segment_bytes : 0});
+    // On a full disk, a batch would wait forever for the space of segments that are too small to be recycled for it.
+    no_space_&& may_remove && !fits_again(dead_.front().file_bytes, bytes) ? remove_dead() : prepare(bytes);
   } else if (may_remove && (dead_.size() > spares_max_ || !fits_again(dead_.front().file_bytes, usual_bytes_))) {
     remove_dead();
   }
@@ -305,13 +307,15 @@ void SharedLogImpl::give_back() {
   shorten();
 }
 
-// A batch without records. A segment may go once a batch behind its end is durable, and in a quiet log none would come.
+// Writes a batch without records. A segment may go once a batch behind its end is durable, and in a quiet log none
+// would come. The empty batch overtakes one that finds no space, because that one may need the space of the segment.
 void SharedLogImpl::vouch() {
   if (in_flight_) return;
-  if (!sealed_.empty() || (filling_ && !filling_->empty())) return flush();
+  const bool may_overtake = wanted_bytes_ != 0 && no_space_ && write_at_ + kLogAlign <= segments_.back().file_bytes;
+  if (!may_overtake && (!sealed_.empty() || (filling_ && !filling_->empty()))) return flush();
   if (dead_.empty() || dead_.front().named_by <= durable_batch_) return;
-  sealed_.push_back(std::make_unique<BatchBuffer>());
-  sealed_.back()->end = end_;
+  sealed_.push_front(std::make_unique<BatchBuffer>());
+  sealed_.front()->end = durable_;
   pump();
 }
 
@@ -355,22 +359,29 @@ void SharedLogImpl::prepared(Result<PreparedSegment> result) {
   pump();
 }
 
+// If the segment was prepared last and then passed over, the inventory still names it. So the inventory is written
+// first, or a start would take the removal for a loss.
 void SharedLogImpl::remove_dead() {
   const uint64_t sequence = dead_.front().sequence;
   dead_.pop_front();
   job_.runs = true;
-  env_.background->submit(JobPriority::kLow,
-                          [fs = env_.fs, dir = dir_, sequence, loop = env_.loop, weak = std::weak_ptr(self_)] {
-                            // A file that stays is found and removed by the next recovery.
-                            if (fs->remove(join_path(dir, segment_name(sequence)))) (void)fs->sync_dir(dir);
-                            loop->post([weak] {
-                              if (const auto self = weak.lock()) {
-                                (*self)->job_.runs = false;
-                                (*self)->work_ahead();
-                              }
-                            });
-                            return false;
-                          });
+  const std::string inventory_path = !prepared_ && sequence > current() ? env_.inventory : "";
+  const SegmentInventory inventory{durable_batch_, current(), 0};
+  auto remove = [fs = env_.fs, dir = dir_, sequence, inventory_path, inventory] {
+    // A file that stays is found and removed by the next recovery.
+    if (save_inventory(*fs, inventory_path, inventory) && fs->remove(join_path(dir, segment_name(sequence))))
+      (void)fs->sync_dir(dir);
+  };
+  env_.background->submit(JobPriority::kLow, [remove, loop = env_.loop, weak = std::weak_ptr(self_)] {
+    remove();
+    loop->post([weak] {
+      if (const auto self = weak.lock()) {
+        (*self)->job_.runs = false;
+        (*self)->work_ahead();
+      }
+    });
+    return false;
+  });
 }
 
 void SharedLogImpl::collect() {

@@ -149,6 +149,35 @@ TEST_CASE("a crash at any step of a start neither invents a loss nor hides one")
   }
 }
 
+TEST_CASE("a large batch on a full disk gets the space of segments that the log no longer needs") {
+  const bool was_released_last = GENERATE(false, true);  // No later batch says yet that these segments may go.
+  for (int steps = 0;; ++steps) {
+    CAPTURE(was_released_last, steps);
+    WatchedLog f;
+    for (int i = 0; i < 16; ++i) f.write(std::string(10'000, 'x'));
+    f.log->compact_to({1}, {{f.last}, {1}, "c"});
+    f.write("released");
+    if (!was_released_last) f.write("later");
+    const LogIndex acknowledged{f.last};
+    f.fs.set_capacity(f.fs.used_bytes());
+    f.log->append({1}, {acknowledged.next(), {1}, 1, 0, SharedBytes(std::string(150'000, 'x'))});
+    f.log->flush();
+    for (int step = 0; step < steps; ++step) {
+      if (!f.machine.step()) f.log->give_back();
+    }
+    const bool is_durable = f.log->durable() == f.log->end();
+    REQUIRE(steps < 100);
+
+    f.kill();
+    f.fs.crash(f.machine.random);
+    f.fs.set_capacity(UINT64_MAX);
+    REQUIRE(f.open());
+    CHECK(f.recovery.damage == "");
+    CHECK(f.recovered_up_to() == (is_durable ? acknowledged.next() : acknowledged));
+    if (is_durable) break;
+  }
+}
+
 TEST_CASE("an inventory that is missing, or that an older build has left behind, is no loss") {
   WatchedLog w;
   for (int i = 0; i < 10; ++i) w.write("entry");
