@@ -176,7 +176,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
      "Multi-Paxos and ZAB ranges split and merge, and eventually consistent keyspaces can use the ring"},
     {kStandbyZonesLevel, "a cluster of two zones can have a primary and a standby zone"},
     {kKeyMovesLevel, "keys can move into another keyspace while they are in use, and a keyspace can be converted"},
-    {kRetainedCopiesLevel, "a standby zone keeps outdated copies until it has newer ones"},
+    {kRetainedCopiesLevel, "outdated copies are kept for a standby zone, and while their range has no quorum"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

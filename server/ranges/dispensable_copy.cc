@@ -8,12 +8,11 @@
 #include "server/replica/replica.h"
 
 namespace cairn::server {
-namespace {
+
 bool is_other_sound_replica(NodeId other, RangeId range, const NodeState& node) {
   return other != node.identity.node && node.peer(other).reachable && node.damaged_copies.contains(other) &&
          !node.is_damaged(other, range);
 }
-}  // namespace
 
 bool has_quorum_without_replica(const Replica& replica, const NodeState& node) {
   const consensus::Configuration& members = replica.core().configuration();

@@ -140,8 +140,7 @@ void RangeStore::stop_all_replicas() {
 void RangeStore::notify_replicas_of_liveness(NodeId peer, bool newly_connected) {
   ranges_.stir();
   convergent_.on_peer_liveness_changed(peer, newly_connected);
-  // A copy may have been retained only because its range had no quorum.
-  if (!ranges_.retained_copies().all().empty()) ranges_.rebuild_map_and_reconcile_later();
+  ranges_.retained_copies().on_quorums_changed();
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 

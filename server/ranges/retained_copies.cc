@@ -10,6 +10,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/zones/two_zones.h"
 #include "server/commands/index/index_rows.h"
+#include "server/ranges/dispensable_copy.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/commit/shape_entry.h"
 #include "server/replica/evaluation/data_entry.h"
@@ -70,9 +71,11 @@ bool zone_depends_on_node(const TwoZones& zones, const sharding::RangeDescriptor
 }
 
 // Without a quorum, the range cannot send its rows again, and the operator may have to give its other replicas up.
+// A corrupt replica is no part of a quorum, and one whose node has not reported its health yet may be corrupt.
 bool reaches_quorum_of(const NodeState& node, const sharding::RangeDescriptor& row) {
-  const auto reached =
-      std::ranges::count_if(row.members, [&](const auto& member) { return node.reaches(member.first); });
+  const auto reached = std::ranges::count_if(row.members, [&](const auto& member) {
+    return member.first == node.identity.node || is_other_sound_replica(member.first, row.id, node);
+  });
   return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
 }
 }  // namespace
@@ -304,6 +307,10 @@ std::optional<uint64_t> RetainedCopies::complete_until_ms(const sharding::RangeD
     key = newest->second;
   }
   return until_ms;
+}
+
+void RetainedCopies::on_quorums_changed() {
+  if (!copies_.empty()) ranges_.rebuild_map_and_reconcile_later();
 }
 
 Result<void> RetainedCopies::drop_needless_copies() {

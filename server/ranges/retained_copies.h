@@ -48,6 +48,7 @@ class RetainedCopies : DataPlanePart {
   // Takes the next step towards the replica of a range for which is_source_of() holds.
   Result<void> create_replica(const sharding::RangeDescriptor& row);
   Result<void> drop_needless_copies();
+  void on_quorums_changed();  // A copy may have been retained only because its range had no quorum.
   void drop_corrupt_copy(RangeId tablet, const Error& error);
 
   uint64_t bytes() const;

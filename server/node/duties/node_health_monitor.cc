@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "server/node/data_plane/data_plane.h"
+#include "server/ranges/retained_copies.h"
 #include "server/replica/commit/feed_queue.h"
 #include "server/replica/commit/needed_copies.h"
 #include "server/replica/replica.h"
@@ -315,9 +316,14 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
-  std::set<RangeId>& damaged = state_.damaged_copies[from.node] = {};
+  std::set<RangeId> damaged;
   for (const HealthReport::UnhealthyReplicas& copies : report->unhealthy) {
     if (copies.state == ReplicaCondition::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
+  }
+  if (const auto [known, is_first] = state_.damaged_copies.try_emplace(from.node);
+      is_first || known->second != damaged) {
+    known->second = std::move(damaged);
+    data_plane_.ranges().retained_copies().on_quorums_changed();
   }
   if (report->facts) {
     state_.users_versions[from.node] = report->facts->users.version;

@@ -3,6 +3,8 @@
 
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/ranges/retained_copies.h"
+#include "storage/tablet/store_space.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/test_cluster.h"
 
 namespace cairn::server {
@@ -72,6 +74,12 @@ class FiveNodes : public test::TestCluster {
       lost.insert(id_of(*node));
       stop(*node);
     }
+  }
+
+  void discard_rows_of_key(HarnessNode& node) {
+    REQUIRE(node.node->data_plane().store().space()->discard_tablet_data(range_of("key"), "for the test"));
+    node.node->replicas().at(range_of("key"))->step(consensus::Damaged{});
+    h.run_for(2 * kSecond);  // Its next health report says so.
   }
 
   RangeLoss plan_of(const HarnessNode& node) {
@@ -153,6 +161,23 @@ TEST_CASE("a removed replica leaves a copy while a range that was split from it 
     cluster.start(*cluster.leader);
     cluster.start(*cluster.staying);
   }
+  cluster.expect_key_and_no_copies();
+}
+
+TEST_CASE("a removed replica leaves a copy while the quorum of a range depends on a corrupt replica") {
+  FiveNodes cluster(GENERATE(false, true));
+  cluster.split_and_move_behind_back_of_leaving_node();
+  cluster.lose({cluster.leader});
+  cluster.discard_rows_of_key(*cluster.staying);
+  cluster.start(*cluster.leaving);
+  cluster.wait([&] { return !cluster.has_replica(*cluster.leaving); }, "the removal of the replica");
+  cluster.h.run_for(5 * kSecond);
+  CHECK(FiveNodes::has_copies(*cluster.leaving));
+  SECTION("a recovery continues with the copy") {
+    CHECK(cluster.plan_of(*cluster.leaving).outdated_copy_ms > 0U);
+    cluster.recover();
+  }
+  SECTION("the copy is removed when the quorum is back") { cluster.start(*cluster.leader); }
   cluster.expect_key_and_no_copies();
 }
 
