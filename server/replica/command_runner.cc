@@ -52,8 +52,9 @@ void CommandRunner::stop_and_collect_unproposed(ReplyGate::Leftovers& leftovers)
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 
 bool CommandRunner::log_is_full() const {
-  return background_.has_ready() ||
-         (replica_.admission.deletion_room() == DeletionRoom::kComing && replica_.range.value != 0) ||
+  // A range without uncommitted writes ignores those of the others, so that one without a quorum cannot stop them all.
+  const uint64_t uncommitted = batches_.has_open() || batches_.pending_bytes() > 0 ? replica_.metrics.pending_bytes : 0;
+  return background_.has_ready() || (replica_.range.value != 0 && replica_.admission.must_wait_for_disk(uncommitted)) ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
@@ -276,6 +277,13 @@ void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
   reply_and_finish(waiting, error_reply(error_for(storage_refusal(replica_))));
 }
 
+// The disk may have become full while the write was held.
+void CommandRunner::resume_or_refuse(WaitingCommand& waiting) {
+  std::vector<std::string_view> argv;
+  const bool refused = !can_store() && (!waiting.state.chunked.empty() || needs_room(waiting.command.call(argv)));
+  refused ? refuse_for_disk_space(waiting) : start_again(waiting);
+}
+
 bool CommandRunner::must_throttle(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
   // On a full disk, a script may be what deletes data. So it is not throttled then, just like other deletions.
@@ -293,11 +301,7 @@ void CommandRunner::resume_held() {
       queues_.rotate_admission_queue(left);
       break;
     }
-    WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission);
-    if (waiting == nullptr) continue;
-    std::vector<std::string_view> argv;
-    const bool refused = !can_store() && (!waiting->state.chunked.empty() || needs_room(waiting->command.call(argv)));
-    refused ? refuse_for_disk_space(*waiting) : start_again(*waiting);
+    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission)) resume_or_refuse(*waiting);
   }
   if (write_stager_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
 }
@@ -307,7 +311,7 @@ void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
     if (replica_.loop.now() - began > kSliceMax) return schedule_ready_commands();
-    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLog)) start_again(*waiting);
+    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLog)) resume_or_refuse(*waiting);
   }
 }
 

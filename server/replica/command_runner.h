@@ -116,6 +116,7 @@ class CommandRunner {
   // True: the write has to wait, because flushes or the feed lag, or because it is large and memory is short.
   bool must_throttle(const CommandCall& call);
   void resume_waiting_for_log();
+  void resume_or_refuse(WaitingCommand& waiting);
 
   ReplicaState& replica_;
   Leadership& leadership_;

@@ -110,7 +110,9 @@ bool StoreSpace::update_status_and_reclaim_space(const DiskStatus& status) {
   }
   if (!status.full && status.room_bytes >= store_.options().compaction.space.reserve_bytes) return false;
   hurry_deletions();
-  if (!reclaims_ && store_.env().clock->now() >= next_check_at_)
+  // If nothing is reclaimed, deletions go on beyond their reserve. So that answer must not be outdated then.
+  const bool is_urgent = status.overdrawn && !failed_;
+  if (!reclaims_ && (is_urgent || store_.env().clock->now() >= next_check_at_))
     compact_most_reclaimable(status.overdrawn ? kGainShareIfOverdrawn
                              : status.full    ? kGainShareIfFull
                                               : kGainShareIfLow);

@@ -22,14 +22,15 @@
 
 namespace cairn::server {
 
-// Which disks and logs are full. DiskKeeper writes the first three fields, and NodeHealthMonitor the others. A peer's
+// Which disks and logs are full. DiskKeeper writes the first four fields, and NodeHealthMonitor the others. A peer's
 // disk or log counts as full until the instant in its map.
 struct FullDisks {
   bool account = false;  // See storage::DiskAccount::full().
   Instant account_since = 0;
   DeletionRoom deletions = DeletionRoom::kLeft;
-  bool own = false;      // This node's disk is full, or was a moment ago.
-  bool any_log = false;  // Some peer's last report, however old, says that its log is full.
+  uint64_t room_bytes = UINT64_MAX;  // See storage::DiskAccount::room().
+  bool own = false;                  // This node's disk is full, or was a moment ago.
+  bool any_log = false;              // Some peer's last report, however old, says that its log is full.
   std::map<NodeId, Instant> disks, logs;
 
   static bool holds(const std::map<NodeId, Instant>& reports, NodeId node, Instant now) {

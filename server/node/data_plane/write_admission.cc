@@ -15,7 +15,10 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kRoomForVotes = 128U << 10;
-constexpr uint64_t kLogBlockBytes = 4U << 10;  // The minimum log space that a write uses.
+constexpr uint64_t kLogBlockBytes = 4U << 10;    // The minimum log space that a write uses.
+constexpr uint64_t kSegmentShareOnFullDisk = 8;  // Without any room, 1/N of a log segment may be uncommitted.
+// A byte needs room in the log, in an SSTable and in a compaction. The rest is a margin, as the measurement lags.
+constexpr uint64_t kRoomPerUncommittedByte = 8;
 constexpr Duration kTrickleBurst = 250 * kMillisecond;
 constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks at most this many entries counts as caught up.
 constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
@@ -50,6 +53,14 @@ bool WriteAdmission::has_room() const {
 }
 
 DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions; }
+
+// The disk account sees a write only when the log stores it. A burst could use up the reserve before that, and the
+// records that free old segments would wait behind it forever.
+bool WriteAdmission::must_wait_for_disk(uint64_t uncommitted_bytes) const {
+  const uint64_t without_room = node_.options.log.first_segment_bytes / kSegmentShareOnFullDisk;
+  return node_.full.deletions == DeletionRoom::kComing ||
+         uncommitted_bytes > without_room + node_.full.room_bytes / kRoomPerUncommittedByte;
+}
 
 void WriteAdmission::resume_held_writes() {
   if (!has_memtable_capacity() && has_room()) return;

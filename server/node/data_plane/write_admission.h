@@ -21,6 +21,7 @@ class WriteAdmission final : DataPlanePart, public ReplicaAdmission {
   // ReplicaAdmission
   bool has_room() const override;
   DeletionRoom deletion_room() const override;
+  bool must_wait_for_disk(uint64_t uncommitted_bytes) const override;
   bool has_memtable_capacity() const override;
   bool has_memory_for_large_write() const override;
   bool admit_or_hold_writes(Replica& replica) override;

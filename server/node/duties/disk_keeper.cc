@@ -17,7 +17,7 @@ constexpr Duration kMeasureDiskEvery = 100 * kMillisecond;
 constexpr Duration kCountingPausePerReplica = kMillisecond, kWalkPausePerFile = kMillisecond;
 constexpr Duration kWalkAtLeastEvery = 10 * kSecond;
 constexpr Duration kLogShrinksWithin = 2 * kSecond;
-constexpr uint64_t kSegmentsOfShortLog = 3;
+constexpr uint64_t kSegmentsOfShortLog = 3, kSegmentsOfShortestLog = 2;
 // After the reserve file has shrunk for a failed write, it does not grow again for this long.
 constexpr Duration kRegrowthPause = 5 * kSecond;
 constexpr Duration kProbeQuotaEvery = 2 * kSecond, kProbeQuotaWithRoomAfter = 13 * kSecond;
@@ -216,13 +216,19 @@ uint64_t DiskKeeper::room_without(uint64_t freed) const {
 }
 
 // Publishes whether the disk is full, and whether deletions may run. They wait only if space is about to be freed,
-// which cannot be expected of a log that has stopped shrinking.
+// which cannot be expected of a log that has stopped shrinking. They wait sooner if the next segment could take the
+// space of the flush that would shorten the log.
 void DiskKeeper::publish_disk_full_state() {
   const Instant now = loop_.now();
   if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
-  if (std::exchange(noted_log_bytes_, log_bytes_) > log_bytes_ || !account_.overdrawn()) log_shrank_at_ = now;
-  const bool log_shrinks = log_bytes_ > kSegmentsOfShortLog * state_.options.log.first_segment_bytes &&
-                           now < log_shrank_at_ + kLogShrinksWithin;
+  state_.full.room_bytes = account_.room();
+  const storage::DiskAccount::Facts& facts = account_.facts();
+  const bool covers_writes = facts.free + facts.reserve >= facts.debts.start + facts.debts.writes;
+  const uint64_t short_segments = covers_writes ? kSegmentsOfShortLog : kSegmentsOfShortestLog;
+  const bool log_is_short = log_bytes_ <= short_segments * state_.options.log.first_segment_bytes;
+  if (std::exchange(noted_log_bytes_, log_bytes_) > log_bytes_ || log_is_short || !account_.overdrawn())
+    log_shrank_at_ = now;
+  const bool log_shrinks = !log_is_short && now < log_shrank_at_ + kLogShrinksWithin;
   state_.full.deletions = !account_.overdrawn()      ? DeletionRoom::kLeft
                           : reclaims_ || log_shrinks ? DeletionRoom::kComing
                                                      : DeletionRoom::kSpent;

@@ -88,7 +88,15 @@ void ProposalBatcher::park_write(const CommandCall& call, RespWriter& reply, siz
   if (call.target.trace != 0) [[unlikely]]
     trace_next_entry(replica_, call.target.trace);
   reply.give_back(reply_start);
-  if (open_bytes() >= replica_.options.batch_bytes_max) propose_open();
+  count_open_batch();
+  if (counted_open_bytes_ >= replica_.options.batch_bytes_max) propose_open();
+}
+
+// Each range of a node can fill a batch in the same iteration of the event loop, so the node's total includes these.
+void ProposalBatcher::count_open_batch() {
+  replica_.metrics.pending_bytes -= counted_open_bytes_;
+  counted_open_bytes_ = has_open() ? open_bytes() : 0;
+  replica_.metrics.pending_bytes += counted_open_bytes_;
 }
 
 // Decides what the reply of a command without effects waits for.
@@ -270,6 +278,7 @@ bool ProposalBatcher::append_batch_to_log(std::string payload) {
   pending_.push_back({evaluator_.pending().proposed(), *index, now, bytes, closed_round_});
   pending_bytes_ += bytes;
   replica_.metrics.pending_bytes += bytes;
+  count_open_batch();
   gate_.on_batch_proposed(pending_.back().number, *index, now, answerable ? term : Term());
   replica_.metrics.entries_proposed.add_owned();
   return true;

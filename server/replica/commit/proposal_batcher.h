@@ -24,7 +24,7 @@ class ProposalBatcher {
   ProposalBatcher(ReplicaState& replica, Evaluator& evaluator, ReplyGate& gate, const Lifetime& life, Task refused)
       : replica_(replica), evaluator_(evaluator), gate_(gate), life_(life), refused_(std::move(refused)) {}
   ProposalBatcher(const ProposalBatcher&) = delete;
-  ~ProposalBatcher() { replica_.metrics.pending_bytes -= pending_bytes_; }
+  ~ProposalBatcher() { replica_.metrics.pending_bytes -= pending_bytes_ + counted_open_bytes_; }
 
   void begin_turn();
   // Asks a majority to confirm this leadership (a read round), if reads of this event loop iteration wait for that.
@@ -84,6 +84,8 @@ class ProposalBatcher {
   bool stalled(Duration limit);  // True: batches are proposed, and none has committed for `limit`.
 
  private:
+  void count_open_batch();
+
   struct Proposed {
     uint64_t number = 0;
     LogIndex index;
@@ -125,6 +127,7 @@ class ProposalBatcher {
   // The batches that wait for their commit, and the committed ones that wait to be applied.
   LazyQueue<Proposed> pending_, unapplied_;
   size_t pending_bytes_ = 0;
+  size_t counted_open_bytes_ = 0;  // The part of the open batch that ReplicaMetrics::pending_bytes includes.
   uint64_t done_ = 0, applied_ = 0;
   std::multimap<uint64_t, Task> after_;
   uint64_t watched_batch_ = 0;  // The value of done_ when stalled() last saw progress.

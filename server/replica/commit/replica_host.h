@@ -59,7 +59,7 @@ struct ReplicaMetrics {
   DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
   uint64_t waiting_bytes = 0;     // The size of all commands that wait in replicas. Only the range loop may read it.
-  uint64_t pending_bytes = 0;     // The effects that leaders have proposed and not committed. Likewise.
+  uint64_t pending_bytes = 0;     // The effects that leaders have evaluated and not committed. Likewise.
   Instant next_scan_page_at = 0;  // No OrphanedChunkScan of this node reads a page before this time. Likewise.
 };
 
@@ -91,6 +91,8 @@ class ReplicaAdmission {
   virtual ~ReplicaAdmission() = default;
   virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
   virtual DeletionRoom deletion_room() const = 0;
+  // True: all writes, deletions too, wait until less is uncommitted or until space has been freed.
+  virtual bool must_wait_for_disk(uint64_t uncommitted_bytes) const = 0;
   // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memtable_capacity().
   virtual bool has_memory_for_large_write() const = 0;
   // False: flushes lag, and new writes wait for Replica::resume_held().

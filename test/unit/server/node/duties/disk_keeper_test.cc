@@ -159,6 +159,40 @@ TEST_CASE("full disks serve reads and deletions, and take writes again when half
   }
 }
 
+TEST_CASE("a burst of deletions that is larger than the reserve does not block the log of a full disk") {
+  SmallDisks c(1, [](server::NodeOptions& o) { o.ranges = 1; });
+  TestCluster::Commands burst;
+  for (size_t key = 0; key < 500; ++key) {
+    const std::string name = SmallDisks::key(key) + std::string(1000, 'k');
+    REQUIRE(c.ask({"SET", name, "1"}) == "+OK\r\n");
+    burst.push_back({"DEL", name});
+  }
+  c.fill();
+  server::Session& client = *c.nodes[0]->session;
+  TestCluster::send(client, burst);
+  for (const std::string& reply : c.replies(client, burst.size(), 60 * kSecond)) REQUIRE(reply == ":1\r\n");
+}
+
+TEST_CASE("a burst of writes that is larger than the free space is refused in time, and deletions still work") {
+  const uint32_t nodes = GENERATE(1U, 3U), ranges = GENERATE(1U, 16U);
+  CAPTURE(nodes, ranges);
+  SmallDisks c(nodes, [&](server::NodeOptions& o) { o.ranges = ranges; });
+  constexpr size_t kStored = 1200, kInBurst = 1000;
+  c.write_keys(kStored);
+  TestCluster::Commands burst;
+  for (size_t i = 0; i < kInBurst; ++i) burst.push_back({"SET", SmallDisks::key(kStored + i), SmallDisks::value()});
+  server::Session& client = *c.nodes[0]->session;
+  TestCluster::send(client, burst);
+  const TestCluster::Words replies = c.replies(client, kInBurst, 60 * kSecond);
+  for (size_t i = 0; i < kInBurst; ++i) {
+    CAPTURE(i, replies[i]);
+    const bool is_stored = replies[i] == "+OK\r\n";
+    REQUIRE((is_stored || replies[i].starts_with("-MISCONF")));
+    REQUIRE(c.ask({"DEL", SmallDisks::key(kStored + i)}) == (is_stored ? ":1\r\n" : ":0\r\n"));
+  }
+  CHECK(c.takes_writes_within(30 * kSecond));
+}
+
 TEST_CASE("a leaderless keyspace on full disks takes writes again after deletions") {
   const uint32_t nodes = GENERATE(1U, 3U);
   SmallDisks c(nodes);
