@@ -70,13 +70,12 @@ bool zone_depends_on_node(const TwoZones& zones, const sharding::RangeDescriptor
   return row.replica_on(node).value != 0 ? 2 * in_zone <= row.members.size() : in_zone == 0;
 }
 
-// Without a quorum, the range cannot send its rows again, and the operator may have to give its other replicas up.
-// A corrupt replica is no part of a quorum, and one whose node has not reported its health yet may be corrupt.
-bool reaches_quorum_of(const NodeState& node, const sharding::RangeDescriptor& row) {
-  const auto reached = std::ranges::count_if(row.members, [&](const auto& member) {
-    return member.first == node.identity.node || is_other_sound_replica(member.first, row.id, node);
-  });
-  return consensus::can_elect_and_accept(static_cast<size_t>(reached), row.members.size(), row.accept_quorum);
+// Without a quorum, the range cannot send its rows again, and the operator may have to give its other replicas up. This
+// node does not count, as it has yet to get the rows: their only sender may turn out to be corrupt when it reads them.
+bool others_have_quorum_of(const NodeState& node, const sharding::RangeDescriptor& row) {
+  const auto sound = std::ranges::count_if(
+      row.members, [&](const auto& member) { return is_other_sound_replica(member.first, row.id, node); });
+  return consensus::can_elect_and_accept(static_cast<size_t>(sound), row.members.size(), row.accept_quorum);
 }
 }  // namespace
 
@@ -122,7 +121,7 @@ bool RetainedCopies::is_needed(const sharding::RangeDescriptor& shape, std::stri
     const Replica* own = ranges_.find(row.id);
     const bool has_successor = own != nullptr && own != departing && own->applier().sound() &&
                                own->core().configuration().is_voter(self) && own->shape().end_key >= row.end_key;
-    const bool is_for_recovery = is_source_of(row) || !reaches_quorum_of(node_, row);
+    const bool is_for_recovery = is_source_of(row) || !others_have_quorum_of(node_, row);
     const bool is_for_zone = keeps_in_advance && (is_outdated || zone_depends_on_node(zones, row, self, zone));
     if (row.end_key > from_key && !has_successor && (is_for_recovery || is_for_zone)) return true;
     span = directory.range_map().span_behind(row);

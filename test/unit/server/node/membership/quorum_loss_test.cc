@@ -79,7 +79,6 @@ class FiveNodes : public test::TestCluster {
   void discard_rows_of_key(HarnessNode& node) {
     REQUIRE(node.node->data_plane().store().space()->discard_tablet_data(range_of("key"), "for the test"));
     node.node->replicas().at(range_of("key"))->step(consensus::Damaged{});
-    h.run_for(2 * kSecond);  // Its next health report says so.
   }
 
   RangeLoss plan_of(const HarnessNode& node) {
@@ -169,6 +168,7 @@ TEST_CASE("a removed replica leaves a copy while the quorum of a range depends o
   cluster.split_and_move_behind_back_of_leaving_node();
   cluster.lose({cluster.leader});
   cluster.discard_rows_of_key(*cluster.staying);
+  cluster.h.run_for(GENERATE(as<Duration>(), 0, 2 * kSecond));  // Only after a while, its health report says so.
   cluster.start(*cluster.leaving);
   cluster.wait([&] { return !cluster.has_replica(*cluster.leaving); }, "the removal of the replica");
   cluster.h.run_for(5 * kSecond);
