@@ -293,8 +293,8 @@ void BackgroundCommands::propose_finished_evaluations() {
   }
 }
 
-// Proposes the effects of a finished evaluation. False: try again later, because the log is full or a consistent
-// snapshot has locked the range.
+// Proposes the effects of a finished evaluation. False: try again later, because the log or the disk is full, or a
+// consistent snapshot has locked the range.
 bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
   DetachedCommand& command = *waiting.detached;
   if (runner_.is_evaluation_outdated(waiting)) {
@@ -321,6 +321,12 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
     return true;
   }
   if (runner_.participant().is_locked_for_snapshot()) return false;
+  // The writes of other ranges may have used up the disk during the evaluation.
+  if (replica_.admission.must_wait_for_disk(replica_.metrics.pending_bytes)) return false;
+  if (!runner_.can_store() && needs_room(call) && waiting.state.chunked.empty() && command.bulk_prefixes().empty()) {
+    runner_.refuse_for_disk_space(waiting);
+    return true;
+  }
   batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();

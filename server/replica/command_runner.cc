@@ -21,6 +21,26 @@ constexpr size_t kCommandsAtOnce = 1000;
 constexpr Duration kReassureEvery = kSecond;
 // Once FLUSHDB or SWAPDB has restarted a command this often, further ones wait for it.
 constexpr uint32_t kVoidedMax = 2;
+constexpr size_t kSmallWriteBytesMax = 4U << 10;
+// The limit for uncommitted writes has a wide margin for bursts. One write alone may be this many times as large.
+constexpr size_t kSingleWriteFactor = 3;
+
+size_t argument_bytes(const CommandCall& call) {
+  size_t bytes = 0;
+  for (const std::string_view argument : call.argv) bytes += argument.size();
+  return bytes;
+}
+
+// Whether the disk has too little room for this one write, although it is not full.
+bool exceeds_disk_room(const ReplicaState& replica, const CommandCall& call) {
+  return replica.range.value != 0 && replica.admission.must_wait_for_disk(argument_bytes(call) / kSingleWriteFactor) &&
+         needs_room(call);
+}
+
+// log_is_full() lets each range begin with one write. Unless that is small, those of many ranges would be too much.
+bool node_has_too_much_uncommitted(const ReplicaState& replica) {
+  return replica.range.value != 0 && replica.admission.must_wait_for_disk(replica.metrics.pending_bytes);
+}
 }  // namespace
 
 CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
@@ -92,7 +112,7 @@ void CommandRunner::continue_waiting_work() {
   background_.propose_finished_evaluations();
   if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();
   if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admit_or_hold_writes(replica_.self) &&
-      replica_.admission.has_memory_for_large_write())
+      replica_.admission.has_memory_for_large_write() && !node_has_too_much_uncommitted(replica_))
     resume_held();
   write_stager_.advance_staged_writes();
   participant_.retry_lock_waiters();
@@ -274,13 +294,16 @@ void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
 }
 
 void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
-  reply_and_finish(waiting, error_reply(error_for(storage_refusal(replica_))));
+  // If the range can store other writes, then this one is too large for the room that is left.
+  reply_and_finish(waiting, error_reply(error_for(can_store() ? StorageRefusal::kOwnDisk : storage_refusal(replica_))));
 }
 
 // The disk may have become full while the write was held.
 void CommandRunner::resume_or_refuse(WaitingCommand& waiting) {
   std::vector<std::string_view> argv;
-  const bool refused = !can_store() && (!waiting.state.chunked.empty() || needs_room(waiting.command.call(argv)));
+  const CommandCall call = waiting.command.call(argv);
+  const bool has_begun = !waiting.state.chunked.empty();
+  const bool refused = can_store() ? !has_begun && exceeds_disk_room(replica_, call) : has_begun || needs_room(call);
   refused ? refuse_for_disk_space(waiting) : start_again(waiting);
 }
 
@@ -289,8 +312,9 @@ bool CommandRunner::must_throttle(const CommandCall& call) {
   // On a full disk, a script may be what deletes data. So it is not throttled then, just like other deletions.
   const auto may_wait = [&] { return can_store() || needs_room(call); };
   if (!replica_.admission.admit_or_hold_writes(replica_.self)) return may_wait();
-  size_t bytes = 0;
-  for (const std::string_view argument : call.argv) bytes += argument.size();
+  const size_t bytes = argument_bytes(call);
+  if (bytes > kSmallWriteBytesMax && (node_has_too_much_uncommitted(replica_) || exceeds_disk_room(replica_, call)))
+    return may_wait();
   return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large_write() && may_wait();
 }
 
@@ -303,7 +327,8 @@ void CommandRunner::resume_held() {
     }
     if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission)) resume_or_refuse(*waiting);
   }
-  if (write_stager_.has_work() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full())) replica_.touch();
+  if (write_stager_.has_work() || background_.has_ready() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full()))
+    replica_.touch();
 }
 
 // Runs the writes that have waited for commits, until the log is full again.

@@ -33,6 +33,7 @@ void LargeWriteStager::advance_staged_writes() {
   }
   if (has_work() && runner_.leads()) delete_abandoned_rows();
   while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memtable_capacity() &&
+         !replica_.admission.must_wait_for_disk(replica_.metrics.pending_bytes) &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
     if (WaitingCommand* waiting = runnable_front_or_dequeue(chunking_)) propose_chunks(*waiting);
   }

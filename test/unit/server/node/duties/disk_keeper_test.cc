@@ -160,7 +160,10 @@ TEST_CASE("full disks serve reads and deletions, and take writes again when half
 }
 
 TEST_CASE("a burst of deletions that is larger than the reserve does not block the log of a full disk") {
-  SmallDisks c(1, [](server::NodeOptions& o) { o.ranges = 1; });
+  SmallDisks c(1, [](server::NodeOptions& o) {
+    o.ranges = 1;
+    o.store.compaction.ics.table_bytes_max = o.store.memtable_bytes;
+  });
   TestCluster::Commands burst;
   for (size_t key = 0; key < 500; ++key) {
     const std::string name = SmallDisks::key(key) + std::string(1000, 'k');
@@ -174,17 +177,20 @@ TEST_CASE("a burst of deletions that is larger than the reserve does not block t
 }
 
 TEST_CASE("a burst of writes that is larger than the free space is refused in time, and deletions still work") {
-  const uint32_t nodes = GENERATE(1U, 3U), ranges = GENERATE(1U, 16U);
-  CAPTURE(nodes, ranges);
+  const uint32_t ranges = GENERATE(1U, 16U);
+  const auto [nodes, value_bytes] =
+      GENERATE(table<uint32_t, size_t>({{1, 2000}, {1, 50'000}, {1, 2'000'000}, {3, 2000}, {3, 2'000'000}}));
+  CAPTURE(nodes, ranges, value_bytes);
   SmallDisks c(nodes, [&](server::NodeOptions& o) { o.ranges = ranges; });
-  constexpr size_t kStored = 1200, kInBurst = 1000;
+  constexpr size_t kStored = 1200;
   c.write_keys(kStored);
   TestCluster::Commands burst;
-  for (size_t i = 0; i < kInBurst; ++i) burst.push_back({"SET", SmallDisks::key(kStored + i), SmallDisks::value()});
+  while (burst.size() * value_bytes < 2'000'000)
+    burst.push_back({"SET", SmallDisks::key(kStored + burst.size()), std::string(value_bytes, 'v')});
   server::Session& client = *c.nodes[0]->session;
   TestCluster::send(client, burst);
-  const TestCluster::Words replies = c.replies(client, kInBurst, 60 * kSecond);
-  for (size_t i = 0; i < kInBurst; ++i) {
+  const TestCluster::Words replies = c.replies(client, burst.size(), 60 * kSecond);
+  for (size_t i = 0; i < burst.size(); ++i) {
     CAPTURE(i, replies[i]);
     const bool is_stored = replies[i] == "+OK\r\n";
     REQUIRE((is_stored || replies[i].starts_with("-MISCONF")));
