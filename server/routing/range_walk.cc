@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "consensus/protocol.h"
 #include "server/call/internal_commands.h"
 #include "server/call/outcome.h"
 #include "server/resp/messages.h"

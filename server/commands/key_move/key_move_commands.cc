@@ -12,12 +12,12 @@ namespace cairn::server {
 template <class Io>
 void fields(Io& io, KeyMoveRead& read) {
   io(read.kind, read.move, read.prefixes, read.generation, read.bytes_max, read.position, read.last_index,
-     read.needs_same_term, read.rows_id, read.cursor);
+     read.needs_same_term, read.rows_id.value, read.cursor);
 }
 template <class Io>
 void fields(Io& io, KeyMoveReply& reply) {
   io(reply.is_lost, reply.position, reply.cursor, reply.is_at_end, reply.operations, reply.version_counter,
-     reply.serial, reply.is_fenced, reply.rows_id);
+     reply.serial, reply.is_fenced, reply.rows_id.value);
 }
 template <class Io>
 void fields(Io& io, KeyMoveWrite& write) {
