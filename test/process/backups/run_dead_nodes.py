@@ -7,6 +7,7 @@ from exported_files import loaded, redis_cli, source
 from harness.admin_api import ask, check_against
 from harness.backup_place import Place, expect_equal, strings
 from harness.cluster import expect, wait_for
+from harness.operations import id_of
 from harness.runner import Runner
 from harness.sample_data import every_type
 
@@ -233,7 +234,9 @@ def a_full_disk_under_one_replica(workspace):
     wait_for(lambda: "disk_full" in str(site.get("cluster")["messages"]), "a full node", 60)
     site.run("backup create", 1, "is incomplete")
     expect(site.gaps() == {"single": True, "lone": True} and site.get("backups")[0]["keys"] == 4200, "the backup: %s" % site.get("backups"))
-    site.run("export %s --for cairn %s" % (source(site.nodes[2]), Path(workspace.sub("files"), "dump.rdb")), 1, "the disk of this node is full")
+    # A full node drops its snapshots at the next tick, which can come before or after the export has read the metadata.
+    said = site.run("export %s --for cairn %s" % (source(site.nodes[2]), Path(workspace.sub("files"), "dump.rdb")), 1)
+    expect(any("the disk of %s is full" % name in said for name in ("this node", "node %d" % id_of(site.nodes[2]))), "the export says: %s" % said)
 
 
 def a_hint_on_a_dead_node(workspace):
