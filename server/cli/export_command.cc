@@ -14,6 +14,7 @@
 #include "server/cli/parts/progress_bar.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/transfer_commands.h"
+#include "server/coordination/cut/export_gaps.h"
 #include "server/daemon/daemon.h"
 #include "server/runtime/event_loop.h"
 
@@ -117,8 +118,9 @@ Result<ExportedKeys> download_rdb_via_sync(ClientPipeline& cluster, NewFile& fil
           return false;
         }
         ProgressBar::erase();
-        if (head.text.starts_with("missing the key ")) ++keys.unreadable;
-        if (head.text.starts_with("missing the file ")) keys.lacks_ranges = true;
+        const ExportGap gap = parse_export_gap(head.text);
+        if (gap == ExportGap::kUnreadableKey) ++keys.unreadable;
+        if (gap == ExportGap::kUnavailableRanges) keys.lacks_ranges = true;
         fmt::print(stderr, "warning: {}\n", terminal_text(text));
         return true;
       }));

@@ -9,6 +9,7 @@
 #include "server/commands/dump/rdb.h"
 #include "server/commands/rows/level_message.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
+#include "server/coordination/cut/export_gaps.h"
 #include "server/coordination/cut/export_precheck.h"
 #include "server/resp/messages.h"
 #include "server/session/session.h"
@@ -169,8 +170,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   }
 
   void name_unreadable(const KeyPage::Odd& key) {
-    const std::string text =
-        fmt::format("the key {} cannot be read, and is left out", describe_key_in_database(key.database, key.name));
+    const std::string text = fmt::format("{}{} cannot be read, and is left out", kAboutKey,
+                                         describe_key_in_database(key.database, key.name));
     loop_.note(LogLevel::kWarn, "export: " + text);
     if (framed()) unsent_ += "+missing " + text + "\r\n";
     ++unreadable_keys_;
@@ -206,7 +207,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       if (framed()) unsent_ += "+note " + remark + "\r\n";
     }
     if (!cut_.gaps.empty()) {
-      const std::string& remark = remarks.emplace_back("the file " + describe_completeness(cut_.gaps));
+      const std::string& remark = remarks.emplace_back(std::string(kAboutFile) + describe_completeness(cut_.gaps));
       loop_.note(LogLevel::kWarn, "export: " + remark);
       if (framed()) unsent_ += (lacks_ranges(cut_.gaps) ? "+missing " : "+note ") + remark + "\r\n";
     }

@@ -7,6 +7,7 @@
 #include "server/cluster/planner/cluster_planner.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/status/job_history.h"
+#include "server/coordination/cut/export_gaps.h"
 #include "server/node/membership/join_refusal.h"
 #include "server/tls/peer_steps.h"
 #include "sharding/range_orders.h"
@@ -168,6 +169,15 @@ TEST_CASE("frozen phrases: other replies are not put down to silence") {
   CHECK(indeterminacy_of(kNobodyTells) == Indeterminacy::kNoLeaderCanTell);
   CHECK(indeterminacy_of(kNoQuorum) == Indeterminacy::kNone);
   CHECK(indeterminacy_of("+OK\r\n") == Indeterminacy::kNone);
+}
+
+TEST_CASE("frozen phrases: an export names an unreadable key with 'the key', and absent ranges with 'the file'") {
+  CHECK(kAboutKey == "the key ");
+  CHECK(kAboutFile == "the file ");
+  CHECK(parse_export_gap("missing the key 'a' cannot be read, and is left out") == ExportGap::kUnreadableKey);
+  CHECK(parse_export_gap("missing the file lacks range 3") == ExportGap::kUnavailableRanges);
+  CHECK(parse_export_gap("missing something that a later release names") == ExportGap::kUnavailableRanges);
+  CHECK(parse_export_gap("note the file may lack recent writes") == ExportGap::kNone);
 }
 
 TEST_CASE("frozen phrases: a step of peer.tls that comes too early says that the cluster is not ready") {
