@@ -147,15 +147,7 @@ TEST_CASE_METHOD(OutdatedStandby, "a standby removes its retained copy when all 
 
 TEST_CASE_METHOD(OutdatedStandby, "a standby that was replaced keeps its rows until its range has returned",
                  "[zones]") {
-  server::NodeOptions spare = NodeHarness::options("spare");
-  spare.zone = "east";
-  spare.join = nodes[1]->options.join;
-  spare.balance = false;
-  spare.moves = standby_options.moves;
-  spare.replace_after = kReplaceAfter;
-  spare.snapshot_bytes_per_second = standby_options.snapshot_bytes_per_second;
-  spare.snapshot_chunk_bytes = standby_options.snapshot_chunk_bytes;
-  nodes.push_back(&h.start(spare));
+  add_node();
   const RangeId range = directory().ranges().begin()->first;
   h.run_for(kReplaceAfter + 15 * kSecond);
   const NodeId spare_id = nodes[3]->node->identity().node;
