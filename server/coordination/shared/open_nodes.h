@@ -27,7 +27,10 @@ struct OpenNodes {
     if (version >= users_version) std::erase_if(nodes, [&](NodeId node) { return confirmed.contains(node); });
   }
   std::string encode() const { return encode_fields(kFormat, *this); }
-  static OpenNodes decode(std::string_view row) { return decode_fields<OpenNodes>(kFormat, row).value_or(OpenNodes()); }
+  static OpenNodes decode(std::string_view row) {
+    // The function of the same name in hash_fields.h would hide this one.
+    return cairn::decode_fields<OpenNodes>(kFormat, row).value_or(OpenNodes());
+  }
 
   static constexpr uint8_t kFormat = 1;
 };
