@@ -25,7 +25,9 @@ struct GatheredLeaders : test::QuietRange {
           options.replication_factor = replicas;
         }) {
     h.run_for(3 * kSecond);
-    for (const auto& span : coordinator.node->directory().range_map().spans({})) {
+    // Each transfer replaces the directory's range map, so the loop needs a copy.
+    const sharding::RangeMap map = coordinator.node->directory().range_map();
+    for (const auto& span : map.spans({})) {
       if (coordinator.node->replicas().contains(span.range)) move_leader(span.range, coordinator);
     }
     REQUIRE(range_of("a") != range_of("b"));
