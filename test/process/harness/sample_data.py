@@ -63,9 +63,15 @@ def value_of(client, key, field_expiries, replayed):
     return groups, [stream[name] for name in (b"entries", b"last-generated-id", b"max-deleted-entry-id", b"entries-added")]
 
 
+def libraries(client):
+    reply = client("FUNCTION", "LIST", "WITHCODE")
+    expect(not isinstance(reply, Error), "FUNCTION LIST: %s" % (reply,))
+    return sorted(pairs(one)[b"library_code"] for one in reply)
+
+
 def content(client, field_expiries=False, replayed=(), keys_of_other_types=True):
     """`replayed`: what commands do not bring along: the "times" of consumers, the "reads" of groups."""
-    found = {"libraries": sorted(pairs(one)[b"library_code"] for one in client("FUNCTION", "LIST", "WITHCODE"))}
+    found = {"libraries": libraries(client)}
     for database in range(15, -1, -1):
         client("SELECT", database)
         found.update(((database, key), (value_of(client, key, field_expiries, replayed), client("PEXPIRETIME", key)))
