@@ -355,6 +355,9 @@ void PeerTransport::lost(const std::shared_ptr<Outgoing>& out, bool refused) {
 }
 
 void PeerTransport::send(NodeId to, Channel channel, std::string frame) {
+  // Only heartbeats may vanish without a report. Other frames wait for the next attempt to connect, because a peer can
+  // already be reachable on one channel while another still pauses between two attempts.
+  const bool reports_loss = channel != Channel::kLink;
   const Key key{to, channel};
   auto found = outgoing_.find(key);
   if (found == outgoing_.end()) {
@@ -363,7 +366,7 @@ void PeerTransport::send(NodeId to, Channel channel, std::string frame) {
   }
   if (found == outgoing_.end()) {  // no address is known
     metrics_.dropped.add_owned();
-    if (carries_forwards(channel)) {
+    if (reports_loss) {
       loop_.post([this, to, channel] {
         if (!closed_ && events_ != nullptr) events_->on_unsent(to, channel);
       });
@@ -372,12 +375,11 @@ void PeerTransport::send(NodeId to, Channel channel, std::string frame) {
   }
   const std::shared_ptr<Outgoing>& out = found->second;
   const uint64_t queued = out->queue.size();
-  // Forwarders are told of every loss, so there the time until the next attempt must not lose anything.
-  const bool dropped = out->overflowed || (out->state == Outgoing::State::kIdle && !carries_forwards(channel));
-  const uint64_t early_max = channel == Channel::kLarge ? kQueueMax[static_cast<size_t>(channel)] : kConnectingQueueMax;
+  const bool dropped = out->overflowed || (out->state == Outgoing::State::kIdle && !reports_loss);
+  const uint64_t early_max = is_side_channel(channel) ? kQueueMax[static_cast<size_t>(channel)] : kConnectingQueueMax;
   if (dropped || (out->state != Outgoing::State::kReady && queued > early_max)) {
     metrics_.dropped.add_owned();
-    if (carries_forwards(channel) && !std::exchange(out->overflowed, true)) {
+    if (reports_loss && !std::exchange(out->overflowed, true)) {
       loop_.post([this, copy = out] { lost(copy, false); });
     }
     return;

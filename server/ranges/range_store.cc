@@ -144,15 +144,14 @@ void RangeStore::notify_replicas_of_liveness(NodeId peer, bool newly_connected) 
   for (const auto& [range, replica] : ranges_.all()) replica->step(consensus::LivenessChanged{peer});
 }
 
-// Replicas need no notification, because consensus resends what is not acknowledged. After kUnsent, a snapshot transfer
-// ends by its timeout. For the other causes, RangeRouter::cancel_work_with_lost_peer() notifies the eventually
-// consistent ranges, in order with the commands that it reroutes.
+// Replicas need no notification, because consensus resends what is not acknowledged. For causes other than kUnsent,
+// RangeRouter::cancel_work_with_lost_peer() notifies the eventually consistent ranges, in order with the commands that
+// it reroutes.
 void RangeStore::on_peer_connection_lost(const PeerLoss& loss) {
-  if (loss.cause != PeerLoss::Cause::kUnsent) {
-    if (loss.bulk) snapshots_.peer_lost(loss.peer);
-  } else if (loss.concerns_commands()) {
-    convergent_.fail_requests_to_peer(loss.peer);
-  }
+  const bool unsent = loss.cause == PeerLoss::Cause::kUnsent;
+  // Dials of a dead peer fail several times a second. Its transfers were stopped once, when it became unreachable.
+  if (loss.bulk && (!unsent || node_.peer(loss.peer).reachable)) snapshots_.peer_lost(loss.peer);
+  if (unsent && loss.concerns_commands()) convergent_.fail_requests_to_peer(loss.peer);
 }
 
 // ---- replicas ----

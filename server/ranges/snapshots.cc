@@ -336,6 +336,9 @@ void Snapshots::on_frame(NodeId from, SharedBytes frame) {
       if (reply->status == SnapshotReplyFrame::Status::kResumeAt) return resume(found->second, reply->bytes);
       if (reply->status == SnapshotReplyFrame::Status::kInstalled) return end_outgoing(reply->transfer, "");
       if (reply->status == SnapshotReplyFrame::Status::kFailed) {
+        // The first frame was lost with the connection, so the receiver does not know the transfer. It begins again.
+        if (found->second.broken && found->second.confirmed == 0 && reply->bytes == 0)
+          return drop_outgoing(reply->transfer);
         found->second.room_there = found->second.confirmed == 0 ? reply->bytes : 0;
         return end_outgoing(reply->transfer, found->second.room_there != 0 ? kNoRoomThere : kRefused);
       }

@@ -47,10 +47,10 @@ class Transport {
   // Where a node is reached, "host:port". Unknown nodes are not connected to; an empty address forgets a node.
   // Idempotent.
   virtual void set_address(NodeId node, const std::string& address) = 0;
-  // Best effort, first-in first-out while the connection lives; queued while it is made. What is dropped (bound
-  // reached, no connection) consensus repeats; of forwards on_disconnected or on_unsent tells
-  // their senders. Nothing leaves
-  // before flush().
+  // Best effort, and first-in first-out while the connection lives. Frames are queued while it is being made. They are
+  // dropped if that fails or the queue is full, and on_disconnected() or on_unsent() then reports the loss. Only frames
+  // of the link channel may be dropped without a report.
+  // Nothing leaves before flush().
   virtual void send(NodeId to, Channel channel, std::string frame) = 0;
   virtual void flush() = 0;
   // Bytes queued for a peer on a channel and not yet taken by the kernel.

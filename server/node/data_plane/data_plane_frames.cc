@@ -141,11 +141,14 @@ void DataPlane::on_relay_lost(NodeId from, NodeId to) {
 void DataPlane::on_unsent(NodeId peer, Channel channel) {
   if (channel == Channel::kData) sender_.drop_bundled_commands(peer);
   const bool dropped_large = channel == Channel::kLarge && sender_.forget_large_frames(peer);
-  // While large frames take the data connection, only probes are queued for their own.
-  const Channel carries_large = sender_.is_bypassed(peer, Channel::kLarge) ? Channel::kData : Channel::kLarge;
+  // While the frames of a side channel take the data connection, only probes are queued for their own.
+  const auto is_lost = [&](Channel side) {
+    return channel == (sender_.is_bypassed(peer, side) ? Channel::kData : side);
+  };
+  const PeerLoss loss{peer, PeerLoss::Cause::kUnsent, channel == Channel::kData, is_lost(Channel::kLarge),
+                      is_lost(Channel::kBulk)};
   if (!loop_.stopped()) host_.connection_lost(peer, channel);
-  notify_peer_loss(
-      {peer, PeerLoss::Cause::kUnsent, channel == Channel::kData, channel == carries_large, channel == Channel::kBulk});
+  notify_peer_loss(loss);
   if (!dropped_large || loop_.stopped()) return;
   // Answers and relayed commands may be among the dropped frames, and other nodes would wait for them until a timeout.
   // So both ends act as if the large connection had broken. The peer learns of it over the data connection.

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""A node that was away gets a snapshot of one large range while that is written to, and has caught up after it."""
+"""A node that was away gets its snapshots at the first attempt, also of a large range under writes, and has caught up after them."""
 import os
 import threading
 import time
 
 from harness.cluster import Cluster, expect, metrics, wait_for
 from harness.runner import Runner
+from harness.sample_data import libraries, run_all
 
 VALUE = 100_000
 
@@ -48,8 +49,29 @@ def large_range(workspace, mebibytes):
     expect(failed == 0 and sent <= 2, "%d snapshots were sent, %d have failed" % (sent, failed))
 
 
+def after_restarts(workspace, rounds):
+    """The snapshots begin at the moment when the node is heard again, which is often before their connection has been dialled anew."""
+    cluster = Cluster(workspace.path, settings={"cluster.ranges": 1, "storage.memtable_bytes": 1 << 20, "storage.log_budget_bytes": 32 << 20}).start()
+    blob = os.urandom(VALUE)
+    for turn in range(rounds):
+        away, staying = cluster.nodes[turn % 3], cluster.nodes[(turn + 1) % 3]
+        away.kill()
+        with staying.client_connection(60) as client:
+            wait_for(lambda: client("FUNCTION", "FLUSH") == b"OK" and client("SET", "k", "v") == b"OK", "new leaders", 60, 0.1)
+            library = "#!lua name=lib%d\nredis.register_function('one', function() return 1 end)" % turn
+            run_all(client, [("FUNCTION", "LOAD", library), *(("SET", "k%d" % (i % 50), blob) for i in range(800))])  # The log is shortened.
+        away.start().wait_ready(60)
+        wait_for(lambda: metrics(away.admin)['cairn_consensus_snapshots_total{direction="in",result="ok"}'] >= 1, "a snapshot", 60, 0.1)
+        cluster.wait_caught_up(60)
+        failed = sum(metrics(node.admin)['cairn_consensus_snapshots_total{direction="out",result="failed"}'] for node in cluster.nodes)
+        expect(failed == 0, "%d snapshots have failed after restart %d" % (failed, turn + 1))
+        with away.client_connection(60) as client:
+            expect(libraries(client) == [library.encode()], "node %d has other functions" % away.number)
+
+
 def main():
     runner = Runner(__doc__)
+    runner.check("snapshot_after_restarts", lambda workspace: after_restarts(workspace, runner.rounds(3, 15)))
     runner.check("large_range", lambda workspace: large_range(workspace, runner.rounds(300, 2000)))
     runner.finish()
 

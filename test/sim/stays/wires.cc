@@ -174,7 +174,7 @@ void Wires::send(SimTransport& from, NodeId to, const std::string& address, Chan
     c.pause = kRedialFirst;
     dial(c);
   }
-  if (c.state == State::kPausing && !server::carries_forwards(channel)) return;
+  if (c.state == State::kPausing && channel == Channel::kLink) return;
   c.queued += frame.size();
   c.queue.push_back(std::move(frame));
   pump(c);

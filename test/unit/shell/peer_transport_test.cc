@@ -73,12 +73,26 @@ TEST_CASE("data frames wait for the next attempt to connect") {
   CHECK(f.at_there.frames == std::vector<std::string>{"arrives"});
 }
 
+TEST_CASE("a window of snapshot frames waits for the next attempt to connect") {
+  PeerTransportFixture f;
+  f.here.send(PeerTransportFixture::kThere, Channel::kBulk, "lost");
+  f.run_until([&] { return f.at_here.unsent > 0; });
+  REQUIRE(f.listener.listen(f.address).has_value());
+  f.listener.set_identity(f.cluster, {PeerTransportFixture::kThere, {1}});
+  const std::string chunk(256 << 10, 'x');
+  for (int i = 0; i < 64; ++i) f.here.send(PeerTransportFixture::kThere, Channel::kBulk, chunk);
+  REQUIRE(f.here.metrics().dropped.get() == 0);
+  f.run_until([&] { return f.at_there.frames.size() == 64; });
+  CHECK(f.at_here.unsent == 1);
+}
+
 TEST_CASE("more than may wait for a connection is dropped as a whole, and that is told once") {
   PeerTransportFixture f;
   const std::string large(1 << 20, 'x');
-  for (int i = 0; i < 20; ++i) f.here.send(PeerTransportFixture::kThere, Channel::kData, large);
+  const Channel channel = GENERATE(Channel::kData, Channel::kBulk);
+  for (int i = 0; i < 40; ++i) f.here.send(PeerTransportFixture::kThere, channel, large);
   f.run_until([&] { return f.at_here.unsent > 0; });
-  CHECK(f.here.queued_bytes(PeerTransportFixture::kThere, Channel::kData) == 0);
+  CHECK(f.here.queued_bytes(PeerTransportFixture::kThere, channel) == 0);
   CHECK(f.here.metrics().dropped.get() > 0);
 }
 

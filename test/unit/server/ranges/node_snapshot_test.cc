@@ -85,3 +85,30 @@ TEST_CASE("what is written while a snapshot is on its way comes from the log, no
   CHECK(s.c.nodes[2]->node->data_plane().snapshots().metrics().received.get() == 1);
   CHECK(s.failed() == 0);
 }
+
+TEST_CASE("a snapshot whose frames are dropped with a failed dial goes on without waiting for its timeout") {
+  Slow s;
+  const auto received = [&] { return s.c.nodes[2]->node->data_plane().snapshots().metrics().received.get() > 0; };
+  DataPlane* sender = nullptr;
+  const auto sends = [&](uint64_t done_bytes) {
+    for (size_t node = 0; node < 2; ++node) {
+      for (const SnapshotTransfer& transfer : s.c.nodes[node]->node->data_plane().snapshots().transfers()) {
+        if (transfer.range == RangeId{1} && transfer.started && transfer.done_bytes >= done_bytes)
+          sender = &s.c.nodes[node]->node->data_plane();
+      }
+    }
+    return sender != nullptr;
+  };
+  const uint64_t arrived_bytes = GENERATE(0, 1);  // With none, the receiver never hears that the transfer has begun.
+  CAPTURE(arrived_bytes);
+  REQUIRE(s.crawl([&] { return sends(arrived_bytes); }, kMillisecond, 5 * kSecond));
+  s.c.h.only_heartbeats_to = s.c.nodes[2]->options.addresses.peer;
+  s.c.h.run_for(200 * kMillisecond);
+  s.c.h.only_heartbeats_to.clear();
+  REQUIRE_FALSE(received());
+
+  static_cast<TransportEvents&>(*sender).on_unsent(s.c.nodes[2]->node->identity().node, Channel::kBulk);
+  s.c.h.run_for(3 * kSecond);
+  CHECK(received());
+  CHECK(s.failed() == 0);
+}
