@@ -48,6 +48,9 @@ uint64_t Snapshots::new_id() { return node_.identity.incarnation.value << 32 | +
 // shrunk.
 bool Snapshots::may_begin(RangeId range, NodeId peer) const {
   if (!node_.peer(peer).reachable) return false;
+  // A broken transfer gives up its turn. Further ones to its peer would break too, and each would hold a checkpoint.
+  if (std::ranges::any_of(outgoing_, [peer](const auto& out) { return out.second.peer == peer && out.second.broken; }))
+    return false;
   const auto failure = failures_.find({range, peer});
   if (failure == failures_.end()) return true;
   const Failure& last = failure->second;
@@ -336,9 +339,13 @@ void Snapshots::on_frame(NodeId from, SharedBytes frame) {
       if (reply->status == SnapshotReplyFrame::Status::kResumeAt) return resume(found->second, reply->bytes);
       if (reply->status == SnapshotReplyFrame::Status::kInstalled) return end_outgoing(reply->transfer, "");
       if (reply->status == SnapshotReplyFrame::Status::kFailed) {
-        // The first frame was lost with the connection, so the receiver does not know the transfer. It begins again.
-        if (found->second.broken && found->second.confirmed == 0 && reply->bytes == 0)
+        // The first frame was probably lost with the connection, so the receiver does not know the transfer. If it has
+        // another reason, it also refuses the next attempt, and that counts as a failure.
+        if (found->second.broken && found->second.confirmed == 0 && reply->bytes == 0) {
+          loop_.note(LogLevel::kInfo, found->second.range,
+                     fmt::format("the snapshot for node {} was lost with its connection", from.value));
           return drop_outgoing(reply->transfer);
+        }
         found->second.room_there = found->second.confirmed == 0 ? reply->bytes : 0;
         return end_outgoing(reply->transfer, found->second.room_there != 0 ? kNoRoomThere : kRefused);
       }

@@ -49,7 +49,7 @@ class Transport {
   virtual void set_address(NodeId node, const std::string& address) = 0;
   // Best effort, and first-in first-out while the connection lives. Frames are queued while it is being made. They are
   // dropped if that fails or the queue is full, and on_disconnected() or on_unsent() then reports the loss. Only frames
-  // of the link channel may be dropped without a report.
+  // of the link channel, and those for a forgotten node, may be dropped without a report.
   // Nothing leaves before flush().
   virtual void send(NodeId to, Channel channel, std::string frame) = 0;
   virtual void flush() = 0;

@@ -4,7 +4,7 @@ import os
 import threading
 import time
 
-from harness.cluster import Cluster, expect, metrics, wait_for
+from harness.cluster import Cluster, expect, http_request, metrics, wait_for
 from harness.runner import Runner
 from harness.sample_data import libraries, run_all
 
@@ -62,7 +62,7 @@ def after_restarts(workspace, rounds):
             run_all(client, [("FUNCTION", "LOAD", library), *(("SET", "k%d" % (i % 50), blob) for i in range(800))])  # The log is shortened.
         away.start().wait_ready(60)
         wait_for(lambda: metrics(away.admin)['cairn_consensus_snapshots_total{direction="in",result="ok"}'] >= 1, "a snapshot", 60, 0.1)
-        cluster.wait_caught_up(60)
+        wait_for(lambda: http_request(away.admin, "GET", "/readyz?caught_up")[0] == 200, "all replicas to catch up", 60, 0.1)
         failed = sum(metrics(node.admin)['cairn_consensus_snapshots_total{direction="out",result="failed"}'] for node in cluster.nodes)
         expect(failed == 0, "%d snapshots have failed after restart %d" % (failed, turn + 1))
         with away.client_connection(60) as client:

@@ -18,9 +18,9 @@ struct Slow {
   std::vector<std::string> log;
   TestCluster c;
 
-  Slow()
-      : c([](size_t, NodeOptions& o) {
-          o.ranges = 1;
+  explicit Slow(uint32_t ranges = 1)
+      : c([ranges](size_t, NodeOptions& o) {
+          o.ranges = ranges;
           o.store.compression = storage::Compression::kNone;
           o.replica.catchup_bytes = 1 << 10;
           o.replica.snapshot_catchup_bytes = 1 << 20;
@@ -32,7 +32,10 @@ struct Slow {
     for (int i = 0; i < 100; ++i) REQUIRE(ask({"SET", "k" + std::to_string(i), std::string(2000, 'v')}) == "+OK\r\n");
     for (int round = 0; round < 3; ++round) {
       REQUIRE(ask({"SET", "more", std::string(2000, 'v')}) == "+OK\r\n");
-      for (size_t node = 0; node < 2; ++node) replica(node).tablet().flush();
+      for (size_t node = 0; node < 2; ++node) {
+        for (uint32_t range = 1; range <= ranges; ++range)
+          c.nodes[node]->node->replicas().at({range})->tablet().flush();
+      }
       c.h.run_for(kSecond);
     }
     c.start(*c.nodes[2]);
@@ -111,4 +114,28 @@ TEST_CASE("a snapshot whose frames are dropped with a failed dial goes on withou
   s.c.h.run_for(3 * kSecond);
   CHECK(received());
   CHECK(s.failed() == 0);
+}
+
+TEST_CASE("failed dials do not make a node hold more snapshots for one peer than it may send at once") {
+  constexpr uint32_t kRanges = 12;
+  Slow s(kRanges);
+  const NodeId receiver = s.c.nodes[2]->node->identity().node;
+  const auto transfers = [&](size_t node) { return s.c.nodes[node]->node->data_plane().snapshots().transfers(); };
+  const auto at_once = static_cast<size_t>(s.c.nodes[0]->options.moves.snapshots_at_once);
+  const auto some_wait = [&] { return transfers(0).size() > at_once || transfers(1).size() > at_once; };
+  REQUIRE(s.crawl(some_wait, kMillisecond, 5 * kSecond));
+  s.c.h.only_heartbeats_to = s.c.nodes[2]->options.addresses.peer;
+  for (int dial = 0; dial < 4; ++dial) {
+    s.c.h.run_for(100 * kMillisecond);
+    for (size_t node = 0; node < 2; ++node) {
+      static_cast<TransportEvents&>(s.c.nodes[node]->node->data_plane()).on_unsent(receiver, Channel::kBulk);
+      CHECK(static_cast<size_t>(std::ranges::count_if(transfers(node), &SnapshotTransfer::started)) <= at_once);
+    }
+    s.c.h.only_heartbeats_to.clear();  // The leaders learn again that their replicas need snapshots.
+    s.c.h.run_for(kMillisecond);
+    s.c.h.only_heartbeats_to = s.c.nodes[2]->options.addresses.peer;
+  }
+  s.c.h.only_heartbeats_to.clear();
+  const Counter& received = s.c.nodes[2]->node->data_plane().snapshots().metrics().received;
+  s.c.wait([&] { return received.get() >= kRanges; }, "all snapshots");
 }
