@@ -11,7 +11,7 @@ name: cairn
 
 x-cairn: &cairn
   # The tag is the version, so that `up` builds a new image after `git pull`, and this file never meets an older cairnd.
-  image: cairn:0.33.0
+  image: cairn:0.34.0
   pull_policy: never   # it is built here, by the service `secrets`
   env_file: [{path: cairn.env, required: false}]   # your own settings and secrets
   read_only: true

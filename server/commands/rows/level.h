@@ -109,7 +109,13 @@ inline constexpr uint32_t kMissingRangesLevel = 32;
 inline constexpr uint32_t kCairnExportsLevel = 32;
 inline constexpr uint32_t kKeyMovesLevel = 33;
 inline constexpr uint32_t kRetainedCopiesLevel = 33;
+inline constexpr uint32_t kStagedRestoresLevel = 34;
+inline constexpr uint32_t kRestoredStateLevel = 34;
+inline constexpr uint32_t kReportedRoomLevel = 34;
+inline constexpr uint32_t kIndexRepairsLevel = 34;
+inline constexpr uint32_t kStandbyMetadataLevel = 34;
+inline constexpr uint32_t kLastingTokensLevel = 34;
 
-inline constexpr uint32_t kBuildLevel = 33;  // This build knows all levels up to this one.
+inline constexpr uint32_t kBuildLevel = 34;  // This build knows all levels up to this one.
 
 }  // namespace cairn::server

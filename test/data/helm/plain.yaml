@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -28,7 +28,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 data:
   cairn.yaml: |
@@ -51,7 +51,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -73,7 +73,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   sessionAffinity: ClientIP
@@ -94,7 +94,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   clusterIP: None
@@ -119,7 +119,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 3
@@ -173,7 +173,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: cairn
-          image: "cairn:0.33.0"
+          image: "cairn:0.34.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -266,7 +266,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     helm.sh/hook: pre-install,pre-upgrade,pre-rollback
@@ -280,7 +280,7 @@ spec:
       labels:
         app.kubernetes.io/name: cairn
         app.kubernetes.io/instance: "cairn"
-        app.kubernetes.io/version: "0.33.0"
+        app.kubernetes.io/version: "0.34.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: check
     spec:
@@ -297,7 +297,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: check
-          image: "cairn:0.33.0"
+          image: "cairn:0.34.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

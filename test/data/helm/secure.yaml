@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -28,7 +28,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 data:
   cairn.yaml: |
@@ -62,7 +62,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   type: ClusterIP
@@ -84,7 +84,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   sessionAffinity: ClientIP
@@ -105,7 +105,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   clusterIP: None
@@ -130,7 +130,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   replicas: 3
@@ -184,7 +184,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: cairn
-          image: "cairn:0.33.0"
+          image: "cairn:0.34.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -289,7 +289,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   secretName: "cairn-tls"
@@ -325,7 +325,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     helm.sh/hook: pre-install,pre-upgrade,pre-rollback
@@ -339,7 +339,7 @@ spec:
       labels:
         app.kubernetes.io/name: cairn
         app.kubernetes.io/instance: "cairn"
-        app.kubernetes.io/version: "0.33.0"
+        app.kubernetes.io/version: "0.34.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: check
     spec:
@@ -356,7 +356,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: check
-          image: "cairn:0.33.0"
+          image: "cairn:0.34.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -418,7 +418,7 @@ metadata:
   labels:
     app.kubernetes.io/name: cairn
     app.kubernetes.io/instance: "cairn"
-    app.kubernetes.io/version: "0.33.0"
+    app.kubernetes.io/version: "0.34.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     helm.sh/hook: post-install,post-upgrade
@@ -431,7 +431,7 @@ spec:
       labels:
         app.kubernetes.io/name: cairn
         app.kubernetes.io/instance: "cairn"
-        app.kubernetes.io/version: "0.33.0"
+        app.kubernetes.io/version: "0.34.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: setup
     spec:
@@ -448,7 +448,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: setup
-          image: "cairn:0.33.0"
+          image: "cairn:0.34.0"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

@@ -16,7 +16,7 @@ from harness.resp import Error
 from harness.runner import Runner
 from harness.sized_values import sized_values
 
-LEVEL = 33
+LEVEL = 34
 RELEASED = os.environ.get("CAIRND_RELEASED")
 
 
