@@ -1,9 +1,8 @@
 // A replica that was replaced while its node was cut off may have writes that no other one has. It hands them to the
 // present replicas before it is destroyed (docs/using/convergent.md#repair-and-deletion).
 //
-// Its rows also hold values whose deletion the others have purged meanwhile. So the replaced replica reads each key
-// from all present ones. It hands over a value that they lack only if the value was written after they began to miss
-// its writes.
+// It reads each key from all present replicas, and sends the values that it has written since they began to miss its
+// writes. Some of those may have reached them and been deleted, so they purge no tombstone until it is destroyed.
 #pragma once
 
 #include <map>

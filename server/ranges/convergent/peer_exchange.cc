@@ -17,12 +17,6 @@ NodeId PeerExchange::own_node_id() const { return node_.identity.node; }
 uint32_t PeerExchange::cluster_level() const { return node_.level(); }
 bool PeerExchange::can_reach(NodeId node) const { return node_.reaches(node); }
 
-std::vector<NodeId> PeerExchange::cluster_members() const {
-  std::vector<NodeId> all;
-  for (const auto& [id, record] : node_.directory.nodes()) all.push_back(id);
-  return all;
-}
-
 Source PeerExchange::next_local_source_stamp(uint64_t epoch) {
   return {own_node_id(), {node_.identity.incarnation, ++sequence_}, epoch};
 }

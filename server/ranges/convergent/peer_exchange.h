@@ -23,7 +23,6 @@ class PeerExchange : DataPlanePart {
   NodeId own_node_id() const;
   uint32_t cluster_level() const;     // The cluster level, which says which data formats all nodes understand.
   bool can_reach(NodeId node) const;  // This node always reaches itself.
-  std::vector<NodeId> cluster_members() const;  // All members of the cluster.
   // The newest timestamp in any row that some node has purged. Every new write gets a later timestamp.
   consensus::StampClock& purged() { return purged_; }
   // Returns this node's id and logical time, as a label for rows that are read now. Each call gives a later time.

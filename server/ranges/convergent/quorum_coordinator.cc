@@ -36,8 +36,16 @@ uint64_t session_key_hash(const CommandCall& command) {
 // Combines the per-key replies of a multi-key command: an error if there is one, an array for MGET, and otherwise a
 // sum.
 std::string combine_key_replies(const CommandSpec& spec, const std::vector<std::string>& replies) {
-  const auto failed = std::ranges::find_if(replies, [](const std::string& reply) { return reply.starts_with('-'); });
-  if (failed != replies.end()) return (spec.flags & kWrite) != 0 ? std::string(kNoWriteQuorum) : *failed;
+  std::string_view error;
+  bool has_changed = false;
+  for (const std::string& one : replies) {
+    if (!one.starts_with('-')) {
+      has_changed = (spec.flags & kWrite) != 0;
+    } else if (error.empty() || outweighs(one, error)) {
+      error = one;
+    }
+  }
+  if (!error.empty()) return error_of_parts(error, has_changed);
   std::string text;
   RespWriter reply(text, 2);
   int64_t sum = 0;

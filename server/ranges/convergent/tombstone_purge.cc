@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/codec.h"
 #include "base/plant.h"
+#include "server/cluster/state/node_state.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 
 namespace cairn::server {
@@ -22,9 +23,12 @@ std::vector<NodeId> TombstonePurge::participants_of_phase(const ConvergentRange&
   std::vector<NodeId> nodes = range.replicas.present;
   if (CAIRN_PLANTED("purge-without-all")) std::erase_if(nodes, [&](NodeId node) { return !exchange_.can_reach(node); });
   if (phase != Note::Kind::kFence) return nodes;
+  // Any node may have a hint or a replaced replica, and hands its values over when it returns. Without the tombstone,
+  // nobody could tell a value that has been deleted since from one that has never arrived.
   nodes.clear();
-  for (const NodeId id : exchange_.cluster_members()) {
-    if (range.chosen && range.chosen->sloppy && !ranges_.is_considered_lost(range, id)) nodes.push_back(id);
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    const bool is_forgotten = CAIRN_PLANTED("purge-ignores-replaced-replicas") && !range.chosen->sloppy;
+    if (record.membership < Membership::kLost && !node_.given_up(id) && !is_forgotten) nodes.push_back(id);
   }
   return nodes;
 }
@@ -158,7 +162,8 @@ void TombstonePurge::execute_purge_request(const Note& request, const Source& so
   auto rows = decode_key_rows(request.body);
   if (range == nullptr || !marks || !rows || range->replicas.epoch != source.epoch) return done(false, {});
   for (const auto& [node, mark] : *marks) range->purged_before[node] = std::max(range->purged_before[node], mark);
-  if (request.kind == Note::Kind::kFence) return done(handoff_.is_known_free_of_hints(*range), {});
+  if (request.kind == Note::Kind::kFence)
+    return done(!(range->copy && range->retired) && handoff_.is_known_free_of_hints(*range), {});
   if (!range->coordinates()) return done(false, {});
   request.kind == Note::Kind::kBury ? merge_tombstones(*range, std::move(*rows), source, std::move(done))
                                     : delete_tombstones(*range, std::move(*rows), std::move(done));

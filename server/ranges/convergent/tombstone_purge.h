@@ -2,7 +2,7 @@
 // range leads three rounds, and each needs every answer:
 //   bury    all replicas merge the rows, and tell a mark: what they read from then on holds the deletions
 //           an expired row that all of them have found dead, and had no more of, is buried again as a deletion
-//   fence   with sloppy quorums: all nodes refuse rows from before these marks, and have no hint for the range
+//   fence   all nodes refuse rows from before these marks, and have neither a hint nor a replaced replica of the range
 //   purge   all replicas refuse rows from before the marks, and remove the rows that have not changed
 #pragma once
 

@@ -221,7 +221,7 @@ TEST_CASE("a replica that was replaced while cut off hands its writes over, and 
   c.wait([&] { return !c.is_member(away); }, "the replacement");
   REQUIRE(c.ask(home, {"DEL", "gone"}) == ":1\r\n");
   REQUIRE(c.ask(home, {"DEL", "emptied"}) == ":1\r\n");
-  c.wait([&] { return c.purged() == 4; }, "the purge");
+  c.h.run_for(5 * kSecond);  // Otherwise the tombstones would be purged by now.
   REQUIRE(c.ask(away, {"SET", "new", "v"}) == "+OK\r\n");
   REQUIRE(c.ask(away, {"SADD", "emptied", "new"}) == ":1\r\n");
   REQUIRE(c.ask(away, {"SREM", "set", "old"}) == ":1\r\n");
@@ -238,6 +238,47 @@ TEST_CASE("a replica that was replaced while cut off hands its writes over, and 
   CHECK(c.ask(home, {"SMEMBERS", "emptied"}) == "*1\r\n" + bulk("new"));
   CHECK(c.ask(home, {"SMEMBERS", "set"}) == "*1\r\n" + bulk("other"));
   CHECK(c.ask(home, {"EXISTS", "gone"}) == ":0\r\n");
+  c.wait([&] { return c.purged() >= 2; }, "the purge");
+}
+
+TEST_CASE("a replaced replica does not bring back a write that has reached another one, and was deleted there",
+          "[purge-ignores-replaced-replicas]") {
+  ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
+  std::vector<HarnessNode*> members;
+  HarnessNode* spare = nullptr;
+  for (HarnessNode* node : c.nodes) c.is_member(*node) ? members.push_back(node) : void(spare = node);
+  std::ranges::stable_partition(members, [&](HarnessNode* node) { return node == c.find_leader(RangeId{0}); });
+  HarnessNode &home = *members[0], &other = *members[1], &away = *members[2];
+
+  // The write reaches both other replicas, but only through anti-entropy or a read repair.
+  c.cut_link(away, home);
+  c.h.run_for(kSecond);
+  REQUIRE(c.ask(away, {"SET", "k", "v"}) == "+OK\r\n");
+  c.cut_link(away, other);
+  c.h.run_for(kSecond);
+  REQUIRE(c.ask(away, {"CAIRN.WITH", "ONE", "SET", "alone", "v"}) == "+OK\r\n");
+  c.h.run_for(kSecond);
+  c.cut_off(away);
+  REQUIRE(c.order({.kind = Request::Kind::kMove,
+                   .range = c.row().id,
+                   .node = spare->node->identity().node,
+                   .from = away.node->identity().node}) == "+");
+  c.wait([&] { return !home.node->directory().find_range(c.row().id)->replica_on(away.node->identity().node).value; },
+         "the replacement");
+  REQUIRE(c.ask(home, {"CAIRN.WITH", "ALL", "DEL", "k"}) == ":1\r\n");
+  c.h.run_for(10 * kSecond);
+
+  c.h.cut.clear();
+  c.wait([&] { return c.purged() == 3; }, "the purge");
+  c.h.run_for(5 * kSecond);
+  CHECK(c.ask(home, {"CAIRN.WITH", "ALL", "GET", "k"}) == "$-1\r\n");
+  CHECK(c.ask(home, {"CAIRN.WITH", "ALL", "GET", "alone"}) == bulk("v"));
+}
+
+TEST_CASE_METHOD(QuorumNodes, "a deletion of several keys that changes none of them is not INDETERMINATE") {
+  cut_off(third);
+  h.run_for(kSecond);
+  CHECK_THAT(ask_all(first, {"DEL", "{a}1", "{a}2"}), Catch::StartsWith("-CLUSTERDOWN"));
 }
 
 TEST_CASE("a hint that is delivered late does not bring back a deleted key", "[purge-ignores-hints]") {
