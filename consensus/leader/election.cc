@@ -1,12 +1,21 @@
 // Elections: Raft 5.2 and 5.4.1, pre-vote and CheckQuorum (thesis 9.6, 6.2), leadership transfer
 // (thesis 3.10).
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "base/assert.h"
+#include "base/checksum.h"
 #include "consensus/leader/leader_log.h"
 
 namespace cairn::consensus {
+namespace {
+// Orders the replicas that campaign at the same time: the best log first. Among equal logs each group has another
+// order, so that the leaders of a dead node are spread.
+auto precedence(Term last_term, LogIndex last_index, NodeId node, uint64_t group) {
+  return std::tuple(last_term, last_index, hash64("candidate", (group << 32) ^ node.value), node);
+}
+}  // namespace
 
 Duration LeaderLog::election_wait() { return options_.election_timeout + random_.below(options_.election_timeout + 1); }
 
@@ -289,7 +298,15 @@ void LeaderLog::on_pre_vote(NodeId from, const VoteRequest& claim) {
   if (claim.term <= hard_.term) return refuse_vote(from, claim, "old term");
   if (may_win(claim)) {
     show({Step::kPreVoteGranted, from});
-    return send(from, VoteReply{claim.term, true, true, suspect_});
+    send(from, VoteReply{claim.term, true, true, suspect_});
+    // Over a long distance, two replicas begin before they hear of each other. If both went on, each would vote for
+    // itself, and the election would fail.
+    const uint64_t group = options_.first_candidate;
+    if (role() == Role::kPreCandidate && !CAIRN_PLANTED("candidates-do-not-yield") &&
+        precedence(claim.last_term, claim.last_index, from, group) >
+            precedence(log_.last_term(), log_.last_index(), self_, group))
+      step_down("another candidate has precedence");
+    return;
   }
   refuse_vote(from, claim, "stale log");
   lags(from);

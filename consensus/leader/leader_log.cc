@@ -32,6 +32,15 @@ Term own_term(const Message& message) {
       },
       message);
 }
+
+// Whether the message shows that its sender no longer leads `term`. A leader without a quorum steps down, but cannot
+// raise its term, because it wins no pre-vote. So its pre-vote is the only sign that its followers get. A replica never
+// leads the term in which it has asked for pre-votes.
+bool has_left_lead(const Message& message, Term term) {
+  const auto* request = std::get_if<VoteRequest>(&message);
+  const bool campaigns = request != nullptr && request->pre && !CAIRN_PLANTED("deposed-leader-keeps-promises");
+  return campaigns ? own_term(message) >= term : own_term(message) > term;
+}
 }  // namespace
 
 LeaderLog::LeaderLog(const ReplicaSetup& setup, RecoveredState recovered, uint32_t accept_quorum)
@@ -282,7 +291,7 @@ void LeaderLog::on_liveness(NodeId node) {
 
 void LeaderLog::on_received(NodeId from, const Message& message) {
   if (from == self_ || from.value == 0) return;
-  if (promise_.node == from && own_term(message) > promise_.term) {  // it does not lead that term any more
+  if (promise_.node == from && has_left_lead(message, promise_.term)) {
     promise_ = {};
     // A pre-vote raises no term here. Its sender would go on as our leader, and nobody else would get our vote.
     const auto* follower = std::get_if<Follower>(&role_);

@@ -128,7 +128,8 @@ TEST_CASE("Paxos: of two proposers that duel, one leads") {
   Group g(Protocol::kMultiPaxos);
   g.step({1}, Campaign{});
   g.step({2}, Campaign{});
-  g.settle();
+  // Neither hears the other's pre-vote, so neither yields.
+  g.settle([](const Packet& packet) { return is<VoteRequest>(packet) && packet.to != NodeId{3}; });
   CHECK(g.core(2).may_propose());
   CHECK(g.core(1).leader() == NodeId{2});
 }
