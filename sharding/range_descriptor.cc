@@ -48,7 +48,8 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.decision.time_ms);
   put_u8(out, d.decision.by_operator ? 1 : 0);
   put_bytes(out, d.decision.text);
-  const bool needs_feed = !d.feed.empty() || d.fence_index.value != 0;
+  const bool needs_fence_index = d.fence_index.value != 0 || d.downtime.total_ms != 0;
+  const bool needs_feed = !d.feed.empty() || needs_fence_index;
   const bool has_tail = d.accept_quorum != 0 || d.index_version != 0 || needs_feed;
   if (d.order.key.empty() && !d.order.fences && d.number == 0 && d.fenced.empty() && !has_tail) return;
   put_bytes(out, d.order.key);
@@ -61,7 +62,9 @@ void put_later_fields(std::string& out, const RangeDescriptor& d) {
   put_varint(out, d.index_version);
   put_bytes(out, d.indexes);
   if (needs_feed) put_bytes(out, d.feed);
-  if (d.fence_index.value != 0) put_varint(out, d.fence_index.value);
+  if (needs_fence_index) put_varint(out, d.fence_index.value);
+  if (d.downtime.total_ms == 0) return;
+  for (const uint64_t ms : {d.downtime.total_ms, d.downtime.oldest_ms, d.downtime.oldest_until_ms}) put_varint(out, ms);
 }
 
 void get_later_fields(Decoder& in, RangeDescriptor& d) {
@@ -98,6 +101,7 @@ void get_later_fields(Decoder& in, RangeDescriptor& d) {
   }
   if (!in.at_end()) d.feed = in.bytes();
   if (!in.at_end()) d.fence_index = in.number<LogIndexTag>();
+  if (!in.at_end()) d.downtime = {in.varint(), in.varint(), in.varint()};
   if (d.order.kind == RangeOrder::Kind::kSplit && (slot >= kSlots || !splits_at(d, d.order.slot, d.order.key)))
     in.fail();
 }

@@ -10,6 +10,7 @@
 
 #include "base/key_place.h"
 #include "base/types.h"
+#include "sharding/downtime.h"
 #include "sharding/key_encoding.h"
 
 namespace cairn::sharding {
@@ -73,6 +74,7 @@ struct RangeDescriptor {
   // An index of the system range at which a restore or an import had closed the keyspace to clients, or 0. A node that
   // has not applied that index must not accept writes. Replicas learn it from their log, and not from an order.
   LogIndex fence_index = {};
+  Downtime downtime = {};  // Each replica derives it from the stamps in its log. The system range does not know it.
 
   bool has_indexes() const { return indexes.size() > sizeof(uint32_t); }  // behind the last id that was given out
 

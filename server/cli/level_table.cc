@@ -177,7 +177,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStandbyZonesLevel, "a cluster of two zones can have a primary and a standby zone"},
     {kKeyMovesLevel, "keys can move into another keyspace while they are in use, and a keyspace can be converted"},
     {kRetainedCopiesLevel, "outdated copies are kept for a standby zone, and while their range has no quorum"},
-    {kLastingTokensLevel, "the tokens of CAIRN.ONCE outlast an outage"},
+    {kLastingTokensLevel, "a range remembers through restarts for how long it was down, and keeps its tokens that much longer"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -30,7 +30,8 @@ Answered resolve_token_key_for_write(EvalContext& ctx, const Token& token, std::
   return admit_write(ctx, token.key);
 }
 
-// Sets `row` to the token's row, or leaves it empty if that is absent or has expired.
+// Sets `row` to the token's row, or leaves it empty if that is absent. The row's expiry is for compactions alone,
+// because only they know how much of its life the range was down.
 Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, std::optional<TokenRow>& row) {
   if (const Answered answered = resolve_token_key_for_write(ctx, token, row_key)) return answered;
   const RowResult stored = ctx.rows.get(row_key);
@@ -38,19 +39,19 @@ Answered load_token(EvalContext& ctx, const Token& token, std::string& row_key, 
   if (stored.state == RowState::kAbsent) return std::nullopt;
   row = TokenRow::decode(stored.value);
   if (!row) return fail(ctx, "ERR the stored row of this token is of an unknown format");
-  if (row->expire_ms <= ctx.rows.now_ms()) row.reset();
   return std::nullopt;
 }
 
 // The row is written each time, so the reply waits for the durability that is asked now. The first try may have missed
 // that durability.
-EvalStatus replay_reply_and_rewrite_token(EvalContext& ctx, std::string_view row_key, const TokenRow& row) {
+EvalStatus replay_reply_and_rewrite_token(EvalContext& ctx, std::string_view row_key, TokenRow row) {
   // The protocols differ in the shape of some replies, which the bytes do not tell.
   if (row.proto != ctx.reply.proto() && row.fingerprint != kAbortedFingerprint) {
     return fail(ctx, fmt::format("ERR the command of this token has run; repeat it after HELLO {} to get its reply",
                                  row.proto));
   }
   ctx.reply.raw(row.reply);
+  row.expire_ms = ctx.rows.now_ms() + kTokenLifeMs;
   ctx.rows.put(row_key, row.encode());
   return EvalStatus::kDone;
 }
@@ -86,6 +87,13 @@ std::string token_name_error(std::string_view name) {
   return fmt::format("ERR a token has 1 to {} bytes", kTokenBytesMax);
 }
 
+std::optional<std::string> renew_token_row(std::string_view row_key, std::string_view row, uint64_t now_ms) {
+  std::optional<TokenRow> token = sharding::is_token_row(row_key) ? TokenRow::decode(row) : std::nullopt;
+  if (!token) return std::nullopt;
+  token->expire_ms = now_ms + kTokenLifeMs;
+  return token->encode();
+}
+
 std::optional<Token> token_of_exec(Argv argv) { return argv.size() > 3 ? Token::decode(argv[2]) : std::nullopt; }
 
 Answered recall(EvalContext ctx, const Token& token) {
@@ -108,7 +116,7 @@ EvalStatus evaluate_settle(EvalContext& ctx, Argv argv) {
   if (row && row->owner != 0 && argv.size() == 3) return fail(ctx, "ERR send CAIRN.SETTLE as a command of its own");
   if (row && row->owner != 0 && !argv[3].empty() && argv[3] != std::to_string(row->owner))
     return fail(ctx, kTokenOfAnotherUser);
-  const TokenRow aborted{ctx.rows.now_ms() + kTokenLifeMs, kAbortedFingerprint, 2, kAbortedReply};
+  const TokenRow aborted{0, kAbortedFingerprint, 2, kAbortedReply};
   return replay_reply_and_rewrite_token(ctx, row_key, row.value_or(aborted));
 }
 

@@ -8,12 +8,15 @@
 #include <string_view>
 
 #include "server/commands/command.h"
+#include "sharding/downtime.h"
 
 namespace cairn::server {
 
 inline constexpr size_t kTokenBytesMax = 128;
 inline constexpr size_t kTokenReplyBytesMax = 1U << 20;
-inline constexpr uint64_t kTokenLifeMs = uint64_t{10} * 60 * 1000;
+// A token is valid until a compaction drops its row. That happens no sooner than this after its last use, not counting
+// the downtime of its range.
+inline constexpr uint64_t kTokenLifeMs = sharding::Downtime::kRememberedMs;
 
 // CAIRN.SETTLE key token: answers the stored reply. If there is none, it stores a refusal, which every later try gets.
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv);
@@ -59,6 +62,9 @@ struct Token {
 
 // The error for a name that no token can have. Empty: the name is fine.
 std::string token_name_error(std::string_view name);
+
+// Returns the row of a token with a full life from `now_ms` on. None: the row is no token.
+std::optional<std::string> renew_token_row(std::string_view row_key, std::string_view row, uint64_t now_ms);
 
 // The token among the arguments of an EXEC as it travels, if it has one.
 std::optional<Token> token_of_exec(Argv argv);

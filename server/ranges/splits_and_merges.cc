@@ -31,6 +31,18 @@ Birth initial_role_after_split(const sharding::RangeDescriptor& right, const con
   if (parent.role() != consensus::Role::kLeader) return Birth::kFollows;
   return parent.term() == right.begins_term ? Birth::kInherits : Birth::kCampaigns;
 }
+
+// The merged range continues with the later of two clocks, which ends a pause of the other parent.
+sharding::Downtime downtime_after_merge(Replica& left, Replica& right) {
+  const uint64_t now_ms = std::max(left.tablet().applied().time_ms, right.tablet().applied().time_ms);
+  const auto total_ms = [now_ms](Replica& parent) {
+    return parent.shape().downtime.total_ms +
+           sharding::Downtime::pause_between(parent.tablet().applied().time_ms, now_ms);
+  };
+  sharding::Downtime merged;
+  merged.advance(now_ms, std::max(total_ms(left), total_ms(right)));
+  return merged;
+}
 }  // namespace
 
 void SplitsAndMerges::split_local_replica(Replica& parent, const sharding::RangeDescriptor& order,
@@ -85,6 +97,7 @@ bool SplitsAndMerges::try_create_by_local_merge(const sharding::RangeDescriptor&
   const storage::AppliedPosition at{row.begins_at, row.begins_term};
   sharding::RangeDescriptor merged = row;
   for (const Replica* parent : parents) merged.fence_index = std::max(merged.fence_index, parent->shape().fence_index);
+  if (node_.level() >= kLastingTokensLevel) merged.downtime = downtime_after_merge(*parents[0], *parents[1]);
   storage::Reshape what{
       {parents[0]->range(), parents[1]->range()}, parents[1]->shape().start_key, {make_reshape_child(merged)}, at};
   const storage::RowSum keys = key_counts_of_parent(ranges_, *parents[0]) + key_counts_of_parent(ranges_, *parents[1]);

@@ -31,6 +31,13 @@ Result<void> store_fence_index(ReplicaState& replica, const storage::AppliedPosi
   sharding::encode(state, replica.shape);
   return replica.tablet.apply_state(position, std::move(state));
 }
+
+// A restart or a snapshot loses the log entries that show the downtime, so the descriptor keeps it.
+Result<void> store_downtime(ReplicaState& replica, const storage::AppliedPosition& position) {
+  if (replica.host.level() < kLastingTokensLevel) return {};
+  replica.shape.downtime = replica.due_keys.downtime();
+  return store_fence_index(replica, position, {});
+}
 }  // namespace
 
 LogApplier::LogApplier(ReplicaState& replica, const std::unique_ptr<Leadership>& leadership)
@@ -103,7 +110,9 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
   if (!data || entry.type > consensus::EntryType::kShape)
     return skip_entry_and_fail_replica({ErrorCode::kCorruption, "an entry is malformed"});
   if (entry.type == consensus::EntryType::kData) {
-    position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(position.time_ms, entry.time_ms);
+    const uint64_t before_ms = position.time_ms;
+    position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(before_ms, entry.time_ms);
+    if (parts_applied_ == 0) replica_.due_keys.count_downtime(before_ms, position.time_ms, entry.term);
     if (!leadership_ || entry.term != leadership_->term())
       replica_.clock.followed(position.time_ms, replica_.loop.now());
     if (replica_.retention.key_window_ms != 0) [[unlikely]]
@@ -136,6 +145,10 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
   parts_applied_ = last ? 0 : parts_applied_ + count;
   part_place_ = last ? 0 : part_place_ + part.size();
   if (last) {
+    if (replica_.due_keys.downtime() != replica_.shape.downtime) [[unlikely]] {
+      if (const auto stored = store_downtime(replica_, position); !stored)
+        return skip_entry_and_fail_replica(stored.error());
+    }
     replica_.receipts.store_applied_receipts(entry.index, position.time_ms, data->receipts);
     replica_.write_receipts.store_applied_receipts(entry.index, position.time_ms, data->write_receipts);
     replica_.metrics.entries_applied.add_owned();
@@ -157,6 +170,7 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
   if (leadership_) replica_.log.step(consensus::Read{0});
   if (!shape) return skip_entry_and_fail_replica({ErrorCode::kCorruption, "a shape entry is malformed"});
   shape->range.fence_index = std::max(shape->range.fence_index, replica_.shape.fence_index);
+  shape->range.downtime = replica_.shape.downtime;
   if (shape->step == ShapeEntry::Step::kSplit) {
     // A corrupt replica does not split. It waits for a snapshot that was taken after this entry.
     if (!sound() || replica_.loop.now() < reshape_at_) return false;
@@ -192,6 +206,7 @@ void LogApplier::load_descriptor_from_tablet() {
   if (!state) return;
   replica_.shape = std::move(*state);
   if (CAIRN_PLANTED("fence-ignored")) replica_.shape.fenced.clear();
+  replica_.due_keys.adopt_stored_downtime();
   blank_ = false;
 }
 

@@ -62,7 +62,7 @@ Result<void> TabletImpl::apply(const AppliedPosition& position, std::string_view
 }
 
 Result<void> TabletImpl::apply_state(const AppliedPosition& position, std::string state) {
-  if (position.index <= applied_.index) return {};  // replay
+  if (position.index < applied_.index) return {};  // replay
   CAIRN_TRY_VOID(apply(position, {}));
   // The entry may have sealed the memtable.
   if (!sealed_.empty() && sealed_.back().position.index == position.index) sealed_.back().state = state;
@@ -279,10 +279,10 @@ void TabletImpl::count(std::move_only_function<void(Result<RowSum>)> done) {
 uint64_t TabletImpl::dead_before_ms() const {
   if (keeps_expired_.value_or(store_.options().keeps_expired)) return 0;
   const uint64_t grace_ms = store_.options().expired_grace_ms;
+  const uint64_t time_ms = applied_.time_ms - std::min(applied_.time_ms, keeps_expired_ms_);
   // Nobody awaits these deletions. The grace only serves commands that began before the expiry and are still running.
-  if (expiry_window_ms_ != 0) return applied_.time_ms - std::min({applied_.time_ms, grace_ms, expiry_window_ms_});
-  const uint64_t ms =
-      census_ ? std::min(applied_.time_ms, census_->awaited_from_ms(grace_ms * kMillisecond)) : applied_.time_ms;
+  if (expiry_window_ms_ != 0) return time_ms - std::min({time_ms, grace_ms, expiry_window_ms_});
+  const uint64_t ms = census_ ? std::min(time_ms, census_->awaited_from_ms(grace_ms * kMillisecond)) : time_ms;
   return ms - std::min(ms, grace_ms);
 }
 

@@ -41,7 +41,7 @@ class Tablet {
   // advances with the last part, and until then reads see a partly applied entry. A kClear must be in the last part.
   virtual Result<void> apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
                                   bool last);
-  // Applies an entry that changes only state(). `state` must not be empty.
+  // Applies an entry that changes only state(), or adds that change to the last entry. `state` must not be empty.
   virtual Result<void> apply_state(const AppliedPosition& position, std::string state);
   // Returns the caller's opaque metadata as of applied(), or an empty string. Flushes persist it, and checkpoints
   // include it.
@@ -139,6 +139,8 @@ class Tablet {
   virtual std::vector<SstableInfo> tables() const = 0;
   // While this holds, compactions drop no plain row because it has expired.
   void keep_expired(bool keeps) { keeps_expired_ = keeps; }
+  // Compactions drop a plain row only when it has been expired for so long.
+  void keep_expired_for(uint64_t ms) { keeps_expired_ms_ = ms; }
   // Leaves the rows that live for at least one time window to compactions, which can drop them as whole files.
   // take_due() does not report those rows. After a call with 0, it reports all that are still there.
   void expire_by_window(uint64_t window_ms) { expiry_window_ms_ = window_ms; }
@@ -153,6 +155,7 @@ class Tablet {
   std::optional<bool> keeps_expired_;  // If unset, TabletStoreOptions::keeps_expired applies.
   std::optional<bool> weighs_ = std::nullopt;
   uint64_t expiry_window_ms_ = 0;
+  uint64_t keeps_expired_ms_ = 0;
 };
 
 }  // namespace cairn::storage

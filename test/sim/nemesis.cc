@@ -424,7 +424,6 @@ std::vector<Nemesis::Kind> Nemesis::all_kinds() {
 
   add("25 clock jump", "clock", [this] {
     any().clock().jump_wall(static_cast<int64_t>(random_.between(0, 7'200'000)) - 3'600'000);
-    world_.clock_has_leapt = true;
     return true;
   });
   add("26 clock drift", "clock", [this] {

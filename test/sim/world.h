@@ -74,7 +74,6 @@ class World {
                   what.data(), static_cast<unsigned long long>(a), static_cast<unsigned long long>(b));
   }
   uint64_t hash() const { return hash_; }
-  bool clock_has_leapt = false;  // A wall clock has jumped by up to an hour, so tokens may have expired early.
 
   bool verbose = false;
 

@@ -5,6 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
 #include "server/commands/key_move/moved_rows.h"
+#include "server/commands/once.h"
 #include "sharding/range_descriptor.h"
 
 namespace cairn::server {
@@ -52,7 +53,11 @@ EvalStatus put_moved_rows(EvalContext& ctx, Argv argv) {
   storage::BatchReader reader(argv[2]);
   for (storage::Op op{}; reader.next(op);) {
     if (op.kind == storage::OpKind::kClear || !ctx.rows.range->contains(op.key)) return refuse_moved_rows(ctx);
-    if (op.kind == storage::OpKind::kPut) ctx.rows.put(op.key, op.value);
+    if (op.kind == storage::OpKind::kPut) {
+      // This range does not know for how long the token's earlier one was down.
+      const std::optional<std::string> token = renew_token_row(op.key, op.value, ctx.rows.now_ms());
+      ctx.rows.put(op.key, token ? *token : op.value);
+    }
     if (op.kind == storage::OpKind::kDelete) ctx.rows.remove(op.key);
     if (op.kind == storage::OpKind::kPrefixDelete) ctx.rows.remove_prefix(op.key);
   }

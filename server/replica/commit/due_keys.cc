@@ -54,12 +54,28 @@ void DueKeys::remove_batch(KeyspaceId database) {
 
 bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(); }
 
+void DueKeys::advance_downtime(uint64_t time_ms, uint64_t pause_ms, bool has_new_leader) {
+  if (replica_.range.value == 0 || replica_.convergent() || CAIRN_PLANTED("outage-expires-tokens")) return;
+  // A cache gets no entries while it is empty. If that counted, it could not drop whole files on the next day.
+  const bool was_empty_cache =
+      replica_.tablet.expiry_window_ms() != 0 && replica_.tablet.row_sum().expiring == 0 && !has_new_leader;
+  downtime_.advance(time_ms, was_empty_cache ? 0 : pause_ms);
+  replica_.tablet.keep_expired_for(downtime_.total_ms);
+}
+
+void DueKeys::adopt_stored_downtime() {
+  if (replica_.shape.downtime.total_ms > downtime_.total_ms) downtime_ = replica_.shape.downtime;
+  replica_.tablet.keep_expired_for(downtime_.total_ms);
+}
+
 // Only a deletion reaches feeds, indexes, subscribers and client caches, and frees room under a size limit in time. A
 // range whose clock is far ahead needs deletions too, because its expired keys would reappear when the clock goes back.
+// After a long pause, files are dropped so late that they could fill the disk.
 bool DueKeys::needs_each_deletion() const {
   const uint64_t wall_ms = replica_.loop.wall_ms();
   const SubscriberCounts* audience = replica_.audience.get();
   return has_feed() || replica_.shape.has_indexes() || replica_.retention.cache.limited ||
+         downtime_.total_ms > replica_.retention.key_window_ms ||
          (audience != nullptr && ((audience->events() & kExpiredEvent) != 0 || audience->any(Topic::kChanges))) ||
          replica_.clock.time_ms(wall_ms, replica_.loop.now()) > wall_ms + RangeClock::kFarAheadMs;
 }

@@ -3,10 +3,12 @@
 #pragma once
 
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/types.h"
+#include "sharding/downtime.h"
 
 namespace cairn::server {
 
@@ -36,6 +38,16 @@ class DueKeys {
   // Tells the tablet whether compactions must keep expired rows for the change feed. Every replica calls this before it
   // applies a log entry with the timestamp `time_ms`.
   void keep_expired_rows_for_feed(uint64_t time_ms);
+  // Makes compactions keep expired rows for as long as the range has paused. Every replica calls this before it applies
+  // a log entry with the timestamp `time_ms`, of the leader of `term`.
+  void count_downtime(uint64_t before_ms, uint64_t time_ms, Term term) {
+    const uint64_t pause_ms = sharding::Downtime::pause_between(before_ms, time_ms);
+    const bool has_new_leader = std::exchange(counted_term_, term) != term;
+    if (pause_ms != 0 || downtime_.total_ms != 0) [[unlikely]]
+      advance_downtime(time_ms, pause_ms, has_new_leader);
+  }
+  void adopt_stored_downtime();  // Call it when the replica's descriptor has been read from its tablet.
+  const sharding::Downtime& downtime() const { return downtime_; }
   // Tells the tablet whether it may drop expired keys with their time window, instead of reporting them for deletion.
   void choose_expiry_method();
   // Keys that expired by this time may have been left to their window, and still take space. 0: there are none.
@@ -43,6 +55,7 @@ class DueKeys {
   void end_window_backlog() { window_backlog_ms_ = 0; }
 
  private:
+  void advance_downtime(uint64_t time_ms, uint64_t pause_ms, bool has_new_leader);
   bool needs_each_deletion() const;
   void keep_expired_rows_after_jump();
   bool finds_jump_after_restart();
@@ -61,6 +74,8 @@ class DueKeys {
   uint64_t window_backlog_ms_ = 0;
   Instant first_choice_at_ = kNever;  // When the expiry method was first chosen.
   bool keeps_rows_after_jump_ = false;
+  sharding::Downtime downtime_;  // It is ahead of the one in the descriptor while the cluster's level is too low.
+  Term counted_term_;
 };
 
 }  // namespace cairn::server

@@ -137,7 +137,6 @@ class Bank final : public Activity {
   void settle(SimClient& client, const SharedTransfer& sent) {
     const auto done = [this, sent](Outcome outcome, std::string_view reply) {
       const bool aborted = reply.starts_with("-ABORTED");
-      if (aborted && tools_.world.clock_has_leapt) return;
       const bool tells = aborted || reply.starts_with('*');
       tells ? learn(*sent, outcome == Outcome::kOk) : unsettled_.push_back(sent);
     };

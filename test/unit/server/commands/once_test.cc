@@ -64,9 +64,9 @@ TEST_CASE("CAIRN.ONCE keeps the reply of a command that changes nothing, and is 
   CHECK(once(h, "u", {"INCR", "l"}) == wrong_type);
 }
 
-TEST_CASE("CAIRN.ONCE stores the documented row, which expires ten minutes after the first attempt") {
+TEST_CASE("CAIRN.ONCE stores the documented row, which expires a day after the last attempt") {
   SessionHarness h;
-  const uint64_t end_ms = h.sink.rows.now + 600'000;
+  const uint64_t end_ms = h.sink.rows.now + 86'400'000;
   CHECK(once(h, "tM", {"DEL", "k"}) == ":0\r\n");
   REQUIRE(rows_of(h) == 1);
   const auto [row_key, value] = *h.sink.rows.rows().begin();
@@ -81,10 +81,9 @@ TEST_CASE("CAIRN.ONCE stores the documented row, which expires ten minutes after
   CHECK(sharding::changed_key_of(row_key).empty());
   CHECK(sharding::changed_key_of(meta) == prefix);
   h({"SET", "k", "v"});
-  h.sink.rows.now = end_ms - 1;
+  h.sink.rows.now = end_ms + 1;  // The range may have been down, so the row is valid for as long as it exists.
   CHECK(once(h, "tM", {"DEL", "k"}) == ":0\r\n");
-  h.sink.rows.now = end_ms;
-  CHECK(once(h, "tM", {"DEL", "k"}) == ":1\r\n");
+  CHECK(row_expiry(row_key, h.sink.rows.rows().at(row_key)) == end_ms + 1 + 86'400'000);
 }
 
 TEST_CASE("in a transaction CAIRN.ONCE may prefix only EXEC, whose repetition gets the first reply") {
