@@ -17,6 +17,7 @@
 #include "test/sim/crossing/crossing.h"
 #include "test/sim/directed/directed.h"
 #include "test/sim/life.h"
+#include "test/sim/links/life.h"
 #include "test/sim/modes.h"
 #include "test/sim/plants.h"
 #include "test/sim/sizes/sizes.h"
@@ -177,6 +178,7 @@ void work(const char* name, const Arguments& a, unsigned worker, double deadline
                                    : a.life.mode == "directed" ? sim::directed::run_life(seed, a.life)
                                    : a.life.mode == "traces"   ? sim::traces::run_life(seed, a.life.verbose)
                                    : a.life.mode == "backups"  ? sim::backups::run_life(seed, a.life.verbose)
+                                   : a.life.mode == "links"    ? sim::links::run_life(seed, a.life)
                                    : a.life.mode == "zones"    ? sim::zones::run_life(seed, a.life)
                                    : a.life.mode == "steady"   ? sim::steady::run_life(seed, a.life)
                                    : a.life.mode == "stays"    ? sim::stays::run_life(seed, a.life)

@@ -13,6 +13,10 @@ inline constexpr bool kHasPlants = true;
 inline std::vector<std::string_view> plants() {
   return {"append-ack-before-sync",
           "read-without-lease-check",
+          "deposed-leader-keeps-promises",
+          "candidates-do-not-yield",
+          "purge-ignores-replaced-replicas",
+          "outage-expires-tokens",
           "lease-survives-clock-jump",
           "lease-reads-setting-ignored",
           "serve-before-noop-applied",
