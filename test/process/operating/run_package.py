@@ -175,12 +175,12 @@ def serve(machines):
 
 
 def remove(machine):
-    """Removal stops the node and keeps what is not the package's; purging does not."""
+    """Removal stops the node and keeps what is not the package's. Purging keeps the data and the secrets."""
     machine.must("apt-get", "-q", "-y", "remove", "cairn")
     expect(machine.run("pidof", "cairnd").returncode != 0 and machine.run("which", "cairnd").returncode != 0, "the program after removal")
     machine.must("test", "-e", "/var/lib/cairn/IDENTITY", "-a", "-e", FILE, "-a", "-e", "/etc/cairn/cairn.env")
     machine.must("apt-get", "-q", "-y", "purge", "cairn")
-    expect(machine.run("test", "-e", "/var/lib/cairn", "-o", "-e", "/etc/cairn").returncode != 0, "data after purging")
+    machine.must("test", "-e", "/var/lib/cairn/IDENTITY", "-a", "-e", "/etc/cairn/cairn.env", "-a", "!", "-e", FILE)
 
 
 BY_HAND = """
