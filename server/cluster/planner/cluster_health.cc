@@ -38,6 +38,7 @@ using ReplicaReport = HealthReport::Replica;
 // A leader's report that it reaches a node is trusted if it came this long after this node lost contact.
 constexpr Duration kHeardElsewhere = 2 * kSecond;
 constexpr size_t kNamesMax = 3;
+constexpr size_t kSystemVotersWanted = 3;
 
 // Whether the process of an unreachable node is known to be running and not stalled.
 bool is_process_running(const ViewedNode& node) {
@@ -186,8 +187,9 @@ class Summary {
   // cluster that has never been larger, and either has one node or has kept the default factor: it is small by choice.
   size_t wanted_copies(const HealthView::Range& range) {
     const size_t configured = range.copies != 0 ? range.copies : view_.copies, nodes = view_.nodes.size();
+    // The system range has no factor of its own. The planner gives it three or five voters, depending on the zones.
+    if (range.id.value == 0) return std::min({configured, nodes, kSystemVotersWanted});
     if (configured <= nodes) return configured;
-    if (range.id.value == 0) return nodes;  // The system range has no factor of its own.
     const bool is_by_choice = !view_.has_lost_nodes && (nodes == 1 || range.has_default_copies);
     (is_by_choice ? is_small_by_choice_ : lacks_nodes_) = true;
     return is_by_choice ? nodes : configured;

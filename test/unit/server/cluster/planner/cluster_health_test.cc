@@ -130,6 +130,21 @@ TEST_CASE("ranges with one copy are short of copies, however many nodes there ar
   CHECK(find(summary, "next_failure")->text == "if node 1 (n1:6379) fails too, 7 ranges take no writes");
 }
 
+TEST_CASE("the system range is complete with fewer voters than `default` has replicas") {
+  const auto [nodes, voters, is_complete] =
+      GENERATE(table<uint32_t, size_t, bool>({{4, 3, true}, {5, 3, true}, {7, 5, true}, {4, 2, false}}));
+  ReportedCluster c(nodes);
+  c.view.copies = nodes;
+  std::vector<HealthReport::Replica> system = c.copies();
+  system.resize(voters);
+  std::vector<HealthReport::Group>& led = c.reports.at({1}).led;
+  std::erase(led.front().ranges, RangeId{0});
+  led.push_back({system, {RangeId{0}}});
+  const HealthSummary summary = c.look();
+  CHECK(summary.messages.empty() == is_complete);
+  CHECK(summary.short_of_copies == (is_complete ? 0 : 1));
+}
+
 TEST_CASE("replicas are judged by the configured factor, unless the cluster is small by choice") {
   const auto judge = [](uint64_t nodes, uint32_t chosen_copies, bool has_lost_nodes) -> std::string {
     ReportedCluster c(nodes);
