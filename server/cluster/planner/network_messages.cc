@@ -228,11 +228,11 @@ std::vector<HealthMessage> command_failure_and_stall_messages(const HealthView& 
          "long_scripts, one of them may hold the writes, and SCRIPT KILL ends it."});
   }
   if (const auto nodes = nodes_with_outcome_flag(view, &Outcomes::forwards_wait); !nodes.empty()) {
-    messages.push_back({"forwards_wait", false,
-                        fmt::format("commands that {} forwarded to other nodes have had no answer for seconds",
-                                    view.describe_nodes(nodes)),
-                        "If no other message names a cause, the links between the nodes are saturated or the leaders "
-                        "are overloaded. Slow down bulk writes, or add bandwidth."});
+    messages.push_back(
+        {"forwards_wait", false,
+         fmt::format("commands on {} have waited for answers of other nodes for seconds", view.describe_nodes(nodes)),
+         "If no other message names a cause, the links between the nodes are saturated or the leaders "
+         "are overloaded. Slow down bulk writes, or add bandwidth."});
   }
   if (const auto nodes = nodes_with_outcome_flag(view, &Outcomes::clients_paused); !nodes.empty()) {
     messages.push_back({"clients_paused", false,

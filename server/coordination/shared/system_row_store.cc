@@ -198,6 +198,23 @@ void SystemRowStore::create_keyspace_with_retries(uint32_t number, Instant deadl
       });
 }
 
+ReplyDone SystemRowStore::with_wait_counted(ReplyDone done) {
+  while (!waits_.empty() && waits_.front().expired()) waits_.pop_front();
+  const auto began = std::make_shared<Instant>(loop_.now());
+  waits_.push_back(began);
+  return [began, done = std::move(done)](std::string_view reply) {
+    *began = kNever;
+    done(reply);
+  };
+}
+
+Duration SystemRowStore::longest_wait() const {
+  for (const std::weak_ptr<Instant>& wait : waits_) {
+    if (const auto began = wait.lock(); began && *began != kNever) return loop_.now() - *began;
+  }
+  return 0;
+}
+
 void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts) {
   catch_up_with_system_leader([=, this](LogIndex index) {
     if (index.value == 0) return done(kSystemUnreachable);
@@ -219,7 +236,7 @@ void SystemRowStore::change_value_retrying_conflicts(Name name, Change change, R
 
 void SystemRowStore::submit_to_system_leader(const Request& request, ReplyDone done) {
   const auto answered = [this, everywhere = request.of_keyspace() || request.names_index(),
-                         done = std::move(done)](std::string_view reply) {
+                         done = with_wait_counted(std::move(done))](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
     if (everywhere)
       return await_visible_on_all_nodes([done, granted = std::string(reply)](std::string_view) { done(granted); });

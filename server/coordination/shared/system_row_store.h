@@ -1,7 +1,9 @@
 // The values that clients set for the whole cluster, as rows of the system range.
 #pragma once
 
+#include <deque>
 #include <map>
+#include <memory>
 #include <vector>
 
 #include "server/cluster/wire/requests.h"
@@ -23,12 +25,15 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   std::string_view value(Name name) const override;
   const FunctionLibraries& libraries() override;
   void change(Name name, Change change, ReplyDone done) override {
-    change_value_retrying_conflicts(name, std::move(change), std::move(done), 0);
+    change_value_retrying_conflicts(name, std::move(change), with_wait_counted(std::move(done)), 0);
   }
   void refresh_keyspaces(ReplyDone done) override;
   void create_keyspace_for_database(uint32_t number, ReplyDone done) override;
 
   bool has_lease() const { return loop_.now() < lease_end(); }
+  // For how long the oldest unanswered change or request has been under way. It takes several round trips, and more
+  // after a conflict, so it can be late although each of them was answered in time.
+  Duration longest_wait() const;
   ImportFenceUpdater& import_watch() { return import_watch_; }
   void reload_settings_from_directory();
   // This hook runs at the end of reload_settings_from_directory(), if the directory is fully loaded.
@@ -48,6 +53,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void note_write_level(const CommandCall& call, RangeId range);
 
  private:
+  ReplyDone with_wait_counted(ReplyDone done);
   void record_minority_writes(KeyspaceId keyspace);
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up_with_system_leader(std::function<void(LogIndex)> done);
@@ -64,6 +70,8 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   ClusterPubSub& pub_sub_;
   SessionHub& hub_;
   ImportFenceUpdater import_watch_{*this, ranges_, *this, hub_};
+  // When the changes and requests began, the oldest first. One that has ended has expired, or has kNever.
+  std::deque<std::weak_ptr<Instant>> waits_;
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   bool has_caught_up_ = false;  // Since its start, this node has applied an index that it knew to be committed.

@@ -1,5 +1,6 @@
 #include "server/node/duties/outcome_monitor.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "server/node/data_plane/data_plane.h"
@@ -13,6 +14,13 @@ constexpr Duration kOutcomeLookEvery = 250 * kMillisecond;
 constexpr Duration kCommitsStallAfter = 3 * kSecond;
 constexpr Duration kFlushesLagAfter = kSecond;
 constexpr Duration kForwardsWaitAfter = 3 * kSecond;
+
+// Covers each way in which a command waits for other nodes. A system range without a leader has a message of its own.
+Duration longest_wait_for_other_nodes(DataPlane& data_plane) {
+  Duration longest = data_plane.range_router().forwarding().longest_silence();
+  if (data_plane.can_reach_system_leader()) longest = std::max(longest, data_plane.system_rows().longest_wait());
+  return longest;
+}
 }  // namespace
 
 void OutcomeMonitor::tick(Instant now) {
@@ -24,7 +32,7 @@ void OutcomeMonitor::tick(Instant now) {
   if (std::exchange(failed_, failed) < failed) failing_until_ = now + state_.options.wait_for_leader + kSecond;
   if (had_memory_at_ == 0 || data_plane_.store().has_memory()) had_memory_at_ = now;
   // A client that gives up takes its command along. So the flag stays until its next command has waited as long.
-  if (data_plane_.range_router().forwarding().longest_silence() >= kForwardsWaitAfter)
+  if (longest_wait_for_other_nodes(data_plane_) >= kForwardsWaitAfter)
     forwards_wait_until_ = now + kForwardsWaitAfter + 2 * kSecond;
   state_.outcomes = {.commands_fail = now < failing_until_,
                      .commits_stall = detect_stalled_commits(now),

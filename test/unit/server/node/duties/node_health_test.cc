@@ -236,3 +236,16 @@ TEST_CASE("a follower without memory for entries learns of a new leader") {
   CHECK(stuck.node->replicas().at({1})->core().leader().value != 0);
   CHECK(c.ask(stuck, {"STRLEN", "k0"}) == ":2000\r\n");
 }
+
+TEST_CASE("the status tells of a change of metadata that is late, although each of its round trips is in time") {
+  TestCluster c;
+  HarnessNode& node = **std::ranges::find_if(c.nodes, [&](auto* one) { return one != c.find_leader(kSystemRange); });
+  c.h.frame_delay = 50 * kMillisecond;
+  // All changes conflict, so only one of them succeeds in each round.
+  for (int i = 0; i < 30; ++i) TestCluster::send(c.client(node), {{"ACL", "SETUSER", "user" + std::to_string(i)}});
+  c.h.run_for(2 * kSecond);
+  CHECK_FALSE(says(node, "forwards_wait"));
+  c.wait([&] { return says(*c.find_leader(kSystemRange), "forwards_wait"); }, "the warning", 2 * kSecond);
+  CHECK(c.receive(*c.clients.back().second) == "+OK\r\n");
+  c.wait([&] { return !says(node, "forwards_wait"); }, "the end of the warning");
+}
