@@ -44,4 +44,5 @@ EXPOSE 6379 7379 8379 9379
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["cairnd", "health", "--config", "/etc/cairn/cairn.yaml"]
 ENTRYPOINT ["cairnd", "start", "--config", "/etc/cairn/cairn.yaml"]
-CMD ["--bootstrap", "--initial-nodes", "1"]
+# A container restarts with the same command, also on an empty volume. So this one takes no other members.
+CMD ["--standalone"]

@@ -154,6 +154,9 @@ int run_config(const CliInput& input, bool show) {
 int run_start(const CliInput& input) {
   StartFlags flags;
   flags.bootstrap = input.has("--bootstrap");
+  flags.standalone = input.has("--standalone");
+  if (flags.standalone && (flags.bootstrap || input.has("--initial-nodes") || input.has("--join")))
+    return wrong_argument("--standalone excludes --bootstrap, --initial-nodes and --join");
   flags.exit_zero_only_if_removed = input.has("--exit-zero-only-if-removed");
   const std::string count = input.text("--initial-nodes", "1");
   const auto [end, error] = std::from_chars(count.data(), count.data() + count.size(), flags.initial_nodes);
@@ -254,6 +257,7 @@ CliTable all_commands() {
        .summary = "run one node in the foreground",
        .arguments =
            {{"--config", "FILE", "YAML file", true},
+            {"--standalone", "", "run a cluster of this node alone, which no other node can join"},
             {"--bootstrap", "", "create a cluster, unless a node of --join has one; no effect on existing data"},
             {"--initial-nodes", "N", "with --bootstrap: nodes to wait for before the cluster serves"},
             {"--join", "HOST:PORT,...", "peer addresses of members", false, true},

@@ -68,7 +68,8 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
                        config.admin_advertise, config.client_tls_advertise};
   options.name = name_of_node(config);
   options.internal = internal_addresses(config);
-  options.bootstrap = flags.bootstrap;
+  options.bootstrap = flags.bootstrap || flags.standalone;
+  options.standalone = flags.standalone;
   options.initial_nodes = flags.initial_nodes;
   options.ranges_named = config.is_stated("cluster.ranges");
   options.join = flags.join;

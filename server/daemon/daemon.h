@@ -14,6 +14,7 @@ namespace cairn::server {
 
 struct StartFlags {
   bool bootstrap = false;
+  bool standalone = false;
   uint32_t initial_nodes = 1;
   std::vector<std::string> join;
   // For a container engine that restarts every process whose exit code is not 0. A node that has been removed from its

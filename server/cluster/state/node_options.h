@@ -31,6 +31,7 @@ struct NodeOptions : config::NodeSettings {
   std::string name;                 // The name that it asks for. Empty: it records neither a name nor `internal`.
   InternalAddresses internal;       // to advertise
   bool bootstrap = false;           // create a cluster (bootstrap_check.h); no effect on existing data
+  bool standalone = false;          // with bootstrap: the node is and stays the only member of its cluster
   uint32_t initial_nodes = 1;       // with bootstrap: the ranges are created once so many have joined
   bool ranges_named = true;         // with bootstrap: somebody has chosen `ranges`, so `default` never has fewer
   std::vector<std::string> join;    // peer addresses of members

@@ -16,6 +16,9 @@
 
 namespace cairn::server {
 namespace {
+// A node that keeps this flag in a larger cluster would serve a new, empty database after the loss of its disk.
+constexpr std::string_view kStandsAlone =
+    "that node runs with --standalone. Restart it with --join and the peer address of this node instead";
 constexpr Duration kAnnouncePause = 200 * kMillisecond;
 constexpr Duration kCutOffPause = kSecond;
 constexpr Duration kRecordLevelPause = 10 * kSecond;
@@ -473,6 +476,7 @@ void ClusterJoin::accept_or_redirect_join(const JoinFrame& frame, Transport::Cal
   if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
       state_.directory.foreign())
     return done(redirect_to_system_leader_reply());
+  if (known == nullptr && state_.options.standalone) return done(encode_join_refusal({}, std::string(kStandsAlone)));
   if (known == nullptr && frame.level < state_.directory.level())
     return done(encode_join_refusal({}, std::string(kLevelTooLow)));
   if (known == nullptr && state_.directory.cluster()->cluster_ports && !frame.cluster_address)

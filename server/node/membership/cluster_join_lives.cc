@@ -34,6 +34,13 @@ bool ClusterJoin::is_duplicate_of_this_node(const LifeReplyFrame& reply) const {
 }
 
 Result<void> ClusterJoin::come_back() {
+  const auto member = std::ranges::find_if(peers_, [](const PeerHint& peer) { return !peer.address.empty(); });
+  if (state_.options.standalone && member != peers_.end()) {
+    return Error{ErrorCode::kInvalidArgument,
+                 fmt::format("this node's cluster has other members, so start it with --join {} instead of "
+                             "--standalone. Otherwise it would serve an empty database after the loss of its disk",
+                             member->address)};
+  }
   if (peers_.empty() && state_.identity.address == state_.options.addresses.peer)
     return start_as_member(Arrival::kRestart);
   loop_.run_later([this] {

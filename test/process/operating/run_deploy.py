@@ -2,6 +2,7 @@
 """What deploy/ holds: the unit, the image's commands, the compose file. The commands of the image and of the compose file are
 run as they stand, as processes, with the addresses of the containers mapped to loopback. run_containers.py has real ones.
 """
+import json
 import os
 import pathlib
 import re
@@ -16,7 +17,7 @@ import yaml
 
 from checkout import clone_with_autocrlf, git
 from harness.admin_api import ask
-from harness.cluster import BINARY, ROOT, Failure, expect, expect_in_time, free_base, need_root, wait_for
+from harness.cluster import BINARY, ROOT, Failure, Node, expect, expect_in_time, free_base, need_root, wait_for
 from harness.resp import Client
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -317,6 +318,42 @@ def image(workspace):
     expect(wanted - {"libc6", "libgcc-s1", "libstdc++6"} == installed, "packages: %s, needed %s" % (sorted(installed), sorted(wanted)))
 
 
+def default_command(workspace):
+    """The image's default command never runs in a larger cluster, where an emptied node would serve an empty database."""
+    default = json.loads(dict(instructions())["CMD"])
+    first = Node(workspace.sub("first"), free_base(), 1, flags=default).start().wait_ready()
+    second = Node(workspace.sub("second"), free_base(), 2, flags=["--join", "127.0.0.1:%d" % first.peer])
+    with first.client_connection() as client:
+        expect(client("SET", "user", "ada") == b"OK", "a write to the single node")
+    refused = run([BINARY, "start", "--config", second.file, *second.flags])
+    expect(refused.returncode == 2 and "Restart it with --join" in refused.stderr + second.tail(), "joining it: %s" % refused)
+
+    first.terminate()
+    first.flags = ["--join", "127.0.0.1:%d" % second.peer]
+    first.start().wait_ready()
+    with second.start().wait_ready().client_connection() as client:
+        expect(client("GET", "user") == b"ada", "the key in the grown cluster")
+
+    first.terminate()
+    refused = run([BINARY, "start", "--config", first.file, *default])
+    expect(refused.returncode == 2 and "has other members" in refused.stderr + first.tail(), "a member with that command: %s" % refused)
+    second.kill()
+
+
+def purge(workspace):
+    """Purging the package keeps the data and the key of backups, and removes the logs and what is empty."""
+    root = pathlib.Path(workspace.path)
+    kept = [root / "var/lib/cairn/IDENTITY", root / "etc/cairn/backup.key"]
+    for file in (*kept, root / "var/log/cairn/log"):
+        file.parent.mkdir(parents=True)
+        file.touch()
+    (root / "var/lib/cairn-instances").mkdir()
+    script = re.sub(r" /(etc|var|run)/", r" %s/\1/" % root, read("package", "postrm"))
+    purged = run(["sh", "-c", script, "postrm", "purge"])
+    expect(purged.returncode == 0 and all(file.exists() and "%s is kept" % file.parent in purged.stdout for file in kept), "purge: %s" % purged)
+    expect(not (root / "var/log/cairn").exists() and not (root / "var/lib/cairn-instances").exists(), "what purge should remove")
+
+
 # ---- the compose file ----
 
 class Service:
@@ -546,8 +583,8 @@ def compose(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, compose, compose_with_tls, moved_backups,
-                  invalid_settings, edited_secrets, autocrlf):
+    for check in (unit, instance_unit, instances, service, notify, health_command, manual, image, default_command, purge, compose,
+                  compose_with_tls, moved_backups, invalid_settings, edited_secrets, autocrlf):
         runner.check("deploy_" + check.__name__, check)
     runner.finish()
 
