@@ -7,6 +7,7 @@
 
 #include "base/checksum.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "server/ranges/awaited_snapshot.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/stale_copy.h"
@@ -50,6 +51,10 @@ bool Snapshots::may_begin(RangeId range, NodeId peer) const {
   if (!node_.peer(peer).reachable) return false;
   // A broken transfer gives up its turn. Further ones to its peer would break too, and each would hold a checkpoint.
   if (std::ranges::any_of(outgoing_, [peer](const auto& out) { return out.second.peer == peer && out.second.broken; }))
+    return false;
+  const Directory& directory = node_.directory;
+  if (const sharding::RangeDescriptor* row = directory.find_range(range);
+      row != nullptr && must_withhold_data(directory, row->keyspace_id, node_.identity.node, peer))
     return false;
   const auto failure = failures_.find({range, peer});
   if (failure == failures_.end()) return true;

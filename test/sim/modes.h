@@ -32,6 +32,7 @@ inline const Aim::Dimension kZoneSizes{"nodes", {"2+1", "2+2", "3+3"}};
 inline const Aim::Dimension kZoneReplicas{"replicas", {"3", "4", "5"}};
 inline const Aim::Dimension kIncident{"incident",
                                       {"cut", "long cut", "dead node", "narrow link", "switchover", "none"}};
+inline const Aim::Dimension kLateChange{"late-change", {"none", "switch", "prefix rule", "deletion", "new keyspace"}};
 }  // namespace dimensions
 
 }  // namespace cairn::sim

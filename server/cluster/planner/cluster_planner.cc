@@ -7,6 +7,7 @@
 
 #include "base/plant.h"
 #include "server/cluster/planner/leader_zones.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "server/cluster/zones/system_voters.h"
 #include "server/resp/redis_version.h"
 #include "sharding/crowding.h"
@@ -291,6 +292,8 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
     if (members) return *members;
     return facts.group0->configuration.joint() ? PlannedStep{} : plan_initial_ranges(facts);
   }
+  if (auto marks = plan_standby_marks(facts))
+    return SystemRows{{{std::string(1, kStandbyMarksRow), std::move(*marks)}}};
   if (auto step = plan_format_level_upgrade(facts)) return std::move(*step);
   DirectoryChange change;
   if (directory.level() >= kOrdersLevel && !directory.foreign()) {
@@ -306,8 +309,8 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   return plan_system_leader_transfer(facts).value_or(PlannedStep{});
 }
 
-// Transfers the leadership of the system range if this node is drained, is being decommissioned, or is in the standby
-// zone.
+// Transfers the leadership of the system range if this node is drained, is being decommissioned, is in the standby
+// zone, or cannot bring that zone the metadata for which it waits.
 std::optional<PlannedStep> Planner::plan_system_leader_transfer(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);
@@ -316,11 +319,14 @@ std::optional<PlannedStep> Planner::plan_system_leader_transfer(const PlannerFac
   const TwoZones zones = two_zones_of(facts);
   const sharding::ZoneQuotas quotas = zones.quotas();
   const bool is_standby = quotas.applies() && !zones.is_in(facts.self, quotas.primary);
-  if ((is_up(facts.self) && !is_standby) || facts.now < transfer_at_) return std::nullopt;
+  const bool may_stay = is_up(facts.self) && !is_standby;
+  const std::set<NodeId> closer = nodes_closer_to_waiting_standby(facts);
+  if ((may_stay && closer.empty()) || facts.now < transfer_at_) return std::nullopt;
   const consensus::PeerStatus* best = nullptr;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    if (is_up(facts.self) && !(zones.is_in(node, quotas.primary) && facts.can_lead(node))) continue;
+    const bool is_wanted = may_stay ? closer.contains(node) : zones.is_in(node, quotas.primary);
+    if (is_up(facts.self) && !(is_wanted && facts.can_lead(node))) continue;
     const bool better = is_up(node) || (is_ineligible_system_voter(facts, facts.self) &&
                                         !is_ineligible_system_voter(facts, node) && best == nullptr);
     if (peer.voter && better && is_peer_caught_up(facts, peer)) best = &peer;

@@ -10,6 +10,7 @@
 
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "sharding/range_orders.h"
 
 namespace cairn::server {
@@ -153,6 +154,36 @@ void note_keyspaces_with_other_primary(const Directory& directory, const TwoZone
                                       abridged_list("keyspace", names)),
                           "If one zone should serve everything alone, give all keyspaces the same `--leader-zones`."});
 }
+
+bool is_member_of_zone(const PlannerFacts& facts, NodeId node, const std::string& zone) {
+  const auto record = facts.directory->nodes().find(node);
+  return record != facts.directory->nodes().end() && !record->second.leaves() && record->second.zone == zone;
+}
+
+bool reaches_zone(const PlannerFacts& facts, NodeId from, const std::string& zone) {
+  return facts.reaches(from) && std::ranges::any_of(facts.directory->nodes(), [&](const auto& entry) {
+           const NodeId to = entry.first;
+           if (!is_member_of_zone(facts, to, zone)) return false;
+           return from == facts.self ? facts.reaches(to) : std::ranges::count(facts.node(from).hears, to) != 0;
+         });
+}
+
+// A recovery continues with the log of a voter. But a zone may have only one, and the data must not stop while that is
+// down. Then a learner counts, which brings the voter up to date before a recovery (SurvivorCatchUp).
+LogIndex system_log_held_in(const PlannerFacts& facts, const std::string& zone) {
+  if (is_member_of_zone(facts, facts.self, zone)) return facts.group0->applied;
+  std::optional<LogIndex> on_voters;
+  LogIndex on_learners;
+  for (const consensus::PeerStatus& peer : facts.group0->peers) {
+    const NodeId node = peer.member.node;
+    if (!is_member_of_zone(facts, node, zone) || !facts.reaches(node) || peer.suspect ||
+        facts.node(node).has_corrupt_metadata)
+      continue;
+    if (peer.voter) on_voters = std::max(on_voters.value_or(LogIndex()), peer.match);
+    if (!peer.voter) on_learners = std::max(on_learners, peer.match);
+  }
+  return on_voters.value_or(on_learners);
+}
 }  // namespace
 
 std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts) {
@@ -202,6 +233,32 @@ void add_primary_zone_advice(const PlannerFacts& facts, const std::vector<NodeId
   shortages.add_warnings(advice);
   warn_of_node_without_zone(facts, advice);
   note_keyspaces_with_other_primary(*facts.directory, zones, advice);
+}
+
+std::optional<std::string> plan_standby_marks(const PlannerFacts& facts) {
+  return next_standby_marks(*facts.directory, facts.group0->last_index.next(),
+                            [&](const std::string& zone) { return system_log_held_in(facts, zone); });
+}
+
+std::set<NodeId> nodes_closer_to_waiting_standby(const PlannerFacts& facts) {
+  std::set<std::string> zones;
+  for (const auto& [keyspace, zone] : unconfirmed_keyspaces(*facts.directory)) zones.insert(zone);
+  std::set<NodeId> closer;
+  for (const std::string& zone : zones) {
+    if (reaches_zone(facts, facts.self, zone)) continue;
+    for (const auto& [id, record] : facts.directory->nodes()) {
+      if (reaches_zone(facts, id, zone)) closer.insert(id);
+    }
+  }
+  return closer;
+}
+
+bool reachable_standby_awaits_metadata(const PlannerFacts& facts, KeyspaceId keyspace) {
+  const ZoneByKeyspace unconfirmed = unconfirmed_keyspaces(*facts.directory);
+  const auto standby = unconfirmed.find(keyspace);
+  return standby != unconfirmed.end() && std::ranges::any_of(facts.directory->nodes(), [&](const auto& entry) {
+           return reaches_zone(facts, entry.first, standby->second);
+         });
 }
 
 }  // namespace cairn::server

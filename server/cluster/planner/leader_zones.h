@@ -1,6 +1,9 @@
-// Compares the placement of leaders and replicas with the zones that their keyspaces prefer. Pure.
+// Compares what the zones hold, leaders, replicas and metadata, with what their keyspaces ask for. Pure.
 #pragma once
 
+#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "server/cluster/planner/cluster_health.h"
@@ -22,5 +25,17 @@ std::string why_move_breaks_zone_quotas(const PlannerFacts& facts, RangeId range
 
 // Adds the ranges that lack replicas in their primary or standby zone, and the keyspaces that do not follow `default`.
 void add_primary_zone_advice(const PlannerFacts& facts, const std::vector<NodeId>& system_voters, Advice& advice);
+
+// These are for the leader of the system range; see server/cluster/zones/standby_marks.h.
+
+// Returns the next value of the row kStandbyMarksRow, or none if it stays.
+std::optional<std::string> plan_standby_marks(const PlannerFacts& facts);
+
+// Returns the nodes that reach a standby zone which awaits metadata, and which this node does not reach. The data of
+// that zone stands still until one of them leads the system range.
+std::set<NodeId> nodes_closer_to_waiting_standby(const PlannerFacts& facts);
+
+// Whether the standby zone may lack the present metadata of the keyspace, although some node reaches it.
+bool reachable_standby_awaits_metadata(const PlannerFacts& facts, KeyspaceId keyspace);
 
 }  // namespace cairn::server

@@ -34,6 +34,7 @@ struct PlannedNode {
   bool loop_is_full = false;  // The node's event loop is saturated, and it wants fewer leaderships. See LoopRelief.
   // For each range whose new replica on this node cannot get the data: the unreachable node for which it waits.
   std::map<RangeId, NodeId> waits = {};
+  bool has_corrupt_metadata = false;  // The node has reported its replica of the system range as corrupt.
 
   // Whether the node has reported its zone and machine, and its record has them.
   bool is_located_by(const NodeRecord& record) const { return zone == record.zone && machine == record.machine; }

@@ -28,6 +28,7 @@ constexpr char kUsersRow = 'u', kOpenNodesRow = 'o';
 constexpr char kBackupsRow = 'b';
 constexpr char kRedisVersionRow = 'v';
 constexpr char kKeyMovesRow = 'm';
+constexpr char kStandbyRow = 'z';
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -242,6 +243,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kOpenNodesRow:
     case kBackupsRow:
     case kRedisVersionRow:
+    case kStandbyRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;

@@ -65,6 +65,7 @@ void DataPlane::stop() {
 }
 
 void DataPlane::directory_changed() {
+  driver_.find_unconfirmed_keyspaces();
   routing_.directory_changed();
   coordination_.on_directory_changed();
   range_store_.reconcile_with_directory();

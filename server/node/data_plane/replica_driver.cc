@@ -212,9 +212,24 @@ void ReplicaDriver::apply_range_split(Replica& replica, const sharding::RangeDes
   store_.splits_and_merges().split_local_replica(replica, order, at);
 }
 
+// The rest of the node hears of a change in a later turn, but the very next write may already depend on it.
+void ReplicaDriver::applied(Replica& /*system*/, std::string_view operations) {
+  host_.system_applied(operations);
+  find_unconfirmed_keyspaces();
+}
+
+// Such a message is dropped, and the consensus core repeats it. Writes that need the standby wait meanwhile.
+bool ReplicaDriver::would_overtake_metadata(NodeId to, RangeId range, const consensus::Message& message) const {
+  const auto* append = std::get_if<consensus::AppendRequest>(&message);
+  const Replica* replica = range != kSystemRange ? store_.ranges().find(range) : nullptr;
+  return append != nullptr && !append->entries.empty() && replica != nullptr &&
+         must_withhold_data(unconfirmed_, node_.directory, replica->keyspace(), node_.identity.node, to);
+}
+
 void ReplicaDriver::send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                                            const consensus::Message& message) {
   if (admission_.should_skip_append_to_full_disk(range, to, message)) return;
+  if (!unconfirmed_.empty() && would_overtake_metadata(to, range, message)) return;
   if (to_replica.value == 0) to_replica = store_.ranges().destination_replica_id(range, to, message);
   if (to_replica.value == 0) return;
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {

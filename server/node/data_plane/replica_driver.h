@@ -8,6 +8,7 @@
 
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "server/coordination/coordination.h"
 
 namespace cairn::server {
@@ -32,6 +33,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   void arm_deadline_timer();
   void on_log_durable(LogPosition position);
   void wake_replicas_with_range_changes();
+  void find_unconfirmed_keyspaces() { unconfirmed_ = unconfirmed_keyspaces(node_.directory); }
   void expire_keys();
   void unregister_replica(Replica& replica);  // The replica is about to be destroyed.
   // Counts the replicas' changes of status, their events and their removals.
@@ -59,7 +61,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   void schedule_feed_publishing(RangeId range, bool maintains_stream) override;
   void status_changed(Replica& replica) override;
   void schedule_snapshot_transfer(Replica& replica, const consensus::NeedSnapshot& need) override;
-  void applied(Replica& /*system*/, std::string_view operations) override { host_.system_applied(operations); }
+  void applied(Replica& /*system*/, std::string_view operations) override;
   void snapshot_replica_at_marker(Replica& replica, uint64_t cut) override;
   void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) override;
   void apply_range_split(Replica& replica, const sharding::RangeDescriptor& order,
@@ -74,6 +76,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
 
  private:
   void advance_and_report_range_change(Replica& replica);
+  bool would_overtake_metadata(NodeId to, RangeId range, const consensus::Message& message) const;
 
   DataPlaneHost& host_;
   RangeStore& store_;
@@ -81,6 +84,7 @@ class ReplicaDriver final : DataPlanePart, public ReplicaHost {
   Coordination& coordination_;
   WriteAdmission& admission_;
   uint64_t status_changes_ = 0;
+  ZoneByKeyspace unconfirmed_;
   std::vector<RangeId> touched_;
   std::set<RangeId> gathering_;  // The effects of these ranges are proposed when the running log write is done.
   std::vector<Replica*> awaiting_log_;

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/planner/leader_zones.h"
 #include "server/coordination/clients/prefix_search.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
@@ -52,7 +53,11 @@ void PlannerDriver::plan_and_apply_next_change() {
   const consensus::Status group0 = replica->core().status();
   PlannerFacts known = build_planner_input();
   known.group0 = &group0;
-  if (const auto checked = std::exchange(checked_, {}); checked && checked->term == group0.term) {
+  // A range's leader withholds data only for the changes that it has applied, and a rule takes effect wherever a client
+  // connects. So the next state of a rule waits for the standby here.
+  const bool rule_waits = checked_ && reachable_standby_awaits_metadata(known, checked_->keyspace);
+  if (const auto checked = rule_waits ? std::nullopt : std::exchange(checked_, {});
+      checked && checked->term == group0.term) {
     DirectoryChange change =
         advance_or_drop_prefix_rule(*known.directory, checked->keyspace, checked->rule, checked->found);
     if (!change.empty()) return write_system_rows(planner_.encode_change_with_slot_maps(std::move(change), known));
@@ -72,7 +77,7 @@ void PlannerDriver::plan_and_apply_next_change() {
 
 // Searches for existing keys with the prefix of a new rule. After an error, a later call searches again.
 void PlannerDriver::search_keys_for_prefix_rule() {
-  const auto due = checking_ ? std::nullopt : next_prefix_rule_to_check(state_.directory);
+  const auto due = checking_ || checked_ ? std::nullopt : next_prefix_rule_to_check(state_.directory);
   if (!due) return;
   checking_ = true;
   const Checked asked{data_plane_.system_replica()->core().term(), due->first, due->second};
@@ -169,6 +174,7 @@ PlannerFacts PlannerDriver::build_planner_input() const {
     for (const auto& [range, source] : health_.waits_of(id)) node.waits[range] = source;
     node.on_probation = state_.on_probation(id);
     node.has_slow_disk = state_.slow_disks.contains(id);
+    node.has_corrupt_metadata = state_.is_damaged(id, kSystemRange);
     node.heard = state_.hears(id) || heard_by_peers.contains(id);
     node.level = health_.supported_format_level(id);
     if (const auto heard = heard_at_.find(id); heard != heard_at_.end()) node.silent_for = facts.now - heard->second;

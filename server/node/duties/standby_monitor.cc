@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "base/plant.h"
-#include "server/cluster/zones/two_zones.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/replica/replica.h"
 
@@ -17,13 +16,15 @@ namespace {
 constexpr Duration kLagSamplePauseEach = 50 * kMicrosecond;
 constexpr Duration kLagSummaryPause = 200 * kMillisecond, kLagSummaryPauseEach = 500 * kMicrosecond;
 
-std::map<KeyspaceId, std::string> standby_zones_by_keyspace(const Directory& directory) {
-  const TwoZones zones(directory);
-  std::map<KeyspaceId, std::string> found;
-  for (const auto& [id, record] : directory.keyspaces()) {
-    if (sharding::ZoneQuotas quotas = zones.quotas(id); quotas.applies()) found[id] = std::move(quotas.standby);
+// The system range says where the keys of every keyspace are, so its lag counts for each standby zone. An older node
+// reports that lag only for the standby of `default`, and the others would miss its report.
+std::set<std::string> standbys_of_system_range(const ZoneByKeyspace& standbys, uint32_t level) {
+  const bool counts_for_all = level >= kStandbyMetadataLevel && !CAIRN_PLANTED("data-overtakes-metadata");
+  std::set<std::string> zones;
+  for (const auto& [keyspace, zone] : standbys) {
+    if (counts_for_all || is_default(keyspace)) zones.insert(zone);
   }
-  return found;
+  return zones;
 }
 }  // namespace
 
@@ -34,6 +35,7 @@ void StandbyMonitor::tick(Instant now, const ReportOf& report_of_peer) {
   if (combines) {
     combine_at_ = now + kLagSummaryPause + state_.directory.ranges().size() * kLagSummaryPauseEach;
     standby_zones_ = standby_zones_by_keyspace(state_.directory);
+    system_standbys_ = standbys_of_system_range(standby_zones_, state_.directory.level());
   }
   if (standby_zones_.empty()) {
     led_.clear();
@@ -58,18 +60,32 @@ LogIndex StandbyMonitor::durable_in_zone(const Replica& replica, const std::stri
   return durable;
 }
 
+// None: the range has no standby zone.
+std::optional<LogIndex> StandbyMonitor::durable_on_standby(const Replica& replica) const {
+  if (replica.range() != kSystemRange) {
+    const auto zone = standby_zones_.find(replica.keyspace());
+    return zone != standby_zones_.end() ? std::optional(durable_in_zone(replica, zone->second)) : std::nullopt;
+  }
+  std::optional<LogIndex> least;
+  for (const std::string& zone : system_standbys_) {
+    const LogIndex durable = durable_in_zone(replica, zone);
+    least = std::min(least.value_or(durable), durable);
+  }
+  return least;
+}
+
 void StandbyMonitor::measure_led_ranges(Instant now) {
   own_ = {};
   auto before = std::exchange(led_, {});
   for (const auto& [id, replica] : data_plane_.replicas()) {
     const consensus::ReplicatedLog& core = replica->core();
     if (core.role() != consensus::Role::kLeader) continue;
-    const auto zone = standby_zones_.find(id == kSystemRange ? KeyspaceId{} : replica->keyspace());
-    if (zone == standby_zones_.end()) continue;
+    const std::optional<LogIndex> durable = durable_on_standby(*replica);
+    if (!durable) continue;
     const std::pair leadership(id, core.term());
     led_.insert(before.extract(leadership));
     RangeStandbyLag& range = led_.try_emplace(leadership, now, core.last_index()).first->second;
-    const std::optional<Duration> lag = range.sample(now, core.last_index(), durable_in_zone(*replica, zone->second));
+    const std::optional<Duration> lag = range.sample(now, core.last_index(), *durable);
     if (!lag) continue;
     own_.ranges.push_back(id);
     own_.lag_ms = std::max<uint64_t>(own_.lag_ms, *lag / kMillisecond);
@@ -87,7 +103,7 @@ void StandbyMonitor::combine_reports(Instant now, const ReportOf& report_of_peer
     }
   }
   std::vector<ClusterStandbyLag::Range> ranges;
-  if (standby_zones_.contains({})) ranges.push_back({{}, {}, {}, newest[kSystemRange]});
+  if (!system_standbys_.empty()) ranges.push_back({{}, {}, {}, newest[kSystemRange]});
   for (const auto& [id, row] : state_.directory.ranges()) {
     if (standby_zones_.contains(row.keyspace_id))
       ranges.push_back({row.keyspace_id, row.start_key, row.end_key, newest[id]});
@@ -97,7 +113,8 @@ void StandbyMonitor::combine_reports(Instant now, const ReportOf& report_of_peer
 }
 
 void StandbyMonitor::add_lag_to(HealthSummary& summary) const {
-  const auto zone = standby_zones_.find(worst_.keyspace);
+  // The system range counts as `default`, which may have no standby zone.
+  const auto zone = is_default(worst_.keyspace) ? standby_zones_.begin() : standby_zones_.find(worst_.keyspace);
   if (zone == standby_zones_.end()) return;
   if (worst_.is_known) summary.standby_lag = worst_.age;
   std::string text = worst_.is_known ? fmt::format("standby zone {} is up to {:.1f} s behind", zone->second,

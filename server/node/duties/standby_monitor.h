@@ -5,10 +5,12 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/zones/standby_lag.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "server/node/duties/node_part.h"
 
 namespace cairn::server {
@@ -29,10 +31,12 @@ class StandbyMonitor : NodePart {
 
  private:
   LogIndex durable_in_zone(const Replica& replica, const std::string& zone) const;
+  std::optional<LogIndex> durable_on_standby(const Replica& replica) const;
   void measure_led_ranges(Instant now);
   void combine_reports(Instant now, const ReportOf& report_of_peer);
 
-  std::map<KeyspaceId, std::string> standby_zones_;
+  ZoneByKeyspace standby_zones_;
+  std::set<std::string> system_standbys_;  // The zones that need the system range for a promotion.
   std::map<std::pair<RangeId, Term>, RangeStandbyLag> led_;
   HealthReport::Standby own_;
   ClusterStandbyLag cluster_;

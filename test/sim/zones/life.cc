@@ -12,6 +12,7 @@
 #include "test/sim/modes.h"
 #include "test/sim/stays/cluster.h"
 #include "test/sim/zones/ledger.h"
+#include "test/sim/zones/witness.h"
 
 namespace cairn::sim::zones {
 namespace {
@@ -25,6 +26,10 @@ constexpr Duration kCopyDelay =
 
 // The order is that of dimensions::kIncident.
 enum class Incident : uint8_t { kCut, kLongCut, kDeadNode, kNarrowLink, kSwitchover, kNone };
+// What changes in the metadata just before the disaster, while the leader of the system range alone has lost its links
+// to the standby. The order is that of dimensions::kLateChange.
+enum class LateChange : uint8_t { kNone, kSwitch, kPrefixRule, kDeletion, kNewKeyspace };
+constexpr uint32_t kFreshNumber = 40;
 
 struct ZonesPlan {
   size_t east = 2, west = 1;
@@ -34,6 +39,8 @@ struct ZonesPlan {
   Duration delay = 0;
   bool reshapes = false, switches_in_disaster = false, primary_keeps_running = false, outdates_standby = false;
   bool moves_keys = false, converts = false;  // The disaster strikes during the move of a prefix, or a conversion.
+  LateChange late_change = LateChange::kNone;
+  bool default_has_primary = true;
 
   ZonesPlan(uint64_t seed, const Aim& aim) {
     SeededRandom random(seed);
@@ -58,6 +65,20 @@ struct ZonesPlan {
     outdates_standby = aim.choose("outdated-standby", random.chance(0.4)) && !is_synchronous();
     moves_keys = aim.choose("key-move", random.chance(0.3)) && write_quorum == 0 && !switches_in_disaster;
     converts = moves_keys && random.chance(0.5);
+    choose_late_change(random, aim);
+  }
+
+  void choose_late_change(Random& random, const Aim& aim) {
+    const bool is_possible = !outdates_standby && !switches_in_disaster && random.chance(0.7);
+    late_change = static_cast<LateChange>(aim.choose(dimensions::kLateChange, is_possible ? random.between(1, 4) : 0));
+    if (late_change == LateChange::kNone) return;
+    outdates_standby = switches_in_disaster = false;
+    moves_keys = late_change == LateChange::kSwitch;
+    converts = moves_keys && random.chance(0.5);
+    if (moves_keys) write_quorum = 0;
+    if (incident == Incident::kNarrowLink && is_synchronous()) incident = Incident::kCut;
+    default_has_primary = aim.choose("default-has-primary", random.chance(0.7));
+    if (!default_has_primary) incident = Incident::kNone;
   }
 
   bool is_synchronous() const { return write_quorum == 4 || (replicas == 4 && write_quorum == 0); }
@@ -82,13 +103,17 @@ struct ZonesPlan {
   }
 
   std::string text() const {
-    return fmt::format("{} + {} nodes {} ms apart, {} with {} replicas and the write quorum {}, incident: {}{}{}{}{}",
-                       east, west, delay / kMillisecond, to_string(protocol), replicas, write_quorum, incident_name(),
-                       reshapes ? ", reshapes" : "", switches_in_disaster ? ", a late switchover" : "",
-                       outdates_standby ? ", an outdated standby" : "",
-                       converts     ? ", a conversion"
-                       : moves_keys ? ", a prefix move"
-                                    : "");
+    return fmt::format(
+        "{} + {} nodes {} ms apart, {} with {} replicas and the write quorum {}, incident: {}{}{}{}{}, "
+        "late change: {}{}",
+        east, west, delay / kMillisecond, to_string(protocol), replicas, write_quorum, incident_name(),
+        reshapes ? ", reshapes" : "", switches_in_disaster ? ", a late switchover" : "",
+        outdates_standby ? ", an outdated standby" : "",
+        converts     ? ", a conversion"
+        : moves_keys ? ", a prefix move"
+                     : "",
+        dimensions::kLateChange.values.at(static_cast<size_t>(late_change)),
+        default_has_primary ? "" : ", `default` has no primary");
   }
 };
 
@@ -133,6 +158,7 @@ class ZonesLife {
   void pass(Duration time) {
     for (const Instant end = now() + time; now() < end; cluster_.run_for(kStep)) {
       if (ledger_) ledger_->step();
+      if (witness_) witness_->step();
       if (is_reshaping_ && random().chance(0.1)) ask_for_reshape();
     }
   }
@@ -174,8 +200,10 @@ class ZonesLife {
     record.leader_zones = {zone_of(machines)};
     const auto reply = cluster_.ask({.kind = RequestKind::kChangeKeyspace, .text = record.encode()});
     await([&] { return reply->starts_with('+') ? "" : "the keyspace is not changed: " + *reply; });
+    if (!plan_.default_has_primary) return;
     record = cluster_.directory().keyspace();
     record.leader_zones = {zone_of(machines)};
+    if (plan_.replicas == 4 && plan_.is_synchronous()) record.replication_factor = 4;
     machines.front()->run_on_loop([node = machines.front()->node(), record] {
       node->admin().store_default_keyspace_settings(record, [](const std::string&) {});
     });
@@ -184,10 +212,10 @@ class ZonesLife {
 
   // ---- the link ----
 
-  void for_links_of(const Machines& standbys,
-                    const std::function<void(const std::string&, const std::string&)>& change) {
+  static void for_links_between(const Machines& primaries, const Machines& standbys,
+                                const std::function<void(const std::string&, const std::string&)>& change) {
     for (const SimMachine* standby : standbys) {
-      for (const SimMachine* primary : primary_) {
+      for (const SimMachine* primary : primaries) {
         change(primary->address(), standby->address());
         change(standby->address(), primary->address());
       }
@@ -195,8 +223,12 @@ class ZonesLife {
   }
 
   void set_link(const Machines& standbys, bool is_cut, bool is_narrow = false) {
+    set_links(primary_, standbys, is_cut, is_narrow);
+  }
+
+  void set_links(const Machines& primaries, const Machines& standbys, bool is_cut, bool is_narrow = false) {
     cluster_.world().trace(is_cut ? "the link is cut" : "the link is up");
-    for_links_of(standbys, [&](const std::string& from, const std::string& to) {
+    for_links_between(primaries, standbys, [&](const std::string& from, const std::string& to) {
       is_cut ? cluster_.network().cut(from, to) : cluster_.network().heal(from, to);
       for (const Channel channel : stays::kChannels) {
         wires_.path(from, to, channel) = {.gate = is_cut ? stays::Path::Gate::kSilent : stays::Path::Gate::kOpen,
@@ -213,7 +245,7 @@ class ZonesLife {
         nodes, [&](NodeId node) { return cluster_.directory().all_nodes().at(node).zone == zone_of(machines); }));
   }
 
-  std::string misplacement() {
+  std::string misplacement_of_system_range() {
     SimMachine* leader = cluster_.leader_of(server::kSystemRange);
     if (std::ranges::count(primary_, leader) == 0) return "the primary does not lead the system range";
     std::vector<NodeId> voters;
@@ -222,9 +254,15 @@ class ZonesLife {
     if (count_in(primary_, voters) != count_in(standby_, voters) + 1)
       return fmt::format("the primary has {} of {} voters of the system range", count_in(primary_, voters),
                          voters.size());
+    return {};
+  }
+
+  std::string misplacement() {
+    if (std::string why = plan_.default_has_primary ? misplacement_of_system_range() : ""; !why.empty()) return why;
     for (const auto& [id, row] : cluster_.directory().ranges()) {
       const std::vector<NodeId> nodes = sharding::nodes_of(row.members);
       if (cluster_.directory().with_orders().contains(id)) return "an order is open: " + row.decision.text;
+      if (is_default(row.keyspace_id) && !plan_.default_has_primary) continue;
       if (count_in(primary_, nodes) != (row.keyspace_id == keyspace_ ? plan_.replicas_in_primary() : 2) ||
           count_in(standby_, nodes) == 0)
         return fmt::format("the primary has {} of {} replicas of range {}", count_in(primary_, nodes), nodes.size(),
@@ -273,7 +311,8 @@ class ZonesLife {
     record.replication.protocol = plan_.protocol;
     record.replication.write_quorum = plan_.write_quorum;
     if (random().chance(0.5)) record.leader_zones = {"east", "west"};
-    if (plan_.moves_keys) record.rules = {{"c"}};  // The prefix of the counters can then move out of this keyspace.
+    // The prefix of the counters can then move out of this keyspace, and that of a deleted keyspace can return to it.
+    if (plan_.moves_keys || plan_.late_change == LateChange::kDeletion) record.rules = {{"c"}};
     cluster_.have_granted({.kind = RequestKind::kCreateKeyspace, .text = record.encode()});
     keyspace_ = cluster_.directory().keyspace_named(record.name).value_or(KeyspaceId());
     name_primary(primary_);
@@ -369,9 +408,106 @@ class ZonesLife {
     pass(random().between(0, plan_.moves_keys && random().chance(0.6) ? 500 : 2000) * kMillisecond);
   }
 
+  // ---- late changes ----
+
+  void prepare_late_change() {
+    if (plan_.late_change == LateChange::kDeletion) {
+      server::KeyspaceRecord spare{.strategy = {}, .name = "spare", .ranges = 1, .rules = {{"cold:"}}};
+      spare.leader_zones = {zone_of(primary_)};
+      cluster_.ask({.kind = RequestKind::kCreateKeyspace, .text = spare.encode()});
+      await_rest();
+    }
+    await([&] {
+      SimMachine* leader = cluster_.leader_of(server::kSystemRange);
+      if (std::ranges::count(primary_, leader) != 0) return "";
+      if (leader == nullptr) return "the system range has no leader";
+      leader->run_on_loop([this, leader, to = any_of(primary_)->node()->identity().node] {
+        cluster_.replica(*leader, server::kSystemRange)->step(consensus::Transfer{to});
+      });
+      return "the primary does not lead the system range";
+    });
+  }
+
+  // The request goes to the leader, because the standby's nodes could not reach it.
+  void ask_without_standby(const server::Request& request) {
+    SimMachine* leader = cut_system_leader_from_standby();
+    leader->run_on_loop([node = leader->node(), request] {
+      node->admin().submit_operator_request(request, false, [](const std::string&) {});
+    });
+  }
+
+  SimMachine* cut_system_leader_from_standby() {
+    SimMachine* leader = cluster_.leader_of(server::kSystemRange);
+    if (std::ranges::count(primary_, leader) == 0) leader = primary_.front();
+    set_links({leader}, standby_, true);
+    return leader;
+  }
+
+  // The witness begins as soon as its node knows the change, or not at all if the disaster comes first.
+  void witness_change(uint32_t database, const std::string& prefix,
+                      const std::function<bool(const server::Directory&)>& has_changed) {
+    SimMachine* machine = any_of(primary_);
+    for (const Instant end = now() + random().between(1000, 6000) * kMillisecond; now() < end; pass(kStep)) {
+      if (!witness_ && has_changed(machine->node()->directory()))
+        witness_ = std::make_unique<Witness>(cluster_, *machine, database, prefix);
+    }
+  }
+
+  void switch_without_standby() {
+    begin_key_move();
+    const auto is_fencing = [this] {
+      const auto& move = cluster_.directory().key_moves().running;
+      return move && move->stage >= server::KeyMove::Stage::kFencing;
+    };
+    for (const Instant end = now() + 15 * kSecond; now() < end && !cluster_.poll_until(is_fencing, kStep);)
+      ledger_->step();
+    cut_system_leader_from_standby();
+    pass(random().between(1000, 9000) * kMillisecond);
+  }
+
+  void change_metadata_late() {
+    server::KeyspaceRecord record = cluster_.directory().keyspace(keyspace_);
+    switch (plan_.late_change) {
+      case LateChange::kNone: return;
+      case LateChange::kSwitch: return switch_without_standby();
+      case LateChange::kPrefixRule:
+        record.rules = {{"late:"}};
+        ask_without_standby({.kind = RequestKind::kChangeKeyspace, .text = record.encode()});
+        return witness_change(0, "late:", [this](const server::Directory& directory) {
+          return std::ranges::any_of(directory.keyspace(keyspace_).rules, &server::PrefixRule::active);
+        });
+      case LateChange::kDeletion:
+        record.name = "spare";
+        ask_without_standby({.kind = RequestKind::kDeleteKeyspace, .text = record.encode()});
+        return witness_change(
+            0, "cold:", [](const server::Directory& directory) { return !directory.keyspace_named("spare"); });
+      case LateChange::kNewKeyspace:
+        record.name = "fresh";
+        record.number = kFreshNumber;
+        ask_without_standby({.kind = RequestKind::kCreateKeyspace, .text = record.encode()});
+        return witness_change(kFreshNumber, "new:", [](const server::Directory& directory) {
+          return directory.keyspace_named("fresh").has_value();
+        });
+    }
+  }
+
+  void judge_late_change(Instant safe_before) {
+    if (!witness_) return;
+    await([&] {
+      const auto& rules = cluster_.directory().keyspace(keyspace_).rules;
+      return std::ranges::all_of(rules, &server::PrefixRule::active) ? "" : "a prefix rule stays pending";
+    });
+    pass(2 * kSecond);  // The ranges learn which prefixes they have.
+    const bool is_fresh = plan_.late_change == LateChange::kNewKeyspace;
+    witness_->check_survivors(*any_of(standby_), safe_before,
+                              is_fresh ? kFreshNumber : cluster_.directory().keyspace(keyspace_).number);
+    if (witness_->acknowledged() != 0) count("writes after a late change");
+  }
+
   // The standby's nodes lose the link one after another, so they know different parts of each log. Returns the time
   // before which no acknowledged write may be lost.
   Instant lose_primary() {
+    if (plan_.late_change != LateChange::kNone) prepare_late_change();
     is_reshaping_ = plan_.reshapes;
     ledger_->tolerates_errors = false;
     pass(random().between(1000, 4000) * kMillisecond);
@@ -381,7 +517,8 @@ class ZonesLife {
     }
     ledger_->tolerates_errors = true;
     Instant safe_before = now() - kSecond;
-    if (plan_.moves_keys && !plan_.outdates_standby) {
+    change_metadata_late();
+    if (plan_.moves_keys && !plan_.outdates_standby && plan_.late_change == LateChange::kNone) {
       begin_key_move();
       pass(random().between(0, 9000) * kMillisecond);
     }
@@ -400,6 +537,7 @@ class ZonesLife {
     }
     is_reshaping_ = false;
     ledger_->connect({});
+    if (witness_) witness_->disconnect();
     ledger_->check_history();
     for (SimMachine* machine : primary_) {
       machine->abandoned = true;
@@ -432,7 +570,7 @@ class ZonesLife {
             const server::Directory& directory = machine->node()->directory();
             if (server::has_unrecorded_lost_nodes(lost, directory))
               return "the recovery does not end on " + machine->name();
-            if (directory.keyspace().leader_zones.front() != zone_of(standby_) ||
+            if ((plan_.default_has_primary && directory.keyspace().leader_zones.front() != zone_of(standby_)) ||
                 directory.keyspace(directory.keyspace_named("ledger").value_or(keyspace_)).leader_zones.front() !=
                     zone_of(standby_))
               return "the standby is not promoted";
@@ -457,6 +595,7 @@ class ZonesLife {
 
   void judge_recovery(Instant safe_before) {
     judge_key_move();
+    judge_late_change(safe_before);
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
       // The target of a failed key move has never served a client.
       if (plan_.moves_keys && cluster_.directory().find_range(range) == nullptr) continue;
@@ -508,6 +647,7 @@ class ZonesLife {
   Machines primary_, standby_;
   KeyspaceId keyspace_;
   std::unique_ptr<Ledger> ledger_;
+  std::unique_ptr<Witness> witness_;
   bool is_reshaping_ = false;
   LifeReport report_;
 };

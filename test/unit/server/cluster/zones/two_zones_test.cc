@@ -2,13 +2,16 @@
 
 #include <catch2/catch.hpp>
 
+#include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
 #include "server/cluster/zones/slow_link.h"
 #include "server/cluster/zones/standby_lag.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "server/cluster/zones/system_voters.h"
+#include "server/commands/import.h"
 #include "sharding/range_orders.h"
 
 using namespace cairn;
@@ -71,6 +74,79 @@ TEST_CASE("the primary zone gets enough replicas to commit and elect alone, unle
   const sharding::ZoneQuotas quotas = TwoZones(directory).quotas({"east"}, replicas, accept);
   CHECK(quotas.in_primary == in_primary);
   CHECK(quotas.is_synchronous == is_synchronous);
+}
+
+TEST_CASE("data waits in the primary until the standby has the metadata of its keyspace", "[zones]") {
+  Directory directory = directory_with_zones({"east", "east", "west", "west"});
+  const auto advance = [&](uint64_t next_index, uint64_t held) {
+    const auto row = next_standby_marks(directory, {next_index}, [&](const std::string&) { return LogIndex{held}; });
+    return row && directory.apply(std::string(1, kStandbyMarksRow), *row);
+  };
+  const auto waits = [&] { return must_withhold_data(directory, {}, {1}, {3}); };
+  CHECK(waits());
+  CHECK_FALSE(must_withhold_data(directory, {}, {1}, {2}));
+  CHECK_FALSE(must_withhold_data(directory, {}, {4}, {3}));
+  CHECK(advance(10, 9));
+  CHECK_FALSE(advance(11, 9));
+  CHECK(waits());
+  CHECK(advance(11, 10));
+  CHECK_FALSE(waits());
+
+  SECTION("a switchover does not wait") {
+    REQUIRE(directory.apply(keyspace_row_key(), KeyspaceRecord{.strategy = {}, .leader_zones = {"west"}}.encode()));
+    CHECK(unconfirmed_keyspaces(directory).empty());
+  }
+  SECTION("a setting, an import, a feed and a prefix of another keyspace do") {
+    KeyspaceRecord limited = directory.keyspace();
+    limited.limit.max_bytes = 1 << 20;
+    const KeyspaceRecord other{.strategy = {}, .name = "other", .number = 20, .ranges = 1, .rules = {{"p:"}}};
+    const std::vector<std::pair<std::string, std::string>> changes{{keyspace_row_key(), limited.encode()},
+                                                                   {"i", encode_imports({{KeyspaceId{}, "import"}})},
+                                                                   {feed_row_key({}), "feed"},
+                                                                   {keyspace_row_key({1}), other.encode()}};
+    for (const auto& [key, value] : changes) {
+      REQUIRE(directory.apply(key, value));
+      CHECK(waits());
+      CHECK(advance(20, 19));
+      CHECK(waits());
+      CHECK(advance(21, 20));
+      CHECK_FALSE(waits());
+    }
+    REQUIRE(directory.apply(keyspace_row_key({1}), std::nullopt));
+    CHECK(waits());
+  }
+}
+
+TEST_CASE("no mark is written while older nodes may run", "[zones]") {
+  const Directory directory = directory_with_zones({"east", "west"}, kStandbyMetadataLevel - 1);
+  CHECK(unconfirmed_keyspaces(directory).empty());
+  CHECK_FALSE(next_standby_marks(directory, {1}, [](const std::string&) { return LogIndex(); }));
+}
+
+TEST_CASE("a learner confirms metadata only for a zone without a usable voter", "[zones]") {
+  Directory directory = directory_with_zones({"east", "east", "west", "west"});
+  consensus::Status system;
+  system.last_index = {9};
+  system.peers = {{.member = {{3}, {3}}, .voter = true, .match = {9}, .next = {}},
+                  {.member = {{4}, {4}}, .voter = false, .match = {9}, .next = {}}};
+  PlannerFacts facts;
+  facts.self = {1};
+  facts.directory = &directory;
+  facts.group0 = &system;
+  for (uint64_t node = 2; node <= 4; ++node) facts.nodes[{node}].reachable = true;
+  REQUIRE(directory.apply(std::string(1, kStandbyMarksRow), plan_standby_marks(facts).value()));
+  system.last_index = system.peers.back().match = {10};
+  CHECK_FALSE(plan_standby_marks(facts));
+  facts.nodes[{3}].reachable = false;
+  CHECK(plan_standby_marks(facts));
+  CHECK(nodes_closer_to_waiting_standby(facts).empty());
+
+  facts.nodes[{4}].reachable = false;
+  CHECK_FALSE(plan_standby_marks(facts));
+  CHECK_FALSE(reachable_standby_awaits_metadata(facts, {}));
+  facts.nodes[{2}].hears = {{1}, {4}};
+  CHECK(reachable_standby_awaits_metadata(facts, {}));
+  CHECK(nodes_closer_to_waiting_standby(facts) == std::set<NodeId>{{2}});
 }
 
 TEST_CASE("the system range has its majority in the primary, and a voter in the standby", "[zones]") {
