@@ -405,6 +405,15 @@ class ZonesLife {
       const auto knows = [&](SimMachine* machine) { return knows_standby_voter(machine); };
       return std::ranges::all_of(standby_, knows) ? "" : "the standby gets no vote in the system range";
     });
+    // The standby gets the metadata first. The worst moment for a key move is before it has any of the data.
+    const auto knows_last_switch = [this](SimMachine* machine) {
+      return machine->node()->directory().key_moves().switches == cluster_.directory().key_moves().switches;
+    };
+    if (plan_.moves_keys && random().chance(0.5)) {
+      for (const Instant end = now() + 5 * kSecond; now() < end && !std::ranges::all_of(standby_, knows_last_switch);)
+        pass(kStep);
+      return;
+    }
     pass(random().between(0, plan_.moves_keys && random().chance(0.6) ? 500 : 2000) * kMillisecond);
   }
 
@@ -453,14 +462,29 @@ class ZonesLife {
     }
   }
 
+  // Otherwise the cut would stop those ranges too, and their lag would keep the job from going on.
+  void lead_away_from_system_leader() {
+    SimMachine* leader = cluster_.leader_of(server::kSystemRange);
+    for (const auto& [id, row] : cluster_.directory().ranges()) {
+      if (leader == nullptr || is_default(row.keyspace_id) || row.preferred != leader->node()->identity().node)
+        continue;
+      const auto other = std::ranges::find_if(row.members, [&](const auto& member) {
+        return member.first != row.preferred && count_in(primary_, {member.first}) != 0;
+      });
+      if (other != row.members.end()) cluster_.ask({.kind = RequestKind::kTransfer, .range = id, .node = other->first});
+    }
+  }
+
   void switch_without_standby() {
     begin_key_move();
     const auto is_fencing = [this] {
       const auto& move = cluster_.directory().key_moves().running;
       return move && move->stage >= server::KeyMove::Stage::kFencing;
     };
-    for (const Instant end = now() + 15 * kSecond; now() < end && !cluster_.poll_until(is_fencing, kStep);)
+    for (const Instant end = now() + 15 * kSecond; now() < end && !cluster_.poll_until(is_fencing, kStep);) {
       ledger_->step();
+      if (random().chance(0.1)) lead_away_from_system_leader();
+    }
     cut_system_leader_from_standby();
     pass(random().between(1000, 9000) * kMillisecond);
   }
