@@ -2,7 +2,6 @@
 
 #include "server/call/transaction_steps.h"
 #include "server/commands/rows/row_class.h"
-#include "sharding/key_encoding.h"
 #include "sharding/token_keys.h"
 #include "storage/rows/write_batch.h"
 
