@@ -9,9 +9,10 @@
 namespace cairn::sim {
 namespace {
 constexpr auto kModeNames = std::to_array<std::string_view>(
-    {"mix",  "network",    "process",  "clock",  "disk",    "power",        "keyspaces", "addresses", "multipaxos",
-     "zab",  "durability", "quorum",   "sites",  "series",  "transactions", "one-slot",  "indexes",   "cuts",
-     "feed", "crossing",   "directed", "traces", "backups", "stays",        "steady",    "zones",     "moves"});
+    {"mix",          "network",    "process", "clock",      "disk",   "power",    "keyspaces",
+     "addresses",    "multipaxos", "zab",     "durability", "quorum", "sites",    "series",
+     "transactions", "one-slot",   "indexes", "cuts",       "feed",   "crossing", "directed",
+     "traces",       "backups",    "stays",   "steady",     "zones",  "moves",    "links"});
 
 bool is_one_of(std::string_view mode, std::initializer_list<std::string_view> modes) {
   return std::ranges::count(modes, mode) != 0;
@@ -52,7 +53,7 @@ std::vector<Aim::Dimension> dimensions_with_nemesis(std::string_view mode) {
 std::span<const std::string_view> mode_names() { return kModeNames; }
 
 bool has_nemesis(std::string_view mode) {
-  return !is_one_of(mode, {"crossing", "directed", "traces", "backups", "stays", "steady", "zones"});
+  return !is_one_of(mode, {"crossing", "directed", "traces", "backups", "stays", "steady", "zones", "links"});
 }
 
 std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
