@@ -18,6 +18,7 @@ constexpr Duration kForwardsWaitAfter = 3 * kSecond;
 // Covers each way in which a command waits for other nodes. A system range without a leader has a message of its own.
 Duration longest_wait_for_other_nodes(DataPlane& data_plane) {
   Duration longest = data_plane.range_router().forwarding().longest_silence();
+  longest = std::max(longest, data_plane.convergent().longest_wait_for_replicas());
   if (data_plane.can_reach_system_leader()) longest = std::max(longest, data_plane.system_rows().longest_wait());
   return longest;
 }

@@ -274,6 +274,8 @@ void ConvergentRanges::stop() { parts_->coordinator.stop_and_fail_calls(); }
 
 bool ConvergentRanges::has_unanswered_peer_commands() const { return parts_->coordinator.owes_peers(); }
 
+Duration ConvergentRanges::longest_wait_for_replicas() const { return parts_->coordinator.longest_wait_for_replicas(); }
+
 bool ConvergentRanges::has_copied_data_for_move(const sharding::RangeDescriptor& row) {
   return can_coordinate(row.id) && parts_->anti_entropy.has_synced_for_epoch(row.id, 2 * row.serial);
 }

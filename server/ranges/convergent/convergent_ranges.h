@@ -69,6 +69,7 @@ class ConvergentRanges {
   void fail_requests_to_peer(NodeId peer);
   void stop();
   bool has_unanswered_peer_commands() const;
+  Duration longest_wait_for_replicas() const;  // Among the commands that this node coordinates.
 
   bool has_copied_data_for_move(const sharding::RangeDescriptor& row);
   NodeId awaited_unreachable_source(RangeId range);                  // See AntiEntropy.

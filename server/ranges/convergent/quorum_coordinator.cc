@@ -291,6 +291,18 @@ void QuorumCoordinator::tick(Instant now) {
   fail_expired_calls(now);
 }
 
+// A call's deadline counts from its start, or from the last progress of the calls ahead of it.
+Duration QuorumCoordinator::longest_wait_for_replicas() const {
+  const Instant latest = loop_.now() + node_.options.wait_for_leader;
+  Instant earliest = latest;
+  for (const std::weak_ptr<Call>& begun : begun_) {
+    const CallPointer call = begun.lock();
+    if (call && call->phase != Call::Phase::kOver && call->outstanding > 0)
+      earliest = std::min(earliest, call->deadline);
+  }
+  return latest - earliest;
+}
+
 void QuorumCoordinator::fail_expired_calls(Instant now) {
   for (const std::weak_ptr<Call>& begun : std::exchange(begun_, {})) {
     const CallPointer call = begun.lock();

@@ -34,6 +34,8 @@ class QuorumCoordinator : DataPlanePart {
   // Whether an earlier command of the same connection on the same key is under way here.
   bool has_earlier_call_on_key(const CommandCall& command) const;
   bool owes_peers() const { return for_peers_ > 0; }
+  // For how long a call has lacked its quorum while replicas owe it answers. The longest such time counts.
+  Duration longest_wait_for_replicas() const;
   void tick(Instant now);
   void stop_and_fail_calls();
 

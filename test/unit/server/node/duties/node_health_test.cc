@@ -249,3 +249,21 @@ TEST_CASE("the status tells of a change of metadata that is late, although each 
   CHECK(c.receive(*c.clients.back().second) == "+OK\r\n");
   c.wait([&] { return !says(node, "forwards_wait"); }, "the end of the warning");
 }
+
+TEST_CASE("the status tells of a leaderless write that waits for its replicas, before it fails") {
+  TestCluster c;
+  KeyspaceRecord record{.strategy = {}, .name = "leaderless", .number = 20, .ranges = 1};
+  record.replication.protocol = consensus::Protocol::kQuorum;
+  REQUIRE_FALSE(c.submit({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}).starts_with('-'));
+  HarnessNode& node = *c.nodes.front();
+  REQUIRE(c.last_reply(*node.session, {{"SELECT", "20"}, {"SET", "k", "1"}}) == "+OK\r\n");
+  // The request is lost, and the link stays up.
+  c.cut_off(node);
+  TestCluster::send(*node.session, {{"SET", "k", "2"}});
+  c.h.run_for(10 * kMillisecond);
+  c.h.cut.clear();
+  c.h.run_for(2 * kSecond);
+  CHECK_FALSE(says(node, "forwards_wait"));
+  c.wait([&] { return says(*c.nodes.back(), "forwards_wait"); }, "the warning", 2 * kSecond);
+  CHECK(TestCluster::take(*node.session).empty());
+}
