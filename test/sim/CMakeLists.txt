@@ -81,6 +81,13 @@ cairn_seeds(links 19 516 60 DEEP)
 cairn_lives(zones_behind_narrow_link 30 DEEP FLAGS --mode zones --seeds 2027101021..2027101061 --only nodes=2+2
   --only "incident=narrow link")
 cairn_lives(entries_behind_system_snapshot 2 DEEP FLAGS --mode moves --seeds 270104024)
+# Synchronous writes go on after a change of the metadata, although the leader of the system range is cut off from the standby.
+foreach(change prefix-rule deletion new-keyspace)
+  cairn_lives(promotion_after_${change} 4 DEEP FLAGS --mode zones --seeds 1..8 --only late-change=${change} --only nodes=2+2
+    --only replicas=4 --only incident=none --expect writes-after-a-late-change)
+endforeach()
+cairn_lives(promotion_after_switch 8 DEEP FLAGS --mode zones --seeds 1..16 --only late-change=switch --only incident=none
+  --expect key-move-that-has-switched)
 cairn_lives(promotion_during_blocked_split 2 DEEP FLAGS --mode zones --seeds 270105174)
 cairn_seeds(stays 7 66 45 DEEP)
 cairn_seeds(keyspaces 2 41 150 DEEP)

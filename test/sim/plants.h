@@ -170,6 +170,7 @@ inline std::vector<std::string_view> plants() {
           "key-move-switches-early",
           "key-move-reuses-versions",
           "key-move-ignores-standby",
+          "data-overtakes-metadata",
           "start-collects-live-table"};
 }
 inline bool set_plant(std::string_view name) {
