@@ -15,7 +15,8 @@ class Replica;
 class ConvergentRowSteps {
  public:
   virtual ~ConvergentRowSteps() = default;
-  // Runs a step. Returns false, and has changed nothing, if rows must first be read from disk.
+  // Runs a step. Returns false, and has changed nothing, if rows must first be read from disk. A step that finds
+  // no disk space changes nothing either, and sets CacheState::storage_refusal of `rows`.
   virtual bool run(uint64_t step, RowView& rows) = 0;
   // Reports that the replica begins to take steps, with no write pending. Writes of earlier steps that its tablet lacks
   // now are lost.

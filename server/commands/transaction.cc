@@ -76,6 +76,7 @@ EvalStatus run_command(EvalContext& ctx, std::string_view bytes, ScriptTextsBySh
   }
   if ((spec->flags & kRunsScripts) != 0) fill_in_script_text(words, texts);
   if (const Answered answered = admit(ctx, *spec, words)) return *answered;
+  ctx.rows.cache.took_room = ctx.rows.cache.took_room || takes_room(*spec, words);
   std::optional<uint16_t> slot;  // of the first key
   for_each_key(key_positions(*spec), words, [&](std::string_view key) {
     if (!slot) slot = sharding::key_slot(key);
@@ -101,13 +102,10 @@ EvalStatus run_commands(EvalContext ctx, std::string_view watched, Argv commands
     ctx.reply.error(std::string(bare ? "" : "EXECABORT Transaction discarded because of: ").append(kOutOfMemory));
     return EvalStatus::kRefused;
   }
-  if (ctx.rows.across_ranges || ctx.rows.cache.storage_refusal != StorageRefusal::kNone) {
-    const bool adds_data = any_takes_room(commands);
-    ctx.rows.cache.took_room = ctx.rows.cache.took_room || adds_data;
-    if (adds_data && ctx.rows.cache.storage_refusal != StorageRefusal::kNone) {
-      ctx.reply.error(error_for(ctx.rows.cache.storage_refusal));
-      return EvalStatus::kRefused;
-    }
+  // The exception for scripts that finish does not extend to the other commands of their transaction.
+  if (ctx.rows.cache.may_finish && any_takes_room(commands)) {
+    ctx.reply.error(error_for(ctx.rows.cache.storage_refusal));
+    return EvalStatus::kRefused;
   }
   bool changed = false;
   if (const Answered answered = find_changes(ctx, watched, changed)) return *answered;

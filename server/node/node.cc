@@ -29,6 +29,7 @@ Node::Node(const NodeEnvironment& env, NodeOptions options)
       state_(std::move(options)),
       data_plane_(env.data_plane, *this, state_) {
   state_.options.replica.server = &data_plane_.router().hub().server;
+  disk_.on_room_change([this] { health_.report_room_if_changed(); });
   offer_info_to_scripts(data_plane_.router());
   data_plane_.router().hub().sentinel_view = [this](ListenerKind kind) { return sentinel_.view(kind); };
   data_plane_.router().hub().cluster_clients.log_hint = [this](std::string_view library) {

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/transaction.h"
 #include "server/ranges/node_storage.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/snapshots.h"
@@ -13,6 +14,14 @@
 namespace cairn::server {
 namespace {
 constexpr Duration kFollowerLookEvery = 100 * kMillisecond, kFollowerLookPausePerReplica = kMillisecond;
+constexpr uint64_t kRoomForAnyEntry = 4 * kOwnEntryMax.bytes;
+
+// A follower that is not full still cannot catch up from the log if the next entry is too large for its disk.
+bool lacks_room_for_next_entry(const NodeState& node, const Replica& leader, const consensus::PeerStatus& peer) {
+  const consensus::Entry* next = leader.core().held_entry(peer.match.next());
+  return next != nullptr && node.peer(peer.member.node).reachable &&
+         next->payload.size() > node.full.room_of(peer.member.node).entry_bytes_max();
+}
 }  // namespace
 
 bool FullFollowers::is_disk_full(const Key& key, Instant now) const {
@@ -22,7 +31,8 @@ bool FullFollowers::is_disk_full(const Key& key, Instant now) const {
 }
 
 void FullFollowers::tick(Instant now) {
-  if (!node_.full.any_log && !snapshots_.any_failed()) return copies_.clear();
+  if (!node_.full.any_log && !snapshots_.any_failed() && node_.full.least_peer_room >= kRoomForAnyEntry)
+    return copies_.clear();
   if (now < look_at_) return;
   look_at_ = now + kFollowerLookEvery + ranges_.all().size() * kFollowerLookPausePerReplica;
   std::map<Key, StaleCopy> before = std::exchange(copies_, {});
@@ -30,7 +40,7 @@ void FullFollowers::tick(Instant now) {
     if (range == kSystemRange || replica->convergent() || !replica->leads()) continue;
     for (const consensus::PeerStatus& peer : replica->core().status().peers) {
       const Key key{range, peer.member.node};
-      if (peer.voter && is_disk_full(key, now))
+      if (peer.voter && (is_disk_full(key, now) || lacks_room_for_next_entry(node_, *replica, peer)))
         prepare_or_offer_snapshot(*replica, peer, copies_[key] = before[key], now);
     }
   }

@@ -321,12 +321,10 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
     return true;
   }
   if (runner_.participant().is_locked_for_snapshot()) return false;
-  // The writes of other ranges may have used up the disk during the evaluation.
-  if (replica_.admission.must_wait_for_disk(replica_.metrics.pending_bytes)) return false;
-  if (!runner_.can_store() && needs_room(call) && waiting.state.chunked.empty() && command.bulk_prefixes().empty()) {
-    runner_.refuse_for_disk_space(waiting);
-    return true;
-  }
+  const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
+  const EntryVerdict space = admit_effects(replica_, call, {operations, 0, command.took_room()});
+  if (space.is_refusal()) runner_.reply_and_finish(waiting, error_reply(error_for(space.refusal)));
+  if (space.is_refusal() || space.waits) return !space.waits;
   batches_.propose_open();  // The effects of earlier commands must enter the log first.
   if (runner_.ended()) return true;
   const size_t size = command.effects().bytes().size();
@@ -341,7 +339,6 @@ bool BackgroundCommands::try_propose_effects(WaitingCommand& waiting) {
 
   // This schedules another end_turn(). Before the checks above, that would make a waiting command spin.
   runner_.begin_turn();
-  const std::string_view operations = std::string_view(command.effects().bytes()).substr(kBatchHeader);
   runner_.evaluator().reserve_versions(command.last_version());
   runner_.evaluator().record_background_effects(operations, command.database_use());
   runner_.note_effects(call, operations, command.take_notices());

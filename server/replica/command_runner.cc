@@ -21,9 +21,6 @@ constexpr size_t kCommandsAtOnce = 1000;
 constexpr Duration kReassureEvery = kSecond;
 // Once FLUSHDB or SWAPDB has restarted a command this often, further ones wait for it.
 constexpr uint32_t kVoidedMax = 2;
-constexpr size_t kSmallWriteBytesMax = 4U << 10;
-// The limit for uncommitted writes has a wide margin for bursts. One write alone may be this many times as large.
-constexpr size_t kSingleWriteFactor = 3;
 
 size_t argument_bytes(const CommandCall& call) {
   size_t bytes = 0;
@@ -31,15 +28,9 @@ size_t argument_bytes(const CommandCall& call) {
   return bytes;
 }
 
-// Whether the disk has too little room for this one write, although it is not full.
-bool exceeds_disk_room(const ReplicaState& replica, const CommandCall& call) {
-  return replica.range.value != 0 && replica.admission.must_wait_for_disk(argument_bytes(call) / kSingleWriteFactor) &&
-         needs_room(call);
-}
-
-// log_is_full() lets each range begin with one write. Unless that is small, those of many ranges would be too much.
-bool node_has_too_much_uncommitted(const ReplicaState& replica) {
-  return replica.range.value != 0 && replica.admission.must_wait_for_disk(replica.metrics.pending_bytes);
+// Whether a script that has begun with a deletion may add data, although the disk is full.
+bool may_finish_scripts(const ReplicaState& replica) {
+  return !replica.admission.has_room() && replica.admission.deletion_room() == DeletionRoom::kLeft;
 }
 }  // namespace
 
@@ -51,6 +42,9 @@ CommandRunner::CommandRunner(ReplicaState& replica, Leadership& leadership)
                   replica.convergent() ? &replica.host.row_steps() : nullptr,
                   [this](std::string_view key) { return is_free(key, evaluating_); },
                   [this] { return background_.may_list_keys_on_loop(evaluating_, *evaluating_for_); },
+                  [&replica](const CommandCall& call, const EntryEffects& effects) {
+                    return admit_effects(replica, call, effects);
+                  },
                   replica.script_us, replica.evaluations, &replica.uses}),
       batches_(replica, evaluator_, leadership.gate(), life_, [&leadership] { leadership.give_up_pending(); }),
       participant_(replica, *this, queues_, leadership.term()) {}
@@ -72,9 +66,12 @@ void CommandRunner::stop_and_collect_unproposed(ReplyGate::Leftovers& leftovers)
 bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 
 bool CommandRunner::log_is_full() const {
-  // A range without uncommitted writes ignores those of the others, so that one without a quorum cannot stop them all.
-  const uint64_t uncommitted = batches_.has_open() || batches_.pending_bytes() > 0 ? replica_.metrics.pending_bytes : 0;
-  return background_.has_ready() || (replica_.range.value != 0 && replica_.admission.must_wait_for_disk(uncommitted)) ||
+  // A write that could not be admitted anyway is not evaluated. A step of an eventually consistent range cannot wait
+  // once it has begun, so it is taken for large.
+  const uint64_t bytes = replica_.convergent() ? replica_.options.batch_bytes_max : held_entry_bytes_;
+  const bool waits_for_disk = !replica_.admission.has_ample_room(0) && replica_.range.value != 0 &&
+                              replica_.admission.must_wait_for_disk(replica_.self, bytes);
+  return background_.has_ready() || waits_for_disk ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }
 
@@ -112,7 +109,7 @@ void CommandRunner::continue_waiting_work() {
   background_.propose_finished_evaluations();
   if (queues_.held(WaitsFor::kLog) > 0) resume_waiting_for_log();
   if (queues_.held(WaitsFor::kAdmission) > 0 && replica_.admission.admit_or_hold_writes(replica_.self) &&
-      replica_.admission.has_memory_for_large_write() && !node_has_too_much_uncommitted(replica_))
+      replica_.admission.has_memory_for_large_write())
     resume_held();
   write_stager_.advance_staged_writes();
   participant_.retry_lock_waiters();
@@ -260,8 +257,9 @@ void CommandRunner::evaluate_waiting_command(WaitingCommand& waiting) {
   }
   if ((call.spec->flags & kWrite) != 0 && log_is_full()) return queues_.hold(waiting, WaitsFor::kLog);
   // A command whose long strings are already in the log only writes references, so it does not count as large.
-  const bool hold_back =
-      waiting.state.chunked.empty() ? must_throttle(call) : !replica_.admission.admit_or_hold_writes(replica_.self);
+  const bool hold_back = waiting.state.chunked.empty()
+                             ? must_throttle(call)
+                             : !replica_.admission.admit_or_hold_writes(replica_.self) && can_store();
   if (hold_back) return queues_.hold(waiting, WaitsFor::kAdmission);
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
   if (waiting.state.overdue) return expiry_.delete_expired_fields_and_retry(waiting, *waiting.state.overdue);
@@ -280,42 +278,38 @@ StorageRefusal storage_refusal(const ReplicaState& replica) {
   return replica.copies_full ? StorageRefusal::kOtherDisks : StorageRefusal::kNone;
 }
 
-bool needs_room(const CommandCall& call) {
-  return (call.spec->flags & (kDenyOom | kRunsScripts)) == kDenyOom &&
-         (is_internal(call.spec->name) || takes_room(*call.spec, call.argv));
+EntryVerdict admit_entry(const ReplicaState& replica, const EntryDemand& entry) {
+  const bool finishes = entry.kind == EntryDemand::Kind::kFinishes;
+  if (entry.kind != EntryDemand::Kind::kDeletes && !(finishes && may_finish_scripts(replica))) {
+    if (const StorageRefusal refusal = storage_refusal(replica); refusal != StorageRefusal::kNone) return {refusal};
+  }
+  // The cluster's metadata must change even on full disks, or no replica could move away from them.
+  if (replica.range.value == 0 || replica.admission.has_ample_room(entry.bytes)) return {};
+  if (finishes && CAIRN_PLANTED("script-size-ignored")) return {};
+  return replica.admission.admit_by_size(replica.self, entry);
+}
+
+EntryVerdict admit_effects(const ReplicaState& replica, const CommandCall& call, const EntryEffects& effects) {
+  // In the usual case, the kind of the entry does not matter.
+  if (replica.admission.has_ample_room(stored_bytes_of(call, effects)) &&
+      storage_refusal(replica) == StorageRefusal::kNone)
+    return {};
+  return is_always_admitted(*call.spec) ? EntryVerdict() : admit_entry(replica, demand_of(call, effects));
 }
 
 void update_disk_state(ReplicaState& replica, Evaluator& evaluator) {
   CacheState& state = replica.retention.cache;
   state.storage_refusal = storage_refusal(replica);
-  state.may_finish =
-      state.storage_refusal == StorageRefusal::kOwnDisk && replica.admission.deletion_room() == DeletionRoom::kLeft;
+  state.may_finish = may_finish_scripts(replica);
   evaluator.set_retention(replica.retention);
 }
 
-void CommandRunner::refuse_for_disk_space(WaitingCommand& waiting) {
-  // If the range can store other writes, then this one is too large for the room that is left.
-  reply_and_finish(waiting, error_reply(error_for(can_store() ? StorageRefusal::kOwnDisk : storage_refusal(replica_))));
-}
-
-// The disk may have become full while the write was held.
-void CommandRunner::resume_or_refuse(WaitingCommand& waiting) {
-  std::vector<std::string_view> argv;
-  const CommandCall call = waiting.command.call(argv);
-  const bool has_begun = !waiting.state.chunked.empty();
-  const bool refused = can_store() ? !has_begun && exceeds_disk_room(replica_, call) : has_begun || needs_room(call);
-  refused ? refuse_for_disk_space(waiting) : start_again(waiting);
-}
-
+// On a full disk nothing is throttled: the command may delete data, and is refused after its evaluation otherwise.
 bool CommandRunner::must_throttle(const CommandCall& call) {
   if ((call.spec->flags & kDenyOom) == 0) return batches_.feed().holds(*call.spec) && can_store();
-  // On a full disk, a script may be what deletes data. So it is not throttled then, just like other deletions.
-  const auto may_wait = [&] { return can_store() || needs_room(call); };
-  if (!replica_.admission.admit_or_hold_writes(replica_.self)) return may_wait();
-  const size_t bytes = argument_bytes(call);
-  if (bytes > kSmallWriteBytesMax && (node_has_too_much_uncommitted(replica_) || exceeds_disk_room(replica_, call)))
-    return may_wait();
-  return bytes > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large_write() && may_wait();
+  if (!replica_.admission.admit_or_hold_writes(replica_.self)) return can_store();
+  return argument_bytes(call) > replica_.options.batch_bytes_max && !replica_.admission.has_memory_for_large_write() &&
+         can_store();
 }
 
 void CommandRunner::resume_held() {
@@ -325,7 +319,7 @@ void CommandRunner::resume_held() {
       queues_.rotate_admission_queue(left);
       break;
     }
-    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission)) resume_or_refuse(*waiting);
+    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kAdmission)) start_again(*waiting);
   }
   if (write_stager_.has_work() || background_.has_ready() || (queues_.held(WaitsFor::kLog) > 0 && !log_is_full()))
     replica_.touch();
@@ -336,7 +330,8 @@ void CommandRunner::resume_waiting_for_log() {
   const Instant began = replica_.loop.now();
   while (queues_.held(WaitsFor::kLog) > 0 && !log_is_full() && !later_) {
     if (replica_.loop.now() - began > kSliceMax) return schedule_ready_commands();
-    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLog)) resume_or_refuse(*waiting);
+    held_entry_bytes_ = 0;
+    if (WaitingCommand* waiting = queues_.pop_held_command(WaitsFor::kLog)) start_again(*waiting);
   }
 }
 

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "server/replica/active_expiry.h"
+#include "server/replica/admission/entry_demand.h"
 #include "server/replica/background_commands.h"
 #include "server/replica/commit/proposal_batcher.h"
 #include "server/replica/internal_commands.h"
@@ -15,7 +16,10 @@
 namespace cairn::server {
 
 StorageRefusal storage_refusal(const ReplicaState& replica);  // Returns why the range cannot store more data, or kNone.
-bool needs_room(const CommandCall& call);  // Whether a full disk refuses the call without evaluating it.
+// Admits a log entry by the disk space of the replicas that must store it. Every write passes this after its evaluation
+// and before its effects join the log, so it does not matter which command has made them.
+EntryVerdict admit_entry(const ReplicaState& replica, const EntryDemand& entry);
+EntryVerdict admit_effects(const ReplicaState& replica, const CommandCall& call, const EntryEffects& effects);
 // Tells the evaluator whether the disk is full, so that it refuses only those calls of a script that add data.
 void update_disk_state(ReplicaState& replica, Evaluator& evaluator);
 
@@ -87,7 +91,6 @@ class CommandRunner {
   // before.
   void await_memory(WaitingCommand& waiting, uint64_t bytes);
   void fail_command_on_read_error(WaitingCommand& waiting, const Error& error);
-  void refuse_for_disk_space(WaitingCommand& waiting);
   void reply_and_finish(WaitingCommand& waiting, std::string_view reply);
   // Removes the command from the queues without answering it.
   void remove_command_and_run_next(WaitingCommand& waiting);
@@ -116,7 +119,6 @@ class CommandRunner {
   // True: the write has to wait, because flushes or the feed lag, or because it is large and memory is short.
   bool must_throttle(const CommandCall& call);
   void resume_waiting_for_log();
-  void resume_or_refuse(WaitingCommand& waiting);
 
   ReplicaState& replica_;
   Leadership& leadership_;
@@ -136,6 +138,7 @@ class CommandRunner {
   const WaitingCommand* evaluating_ = nullptr;  // The command that is being evaluated. Null if it has not had to wait.
   const ReplyAddress* evaluating_for_ = nullptr;  // The sender of that command, also if it has not had to wait.
   Instant reassured_at_ = 0;
+  uint64_t held_entry_bytes_ = 0;  // The size of an entry that admit_entry() has told to wait. Later writes wait too.
   // The size of the idempotency tokens stored since a full disk used up its allowance for deletions.
   uint64_t overdrawn_token_bytes_ = 0;
   bool running_ready_ = false;

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/plant.h"
 #include "server/replica/command_runner.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
 namespace {
@@ -33,30 +34,53 @@ void LargeWriteStager::advance_staged_writes() {
   }
   if (has_work() && runner_.leads()) delete_abandoned_rows();
   while (!chunking_.empty() && (loaded_ || !runner_.leads()) && replica_.admission.has_memtable_capacity() &&
-         !replica_.admission.must_wait_for_disk(replica_.metrics.pending_bytes) &&
          chunks_pending_ < kEntriesPending * kChunksPerEntry * replica_.options.chunk_bytes) {
-    if (WaitingCommand* waiting = runnable_front_or_dequeue(chunking_)) propose_chunks(*waiting);
+    if (!advance_first_write(chunking_)) break;
   }
-  while (!bulk_.empty()) {
-    const bool possible = runner_.leads() && runner_.can_store();
-    if (possible && (!loaded_ || runner_.log_is_full() || !replica_.admission.admit_or_hold_writes(replica_.self)))
-      return;
-    if (WaitingCommand* waiting = runnable_front_or_dequeue(bulk_)) propose_next_bulk_batch(*waiting);
+  const auto is_throttled = [&] {
+    return !loaded_ || runner_.log_is_full() ||
+           (runner_.can_store() && !replica_.admission.admit_or_hold_writes(replica_.self));
+  };
+  while (!bulk_.empty() && !(runner_.leads() && is_throttled())) {
+    if (!advance_first_write(bulk_)) break;
   }
 }
 
-// Returns the first command of the queue if it may continue. Otherwise removes it, restarts or refuses it, and returns
-// null.
-WaitingCommand* LargeWriteStager::runnable_front_or_dequeue(LazyQueue<uint64_t>& queue) {
+// Proposes the next piece of the queue's first command, or removes that command to restart or refuse it. False: the
+// piece has to wait.
+bool LargeWriteStager::advance_first_write(LazyQueue<uint64_t>& queue) {
+  const bool is_chunks = &queue == &chunking_;
   WaitingCommand* waiting = queues_.find(queue.front());
   const bool valid =
       waiting != nullptr && runner_.leads() &&
-      (!runner_.is_evaluation_outdated(*waiting) || (&queue == &chunking_ && CAIRN_PLANTED("chunks-survive-clear")));
-  if (valid && runner_.can_store()) return waiting;
+      (!runner_.is_evaluation_outdated(*waiting) || (is_chunks && CAIRN_PLANTED("chunks-survive-clear")));
+  const EntryVerdict space = valid ? admit_piece(*waiting, is_chunks) : EntryVerdict();
+  if (space.waits) return false;
+  if (valid && !space.is_refusal()) {
+    is_chunks ? propose_chunks(*waiting) : propose_next_bulk_batch(*waiting);
+    return true;
+  }
   queue.pop_front();
-  const bool refused = runner_.leads() && !runner_.can_store();
-  if (waiting != nullptr) refused ? runner_.refuse_for_disk_space(*waiting) : runner_.start_again(*waiting);
-  return nullptr;
+  if (waiting != nullptr)
+    valid ? runner_.reply_and_finish(*waiting, error_reply(error_for(space.refusal))) : runner_.start_again(*waiting);
+  return true;
+}
+
+// A deletion may stage rows too, as when it rewrites the rest of a sorted set. It goes on when the disk is full, but
+// all its further pieces together must then fit into the space for one deletion.
+EntryVerdict LargeWriteStager::admit_piece(WaitingCommand& waiting, bool is_chunks) {
+  const uint64_t bytes =
+      is_chunks ? kChunksPerEntry * replica_.options.chunk_bytes : waiting.detached->piece().bytes().size();
+  const EntryVerdict as_new_data = admit_entry(replica_, {EntryDemand::Kind::kAdds, bytes});
+  if (!as_new_data.is_refusal()) return as_new_data;
+  std::vector<std::string_view> argv;
+  const EntryEffects staged{.staged_bytes = waiting.staged_in_reserve + bytes,
+                            .took_room = is_chunks || waiting.detached->took_room()};
+  const EntryDemand demand = demand_of(waiting.command.call(argv), staged);
+  if (demand.kind != EntryDemand::Kind::kDeletes) return as_new_data;
+  const EntryVerdict as_deletion = admit_entry(replica_, demand);
+  if (!as_deletion.waits) waiting.staged_in_reserve += bytes;
+  return as_deletion;
 }
 
 // Adds the next chunks of the command's strings to the open batch, and proposes that batch.

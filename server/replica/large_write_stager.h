@@ -49,7 +49,8 @@ class LargeWriteStager {
   bool swept() const { return loaded_ && abandoned_.empty() && !scan_.has_work(); }
 
  private:
-  WaitingCommand* runnable_front_or_dequeue(LazyQueue<uint64_t>& queue);
+  bool advance_first_write(LazyQueue<uint64_t>& queue);
+  EntryVerdict admit_piece(WaitingCommand& waiting, bool is_chunks);
   void propose_chunks(WaitingCommand& waiting);
   void propose_next_bulk_batch(WaitingCommand& waiting);
   void load_abandoned_prefixes(std::string_view row);

@@ -43,6 +43,10 @@ LogIndex Replica::applied() const { return state_.tablet.applied().index; }
 
 bool Replica::writable() const { return state_.tablet.writable(); }
 
+StorageRefusal Replica::refusal_of_write(uint64_t bytes) const {
+  return admit_entry(state_, {EntryDemand::Kind::kAdds, bytes}).refusal;
+}
+
 bool is_within_bounds(const Replica& replica, const CommandCall& call) {
   if (!goes_by_slot(*call.spec) || CAIRN_PLANTED("no-bounds-check")) return true;
   // Group 0 has only the records of the cluster, which nodes write by commands of their own.

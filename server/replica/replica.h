@@ -101,6 +101,8 @@ class Replica final : private LogDriverOwner {
   void resume_held();
 
   bool writable() const;  // false: what is in memory cannot be written to the disk
+  // Returns why the range has no space for a write that cannot wait or be undone, or kNone.
+  StorageRefusal refusal_of_write(uint64_t bytes) const;
   // The disks of so many other copies are full that no write would be committed: they are refused.
   void set_copies_full(bool full) { state_.copies_full = full; }
 

@@ -105,26 +105,22 @@ ReplyDelivery CommandRunner::execute(const CommandCall& call, RespWriter& reply)
     if (const InternalCommands::Handled handled = internal_.execute(call, reply)) return *handled;
   }
   count_range_load(replica_, call);
-  // 1. A command that adds data is refused if the disk is full. Scripts and EXEC are checked call by call instead.
   if ((call.spec->flags & (kRunsScripts | kCarriesTransaction)) != 0) update_disk_state(replica_, evaluator_);
-  if ((call.spec->flags & kDenyOom) != 0 && !can_store() && needs_room(call)) {
-    reply.error(error_for(storage_refusal(replica_)));
-    return ReplyDelivery::kWritten;
-  }
-  // 2. A write waits while too much of the log is uncommitted, and behind the writes that already wait for that.
+  // 1. A write waits while too much of the log is uncommitted, and behind the writes that already wait for that.
   const bool log_full = (call.spec->flags & kWrite) != 0 && (queues_.held(WaitsFor::kLog) > 0 || log_is_full());
-  // 3. A write waits while memory is short, or while flushes, eviction or the change feed lag.
+  // 2. A write waits while memory is short, or while flushes, eviction or the change feed lag.
   const bool throttled = !log_full && must_throttle(call);
-  // 4. A command that would take too long for the event loop goes to a background thread.
+  // 3. A command that would take too long for the event loop goes to a background thread.
   const bool runs_long = background_.is_too_large_for_loop(call);
-  // 5. A command waits for the locks of a transaction across ranges, a consistent snapshot or a long script.
+  // 4. A command waits for the locks of a transaction across ranges, a consistent snapshot or a long script.
   const bool locked = participant_.holds_back(call, nullptr);
-  // 6. A command waits behind any waiting command that shares a key with it. If the queues are full, a command
-  // that has to wait for any of the reasons 2 to 6 gets BUSY instead.
+  // 5. A command waits behind any waiting command that shares a key with it. If the queues are full, a command
+  // that has to wait for any of the reasons 1 to 5 gets BUSY instead.
   if (log_full || throttled || runs_long || locked || queues_.conflicts(call))
     return defer(call, reply, {.log_full = log_full, .throttled = throttled, .runs_long = runs_long, .locked = locked});
-  // 7. The command runs, unless evaluate_at() in commands/databases.cc refuses it for `maxmemory` or an import.
-  // conclude() holds the reply until the commit, or queues the command if it lacks rows or memory.
+  // 6. The command runs, unless evaluate_at() in commands/databases.cc refuses it for `maxmemory` or an import.
+  // admit_entry() then compares its effects with the disk space. conclude() holds the reply until the commit, or queues
+  // the command if it lacks rows, memory or space.
   const ReplyDelivery delivery = evaluate(call, reply, nullptr);
   if (delivery == ReplyDelivery::kDeferred)
     leadership_.blocking().serve(*this);  // A write may have woken blocked clients.
@@ -234,6 +230,8 @@ void CommandRunner::note_effects(const CommandCall& call, std::string_view opera
 // Lets the reply go, or has the command wait for what its evaluation needs.
 ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply, size_t reply_start,
                                       const Evaluation& result, WaitingCommand* waiting) {
+  if (result.lacks_space) [[unlikely]]
+    return ReplyDelivery::kWritten;
   if (result.outcome == Evaluation::Outcome::kReplied) {
     // A reply that waits for a commit, and the effects, hold their memory until the batch is applied.
     if (result.has_turn) [[unlikely]] {
@@ -271,6 +269,11 @@ ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply
     write_stager_.add_chunks(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsRows) {
     fetcher_.start(*waiting);
+  } else if (result.outcome == Evaluation::Outcome::kNeedsSpace) {
+    replica_.trace_wait(call.target, "space in the log");
+    waiting->state.turn = {};
+    held_entry_bytes_ = std::max(held_entry_bytes_, evaluator_.held_entry_bytes());
+    queues_.hold(*waiting, WaitsFor::kLog);
   } else if (result.outcome == Evaluation::Outcome::kWouldWrite) {
     participant_.await_release(*waiting);
   } else if (result.outcome == Evaluation::Outcome::kNeedsMemory) {

@@ -452,7 +452,8 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   advance_script_clock(step);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
-  if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied || result.lacks_space)
+    return runner_.conclude(call, reply, start, result, waiting);
   result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
   std::vector<std::string> others;
   for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());

@@ -48,8 +48,8 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
   // blocked by it. Returns false if the walk has failed.
   bool reserve_reply_memory_or_fail(uint64_t bytes);
   // Sends one command, whose reply goes to `on_reply`. An error ends the walk instead, and after a change of the range
-  // ask() is called again.
-  void send(Argv argv, KeyPlace place, ReplyDone on_reply);
+  // ask() is called again. `on_full_disk`, if set, runs in place of a MISCONF error.
+  void send(Argv argv, KeyPlace place, ReplyDone on_reply, std::function<void()> on_full_disk = {});
   // Stores a position that does not fit into a cursor's number, for an hour, in the keyspace `cursors`. `next` gets a
   // cursor of that slot which names it.
   void keep_position(uint16_t slot, const std::string& position, std::function<void(uint64_t cursor)> next);
@@ -70,6 +70,8 @@ class RangeWalk : public std::enable_shared_from_this<RangeWalk> {
 
  private:
   std::string cursor_storage_key(uint64_t cursor) const;
+  void keep_spare_position(uint16_t slot, const std::string& position, std::function<void(uint64_t cursor)> next);
+  void find_spare_position(uint64_t cursor, ReplyDone next);
 
   const Ask ask_;
   const Consistency consistency_;

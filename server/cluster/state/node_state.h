@@ -18,20 +18,29 @@
 #include "server/cluster/state/network_diagnosis.h"
 #include "server/cluster/state/node_options.h"
 #include "server/cluster/wire/node_links.h"
-#include "server/commands/rows/storage_refusal.h"
+#include "server/replica/admission/disk_room.h"
 
 namespace cairn::server {
 
-// Which disks and logs are full. DiskKeeper writes the first four fields, and NodeHealthMonitor the others. A peer's
+// Which disks and logs are full. DiskKeeper writes the first five fields, and NodeHealthMonitor the others. A peer's
 // disk or log counts as full until the instant in its map.
 struct FullDisks {
   bool account = false;  // See storage::DiskAccount::full().
   Instant account_since = 0;
   DeletionRoom deletions = DeletionRoom::kLeft;
-  uint64_t room_bytes = UINT64_MAX;  // See storage::DiskAccount::room().
-  bool own = false;                  // This node's disk is full, or was a moment ago.
-  bool any_log = false;              // Some peer's last report, however old, says that its log is full.
+  DiskRoom room;
+  uint64_t nodes = 1;    // The nodes that may lead ranges, and so share the room of every disk.
+  bool own = false;      // This node's disk is full, or was a moment ago.
+  bool any_log = false;  // Some peer's last report, however old, says that its log is full.
   std::map<NodeId, Instant> disks, logs;
+  std::map<NodeId, DiskRoom> rooms;       // As each peer has last reported it.
+  uint64_t least_peer_room = UINT64_MAX;  // The smallest DiskRoom::writes in `rooms`.
+
+  // A peer reports its room as soon as it is connected, unless its version is too old for that.
+  DiskRoom room_of(NodeId peer) const {
+    const auto found = rooms.find(peer);
+    return found != rooms.end() ? found->second : DiskRoom();
+  }
 
   static bool holds(const std::map<NodeId, Instant>& reports, NodeId node, Instant now) {
     return reports.contains(node) && now <= reports.at(node);

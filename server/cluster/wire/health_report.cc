@@ -13,6 +13,7 @@ constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
 // These mark the optional parts. NodeFacts, which may come at the same position, begin with none of them.
 constexpr uint8_t kFeedsFollow = 0xff, kWaitsFollow = 0xfe, kStandbyFollows = 0xfd;
+constexpr uint8_t kRoomFollows = 0xf0;
 constexpr uint8_t kCertificateExpired = 1;
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
@@ -140,6 +141,10 @@ void fields(auto& io, HealthReport& report) {
   if (io.marked(kStandbyFollows, !report.standby.ranges.empty())) {
     io(report.standby.lag_ms);
     range_id_runs(io, report.standby.ranges, standby_ids_left);
+  }
+  if (io.marked(kRoomFollows, report.room.has_value())) {
+    if (io.kReads) report.room.emplace();
+    io(report.room->writes, report.room->deletions);
   }
   if (!io.continues(report.facts.has_value())) return;
   if (io.kReads) report.facts.emplace();

@@ -12,6 +12,7 @@
 #include "config/settings/tls.h"
 #include "server/cluster/wire/disk_pace.h"
 #include "server/cluster/wire/node_facts.h"
+#include "server/replica/admission/disk_room.h"
 
 namespace cairn::server {
 
@@ -86,10 +87,11 @@ struct HealthReport {
   std::vector<Group> led;
   std::vector<Lag> lags;
   std::vector<UnhealthyReplicas> unhealthy;
-  std::vector<Feed> feeds = {};    // The change feeds that lag or have an error. Always empty below kFeedsLevel.
-  std::optional<NodeFacts> facts;  // None: the sender runs an earlier version, or does not know its facts yet.
-  std::vector<Wait> waits = {};    // Always empty below kReplacedNodesLevel.
-  Standby standby = {};            // Always empty below kStandbyZonesLevel.
+  std::vector<Feed> feeds = {};       // The change feeds that lag or have an error. Always empty below kFeedsLevel.
+  std::optional<NodeFacts> facts;     // None: the sender runs an earlier version, or does not know its facts yet.
+  std::vector<Wait> waits = {};       // Always empty below kReplacedNodesLevel.
+  Standby standby = {};               // Always empty below kStandbyZonesLevel.
+  std::optional<DiskRoom> room = {};  // Unset below kReportedRoomLevel.
 
   // Requires: all lists of ranges are ascending.
   std::string encode() const;  // FrameKind::kHealth

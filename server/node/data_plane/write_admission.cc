@@ -1,8 +1,11 @@
 #include "server/node/data_plane/write_admission.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
+#include <vector>
 
+#include "base/plant.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/coordination/cache/size_limits.h"
@@ -15,10 +18,7 @@
 namespace cairn::server {
 namespace {
 constexpr uint64_t kRoomForVotes = 128U << 10;
-constexpr uint64_t kLogBlockBytes = 4U << 10;    // The minimum log space that a write uses.
-constexpr uint64_t kSegmentShareOnFullDisk = 8;  // Without any room, 1/N of a log segment may be uncommitted.
-// A byte needs room in the log, in an SSTable and in a compaction. The rest is a margin, as the measurement lags.
-constexpr uint64_t kRoomPerUncommittedByte = 8;
+constexpr uint64_t kLogBlockBytes = 4U << 10;  // The minimum log space that a write uses.
 constexpr Duration kTrickleBurst = 250 * kMillisecond;
 constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks at most this many entries counts as caught up.
 constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
@@ -54,12 +54,49 @@ bool WriteAdmission::has_room() const {
 
 DeletionRoom WriteAdmission::deletion_room() const { return node_.full.deletions; }
 
-// The disk account sees a write only when the log stores it. A burst could use up the reserve before that, and the
-// records that free old segments would wait behind it forever.
-bool WriteAdmission::must_wait_for_disk(uint64_t uncommitted_bytes) const {
-  const uint64_t without_room = node_.options.log.first_segment_bytes / kSegmentShareOnFullDisk;
-  return node_.full.deletions == DeletionRoom::kComing ||
-         uncommitted_bytes > without_room + node_.full.room_bytes / kRoomPerUncommittedByte;
+bool WriteAdmission::has_ample_room(uint64_t bytes) const {
+  const FullDisks& full = node_.full;
+  return full.deletions != DeletionRoom::kComing &&
+         RoomShare::is_ample(std::min(full.room.writes, full.least_peer_room), full.nodes,
+                             counters_.replica.pending_bytes + bytes);
+}
+
+EntryVerdict WriteAdmission::admit_by_size(const Replica& leader, const EntryDemand& entry) const {
+  if (RoomShare(node_.full.room, node_.full.nodes).is_too_large(entry)) return {.refusal = StorageRefusal::kOwnDisk};
+  if (RoomShare(room_of_needed_followers(leader), node_.full.nodes).is_too_large(entry))
+    return {.refusal = StorageRefusal::kOtherDisks};
+  return {.waits = must_wait_for_disk(leader, entry.bytes)};
+}
+
+// A disk account sees a write only when the log stores it. A burst could use up the reserve before that.
+bool WriteAdmission::must_wait_for_disk(const Replica& leader, uint64_t bytes) const {
+  if (node_.full.deletions == DeletionRoom::kComing) return true;
+  const RoomShare share({.writes = std::min(node_.full.room.writes, room_of_needed_followers(leader).writes)},
+                        node_.full.nodes);
+  const uint64_t of_range = leader.has_unproposed() ? 1 : leader.backlog().pending_bytes;
+  return share.must_wait(bytes, {counters_.replica.pending_bytes, of_range, std::max<size_t>(ranges_.all().size(), 1)});
+}
+
+// Returns the room that enough followers for a commit have, so that one small disk of three limits nothing. Followers
+// that are down or corrupt count only if the others are too few, because the entry would then wait for their return.
+DiskRoom WriteAdmission::room_of_needed_followers(const Replica& leader) const {
+  const auto& voters = leader.core().configuration().voters;
+  const size_t needed = needed_copies(voters.size(), leader.shape().accept_quorum) - 1;
+  if (needed == 0 || CAIRN_PLANTED("follower-room-ignored")) return {};
+  const auto is_follower = [&](const consensus::Member& voter) { return voter.node != node_.identity.node; };
+  const auto serves = [&](const consensus::Member& voter) {
+    return is_follower(voter) && node_.peer(voter.node).reachable && !node_.is_damaged(voter.node, leader.range());
+  };
+  const bool enough_serve = static_cast<size_t>(std::ranges::count_if(voters, serves)) >= needed;
+  std::vector<DiskRoom> rooms;
+  for (const consensus::Member& voter : voters) {
+    if (enough_serve ? serves(voter) : is_follower(voter)) rooms.push_back(node_.full.room_of(voter.node));
+  }
+  const auto least_needed = [&](uint64_t DiskRoom::*part) {
+    std::ranges::sort(rooms, std::greater(), part);
+    return rooms.at(needed - 1).*part;
+  };
+  return {least_needed(&DiskRoom::writes), least_needed(&DiskRoom::deletions)};
 }
 
 void WriteAdmission::resume_held_writes() {
@@ -127,11 +164,16 @@ bool WriteAdmission::has_quorum_without_self(const Replica& replica) const {
 // those that are least behind.
 bool WriteAdmission::should_skip_append_to_full_disk(RangeId range, NodeId to,
                                                      const consensus::Message& message) const {
-  if (!node_.full.any_log || range == kSystemRange) return false;
-  const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
   const auto* append = std::get_if<consensus::AppendRequest>(&message);
+  if (append == nullptr || append->entries.empty() || range == kSystemRange) return false;
+  const uint64_t first_bytes = append->entries.front().payload.size();
+  if (2 * first_bytes > node_.full.least_peer_room && first_bytes > node_.full.room_of(to).entry_bytes_max() &&
+      !CAIRN_PLANTED("follower-room-ignored"))
+    return true;
+  if (!node_.full.any_log) return false;
+  const auto is_full = [&](NodeId node) { return FullDisks::holds(node_.full.logs, node, loop_.now()); };
   const Replica* replica = ranges_.find(range);
-  if (append == nullptr || append->entries.empty() || !is_full(to) || replica == nullptr) return false;
+  if (!is_full(to) || replica == nullptr) return false;
   const consensus::Status status = replica->core().status();
   uint64_t own_match = 0;
   for (const consensus::PeerStatus& peer : status.peers)
@@ -145,9 +187,34 @@ bool WriteAdmission::should_skip_append_to_full_disk(RangeId range, NodeId to,
   return copies >= needed_copies(replica->core().configuration().voters.size(), replica->shape().accept_quorum);
 }
 
+// A leader keeps to the room of the followers that it needs. The others protect themselves here.
+size_t WriteAdmission::count_storable_entries(const std::vector<consensus::Entry>& entries) {
+  const storage::SharedLog& log = storage_.log();
+  if (log.durable().value >= unstored_.older_end)
+    unstored_ = {.older = log.durable() == log.end() ? 0 : unstored_.newer, .older_end = log.end().value};
+  if (CAIRN_PLANTED("follower-room-ignored")) return entries.size();
+  uint64_t bytes = unstored_.older + unstored_.newer;
+  size_t count = 0;
+  for (const consensus::Entry& entry : entries) {
+    const uint64_t bytes_max = bytes == 0 ? node_.full.room.entry_bytes_max() : node_.full.room.writes / 2;
+    if ((bytes += entry.payload.size()) > bytes_max) break;
+    ++count;
+  }
+  return count;
+}
+
+bool WriteAdmission::has_space_for_append(const Replica& replica, consensus::AppendRequest& append) {
+  append.entries.resize(count_storable_entries(append.entries));
+  uint64_t bytes = 0;
+  for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
+  if (append.entries.empty() || !accepts_append(replica, bytes)) return false;
+  unstored_.newer += bytes;
+  return true;
+}
+
 // A full log still has a quarter of a segment free. That is reserved for entries that cannot commit without this
 // replica, and its last part for votes.
-bool WriteAdmission::has_space_for_append(const Replica& replica, const consensus::AppendRequest& append) {
+bool WriteAdmission::accepts_append(const Replica& replica, uint64_t bytes) {
   if (!has_memtable_capacity()) return false;
   const storage::SharedLog& log = storage_.log();
   const bool log_has_room = log.has_room();
@@ -155,8 +222,6 @@ bool WriteAdmission::has_space_for_append(const Replica& replica, const consensu
   // Leaders that have heard of the full disk send only what they need.
   const bool is_news = loop_.now() < node_.full.account_since + kFullDiskHeardAfter;
   if ((!log_has_room || is_news) && has_quorum_without_self(replica)) return false;
-  uint64_t bytes = 0;
-  for (const consensus::Entry& entry : append.entries) bytes += entry.payload.size();
   if (!log_has_room && kRoomForVotes + bytes > log.room_bytes()) return false;
   return node_.full.deletions == DeletionRoom::kLeft || admit_at_limited_rate(bytes);
 }

@@ -92,6 +92,8 @@ void DiskKeeper::tick(Instant now) {
     count_at_ = now + data_plane_.replicas().size() * kCountingPausePerReplica;
     refresh_sstable_sizes();
   }
+  const auto may_lead = [](const auto& node) { return node.second.membership < Membership::kLost; };
+  state_.full.nodes = std::max<uint64_t>(std::ranges::count_if(state_.directory.nodes(), may_lead), 1);
   measure_disk_usage();
   // The log has failed to allocate a segment.
   if (!data_plane_.log().has_room() && !account_.full()) infer_quota_from_refused_write();
@@ -221,7 +223,7 @@ uint64_t DiskKeeper::room_without(uint64_t freed) const {
 void DiskKeeper::publish_disk_full_state() {
   const Instant now = loop_.now();
   if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
-  state_.full.room_bytes = account_.room();
+  publish_room();
   const storage::DiskAccount::Facts& facts = account_.facts();
   const bool covers_writes = facts.free + facts.reserve >= facts.debts.start + facts.debts.writes;
   const uint64_t short_segments = covers_writes ? kSegmentsOfShortLog : kSegmentsOfShortestLog;
@@ -232,6 +234,18 @@ void DiskKeeper::publish_disk_full_state() {
   state_.full.deletions = !account_.overdrawn()      ? DeletionRoom::kLeft
                           : reclaims_ || log_shrinks ? DeletionRoom::kComing
                                                      : DeletionRoom::kSpent;
+}
+
+// The debts include the next log segments, so one segment counts as room even on a full disk. Like the compactions that
+// follow them, deletions may exceed a budget.
+void DiskKeeper::publish_room() {
+  const storage::DiskAccount::Facts& facts = account_.facts();
+  const uint64_t segment = state_.options.log.first_segment_bytes, on_disk = facts.free + facts.reserve;
+  const uint64_t kept = facts.claimed + facts.debts.start + facts.debts.writes + facts.debts.merge;
+  const DiskRoom room{
+      .writes = segment + account_.room(),
+      .deletions = segment + std::max(account_.room() + facts.debts.deletions, on_disk - std::min(on_disk, kept))};
+  if (std::exchange(state_.full.room, room) != room && room_changed_) room_changed_();
 }
 
 void DiskKeeper::report_space_to_storage() {

@@ -23,6 +23,7 @@ class DiskKeeper : NodePart {
   void begin_start();
   void end_start();
   void tick(Instant now);
+  void on_room_change(Task task) { room_changed_ = std::move(task); }  // It runs after FullDisks::room has changed.
 
   std::optional<TempBytes> claim(uint64_t bytes, storage::DiskUse use);
   // Call this when a write has failed for lack of space. Returns true if shrinking the reserve file has freed some.
@@ -46,6 +47,7 @@ class DiskKeeper : NodePart {
   void infer_quota_from_refused_write();
   void probe_quota_by_growing_reserve(Instant now);
   void publish_disk_full_state();
+  void publish_room();
   void report_space_to_storage();
   void measure_untracked_file_bytes(Instant now);
   uint64_t known_file_bytes() const;
@@ -53,6 +55,7 @@ class DiskKeeper : NodePart {
   storage::DiskAccount account_;
   storage::DiskReserve reserve_;
   const Sum claimed_ = std::make_shared<std::atomic<uint64_t>>(0), drawn_ = std::make_shared<std::atomic<uint64_t>>(0);
+  Task room_changed_;
   bool open_ = false;  // The log and the store are open.
   bool told_full_ = false;
   bool reclaims_ = false;  // A store compacts a tablet to free room.

@@ -236,6 +236,7 @@ void NodeHealthMonitor::broadcast_report(Instant now) {
     own_.facts->compactions_lag = compactions_.lags();
   }
   own_.tls = own_tls_;
+  if (state_.level() >= kReportedRoomLevel) own_.room = reported_room_;
   own_.standby = standby_.own_report();
   own_at_ = now;
   next_survey_ = now + kReportEvery;
@@ -316,6 +317,7 @@ void NodeHealthMonitor::on_frame(const PeerIdentity& from, std::string_view fram
   if (peer.clocks.size() > kClockSamples) peer.clocks.pop_front();
   state_.full.disks[from.node] = report->has_room ? 0 : loop_.now() + kReportGood;
   state_.full.logs[from.node] = report->log_full ? loop_.now() + kReportGood : 0;
+  record_room_of_peer(from.node, *report);
   std::set<RangeId> damaged;
   for (const HealthReport::UnhealthyReplicas& copies : report->unhealthy) {
     if (copies.state == ReplicaCondition::kDamaged) damaged.insert(copies.ranges.begin(), copies.ranges.end());
@@ -410,6 +412,34 @@ bool NodeHealthMonitor::can_accept_leadership(NodeId node, RangeId range) const 
 }
 
 // ---- full disks ----
+
+void NodeHealthMonitor::report_room_if_changed() {
+  constexpr uint64_t kNoticeableShare = 8;
+  const auto differs = [](uint64_t a, uint64_t b) {
+    return std::max(a, b) - std::min(a, b) > std::min(a, b) / kNoticeableShare;
+  };
+  const DiskRoom& room = state_.full.room;
+  if (!differs(room.writes, reported_room_.writes) && !differs(room.deletions, reported_room_.deletions)) return;
+  reported_room_ = room;
+  if (own_at_ == 0 || state_.level() < kReportedRoomLevel) return;
+  // The caller may be in the middle of a write. The extra report must not postpone the next survey.
+  loop_.run_later([this] {
+    const std::pair times(own_at_, next_survey_);
+    broadcast_report(loop_.now());
+    std::tie(own_at_, next_survey_) = times;
+  });
+}
+
+// Below kReportedRoomLevel, the figures for the status tell the room, though a few seconds late.
+void NodeHealthMonitor::record_room_of_peer(NodeId node, const HealthReport& report) {
+  FullDisks& full = state_.full;
+  DiskRoom room = report.room.value_or(DiskRoom());
+  if (!report.room && report.facts && report.facts->disk)
+    room.writes = report.facts->disk->room_bytes + state_.options.log.first_segment_bytes;
+  if (std::exchange(full.rooms[node], room) == room) return;
+  full.least_peer_room = UINT64_MAX;
+  for (const auto& [id, of_peer] : full.rooms) full.least_peer_room = std::min(full.least_peer_room, of_peer.writes);
+}
 
 // A write that a majority cannot store would only wait: it is refused with the reason.
 void NodeHealthMonitor::refuse_writes_without_space() {

@@ -27,6 +27,9 @@ class NodeHealthMonitor : NodePart {
   void tick(Instant now);
   // Tells each local replica whether too few of its voters have disk space to commit a write. Call it on every tick.
   void refuse_writes_without_space();
+  // Sends the last report again if the disk's room has changed much. Leaders admit entries by that room, so they must
+  // learn of it about as soon as of the acknowledgements of the entries that have taken it.
+  void report_room_if_changed();
   // FrameKind::kHealth. `delayed`: the frame may have waited in a queue for long, so its clock says nothing.
   void on_frame(const PeerIdentity& from, std::string_view frame, bool delayed, Duration round_trip);
   // Sends the last report to a node that has just started, so that it learns the time before it leads.
@@ -119,6 +122,7 @@ class NodeHealthMonitor : NodePart {
   void extend_peer_report_validity(Instant now);
   bool lacks_space_for_log_entries() const;  // See HealthReport::log_full.
   void update_disk_full_state(Instant now);
+  void record_room_of_peer(NodeId node, const HealthReport& report);
   HealthView build_health_view() const;
 
   std::map<NodeId, Peer> peers_;
@@ -134,6 +138,7 @@ class NodeHealthMonitor : NodePart {
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;
+  DiskRoom reported_room_;
   Instant own_at_ = 0;
   uint64_t round_ = 0;  // Counts the reports that were sent.
   // What the last report has said apart from its clock and figures, and `hearings_` at that time.

@@ -72,7 +72,8 @@ LargeChange as_large_change(const std::shared_ptr<MergeUnderWay>& merge, std::st
           .edit = [merge, merged](
                       std::string_view) { return merge->admits() ? merge->take(std::move(*merged)) : std::nullopt; },
           .done = [merge](std::string_view error) { merge->end(error); },
-          .use = merge->use};
+          .use = merge->use,
+          .added_bytes = other->size()};
 }
 }  // namespace
 
@@ -310,11 +311,16 @@ void ConvergentReplica::persist_changed_control_rows() {
 std::string ConvergentReplica::row_key(std::string_view key) const { return meta_key_of(replica_.keyspace(), key); }
 
 void ConvergentReplica::edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done,
-                                 uint64_t writer, TraceId trace) {
+                                 uint64_t writer, TraceId trace, uint64_t added_bytes) {
   run_row_step(key, use,
-               {[this, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
+               {[this, use, added_bytes, row_key = std::move(row_key), edit = std::move(edit)](RowView& rows) mutable {
                   const RowResult row = rows.get(row_key);
                   if (!load_control_row(rows) || row.state == RowState::kNeedsRows) return false;
+                  // The edit may send the new row to other replicas at once, so its size has to be estimated.
+                  if (use == StepUse::kAdds) {
+                    rows.cache.storage_refusal = replica_.refusal_of_write(row.value.size() + added_bytes);
+                    if (rows.cache.storage_refusal != StorageRefusal::kNone) return true;
+                  }
                   const std::optional<std::string> next = edit(row.value);
                   if (!next) return true;
                   survey_.account_for_row_change(row_key, row.value, *next, rows.now_ms());
@@ -344,7 +350,7 @@ void ConvergentReplica::merge_remote_row(Merge merge) {
     if (!one->large || !error.empty() || large_.bytes() > kLargeMergesBytesMax) return one->end(error);
     large_.enqueue(as_large_change(one, place()));
   };
-  edit_row(one->key, place(), one->use, edit, done, one->writer, one->trace);
+  edit_row(one->key, place(), one->use, edit, done, one->writer, one->trace, one->other.size());
 }
 
 void ConvergentReplica::read_row(std::string_view key, std::move_only_function<void(std::string_view)> visit_row,

@@ -64,9 +64,10 @@ class ConvergentReplica : DataPlanePart {
   void persist_control_rows(StepDone done);
 
   using Edit = RowEdit;
-  // `writer`: the session whose command this is, if any.
-  void change(std::string_view key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0) {
-    edit_row(key, row_key(key), use, std::move(edit), std::move(done), writer, trace);
+  // `writer`: the session whose command this is, if any. `added_bytes`: by about so much the row may grow.
+  void change(std::string_view key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0, TraceId trace = 0,
+              uint64_t added_bytes = 0) {
+    edit_row(key, row_key(key), use, std::move(edit), std::move(done), writer, trace, added_bytes);
   }
   void queue_large_change(LargeChange change);
   // Merges the row of another replica into the local row of a key, or into a row kept for hinted handoff to the range
@@ -151,7 +152,7 @@ class ConvergentReplica : DataPlanePart {
   bool load_control_row(RowView& rows);
   void write_control_row(RowView& rows) const;
   void edit_row(std::string_view key, std::string row_key, StepUse use, Edit edit, StepDone done, uint64_t writer = 0,
-                TraceId trace = 0);
+                TraceId trace = 0, uint64_t added_bytes = 0);
   void read_page(storage::RowPage page, PageDone done);
 
   Replica& replica_;
@@ -174,7 +175,7 @@ class ConvergentReplica : DataPlanePart {
   Instant restart_at_ = kNever;  // When the replica starts over, because the scan of its rows has failed.
   LargeChanges large_{loop_, [this](const LargeChange& change, Edit edit, StepDone done) {
                         edit_row(change.key, change.row_key, change.use, std::move(edit), std::move(done),
-                                 change.writer);
+                                 change.writer, 0, change.added_bytes);
                       }};
   Lifetime life_;
 };

@@ -80,6 +80,12 @@ class QuorumCoordinator : DataPlanePart {
 
     Consistency level() const { return command.target().consistency; }
     TraceId trace() const { return command.target().trace; }
+    // Estimates by how much the write makes its row grow.
+    uint64_t added_bytes() const {
+      uint64_t bytes = 0;
+      for (const auto& [source, other] : others) bytes = std::max<uint64_t>(bytes, other.size());
+      return std::max<uint64_t>(bytes + command.packed_words().size(), large);
+    }
     StepUse use() const { return command.spec()->effect == MergeEffect::kDelete ? StepUse::kFrees : StepUse::kAdds; }
     void enter_phase(Phase next_phase);
   };

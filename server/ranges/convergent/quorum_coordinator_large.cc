@@ -113,7 +113,8 @@ void QuorumCoordinator::evaluate_in_background(const CallPointer& call, Converge
     return record_result_and_replicate(call, own, std::move(job->result));
   };
   const auto stored = [this, call, round](std::string_view error) { on_local_write_done(call, round, error); };
-  range.copy->queue_large_change({call->key, {}, call->writer, 0, prepare, edit, stored, call->use()});
+  range.copy->queue_large_change(
+      {call->key, {}, call->writer, 0, prepare, edit, stored, call->use(), call->added_bytes()});
 }
 
 }  // namespace cairn::server

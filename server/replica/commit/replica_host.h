@@ -12,7 +12,7 @@
 #include "server/call/command_call.h"
 #include "server/call/in_doubt_write.h"
 #include "server/call/loop.h"
-#include "server/commands/rows/storage_refusal.h"
+#include "server/replica/admission/disk_room.h"
 #include "server/replica/commit/lock_contention_stats.h"
 
 namespace cairn::storage {
@@ -91,8 +91,12 @@ class ReplicaAdmission {
   virtual ~ReplicaAdmission() = default;
   virtual bool has_room() const = 0;  // False: the disk is full, and new writes are refused.
   virtual DeletionRoom deletion_room() const = 0;
-  // True: all writes, deletions too, wait until less is uncommitted or until space has been freed.
-  virtual bool must_wait_for_disk(uint64_t uncommitted_bytes) const = 0;
+  // True: every disk of the cluster has room for an entry of this size, so admit_by_size() would admit it.
+  virtual bool has_ample_room(uint64_t bytes) const = 0;
+  // Compares the entry with the room on this node's disk, and on the disks of the followers that its commit needs.
+  virtual EntryVerdict admit_by_size(const Replica& leader, const EntryDemand& entry) const = 0;
+  // True: an entry of this size waits until less is uncommitted, or until a full disk has freed space for deletions.
+  virtual bool must_wait_for_disk(const Replica& leader, uint64_t bytes) const = 0;
   // False: writes above batch_bytes_max have to wait. This turns false sooner than has_memtable_capacity().
   virtual bool has_memory_for_large_write() const = 0;
   // False: flushes lag, and new writes wait for Replica::resume_held().

@@ -106,6 +106,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
   Notices take_notices() { return std::exchange(notices, {}); }
   const DatabaseUse& database_use() const { return databases; }
   bool has_crossed_slots() const { return crossed_slots; }
+  bool took_room() const { return cache.took_room; }
   bool take_index_work() { return index_updater_.take_left_work(); }
   uint64_t fence() const { return facts_.retention.import; }  // The import that was active at the evaluation, or 0.
   uint64_t last_version() const { return last_version_; }

@@ -47,6 +47,7 @@ WorkBudget work_budget_for_command(const CommandSpec& spec, uint64_t units) {
   if (!bounds_.feed.empty()) [[unlikely]]
     events |= event_classes_needed_by_feed(bounds_);
   static_cast<RowLimits&>(*this) = options_;
+  if (setting_.steps != nullptr) cache.storage_refusal = StorageRefusal::kNone;
   if (state == nullptr) return;
   seed_ = state->seed;
   // A command that has written chunks was admitted already, and its own chunks may be what has filled the keyspace.
@@ -56,6 +57,17 @@ WorkBudget work_budget_for_command(const CommandSpec& spec, uint64_t units) {
 }
 
 bool Evaluator::script_may_go_on() { return script_time_.has_time_left(loop_) || work.expect(WorkBudget::kBackground); }
+
+// Long strings enter the log in pieces that wait by themselves. Their total is checked now, so that a write which
+// cannot succeed does not fill the disk first.
+[[gnu::always_inline]] inline EntryVerdict Evaluator::admit_written(const CommandCall& call, size_t effects_start) {
+  EntryEffects effects{std::string_view(pending_.batch.bytes()).substr(effects_start), 0, cache.took_room};
+  for (const LongString& text : wanted_chunks_) effects.staged_bytes += text.bytes.size();
+  EntryVerdict verdict = setting_.admit(call, effects);
+  verdict.waits = verdict.waits && wanted_chunks_.empty();
+  if (verdict.waits) held_entry_bytes_ = 2 * effects.operations.size();  // An intent counts twice.
+  return verdict;
+}
 
 Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms,
                                        EvaluationState* state, bool may_write) {
@@ -96,6 +108,18 @@ Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& repl
     reply.buffer().shrink_to_fit();
     status = memory_.must_wait() ? EvalStatus::kNeedsRows : EvalStatus::kRefused;
     if (!memory_.must_wait()) reply.error(memory_.refuse());
+  }
+  const bool has_effects = wanted_chunks_.empty() ? status == EvalStatus::kDone && pending_.batch.count() != mark.count
+                                                  : status != EvalStatus::kRefused && !committed_.misses();
+  EntryVerdict space = has_effects && may_write ? admit_written(call, mark.bytes) : EntryVerdict();
+  if (setting_.steps != nullptr && !has_effects) space.refusal = cache.storage_refusal;  // See ConvergentRowSteps.
+  if (space.waits || space.is_refusal()) [[unlikely]] {
+    memory_.turn() = {};
+    release_large_scratch();
+    reply.rollback(reply_start);
+    result.lacks_space = space.is_refusal();
+    status = result.lacks_space ? EvalStatus::kRefused : EvalStatus::kNeedsRows;
+    if (result.lacks_space) reply.error(error_for(space.refusal));
   }
   result.has_turn = memory_.turn().bytes() != 0;
   if (result.has_turn || memory_.lacks()) [[unlikely]]
@@ -150,6 +174,7 @@ Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& repl
   if (work.exceeded()) result.outcome = Evaluation::Outcome::kTooLong;
   if (memory_.lacks()) result.outcome = Evaluation::Outcome::kNeedsMemory;
   if (overdue_) result.outcome = Evaluation::Outcome::kOverdue;
+  if (space.waits) result.outcome = Evaluation::Outcome::kNeedsSpace;
   return result;
 }
 

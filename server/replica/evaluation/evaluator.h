@@ -16,6 +16,7 @@
 #include "server/commands/index/index_updater.h"
 #include "server/commands/index/vector_cache.h"
 #include "server/commands/scripting/script_time_limit.h"
+#include "server/replica/admission/disk_room.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/database_change_tracker.h"
@@ -61,6 +62,7 @@ struct Evaluation {
     kTooLong,      // The command is too much work for the loop.
     kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
     kNeedsMemory,  // The memory budget must first grant Evaluator::memory().wanted_bytes().
+    kNeedsSpace,   // A nearly full disk takes the effects only when less is uncommitted.
     kWouldWrite,   // The command may not write, but has to, as a read of an expired key does.
   };
   Outcome outcome = Outcome::kReplied;
@@ -68,6 +70,7 @@ struct Evaluation {
   uint64_t seen_batch = 0;    // The newest batch whose pending effects the reply depends on, or 0.
   bool wrote = false;         // The command has written, even if that was undone.
   bool has_turn = false;      // Evaluator::memory() holds a reservation, which the caller must take over.
+  bool lacks_space = false;   // The effects do not fit on the disks, and the reply is that error.
   DatabaseSet databases = 0;  // The databases that the command has used.
   KeyLookups lookups;
 };
@@ -85,6 +88,7 @@ class Evaluator final : private RowView, private LeaderDuties {
     ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
     std::function<bool(std::string_view key)> may_use;  // False if another command or a lock holds the key.
     std::function<bool()> may_list;                     // Says whether a listing sees all writes that it has to see.
+    std::function<EntryVerdict(const CommandCall& call, const EntryEffects& effects)> admit;  // See admit_effects().
     uint64_t &script_us, &evaluation;  // Counters of the replica, which continue from one evaluator to the next.
     const KeyUses* uses = nullptr;
   };
@@ -126,6 +130,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   storage::FetchRequest take_fetch_request(EvaluationState& state);
   // Returns the bytes of the strings that it has added to `state`.
   uint64_t move_wanted_chunks_into(EvaluationState& state);
+  uint64_t held_entry_bytes() const { return held_entry_bytes_; }  // The size of the effects after kNeedsSpace.
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
   // The keys that the last evaluation has declared with use_key().
@@ -206,6 +211,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   Evaluation evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
                               bool may_write);
   void reset_for_evaluation(EvaluationState* state);
+  EntryVerdict admit_written(const CommandCall& call, size_t effects_start);
   EvalStatus update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void invalidate_watches_and_vectors(std::string_view operations);
 
@@ -231,6 +237,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   std::vector<LongString> wanted_chunks_;  // The long strings that the command writes and that are not in the log yet.
   std::vector<NewOwner> given_owners_;     // The versions that were given to new collections.
   uint64_t chunked_bytes_ = 0;             // The size of all long strings that the command writes.
+  uint64_t held_entry_bytes_ = 0;
   std::optional<std::string> overdue_;
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;

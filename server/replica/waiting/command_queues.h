@@ -55,6 +55,7 @@ struct WaitingCommand {
   // holds them besides the keys that it names.
   KeyNames partners;
   uint64_t command_bytes = 0, chunked_bytes = 0;  // The bytes that CommandQueues has counted for the command.
+  uint64_t staged_in_reserve = 0;    // The bytes that a deletion has staged on a disk without room for new data.
   MemoryReservation fetched_memory;  // Counts the rows that were fetched for the command, if they are many.
 };
 

@@ -12,6 +12,7 @@
 #include "sharding/slot.h"
 #include "test/sim/directed/long_scripts.h"
 #include "test/sim/directed/lost_coordinators.h"
+#include "test/sim/directed/small_disks.h"
 #include "test/sim/directed/spread_cluster.h"
 #include "test/sim/directed/troubled_leaders.h"
 
@@ -359,6 +360,7 @@ struct DirectedScenario {
   std::string_view name;
   void (*play)(SpreadCluster& nodes);
   bool needs_usual_log = false;  // A tiny segment keeps no room for the election that a full disk brings.
+  void (*change_options)(server::NodeOptions& options) = nullptr;
 };
 // test/zoo/cases.txt refers to these names.
 constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
@@ -376,6 +378,7 @@ constexpr auto kDirectedScenarios = std::to_array<DirectedScenario>({
     {"commands-during-a-write-hold", &commands_during_a_write_hold},
     {"workers-close-during-a-long-write-hold", &workers_close_during_a_long_write_hold},
     {"all-disks-stay-full", &all_disks_stay_full, true},
+    {"any-writes-on-small-disks", &any_writes_on_small_disks, false, &use_small_disk_options},
     {"script-across-ranges-expires-at-once", &script_across_ranges_expires_at_once},
     {"blocking-pop-demands-all-copies", &blocking_pop_demands_all_copies},
     {"script-overtakes-staged-chunks", &script_overtakes_staged_chunks},
@@ -416,6 +419,7 @@ LifeReport run_life(uint64_t seed, const LifeOptions& life) {
   report.seed = seed;
   server::NodeOptions options = Cluster::quiet_options();
   if (scenario.needs_usual_log) options.log.first_segment_bytes = options.log.segment_bytes;
+  if (scenario.change_options != nullptr) scenario.change_options(options);
   Cluster cluster(seed, options, {"", "", "", ""}, life.verbose);
   try {
     SpreadCluster nodes(cluster);

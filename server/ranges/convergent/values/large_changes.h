@@ -37,6 +37,7 @@ struct LargeChange {
   RowEdit edit;  // Runs after the background work, if the row is still the same.
   StepDone done;
   StepUse use = StepUse::kAdds;
+  uint64_t added_bytes = 0;  // By about so much the row may grow.
 };
 
 // Thread safety: on the range loop.

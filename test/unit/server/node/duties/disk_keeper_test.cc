@@ -178,8 +178,8 @@ TEST_CASE("a burst of deletions that is larger than the reserve does not block t
 
 TEST_CASE("a burst of writes that is larger than the free space is refused in time, and deletions still work") {
   const uint32_t ranges = GENERATE(1U, 16U);
-  const auto [nodes, value_bytes] =
-      GENERATE(table<uint32_t, size_t>({{1, 2000}, {1, 50'000}, {1, 2'000'000}, {3, 2000}, {3, 2'000'000}}));
+  const auto [nodes, value_bytes] = GENERATE(
+      table<uint32_t, size_t>({{1, 2000}, {1, 50'000}, {1, 2'000'000}, {3, 2000}, {3, 50'000}, {3, 2'000'000}}));
   CAPTURE(nodes, ranges, value_bytes);
   SmallDisks c(nodes, [&](server::NodeOptions& o) { o.ranges = ranges; });
   constexpr size_t kStored = 1200;
@@ -197,6 +197,58 @@ TEST_CASE("a burst of writes that is larger than the free space is refused in ti
     REQUIRE(c.ask({"DEL", SmallDisks::key(kStored + i)}) == (is_stored ? ":1\r\n" : ":0\r\n"));
   }
   CHECK(c.takes_writes_within(30 * kSecond));
+}
+
+TEST_CASE("deletions go on after their reserve is spent, also after a burst of writes over many ranges") {
+  const uint32_t nodes = GENERATE(1U, 3U), ranges = GENERATE(1U, 16U);
+  const size_t value_bytes = GENERATE(2000U, 50'000U);
+  CAPTURE(nodes, ranges, value_bytes);
+  SmallDisks c(nodes, [&](server::NodeOptions& o) { o.ranges = ranges; });
+  TestCluster::Commands writes, deletions;
+  for (size_t key = 0; key < 300; ++key) {
+    const std::string name = SmallDisks::key(key) + std::string(1000, 'k');
+    REQUIRE(c.ask({"SET", name, "1"}) == "+OK\r\n");
+    deletions.push_back({"DEL", name});
+  }
+  while (writes.size() * value_bytes < SmallDisks::kVolume) {
+    writes.push_back({"SET", SmallDisks::key(writes.size()), std::string(value_bytes, 'v')});
+    deletions.push_back({"DEL", writes.back()[1]});
+  }
+  server::Session& client = *c.nodes[0]->session;
+  TestCluster::send(client, writes);
+  for (const std::string& reply : c.replies(client, writes.size(), 60 * kSecond))
+    REQUIRE_THAT(reply, Catch::StartsWith("+OK") || Catch::StartsWith("-MISCONF"));
+  TestCluster::send(client, deletions);
+  for (const std::string& reply : c.replies(client, deletions.size(), 60 * kSecond))
+    REQUIRE_THAT(reply, Catch::StartsWith(":"));
+  CHECK(c.takes_writes_within(30 * kSecond));
+}
+
+TEST_CASE("a transaction is refused if it is too large for the followers that its commit needs") {
+  const auto protocol =
+      GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
+  const size_t small_disks = GENERATE(1U, 2U);
+  CAPTURE(protocol, small_disks);
+  SmallDisks c(3, [](server::NodeOptions& o) { o.log_budget_bytes = 100 * SmallDisks::kVolume; });
+  c.select_keyspace(protocol, 1);
+  const RangeId range = c.node(0).replicas().rbegin()->first;
+  const auto leader = static_cast<size_t>(std::ranges::find(c.nodes, c.find_leader(range)) - c.nodes.begin());
+  for (size_t i = 0; i < 3 - small_disks; ++i) c.disk((leader + i) % 3).set_capacity(100 * SmallDisks::kVolume);
+  c.h.run_for(kSecond);
+  constexpr size_t kKeys = 400;
+  TestCluster::Commands exec{{"MULTI"}};
+  for (size_t key = 0; key < kKeys; ++key) exec.push_back({"SET", SmallDisks::key(key), std::string(8000, 'v')});
+  exec.push_back({"EXEC"});
+  server::Session& client = *c.nodes[0]->session;
+  TestCluster::send(client, exec);
+  CHECK_THAT(c.replies(client, exec.size(), 60 * kSecond).back(),
+             Catch::StartsWith(small_disks == 2 ? "-MISCONF" : "*400"));
+
+  // A follower that was left out catches up once the data is gone.
+  for (size_t key = 0; key < kKeys; ++key)
+    REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == (small_disks == 2 ? ":0\r\n" : ":1\r\n"));
+  REQUIRE(c.h.run_until([&] { return c.has_caught_up((leader + 2) % 3) && c.is_well(); }, 90 * kSecond));
+  CHECK(c.ask({"SET", "probe", "1"}) == "+OK\r\n");
 }
 
 TEST_CASE("a leaderless keyspace on full disks takes writes again after deletions") {
