@@ -272,7 +272,7 @@ ReplyDelivery CommandRunner::conclude(const CommandCall& call, RespWriter& reply
   } else if (result.outcome == Evaluation::Outcome::kNeedsSpace) {
     replica_.trace_wait(call.target, "space in the log");
     waiting->state.turn = {};
-    held_entry_bytes_ = std::max(held_entry_bytes_, evaluator_.held_entry_bytes());
+    held_entry_bytes_ = std::max(held_entry_bytes_, uint64_t{2} * result.held_bytes);  // An intent counts twice.
     queues_.hold(*waiting, WaitsFor::kLog);
   } else if (result.outcome == Evaluation::Outcome::kWouldWrite) {
     participant_.await_release(*waiting);

@@ -235,6 +235,10 @@ std::optional<MaintenanceStep> MaintenanceStep::decode(std::string_view bytes) {
   return from_bytes<MaintenanceStep>(bytes);
 }
 
+bool is_head_row(std::string_view row_key) {
+  return row_key.substr(sharding::key_prefix_of(row_key).size()) == make_index_row_prefix({}, Part::kHead);
+}
+
 void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDescriptor& ordered) {
   using Kind = sharding::RangeOrder::Kind;
   if (ordered.index_version == 0 || CAIRN_PLANTED("segment-outlives-cut")) return;

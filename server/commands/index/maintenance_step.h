@@ -26,6 +26,8 @@ extern const CommandSpec kIndexDrainCommand;  // Refreshes stale keys, and empti
 // it. Older builds ignore the word.
 inline constexpr std::string_view kShortStep = "SHORT";
 
+bool is_head_row(std::string_view row_key);  // Whether the row holds the progress of a pass in one segment.
+
 // Before a range is split or merged, deletes the index rows of the segments (blocks of slots) whose bounds will change.
 // Background maintenance builds them again.
 void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDescriptor& ordered);

@@ -22,6 +22,13 @@ constexpr uint64_t kLogBlockBytes = 4U << 10;  // The minimum log space that a w
 constexpr Duration kTrickleBurst = 250 * kMillisecond;
 constexpr uint64_t kEntriesUnderWay = 64;  // A follower that lacks at most this many entries counts as caught up.
 constexpr Duration kFullDiskHeardAfter = 500 * kMillisecond;
+
+// A disk account sees a write only when the log stores it. A burst could use up the reserve before that.
+bool must_wait(const FullDisks& full, const DiskRoom& followers, uint64_t bytes, RoomShare::Uncommitted uncommitted) {
+  uncommitted.ranges = std::max<uint64_t>(uncommitted.ranges, 1);
+  return full.deletions == DeletionRoom::kComing ||
+         RoomShare({.writes = std::min(full.room.writes, followers.writes)}, full.nodes).must_wait(bytes, uncommitted);
+}
 }  // namespace
 
 bool can_catch_up_from_log(const Replica& leader, const consensus::PeerStatus& peer) {
@@ -61,20 +68,19 @@ bool WriteAdmission::has_ample_room(uint64_t bytes) const {
                              counters_.replica.pending_bytes + bytes);
 }
 
+// The open batch does not count as uncommitted here, because it may hold nothing but this entry.
 EntryVerdict WriteAdmission::admit_by_size(const Replica& leader, const EntryDemand& entry) const {
+  const DiskRoom followers = room_of_needed_followers(leader);
   if (RoomShare(node_.full.room, node_.full.nodes).is_too_large(entry)) return {.refusal = StorageRefusal::kOwnDisk};
-  if (RoomShare(room_of_needed_followers(leader), node_.full.nodes).is_too_large(entry))
-    return {.refusal = StorageRefusal::kOtherDisks};
-  return {.waits = must_wait_for_disk(leader, entry.bytes)};
+  if (RoomShare(followers, node_.full.nodes).is_too_large(entry)) return {.refusal = StorageRefusal::kOtherDisks};
+  return {.waits = must_wait(node_.full, followers, entry.bytes,
+                             {counters_.replica.pending_bytes, leader.backlog().pending_bytes, ranges_.all().size()})};
 }
 
-// A disk account sees a write only when the log stores it. A burst could use up the reserve before that.
 bool WriteAdmission::must_wait_for_disk(const Replica& leader, uint64_t bytes) const {
-  if (node_.full.deletions == DeletionRoom::kComing) return true;
-  const RoomShare share({.writes = std::min(node_.full.room.writes, room_of_needed_followers(leader).writes)},
-                        node_.full.nodes);
   const uint64_t of_range = leader.has_unproposed() ? 1 : leader.backlog().pending_bytes;
-  return share.must_wait(bytes, {counters_.replica.pending_bytes, of_range, std::max<size_t>(ranges_.all().size(), 1)});
+  return must_wait(node_.full, room_of_needed_followers(leader), bytes,
+                   {counters_.replica.pending_bytes, of_range, ranges_.all().size()});
 }
 
 // Returns the room that enough followers for a commit have, so that one small disk of three limits nothing. Followers

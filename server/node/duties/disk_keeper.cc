@@ -194,8 +194,18 @@ std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use)
   const uint64_t before = reserve_.bytes(),
                  given_max = std::min(before, bytes + disk_accounting_slack_bytes(state_.options));
   resize_reserve(std::max(account_.max_reserve_bytes_given_claims(bytes), before - given_max));
-  if (open_) publish_disk_full_state();
+  if (!open_) return claim;
+  publish_disk_full_state();
+  loop_.run_later([this] { recount_if_tables_have_grown(); });  // The caller may be changing a tablet.
   return claim;
+}
+
+// The debts for deletions and compaction grow with the SSTables. A burst must not take that space before the next tick.
+void DiskKeeper::recount_if_tables_have_grown() {
+  if (data_plane_.store().table_bytes() <= table_bytes_ + account_.room() / kDeletionsShare) return;
+  refresh_sstable_sizes();
+  measure_disk_usage();
+  publish_disk_full_state();
 }
 
 bool DiskKeeper::make_room() {

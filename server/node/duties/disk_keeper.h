@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "base/executor.h"
 #include "base/types.h"
 #include "server/cluster/wire/node_facts.h"
 #include "server/node/duties/node_part.h"
@@ -41,6 +42,7 @@ class DiskKeeper : NodePart {
   using Sum = std::shared_ptr<std::atomic<uint64_t>>;
 
   void refresh_sstable_sizes();
+  void recount_if_tables_have_grown();
   void measure_disk_usage();
   void resize_reserve_toward_target(uint64_t growth_max);
   void resize_reserve(uint64_t bytes);

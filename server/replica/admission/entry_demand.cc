@@ -3,15 +3,18 @@
 #include "server/call/convergent_row_steps.h"
 #include "server/commands/eviction.h"
 #include "server/commands/generic/spare_cursors.h"
+#include "server/commands/index/maintenance_step.h"
 #include "server/commands/inner_commands.h"
 #include "storage/rows/write_batch.h"
 
 namespace cairn::server {
 namespace {
-bool stores_rows(std::string_view operations) {
+// The pass that removes a dropped index also overwrites the rows that hold its progress, and they do not count.
+bool stores_rows(const CommandSpec& spec, std::string_view operations) {
   storage::BatchReader reader(operations);
   for (storage::Op op; reader.next(op);) {
-    if (op.kind == storage::OpKind::kPut) return true;
+    if (op.kind == storage::OpKind::kPut && !(&spec == &indexing::kIndexPassCommand && indexing::is_head_row(op.key)))
+      return true;
   }
   return false;
 }
@@ -19,7 +22,7 @@ bool stores_rows(std::string_view operations) {
 // Deletions also store rows, such as the new length of a collection. So the command has to tell whether it adds data.
 EntryDemand::Kind kind_of(const CommandCall& call, const EntryEffects& effects) {
   const CommandSpec& spec = *call.spec;
-  if ((spec.flags & kDenyOom) == 0 || (effects.staged_bytes == 0 && !stores_rows(effects.operations)))
+  if ((spec.flags & kDenyOom) == 0 || (effects.staged_bytes == 0 && !stores_rows(spec, effects.operations)))
     return EntryDemand::Kind::kDeletes;
   if ((spec.flags & kRunsScripts) != 0)
     return effects.took_room ? EntryDemand::Kind::kFinishes : EntryDemand::Kind::kDeletes;

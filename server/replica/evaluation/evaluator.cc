@@ -65,7 +65,6 @@ bool Evaluator::script_may_go_on() { return script_time_.has_time_left(loop_) ||
   for (const LongString& text : wanted_chunks_) effects.staged_bytes += text.bytes.size();
   EntryVerdict verdict = setting_.admit(call, effects);
   verdict.waits = verdict.waits && wanted_chunks_.empty();
-  if (verdict.waits) held_entry_bytes_ = 2 * effects.operations.size();  // An intent counts twice.
   return verdict;
 }
 
@@ -118,6 +117,7 @@ Evaluation Evaluator::evaluate_command(const CommandCall& call, RespWriter& repl
     release_large_scratch();
     reply.rollback(reply_start);
     result.lacks_space = space.is_refusal();
+    result.held_bytes = static_cast<uint32_t>(pending_.batch.bytes().size() - mark.bytes);
     status = result.lacks_space ? EvalStatus::kRefused : EvalStatus::kNeedsRows;
     if (result.lacks_space) reply.error(error_for(space.refusal));
   }

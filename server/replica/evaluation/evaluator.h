@@ -72,6 +72,7 @@ struct Evaluation {
   bool has_turn = false;      // Evaluator::memory() holds a reservation, which the caller must take over.
   bool lacks_space = false;   // The effects do not fit on the disks, and the reply is that error.
   DatabaseSet databases = 0;  // The databases that the command has used.
+  uint32_t held_bytes = 0;    // After kNeedsSpace, the size of the effects that have to wait.
   KeyLookups lookups;
 };
 
@@ -130,7 +131,6 @@ class Evaluator final : private RowView, private LeaderDuties {
   storage::FetchRequest take_fetch_request(EvaluationState& state);
   // Returns the bytes of the strings that it has added to `state`.
   uint64_t move_wanted_chunks_into(EvaluationState& state);
-  uint64_t held_entry_bytes() const { return held_entry_bytes_; }  // The size of the effects after kNeedsSpace.
   void take_overdue(EvaluationState& state) { state.overdue = std::move(overdue_); }
 
   // The keys that the last evaluation has declared with use_key().
@@ -237,7 +237,6 @@ class Evaluator final : private RowView, private LeaderDuties {
   std::vector<LongString> wanted_chunks_;  // The long strings that the command writes and that are not in the log yet.
   std::vector<NewOwner> given_owners_;     // The versions that were given to new collections.
   uint64_t chunked_bytes_ = 0;             // The size of all long strings that the command writes.
-  uint64_t held_entry_bytes_ = 0;
   std::optional<std::string> overdue_;
   uint64_t seed_ = 0;
   std::optional<SeededRandom> random_;

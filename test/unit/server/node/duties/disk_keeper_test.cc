@@ -251,6 +251,17 @@ TEST_CASE("a transaction is refused if it is too large for the followers that it
   CHECK(c.ask({"SET", "probe", "1"}) == "+OK\r\n");
 }
 
+TEST_CASE("dropping an index frees space on a full disk") {
+  SmallDisks c(1);
+  REQUIRE(c.ask({"FT.CREATE", "i", "PREFIX", "1", "doc:", "SCHEMA", "t", "TAG"}) == "+OK\r\n");
+  std::string tags;
+  for (int tag = 0; tag < 50; ++tag) tags += std::to_string(tag) + ",";
+  for (int doc = 0; doc < 500; ++doc) REQUIRE(c.ask({"HSET", "doc:" + std::to_string(doc), "t", tags}) == ":1\r\n");
+  c.fill();
+  REQUIRE(c.ask({"FT.DROPINDEX", "i"}) == "+OK\r\n");
+  CHECK(c.takes_writes_within(30 * kSecond));
+}
+
 TEST_CASE("a leaderless keyspace on full disks takes writes again after deletions") {
   const uint32_t nodes = GENERATE(1U, 3U);
   SmallDisks c(nodes);
