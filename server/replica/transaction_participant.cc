@@ -480,7 +480,8 @@ void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
 bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().current_index_catalog();
   if (!indexes || numeric_step_argument(step, StepWord::kCatalogVersion) >= indexes->version) return false;
-  if (indexes->has_index_with_scope(search::Scope::kGlobal)) return true;
+  if (indexes->has_index_with_scope(search::Scope::kGlobal) || indexes->has_index_with_scope(search::Scope::kAsync))
+    return true;
   const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
   storage::BatchReader reader(effects);
   for (storage::Op op{}; reader.next(op);) {

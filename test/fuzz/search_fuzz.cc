@@ -33,7 +33,7 @@ void check_definition(const Definition& index, std::string_view last, int proto)
   TestHash hash = TestHash::of_json("k", last);
   uint64_t work = 0;
   for (const Field& field : index.fields) hash.fields[field.name] = last;
-  if (index.filter) index.filter->passes(hash, work);
+  if (index.filter) (void)index.filter->passes(hash, work);
   const std::vector<std::string> terms = extract_document_terms(index, hash).terms;
   check(std::ranges::adjacent_find(terms, std::greater_equal()) == terms.end(), "terms do not rise");
 }

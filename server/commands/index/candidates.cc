@@ -37,8 +37,20 @@ class PostingSearch {
     ask_for_list(segment_.rows(Part::kStale));
     ask_for(lookup);
     if (!rows.keys_of_one_moment(pages_, rows_)) return false;
+    const bool may_have_large =
+        !rows_[0].end.complete ||
+        (!rows_[0].keys.empty() && rows_[0].keys.back() == pages_[0].prefix + std::string(kHasLargeMark));
+    if (may_have_large) {
+      ask_for_list(segment_.postings_prefix(index_, kLargeTerm));
+      rows_.clear();
+      if (!rows.keys_of_one_moment(pages_, rows_)) return false;
+    }
     Candidates stale = next_list();
     found = combine(lookup);
+    if (may_have_large) {
+      Candidates large = next_list();
+      if (found) unite(*found, large);
+    }
     if (found && !CAIRN_PLANTED("query-ignores-stale-keys")) unite(*found, stale);
     return true;
   }

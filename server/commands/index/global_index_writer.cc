@@ -19,12 +19,11 @@ EvalStatus update_global_indexes_for_keys(EvalContext& ctx, Argv argv) {
   for (const std::string_view key : argv.subspan(1))
     publication.update_global_indexes_for_key(prefix_of_key(ctx.keyspace, key));
   if (!publication.complete()) return EvalStatus::kNeedsRows;
-  const auto& duplicate = publication.duplicate();
-  if (!duplicate) return answer_ok(ctx);
+  const auto& violation = publication.violation();
+  if (!violation) return answer_ok(ctx);
   ctx.reply.array(2);
-  ctx.reply.integer(duplicate->index->id);
-  ctx.reply.bulk("the keys " + sharding::quoted(duplicate->owner) + " and " + sharding::quoted(duplicate->key) +
-                 " have the same value of " + duplicate->field);
+  ctx.reply.integer(violation->index);
+  ctx.reply.bulk(violation->failure);
   return EvalStatus::kRefused;
 }
 }  // namespace
@@ -42,10 +41,13 @@ std::string GlobalIndexWriter::term_owners_row_prefix(const search::Definition& 
                                Part::kOwner);
 }
 
-void GlobalIndexWriter::publish_terms_if_any_added(const std::string& key_prefix) {
+void GlobalIndexWriter::publish_terms_if_any_added(const std::string& key_prefix, bool checks_size) {
   StoredDocument document(rows_, key_prefix);
-  KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobalAtOnce);
+  KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
+  if (std::string error = entries.refusal_of_write(); checks_size && !error.empty() && !violation_)
+    violation_ = Violation{0, std::move(error), {}};
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
+    if (entry.index->scope != search::Scope::kGlobal) continue;
     const TermChange change = entry.terms.empty() ? TermChange() : entries.diff_global_terms(entry);
     if (!change.added.empty()) write_term_changes(document, *entry.index, change);
   }
@@ -57,6 +59,11 @@ void GlobalIndexWriter::update_global_indexes_for_key(const std::string& key_pre
   document.delete_expired_key_or_fields();
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
+    if (entries.fails_index(entry) && !violation_) {
+      const std::string key = sharding::quoted(document.key().substr(0, kIndexedKeyBytesMax));
+      violation_ =
+          Violation{entry.index->id, {}, std::string(kTooLargeFailure) + key + ": " + std::string(entry.excess)};
+    }
     const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.diff_global_terms(entry);
     if (!change.empty()) write_term_changes(document, *entry.index, change);
   }
@@ -105,7 +112,11 @@ void GlobalIndexWriter::claim_unique_term(StoredDocument& document, const search
     if (!entries.complete()) continue;
     if (std::ranges::binary_search(entry->terms, term)) {
       const std::string& field = index.fields.at(static_cast<uint8_t>(term.front())).alias;
-      if (!duplicate_) duplicate_ = Duplicate{&index, field, std::string(document.key()), name};
+      if (violation_) continue;
+      violation_ =
+          Violation{index.id, "ERR unique index " + index.name + ": the value of " + field + " belongs to another key",
+                    "the keys " + sharding::quoted(name) + " and " + sharding::quoted(document.key()) +
+                        " have the same value of " + field};
       continue;
     }
     rows_.remove(prefix + name);

@@ -8,20 +8,23 @@ namespace cairn::server::indexing {
 
 class GlobalIndexWriter {
  public:
-  struct Duplicate {
-    const search::Definition* index = nullptr;
-    std::string field, key, owner;
+  // A duplicate of a unique value, or a document that is too large.
+  struct Violation {
+    uint32_t index = 0;
+    std::string error;    // The reply to a client's write.
+    std::string failure;  // Why the index fails, if the documents are stored already.
   };
 
   explicit GlobalIndexWriter(RowView& rows) : rows_(rows) {}
 
-  // Adds the key's new terms to the global indexes that are not ASYNC.
-  void publish_terms_if_any_added(const std::string& key_prefix);
+  // Adds the key's new terms to the global indexes that are not ASYNC. With `checks_size`, the document must
+  // fit into all global indexes.
+  void publish_terms_if_any_added(const std::string& key_prefix, bool checks_size);
   // Publishes the key's terms in all global indexes.
   void update_global_indexes_for_key(const std::string& key_prefix);
 
   bool complete() const { return complete_; }  // Returns false if rows must be fetched first.
-  const std::optional<Duplicate>& duplicate() const { return duplicate_; }
+  const std::optional<Violation>& violation() const { return violation_; }
 
  private:
   void write_term_changes(StoredDocument& document, const search::Definition& index, const TermChange& change);
@@ -31,7 +34,7 @@ class GlobalIndexWriter {
   RowView& rows_;
   size_t written_ = 0;  // The number of terms written so far.
   bool complete_ = true;
-  std::optional<Duplicate> duplicate_;
+  std::optional<Violation> violation_;
 };
 
 void queue_key_for_global_indexing(RowView& rows, const Segment& segment, std::string_view position);

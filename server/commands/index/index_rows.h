@@ -17,10 +17,19 @@ struct RangeDescriptor;
 namespace cairn::server::indexing {
 
 inline constexpr uint32_t kSegmentSlots = 256;
-inline constexpr size_t kIndexedKeyBytesMax = 1024;
+inline constexpr size_t kIndexedKeyBytesMax = 1024;  // Each posting repeats the key. A longer one gets kLargeTerm.
 // Every document has one of these two terms besides those of its fields. It says whether the index has taken the
 // document.
 inline constexpr std::string_view kTakenTerm = "\xF0", kLeftOutTerm = "\xF1";
+// In a local index, a document that exceeds a limit has this term in place of those of its fields. It is a candidate of
+// every query.
+inline constexpr std::string_view kLargeTerm = "\xF2";
+// This follows all positions in a segment's list of stale keys, once the segment has had a posting of kLargeTerm.
+// Queries read that list anyway, so they need no further seek in the segments without such documents.
+inline constexpr std::string_view kHasLargeMark = "\xFF";
+
+// A global index fails with this text and a key, if a document that it is to take exceeds a limit.
+inline constexpr std::string_view kTooLargeFailure = "a global index cannot take the document ";
 
 // The byte that tells the sorts of index rows apart. It follows the row kind in the key, and its values are stored.
 enum class Part : char {

@@ -72,10 +72,10 @@ EvalStatus IndexUpdater::update_indexes_in_range(const CommandSpec& spec, RespWr
     const Step step = reindex_key(keys[i], writes_for_client(spec), start);
     rows_.end_command();
     complete = complete && step == Step::kDone;
-    if (step != Step::kLeaves) continue;
+    if (step != Step::kLeaves && step != Step::kRefused) continue;
     forget();
     reply.rollback(reply_start);
-    write_leaving(reply.buffer());
+    step == Step::kLeaves ? write_leaving(reply.buffer()) : reply.error(std::exchange(refusal_, {}));
     return EvalStatus::kRefused;
   }
   forget();
@@ -92,13 +92,15 @@ IndexUpdater::Step IndexUpdater::reindex_key(const Key& key, bool may_leave, Row
                           key.labels ? KeyIndexEntries::Indexes::kAll : KeyIndexEntries::Indexes::kNamed,
                           key.published ? KeyIndexEntries::Unchanged::kCompare : KeyIndexEntries::Unchanged::kSkip);
   if (document.state() == StoredDocument::State::kHasLongValue) {
-    const auto at_once = [](const KeyIndexEntries::Entry& entry) {
-      return entry.index->scope == search::Scope::kGlobal;
+    // A transaction can read the value, to publish its terms or to find it too large.
+    const auto is_global = [](const KeyIndexEntries::Entry& entry) {
+      return entry.index->scope != search::Scope::kLocal;
     };
-    if (may_leave && std::ranges::any_of(entries.entries(), at_once)) return Step::kLeaves;
+    if (may_leave && std::ranges::any_of(entries.entries(), is_global)) return Step::kLeaves;
     mark_postings_stale(key.prefix);
     return Step::kDone;
   }
+  if (may_leave && !(refusal_ = entries.refusal_of_write()).empty()) return Step::kRefused;
   const KeyIndexEntries::Unpublished unpublished = entries.summarize_pending_global_terms();
   if (may_leave && unpublished.at_once && !CAIRN_PLANTED("global-term-waits")) return Step::kLeaves;
   const std::string_view position = strip_keyspace_prefix(key.prefix);
@@ -121,18 +123,17 @@ void IndexUpdater::mark_postings_stale(std::string_view key_prefix) {
   left_work_ = true;
 }
 
-EvalStatus IndexUpdater::add_terms_to_global_indexes(RespWriter& reply, size_t reply_start) {
+EvalStatus IndexUpdater::add_terms_to_global_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start) {
   GlobalIndexWriter publication(rows_);
   for (const Key& key : take_deduplicated_changed_keys()) {
     if (!rows_.work.spend(2 * WorkBudget::kRow)) break;
-    if (key.written) publication.publish_terms_if_any_added(key.prefix);
+    if (key.written) publication.publish_terms_if_any_added(key.prefix, (spec.flags & (kWrite | kUpkeep)) == kWrite);
   }
   forget();
   if (!publication.complete() || rows_.work.exceeded()) return EvalStatus::kNeedsRows;
-  if (!publication.duplicate()) return EvalStatus::kDone;
+  if (!publication.violation()) return EvalStatus::kDone;
   reply.rollback(reply_start);
-  reply.error("ERR unique index " + publication.duplicate()->index->name + ": the value of " +
-              publication.duplicate()->field + " belongs to another key");
+  reply.error(publication.violation()->error);
   return EvalStatus::kRefused;
 }
 

@@ -19,7 +19,7 @@ class IndexUpdater {
   // One of the two finish functions follows each completed evaluation, and forgets what was noted. It may cut the reply
   // back to `reply_start`, and refuse the command.
   EvalStatus update_indexes_in_range(const CommandSpec& spec, RespWriter& reply, size_t reply_start);
-  EvalStatus add_terms_to_global_indexes(RespWriter& reply, size_t reply_start);
+  EvalStatus add_terms_to_global_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start);
   void forget() { keys_.clear(); }
 
   // Whether index work was left for the range's background IndexMaintenance. The call resets that flag.
@@ -32,7 +32,7 @@ class IndexUpdater {
     bool labels = false;     // The key's labels may have changed.
     bool published = false;  // A transaction has written a record of the key's published terms.
   };
-  enum class Step : uint8_t { kDone, kNeedsRows, kLeaves };
+  enum class Step : uint8_t { kDone, kNeedsRows, kLeaves, kRefused };
 
   std::vector<Key> take_deduplicated_changed_keys();
   Step reindex_key(const Key& key, bool may_leave, RowView::Effects start);
@@ -40,6 +40,7 @@ class IndexUpdater {
 
   RowView& rows_;
   std::vector<Key> keys_;
+  std::string refusal_;  // The error after Step::kRefused.
   bool left_work_ = false;
 };
 

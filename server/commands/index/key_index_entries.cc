@@ -50,7 +50,8 @@ KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexe
     const bool digests = rows.level >= kDocumentIndexesLevel && may_have_digest(index, document);
     if (digests && unchanged == Unchanged::kSkip && !may_have_changed(index)) continue;
     search::DocumentTerms found = document.compute_index_terms(index);
-    entries_.push_back({&index, std::move(found.terms), digests && found.split_bytes >= kSplitBytesForDigest});
+    entries_.push_back({&index, std::move(found.terms), digests && found.split_bytes >= kSplitBytesForDigest,
+                        index.scope != search::Scope::kLocal ? found.excess : std::string_view()});
   }
 }
 
@@ -81,7 +82,9 @@ bool KeyIndexEntries::update_local_postings(const Segment& segment, RowView::Eff
                                             uint32_t last_built_index_id) {
   const std::string_view position = strip_keyspace_prefix(document_.key_prefix());
   bool all = true;
-  for (const auto& [index, terms, wants_digest] : entries_) {
+  for (const Entry& entry : entries_) {
+    if (fails_index(entry)) continue;
+    const auto& [index, terms, wants_digest, excess] = entry;
     const std::optional<uint64_t> digest = wants_digest ? document_.hash_indexed_content(*index) : std::nullopt;
     TermChange next = diff_stored_terms(Part::kRecord, index->id, terms);
     const bool anew = index->id > last_built_index_id && !terms.empty();
@@ -101,6 +104,7 @@ bool KeyIndexEntries::update_local_postings(const Segment& segment, RowView::Eff
     for (const std::string& term : next.removed)
       rows_.remove(segment.postings_prefix(index->id, term).append(position));
     for (const std::string& term : added) rows_.put(segment.postings_prefix(index->id, term).append(position), {});
+    if (!added.empty() && added.back() == kLargeTerm) rows_.put(segment.rows(Part::kStale).append(kHasLargeMark), {});
     if (record_changes) write_or_delete_term_record(rows_, record, terms, digest);
   }
   return all;
@@ -117,6 +121,11 @@ TermChange KeyIndexEntries::diff_global_terms(const Entry& entry) {
 KeyIndexEntries::Unpublished KeyIndexEntries::summarize_pending_global_terms() {
   Unpublished left;
   for (const Entry& entry : entries_) {
+    if (fails_index(entry)) {  // The attempt to publish reports the failure.
+      ++left.terms;
+      left.newest = entry.index->id;
+      continue;
+    }
     const TermChange next = diff_global_terms(entry);
     left.terms += next.added.size() + next.removed.size();
     if (next.added.empty()) continue;
@@ -125,6 +134,18 @@ KeyIndexEntries::Unpublished KeyIndexEntries::summarize_pending_global_terms() {
     if (at_once || next.before.empty()) left.newest = entry.index->id;
   }
   return left;
+}
+
+std::string KeyIndexEntries::refusal_of_write() const {
+  const auto entry = std::ranges::find_if(entries_, [](const Entry& one) { return !one.excess.empty(); });
+  if (entry == entries_.end() || !complete()) return {};
+  return "ERR the document is too large for the global index " + entry->index->name + ": " + std::string(entry->excess);
+}
+
+bool KeyIndexEntries::fails_index(const Entry& entry) {
+  if (entry.excess.empty()) return false;
+  const Terms stored = diff_stored_terms(Part::kRecord, entry.index->id, {}).before;
+  return complete() && !std::ranges::binary_search(stored, kLeftOutTerm);
 }
 
 }  // namespace cairn::server::indexing

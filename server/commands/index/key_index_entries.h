@@ -26,6 +26,8 @@ class KeyIndexEntries {
     const search::Definition* index = nullptr;
     Terms terms;
     bool wants_digest = false;  // The terms are so costly to compute that their record should have a digest.
+    // Which limit of a global index the document exceeds, or empty. A query by term could not find such a document.
+    std::string_view excess = {};
   };
   struct Unpublished {
     size_t terms = 0;      // The number of terms to add or to remove.
@@ -48,6 +50,11 @@ class KeyIndexEntries {
   bool update_local_postings(const Segment& segment, RowView::Effects start, uint32_t last_built_index_id = UINT32_MAX);
   TermChange diff_global_terms(const Entry& entry);
   Unpublished summarize_pending_global_terms();
+  // Returns the error for a client's write that makes the document too large for a global index, or an empty string.
+  std::string refusal_of_write() const;
+  // Whether the index must fail, because its build has met a document that is too large. An index in which an earlier
+  // version has left the document out goes on, so that a split does not end its unique constraints.
+  bool fails_index(const Entry& entry);
 
  private:
   bool may_have_changed(const search::Definition& index);

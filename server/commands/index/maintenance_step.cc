@@ -165,7 +165,7 @@ class IndexMaintainer {
                                 .start_included = true,
                                 .rows_max = kKeysOfDrainStep};
     const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
-      positions.emplace_back(row_key.substr(prefix.size()));
+      if (row_key.substr(prefix.size()) != kHasLargeMark) positions.emplace_back(row_key.substr(prefix.size()));
       return positions.size() < kKeysOfDrainStep;
     };
     RowView::PageEnd end;

@@ -54,7 +54,7 @@ std::optional<Candidates> NearestFilter::find_nearest_candidates(const Wanted& w
   if (!found) return found;
   std::erase_if(found->positions, [&](const std::string& position) {
     const std::string key = user_key_from_row_prefix(row_key_at_position(ctx_.keyspace, position));
-    return !index_.has_prefix_matching(key) || key.size() > kIndexedKeyBytesMax;
+    return !index_.has_prefix_matching(key);
   });
   if (wants_all && from == listed_to)
     vectors_.register_scanned_keys(*found, ctx_.rows.leader->vectors()->applied_batch());

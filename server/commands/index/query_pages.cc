@@ -133,7 +133,7 @@ class PageWalk {
   void read(std::string key_prefix) {
     const std::string key = user_key_from_row_prefix(key_prefix);
     ++work_;
-    if (!question_.index().has_prefix_matching(key) || key.size() > kIndexedKeyBytesMax) return;
+    if (!question_.index().has_prefix_matching(key)) return;
     StoredDocument document(ctx_.rows, std::move(key_prefix));
     if (hold(document)) process_document(document);
   }
@@ -167,7 +167,7 @@ class PageWalk {
   void erase(StoredDocument& document) {
     work_ += 8 * WorkBudget::kRow;
     const search::Definition& index = question_.index();
-    if (!document.passes_filter(index) || !document.compute_index_terms(index).failure.empty()) return;
+    if (!document.passes_filter(index).value_or(false) || !document.compute_index_terms(index).failure.empty()) return;
     KeyAccess key(ctx_, document.key());
     key.load() == KeyState::kNeedsRows ? void(complete_ = false) : key.erase();
   }

@@ -140,11 +140,12 @@ class StatusWalk {
       if (!index_->fields[field].no_index) values[field].read(document, index_->fields[field]);
       work_ += WorkBudget::kRow + values[field].bytes() / (index_->on_json ? 32 : 256);
     }
-    return document.key().size() <= kIndexedKeyBytesMax && search::can_be_indexed(*index_, values, work_);
+    return search::can_be_indexed(*index_, values, work_);
   }
 
   void note_failure(StoredDocument& document) {
     page_.failure = document.compute_index_terms(*index_).failure;
+    if (page_.failure.empty()) page_.failure = "an earlier version has left the document out; recreate the index";
     page_.failed_key = document.key().substr(0, kIndexedKeyBytesMax);
   }
 

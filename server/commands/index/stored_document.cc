@@ -113,18 +113,19 @@ std::string_view StoredDocument::error() const {
   return no_reply_.starts_with('-') ? first_line_of(no_reply_) : kCorruptRow;
 }
 
-bool StoredDocument::passes_filter(const search::Definition& index) {
+std::optional<bool> StoredDocument::passes_filter(const search::Definition& index) {
   if (index.filter == nullptr) return true;
   uint64_t work = 0;
-  const bool passes = index.filter->passes(*this, work);
+  const std::optional<bool> passes = index.filter->passes(*this, work);
   if (!ctx_.rows.work.spend(work)) record_read_failure(EvalStatus::kNeedsRows);
   return passes;
 }
 
-// The expiry of a field may let a hash pass the filter without any write. So such a hash keeps its terms.
+// The expiry of a field may let a hash pass the filter without any write. So such a hash keeps its terms. So
+// does a document that the filter cannot judge, and the queries that find it fail.
 bool StoredDocument::belongs_to(const search::Definition& index) {
   return is(indexed_key_type(index)) && index.has_prefix_matching(key_) &&
-         (meta_.first_due.ms != 0 || passes_filter(index));
+         (meta_.first_due.ms != 0 || passes_filter(index).value_or(true));
 }
 
 std::optional<ElementValue> StoredDocument::read_hash_element(std::string_view field) {
@@ -211,7 +212,7 @@ std::optional<uint64_t> StoredDocument::hash_indexed_content(const search::Defin
     if (!meta_.is_exploded()) {
       values.read(*this, field);
       put_varint(summary, values.bytes());
-      put_bytes(summary, values.fault());
+      put_bytes(summary, values.is_cut() ? "cut" : values.fault());
       for (const std::string_view value : values.items()) add(value);
     } else if (const std::optional<ElementValue> found = read_hash_element(field.name); found && found->chunked) {
       // Chunks never change, and no version is given twice.
@@ -227,9 +228,16 @@ std::optional<uint64_t> StoredDocument::hash_indexed_content(const search::Defin
 search::DocumentTerms StoredDocument::compute_index_terms(const search::Definition& index) {
   if (!belongs_to(index)) return {};
   if (index.of_labels()) return {label_terms(), {}};
-  search::DocumentTerms found = key_.size() <= kIndexedKeyBytesMax
-                                    ? search::extract_document_terms(index, *this)
-                                    : search::DocumentTerms{{}, "the key has more than 1024 bytes"};
+  search::DocumentTerms found = search::extract_document_terms(index, *this);
+  if (key_.size() > kIndexedKeyBytesMax) {
+    found.terms.clear();
+    found.excess = "its key has more than 1024 bytes";
+  }
+  if (!found.excess.empty()) {
+    const bool is_taken = index.scope == search::Scope::kLocal && ctx_.rows.level >= kIndexRepairsLevel;
+    if (!is_taken && found.failure.empty()) found.failure = "the document is too large: " + std::string(found.excess);
+    if (is_taken) found.terms = {std::string(kLargeTerm)};
+  }
   // A field is missing from the moment of its expiry, and not only when somebody has deleted it.
   if (meta_.first_due.ms != 0 && key_.size() <= kIndexedKeyBytesMax) {
     NoFields none;
@@ -237,7 +245,7 @@ search::DocumentTerms StoredDocument::compute_index_terms(const search::Definiti
     if (!found.failure.empty()) found.terms.emplace_back(kTakenTerm);
   }
   found.terms.emplace_back(found.failure.empty() ? kTakenTerm : kLeftOutTerm);
-  if (meta_.first_due.ms != 0) sort_and_deduplicate_terms(found.terms);
+  if (meta_.first_due.ms != 0 || !found.excess.empty()) sort_and_deduplicate_terms(found.terms);
   return found;
 }
 

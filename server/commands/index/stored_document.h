@@ -36,7 +36,7 @@ class StoredDocument final : public search::Document {
   bool is_one_live_row() const {
     return state_ == State::kRead && !(found_ && (has_rows_of_values() || meta_.is_due(ctx_.rows.expired_by_ms())));
   }
-  bool passes_filter(const search::Definition& index);
+  std::optional<bool> passes_filter(const search::Definition& index);  // See DocumentFilter::passes().
   // Whether the index has terms of the key. That stays so until the key is written.
   bool belongs_to(const search::Definition& index);
   // The document's terms in the index, or none if it does not belong there. They include kTakenTerm or kLeftOutTerm, or

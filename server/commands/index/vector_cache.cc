@@ -45,7 +45,6 @@ void VectorCache::mark_written_key_stale(std::string_view row_key, uint64_t batc
   const std::string_view key_prefix = sharding::key_prefix_of(row_key);
   if (fields_.empty() || key_prefix.empty() || sharding::is_index_row(row_key)) return;
   const std::string key = user_key_from_row_prefix(key_prefix);
-  if (key.size() > kIndexedKeyBytesMax) return;
   for (const auto& field : fields_) {
     if (field->index.has_prefix_matching(key)) field->vectors.mark_key_stale(strip_keyspace_prefix(key_prefix), batch);
   }

@@ -29,14 +29,15 @@ size_t DocumentFilter::find_or_add_input_slot(const Definition& index, std::stri
   return inputs_.size() - 1;
 }
 
-bool DocumentFilter::passes(Document& document, uint64_t& work) const {
+std::optional<bool> DocumentFilter::passes(Document& document, uint64_t& work) const {
   Work own;
   Row row(inputs_.size()), stack;
   FieldValues values;
   for (size_t slot = 0; slot < inputs_.size(); ++slot) {
     const Field& field = inputs_[slot];
     const bool is_key = field.name.empty() && field.alias == "__key";
-    if (!is_key) values.read(document, field);
+    if (!is_key) values.read(document, field, kMatchedBytesMax);
+    if (!is_key && values.is_cut() && !values.first()) return std::nullopt;
     const std::optional<std::string_view> text = is_key ? document.key() : values.first();
     if (!text || !own.add(1, text->size())) continue;
     const std::optional<double> number = field.type == FieldType::kNumeric ? parse_search_number(*text) : std::nullopt;
@@ -46,9 +47,9 @@ bool DocumentFilter::passes(Document& document, uint64_t& work) const {
     if (const Result<Shown> shown = display_value_at_path(document, *field.path, false); shown && shown->number)
       row[slot] = Value::of_number(*shown->number);
   }
-  const bool passed = expression_.evaluate(row, stack, own).is_true() && own.ok();
+  const bool passed = expression_.evaluate(row, stack, own).is_true();
   work += own.done;
-  return passed;
+  return own.ok() ? std::optional(passed) : std::nullopt;
 }
 
 }  // namespace cairn::server::search

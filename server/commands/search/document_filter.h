@@ -12,8 +12,8 @@ class DocumentFilter {
   // Parses the `filter_text` of the index. Requires: the paths of its fields are parsed.
   DocumentFilter(const Definition& index, Failure& failure);
 
-  // A document that takes more than kDocumentWorkMax does not pass. The call adds to `work`, in units of 0.1 us.
-  bool passes(Document& document, uint64_t& work) const;
+  // None: the document exceeds a limit of expressions or paths. The call adds to `work`, in units of 0.1 us.
+  std::optional<bool> passes(Document& document, uint64_t& work) const;
 
  private:
   size_t find_or_add_input_slot(const Definition& index, std::string_view name, Failure& failure);

@@ -24,8 +24,9 @@ struct FieldValues::JsonReader {
   FieldValues& values;
   json::Source& source;
   const Field& field;
+  size_t bytes_max;
 
-  bool has_room() const { return values.bytes_ <= kIndexedBytesMax; }
+  bool has_room() const { return values.bytes_ <= bytes_max; }
 
   void add_match(const json::Value& value) {
     if (value.kind != json::Kind::kArray) return add_scalar(value);
@@ -75,7 +76,7 @@ struct FieldValues::JsonReader {
   }
 };
 
-void FieldValues::read(Document& document, const Field& field) {
+void FieldValues::read(Document& document, const Field& field, size_t bytes_max) {
   items_.clear();
   made_.clear();
   bytes_ = 0;
@@ -83,17 +84,18 @@ void FieldValues::read(Document& document, const Field& field) {
   if (field.path == nullptr) {
     const std::optional<std::string_view> value = document.read_field_value(field.name);
     if (value) bytes_ = items_.emplace_back(*value).size();
+    is_cut_ = bytes_ > bytes_max;
     return;
   }
   const auto walk = [&](const JsonRoot& root) {
-    JsonReader reader{*this, root.source, field};
+    JsonReader reader{*this, root.source, field, bytes_max};
     const auto take = [&](const json::Value& value, const json::Place& /*place*/) {
       reader.add_match(value);
       return reader.has_room();
     };
     json::visit_matches(root.source, root.value, field.path->steps, std::ref(take));
   };
-  if (!document.walk_json(std::ref(walk)).empty()) fault_ = " cannot be followed in the document";
+  is_cut_ = !document.walk_json(std::ref(walk)).empty() || bytes_ > bytes_max;
 }
 
 Result<Shown> display_value_at_path(Document& document, const JsonPath& path, bool all_matches) {

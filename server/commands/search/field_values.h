@@ -9,8 +9,10 @@
 
 namespace cairn::server::search {
 
-// The limit on all indexed values of one document together.
+// A document with more bytes in its indexed values gets no postings for them.
 inline constexpr size_t kIndexedBytesMax = size_t{1} << 20;
+// A query fails if it needs a field whose values have more bytes in one document.
+inline constexpr size_t kMatchedBytesMax = size_t{16} << 20;
 
 // A hash has at most one value for a field, and a JSON document any number. Each item has the form that it would have
 // in a hash: a number is a decimal text, and a vector is a blob.
@@ -21,12 +23,14 @@ class FieldValues {
   FieldValues& operator=(const FieldValues&) = delete;
   ~FieldValues() = default;
 
-  void read(Document& document, const Field& field);  // The items last until the next read, or the document's end.
+  // The items last until the next read, or the document's end.
+  void read(Document& document, const Field& field, size_t bytes_max = kIndexedBytesMax);
 
   std::span<const std::string_view> items() const { return {items_.data(), items_.size()}; }
   std::optional<std::string_view> first() const { return items_.empty() ? std::nullopt : std::optional(items_[0]); }
-  // Above kIndexedBytesMax, a JSON document has more values than items() shows.
   size_t bytes() const { return bytes_; }
+  // True: the values exceed `bytes_max`, or their path exceeds a limit of JSON paths. items() may then lack some.
+  bool is_cut() const { return is_cut_; }
   // Why a value of a JSON document cannot be indexed, as the end of a sentence about the field. Empty: all can.
   std::string_view fault() const { return fault_; }
 
@@ -37,6 +41,7 @@ class FieldValues {
   std::forward_list<std::string> made_;  // The bytes of the items that the document does not hold in this form.
   size_t bytes_ = 0;
   std::string_view fault_;
+  bool is_cut_ = false;
 };
 
 // Returns what RETURN and LOAD show for a path: its first match, or with `all_matches` a JSON array of all of them.

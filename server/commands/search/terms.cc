@@ -29,19 +29,20 @@ class TermMaker {
   explicit TermMaker(const Definition& index) : index_(index) { made_.terms.reserve(index.fields.size()); }
 
   bool failed() const { return !made_.failure.empty(); }
-  bool overflows() const { return bytes_ > kIndexedBytesMax || made_.terms.size() > kTermsMax; }
+  bool overflows() const { return !made_.excess.empty(); }
 
   void add(size_t number, const FieldValues& values) {
     const Field& field = index_.fields[number];
     std::vector<std::string>& terms = made_.terms;
-    if ((bytes_ += values.bytes()) > kIndexedBytesMax) return fail("the indexed values have more than 1048576 bytes");
+    if (values.is_cut()) made_.excess = "a path to its values exceeds a limit";
+    if ((bytes_ += values.bytes()) > kIndexedBytesMax) made_.excess = "its indexed values have more than 1048576 bytes";
     if (!values.fault().empty()) fail(quote_for_error(field.name).append(values.fault()));
     if (values.items().empty() && field.index_missing) terms.push_back(term_for_missing_field(number));
     const auto before = static_cast<ptrdiff_t>(terms.size());
     for (const std::string_view value : values.items()) add_value(number, value);
     std::sort(terms.begin() + before, terms.end());
     terms.erase(std::unique(terms.begin() + before, terms.end()), terms.end());
-    if (terms.size() > kTermsMax) fail("the document has more than 10000 terms");
+    if (terms.size() > kTermsMax && !overflows()) made_.excess = "it has more than 10000 terms";
   }
 
   DocumentTerms finish() {
@@ -69,7 +70,7 @@ class TermMaker {
         fail(quote_for_error(field.name) + " is not a vector of the field's size");
     } else {
       made_.split_bytes += value.size();
-      add_pieces(number, Pieces(index_, field, value, buffer_));
+      if (!overflows()) add_pieces(number, Pieces(index_, field, value, buffer_));
     }
   }
 
@@ -93,23 +94,6 @@ bool is_valid_value(const Field& field, std::string_view value) {
   if (field.type == FieldType::kNumeric) return parse_search_number(value).has_value();
   if (field.type == FieldType::kGeo) return parse_geo_point_text(value).has_value();
   return field.type != FieldType::kVector || value.size() == field.vector.bytes();
-}
-
-// Returns a bound on the number of terms, which counts repeats. It stops counting above kTermsMax.
-size_t term_count_upper_bound(const Definition& index, std::span<const FieldValues> values) {
-  size_t terms = values.size();
-  std::string buffer;
-  for (size_t number = 0; number < values.size(); ++number) {
-    const Field& field = index.fields[number];
-    if (field.no_index) continue;
-    for (const std::string_view value : values[number].items()) {
-      if (++terms > kTermsMax) return terms;
-      if (!field.has_pieces()) continue;
-      Pieces pieces(index, field, value, buffer);
-      for (std::string_view piece; terms <= kTermsMax && pieces.next(piece);) ++terms;
-    }
-  }
-  return terms;
 }
 
 }  // namespace
@@ -164,7 +148,7 @@ Lookup lookup_for_geo_radius(size_t field, GeoPoint center, double meters) {
 DocumentTerms extract_document_terms(const Definition& index, Document& document) {
   FieldValues values;
   const auto add_fields = [&](TermMaker& maker, bool only_unique) {
-    for (size_t number = 0; number < index.fields.size() && !maker.overflows(); ++number) {
+    for (size_t number = 0; number < index.fields.size(); ++number) {
       const Field& field = index.fields[number];
       if (field.no_index || (only_unique && !field.unique)) continue;
       values.read(document, field);
@@ -182,29 +166,16 @@ DocumentTerms extract_document_terms(const Definition& index, Document& document
 }
 
 bool can_be_indexed(const Definition& index, std::span<const FieldValues> values, uint64_t& work) {
-  size_t bytes = 0, split_bytes = 0, items = values.size();
   for (size_t number = 0; number < values.size(); ++number) {
     const Field& field = index.fields[number];
     if (field.no_index) continue;
-    if ((bytes += values[number].bytes()) > kIndexedBytesMax || !values[number].fault().empty()) return false;
-    items += values[number].items().size();
-    if (field.has_pieces()) split_bytes += values[number].bytes();
+    if (!values[number].fault().empty()) return false;
     for (const std::string_view value : values[number].items()) {
       if (field.type == FieldType::kNumeric || field.type == FieldType::kGeo) work += 1 + value.size() / 32;
       if (!is_valid_value(field, value)) return false;
     }
   }
-  // A piece takes a byte and its separator. Only the last of a value, and an empty one, take less.
-  if (split_bytes / 2 + 2 * items <= kTermsMax) return true;
-
-  work += split_bytes / 16;
-  if (term_count_upper_bound(index, values) <= kTermsMax) return true;
-
-  work += bytes / 4 + 2 * kTermsMax;
-  TermMaker maker(index);
-  for (size_t number = 0; number < values.size() && !maker.failed(); ++number)
-    if (!index.fields[number].no_index) maker.add(number, values[number]);
-  return !maker.failed();
+  return true;
 }
 
 bool is_term_of_unique_field(const Definition& index, std::string_view term) {

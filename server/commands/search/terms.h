@@ -9,22 +9,23 @@
 
 namespace cairn::server::search {
 
-inline constexpr size_t kTermsMax = 10'000;   // The limit on the terms of one document.
+inline constexpr size_t kTermsMax = 10'000;   // A document with more terms gets no postings for them.
 inline constexpr size_t kTermBytesMax = 272;  // A longer term is cut, and ends with a hash of the whole.
 
 // A term begins with the number of its field as one byte. The order of the bytes is that of the values.
 struct DocumentTerms {
   std::vector<std::string> terms;  // The terms are sorted, and each occurs once.
-  // Why the index leaves the document out, or empty. The document keeps the terms of its valid fields, or of its unique
-  // ones if it is too large: no other document may take its values, and an expiry may make it indexable.
+  // Which value is invalid, so that the index leaves the document out, or empty. The document keeps the terms of its
+  // valid fields: no other document may take its values, and an expiry may make it indexable.
   std::string failure;
   size_t split_bytes = 0;  // This many bytes were split into tags and words.
+  // Which limit the document exceeds, or empty. It then has only the terms of its unique fields, if those fit.
+  std::string_view excess = {};
 };
 // The function does not look at the index's FILTER.
 DocumentTerms extract_document_terms(const Definition& index, Document& document);
 
-// Whether extract_document_terms() succeeds, mostly without making terms. `values` has one for each field. Adds to
-// `work`, in 0.1 us.
+// Whether extract_document_terms() finds no failure. `values` has one for each field. Adds to `work`, in 0.1 us.
 bool can_be_indexed(const Definition& index, std::span<const FieldValues> values, uint64_t& work);
 
 // Whether the term is of a UNIQUE field, so that no other document may have it.

@@ -74,7 +74,8 @@ TransactionEvaluator::TransactionEvaluator(std::vector<OwnedCommand> commands, F
       replies_(commands_.size()),
       refusals_(commands_.size()),
       script_calls_(commands_.size()) {
-  if (catalog != nullptr && catalog->has_index_with_scope(search::Scope::kGlobal))
+  if (catalog != nullptr &&
+      (catalog->has_index_with_scope(search::Scope::kGlobal) || catalog->has_index_with_scope(search::Scope::kAsync)))
     index_updater_.emplace(static_cast<RowView&>(*this));
 }
 
@@ -226,7 +227,8 @@ TransactionEvaluator::Result TransactionEvaluator::run_commands() {
     EvalStatus status = evaluate_at(place, *call.spec, call.argv, *this, reply, lookups_);
     release_large_scratch();
     const Refusal refusal = status == EvalStatus::kRefused ? Refusal::kByCommand : Refusal::kByIndex;
-    if (index_updater_ && status == EvalStatus::kDone) status = index_updater_->add_terms_to_global_indexes(reply, 0);
+    if (index_updater_ && status == EvalStatus::kDone)
+      status = index_updater_->add_terms_to_global_indexes(*call.spec, reply, 0);
     if (index_updater_) index_updater_->forget();
     end_command();
     script_calls_[i].clear();

@@ -83,9 +83,9 @@ def refusals(shared, full):
 
     for key, count in (("r:fits", 10_000), ("r:beyond", 10_001)):
         client.must("HSET", key, "w", " ".join("w%d" % i for i in range(count)))
-    client.finds("i", "w7", ["r:fits"])
-    expect(int(client.info("i")["hash_indexing_failures"]) == 1, "a document with too many terms is not counted")
-    client.finds("i", "(" * 100 + "w7" + ")" * 100, ["r:fits"])
+    client.finds("i", "w7", ["r:beyond", "r:fits"])
+    expect(int(client.info("i")["hash_indexing_failures"]) == 0, "a document with many terms counts as a failure")
+    client.finds("i", "(" * 100 + "w10000" + ")" * 100, ["r:beyond"])
     if full:
         for i in range(63):
             client.must("FT.CREATE", i, "PREFIX", 1, "none:", "SCHEMA", "t", "TAG")

@@ -9,6 +9,10 @@
 
 namespace cairn::server::search {
 namespace {
+constexpr std::string_view kFieldTooLarge =
+    "ERR the query needs a field that has more than 16777216 bytes in one document, or whose path exceeds a limit "
+    "there";
+constexpr std::string_view kFilterUndecided = "ERR the FILTER of the index takes too much work for one document";
 
 bool is_in_range_or_radius(const Clause& clause, std::string_view value) {
   if (clause.kind == Clause::Kind::kNumbers) {
@@ -32,23 +36,35 @@ bool QueryMatcher::matches_document(Document& document, Work& work) {
 bool QueryMatcher::is_current_document_indexed() {
   if (document_->is_known_as_indexed()) return true;
   uint64_t units = 0;
-  bool indexed = index_.filter == nullptr || index_.filter->passes(*document_, units);
+  const std::optional<bool> passes = index_.filter == nullptr ? true : index_.filter->passes(*document_, units);
+  if (!passes) work_->failure = kFilterUndecided;
+  bool indexed = passes.value_or(true);
   for (size_t field = 0; indexed && field < values_.size(); ++field)
-    if (!index_.fields[field].no_index) cached_field_values(field);
+    if (!index_.fields[field].no_index) read_field_once(field);
   indexed = indexed && can_be_indexed(index_, values_, units);
   work_->add_free(units);
-  if (indexed) document_->note_as_indexed();
+  if (indexed && passes) document_->note_as_indexed();
   return indexed;
 }
 
-const FieldValues& QueryMatcher::cached_field_values(size_t field) {
+const FieldValues& QueryMatcher::read_field_once(size_t field) {
+  FieldValues& values = values_[field];
   if ((is_read_ >> field & 1) == 0) {
     is_read_ |= uint64_t{1} << field;
-    values_[field].read(*document_, index_.fields[field]);
+    values.read(*document_, index_.fields[field], kMatchedBytesMax);
     split_[field].asked = 0;
-    work_->add_free(1, index_.on_json ? std::min(values_[field].bytes(), kIndexedBytesMax) : 0);
+    const size_t bytes = std::min(values.bytes(), kMatchedBytesMax);
+    work_->add_free(1, index_.on_json ? bytes : 0);
+    work_->limit +=
+        bytes / kIndexedBytesMax * kDocumentWorkMax;  // A large value allows as many clauses as a small one.
   }
-  return values_[field];
+  return values;
+}
+
+const FieldValues& QueryMatcher::cached_field_values(size_t field) {
+  const FieldValues& values = read_field_once(field);
+  if (values.is_cut()) work_->failure = kFieldTooLarge;
+  return values;
 }
 
 bool QueryMatcher::matches_clause(const Clause& clause) {
@@ -61,7 +77,7 @@ bool QueryMatcher::matches_clause(const Clause& clause) {
   }
   const FieldValues& found = cached_field_values(clause.field);
   if (found.items().empty() || clause.kind == kMissing) return found.items().empty() && clause.kind == kMissing;
-  if (found.bytes() > kIndexedBytesMax || !work_->add(1)) return false;
+  if (!work_->add(1)) return false;
   if (clause.kind < kNumbers) return has_matching_word_or_tag(clause);
   if (clause.kind == kVectorRange) {
     const std::optional<double> distance = clause.vector->distance_to(found, *work_);
@@ -95,7 +111,7 @@ bool QueryMatcher::has_matching_word_or_tag(const Clause& clause) {
   } else if (split.asked == 4 && split.pieces.size() > 256) {
     std::unordered_set<std::string_view> distinct;
     for (const std::string_view piece : split.pieces)
-      if (piece.data() != nullptr && distinct.size() <= kTermsMax) distinct.insert(piece);
+      if (piece.data() != nullptr) distinct.insert(piece);
     split.sorted.assign(distinct.begin(), distinct.end());
     std::ranges::sort(split.sorted);
     work_->add(split.pieces.size() / 8 + 2 * split.sorted.size(), bytes);

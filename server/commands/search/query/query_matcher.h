@@ -17,7 +17,7 @@ class QueryMatcher {
   // These two are about the document that matches_document() has seen last. is_current_document_indexed() reads all
   // fields, and is false for a document that the index leaves out.
   bool is_current_document_indexed();
-  const FieldValues& cached_field_values(size_t field);
+  const FieldValues& cached_field_values(size_t field);  // It fails the `work` if the values are incomplete.
 
  private:
   struct Split {
@@ -28,6 +28,7 @@ class QueryMatcher {
     std::vector<std::string_view> sorted;  // Only a long value that is asked for often has this.
   };
 
+  const FieldValues& read_field_once(size_t field);
   bool matches_clause(const Clause& clause);
   void split_into_words_or_tags(size_t field);
   bool has_matching_word_or_tag(const Clause& clause);

@@ -67,7 +67,7 @@ class PlanPageMaker final : public SearchPageBuilder {
     const std::optional<double> distance =
         plan_.nearest->distance_to(judge_.cached_field_values(plan_.nearest->field()), own);
     work.add_free(own.done);
-    return own.ok() && (!distance || *distance > farthest());
+    return own.ok() && work.ok() && (!distance || *distance > farthest());
   }
 
   bool has_distance() const { return !plan_.nearest || !row_[plan_.stages[0].by[0].slot].missing(); }
@@ -96,12 +96,12 @@ class PlanPageMaker final : public SearchPageBuilder {
 
   Value read_tags(size_t field, Work& work) {
     const FieldValues& values = judge_.cached_field_values(field);
-    if (values.items().empty() || !has_room(values.bytes(), work)) return {};
+    if (values.items().empty() || !work.ok() || !has_room(values.bytes(), work)) return {};
     work.add_free(0, 4 * values.bytes());
     Value list{Value::Kind::kList};
     std::string buffer;
     for (const std::string_view value : values.items()) {
-      for (const std::string_view tag : Pieces(index_, index_.fields[field], value, buffer).collect_distinct(kTermsMax))
+      for (const std::string_view tag : Pieces(index_, index_.fields[field], value, buffer).collect_distinct(SIZE_MAX))
         put_sortable_text(list.text, tag);
     }
     return list;

@@ -70,7 +70,8 @@ inline std::string answer(const SearchRequest& question, std::span<TestHash> has
     const auto maker = question.page_maker(reply->hint());
     for (TestHash& hash : hashes.first(std::min(per_page, hashes.size()))) {
       const DocumentTerms terms = by_index ? extract_document_terms(question.index(), hash) : DocumentTerms();
-      if (!by_index || (terms.failure.empty() && is_named(question.lookup(), terms.terms))) maker->offer(hash);
+      const bool is_candidate = !terms.excess.empty() || is_named(question.lookup(), terms.terms);
+      if (!by_index || (terms.failure.empty() && is_candidate)) maker->offer(hash);
     }
     const auto page = maker->finish();
     if (!page) return '-' + page.error().message + "\r\n";

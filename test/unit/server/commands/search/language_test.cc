@@ -218,7 +218,7 @@ TEST_CASE("a definition with JSON, a filter and a vector is stored as it was") {
     REQUIRE(!Definition::decode(index.encode().substr(0, bytes)));
 }
 
-TEST_CASE_METHOD(Shop, "documents beyond the index limits are left out of query results") {
+TEST_CASE_METHOD(Shop, "documents beyond the limits of postings match queries like all others") {
   std::string words;
   for (size_t word = 1; word < kTermsMax; ++word) words += fmt::format("w{} ", word);
   const std::string long_tag = repeated_text("x", 300);
@@ -228,11 +228,16 @@ TEST_CASE_METHOD(Shop, "documents beyond the index limits are left out of query 
             {"long1", {{"tags", long_tag + "1"}}},
             {"long2", {{"tags", long_tag + "2"}}}};
   expect("SEARCH", ";NOCONTENT",
-         {{"*", "[3 fits long1 long2]"},
-          {"w1 w2 w3 w9999 w500* -w0 -zz", "[1 fits]"},
+         {{"*", "[5 fits large long1 long2 many]"},
+          {"w1 w2 w3 w9999 w500* -w0 -zz", "[2 fits many]"},
+          {"w1 w2 w3 w4 more", "[1 many]"},
+          {"xx*", "[1 large]"},
           {"@t:{" + long_tag + "2}", "[1 long2]"},
           {"@t:{" + long_tag + "*}", "[2 long1 long2]"}});
   CHECK(ask("SEARCH", "w1 " + repeated_text("-*zz* ", 200)).starts_with("ERR the query takes too much work"));
+  hashes = {{"huge", {{"w", std::string(kMatchedBytesMax + 1, 'x')}, {"n", "1"}}}};
+  expect("SEARCH", ";NOCONTENT", {{"@n:[1 1]", "[1 huge]"}});
+  CHECK(ask("SEARCH", "xx*").starts_with("ERR the query needs a field that has more than"));
 }
 
 TEST_CASE_METHOD(Shop, "each clause of a query finds its documents") {
