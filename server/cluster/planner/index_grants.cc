@@ -10,6 +10,16 @@
 
 namespace cairn::server {
 namespace {
+constexpr std::string_view kCancelWord = "cancel", kCancelled = "its job was cancelled";
+// The ranges may know changes of indexes that a recovery has lost in the system range. It skips so many ids and
+// versions.
+constexpr uint32_t kSkippedInRecovery = 1000;
+
+// FT.ALTER always adds a field. A predecessor with all fields is from before a recovery: it lacks postings, so the
+// index must never go back to it. It still catches nearly all duplicates until the index is built again.
+bool is_being_repaired(const IndexRecord::Index& index) {
+  return index.predecessor && index.predecessor->fields.size() == index.definition.fields.size();
+}
 
 class IndexGrant {
  public:
@@ -43,6 +53,13 @@ class IndexGrant {
   }
 
   Result<DirectoryChange> drop() {
+    if (request_.text == kCancelWord) {
+      const auto index = std::ranges::find(record_.indexes, request_.serial,
+                                           [](const IndexRecord::Index& one) { return one.definition.id; });
+      if (index == record_.indexes.end()) return unknown();
+      const bool is_new = index->id_before_changes == 0 && index->percent < IndexRecord::kBuilt;
+      if (!is_new && index->failure.empty()) return cancel_change(*index);
+    }
     const auto goes = [&](const IndexRecord::Index& index) {
       if (request_.serial == 0) return !index.definition.of_labels();
       return index.lasting_id() == request_.serial || index.definition.id == request_.serial;
@@ -61,11 +78,12 @@ class IndexGrant {
     });
     if (index == record_.indexes.end() || !index->failure.empty()) return unknown();
     if (!request_.text.empty()) {
-      if (index->predecessor && index->definition.id == request_.serial && directory_.level() >= kUndoneAlterLevel)
-        return undo_change(*index);
+      const std::string_view cause = cause_of_index_failure(request_.text);
+      if (index->definition.id == request_.serial && can_undo_change(*index))
+        return undo_change(*index, request_.text, cause);
       index->failure = request_.text;
       index->predecessor.reset();
-      return changed(fmt::format("{} has failed: two keys have the same unique value", name_of(index->definition)));
+      return changed(fmt::format("{} has failed: {}", name_of(index->definition), cause));
     }
     const auto percent = static_cast<uint8_t>(std::min<uint64_t>(request_.node.value, IndexRecord::kBuilt));
     if (percent <= index->percent) return nothing();
@@ -97,11 +115,12 @@ class IndexGrant {
     IndexRecord::Index* index = find(words[1]);
     if (index == nullptr) return Error{ErrorCode::kNotFound, std::string(kNoSuchIndex)};
     if (!index->failure.empty()) return refuse("ERR the index has failed; drop it, and make it again");
+    if (is_being_repaired(*index))
+      return refuse("ERR the index is being rebuilt after a recovery; alter it when `indexing` in FT.INFO is 0");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
     CAIRN_TRY_VOID(drop_or_reject_newer_options(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
-    if (!index->predecessor && std::ranges::any_of(altered.fields, &search::Field::unique))
-      index->predecessor = std::move(index->definition);
+    if (!index->predecessor) index->predecessor = std::move(index->definition);
     index->failure_of_change.clear();
     altered.id = ++record_.last_id;
     const std::string event = name_of(altered) + " is altered";
@@ -112,14 +131,22 @@ class IndexGrant {
     return changed(event);
   }
 
+  bool can_undo_change(const IndexRecord::Index& index) const {
+    return index.predecessor && !is_being_repaired(index) && directory_.level() >= kUndoneAlterLevel;
+  }
+
+  Result<DirectoryChange> cancel_change(IndexRecord::Index& index) {
+    if (can_undo_change(index)) return undo_change(index, kCancelled, kCancelled);
+    return refuse("ERR the index has no earlier state to go back to; FT.DROPINDEX drops it");
+  }
+
   // Restores the definition from before FT.ALTER, which the ranges have kept maintaining. IndexBuildMonitor finds out
   // how much of it is built.
-  DirectoryChange undo_change(IndexRecord::Index& index) {
+  DirectoryChange undo_change(IndexRecord::Index& index, std::string_view failure, std::string_view cause) {
     index.definition = *std::exchange(index.predecessor, std::nullopt);
     index.percent = 0;
-    index.failure_of_change = request_.text;
-    const std::string event =
-        name_of(index.definition) + " has its earlier fields again: two keys have the same unique value";
+    index.failure_of_change = failure;
+    const std::string event = fmt::format("{} has its earlier fields again: {}", name_of(index.definition), cause);
     sort_by_id();
     return changed(event);
   }
@@ -221,6 +248,43 @@ Request make_index_change_request(KeyspaceId keyspace, search::Words words) {
   Request request{.kind = Request::Kind::kChangeIndex, .slot = keyspace.value};
   for (const std::string_view word : words) put_bytes(request.text, word);
   return request;
+}
+
+Request make_index_cancellation(KeyspaceId keyspace, uint64_t index) {
+  return {.kind = Request::Kind::kDropIndex, .slot = keyspace.value, .serial = index, .text = std::string(kCancelWord)};
+}
+
+std::string_view cause_of_index_failure(std::string_view failure) {
+  return failure.starts_with(indexing::kTooLargeFailure) ? "a document is too large for a global index"
+                                                         : "two keys have the same unique value";
+}
+
+// The new id makes the ranges build the index again. Until they have, queries read the documents.
+void rebuild_global_indexes(const Directory& directory, DirectoryChange& change) {
+  const auto is_affected = [](const IndexRecord::Index& index) {
+    return index.definition.scope != search::Scope::kLocal && index.failure.empty();
+  };
+  for (const auto& [keyspace, known] : directory.all_indexes()) {
+    if (std::ranges::none_of(known.record.indexes, is_affected)) continue;
+    IndexRecord& record = change.indexes[keyspace] = known.record;
+    record.version += kSkippedInRecovery;
+    record.last_id += kSkippedInRecovery;
+    for (IndexRecord::Index& index : record.indexes) {
+      if (!is_affected(index)) continue;
+      if (!index.predecessor) index.predecessor = index.definition;
+      // An FT.ALTER under way can no longer be undone. Its fields join the predecessor, and add no terms there.
+      for (std::vector<search::Field>& fields = index.predecessor->fields; !is_being_repaired(index);) {
+        search::Field& field = fields.emplace_back(index.definition.fields.at(fields.size()));
+        field.no_index = true;
+        field.unique = false;
+      }
+      index.id_before_changes = index.lasting_id();
+      index.definition.id = ++record.last_id;
+      index.percent = 0;
+      change.events.push_back(fmt::format("index {} is built again", sharding::quoted(index.definition.name)));
+    }
+    std::ranges::sort(record.indexes, {}, [](const IndexRecord::Index& one) { return one.definition.id; });
+  }
 }
 
 bool index_overlaps_prefix(const search::Definition& index, std::string_view prefix) {

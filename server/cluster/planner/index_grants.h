@@ -18,6 +18,15 @@ Request make_index_change_request(KeyspaceId keyspace, search::Words words);
 // As plan_operator_request(), for the requests about an index. The message of an error is the text of a client's reply.
 Result<DirectoryChange> plan_index_request(const Request& request, const Directory& directory);
 
+// Returns the request that cancels the build of an index. It undoes an FT.ALTER, and drops an index that is new.
+Request make_index_cancellation(KeyspaceId keyspace, uint64_t index);
+// Returns the cause of IndexRecord::Index::failure without the keys, which only FT.INFO may show.
+std::string_view cause_of_index_failure(std::string_view failure);
+
+// A recovery may lose a term's posting and keep its document, since they lie in different ranges. This adds to `change`
+// that all global indexes are built again.
+void rebuild_global_indexes(const Directory& directory, DirectoryChange& change);
+
 // Whether the index would lose keys if a rule sent this prefix to another keyspace.
 bool index_overlaps_prefix(const search::Definition& index, std::string_view prefix);
 // Returns an index of the keyspace that would lose keys if a rule sent this prefix to another keyspace, or null.

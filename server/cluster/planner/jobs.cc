@@ -1,4 +1,5 @@
 #include "server/cluster/planner/jobs.h"
+#include "server/cluster/planner/index_grants.h"
 
 #include <fmt/format.h>
 
@@ -41,7 +42,8 @@ Job describe_index_build_job(KeyspaceId keyspace, const IndexRecord::Index& inde
           .done = index.percent,
           .total = IndexRecord::kBuilt,
           .keyspace = keyspace};
-  if (!index.failure.empty()) job.blocked_by = {"two keys have the same unique value, and FT.INFO names them"};
+  if (!index.failure.empty())
+    job.blocked_by = {fmt::format("{}, and FT.INFO has the details", cause_of_index_failure(index.failure))};
   return with_blocked_state(std::move(job));
 }
 
@@ -211,8 +213,7 @@ Result<Request> cancellation_request_for(const Job& job) {
       return refuse(
           "it is too late: this node has permanently abandoned the lost nodes, and its ranges may have continued "
           "without them. `cairnd recover` ends the recovery");
-    case Job::Kind::kIndex:
-      return Request{.kind = Request::Kind::kDropIndex, .slot = job.keyspace.value, .serial = job.serial};
+    case Job::Kind::kIndex: return make_index_cancellation(job.keyspace, job.serial);
     case Job::Kind::kKeyMove: return Request{.kind = Request::Kind::kCancelKeyMove, .serial = job.serial};
     case Job::Kind::kDecommission:
     case Job::Kind::kDrain: return Request{.kind = Request::Kind::kResume, .node = job.node};

@@ -6,6 +6,7 @@
 
 #include "base/codec.h"
 #include "consensus/quorum_rule.h"
+#include "server/cluster/planner/index_grants.h"
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
@@ -77,6 +78,7 @@ class Rebuild {
       }
     }
     give_up_nodes(cluster);
+    rebuild_global_indexes(directory_, edits_.change);
     promote_standby_zones();
     return std::move(edits_.change);
   }

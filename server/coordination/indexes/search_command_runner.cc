@@ -7,6 +7,7 @@
 
 #include "server/call/outcome.h"
 #include "server/cluster/planner/index_grants.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/acl/authorize.h"
@@ -262,6 +263,8 @@ void SearchCommandRunner::start_query(const CommandCall& call, const Index& inde
   if (!question) return deliver_error_later(call, question.error().message);
   IndexQuery::Plan plan{std::move(*question), indexing::encode_search_request(index.definition, *words),
                         can_route_by_terms(index), call.spec->name == "FT.PROFILE"};
+  // During a recovery, ranges may have lost postings before the metadata says that the index is built again.
+  plan.by_terms = plan.by_terms && !has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory);
   if (plan.question->with_scores() && node_.level() < kKnnScoresLevel)
     return deliver_error_later(call, needs_level("WITHSCORES", kKnnScoresLevel));
   if (plan.question->cursor()) {

@@ -32,6 +32,24 @@ struct Indexed : test::QuietRange {
   }
   static Words count(const std::string& query) { return {"FT.SEARCH", "i", query, "LIMIT", "0", "0"}; }
   static std::string total(int hits) { return "*1\r\n:" + std::to_string(hits) + "\r\n"; }
+  // Returns an HSET of the field `t` that exceeds one limit of postings. The document has the tag `7`.
+  static Words large_write(const std::string& key) {
+    std::string tags = "7";
+    const int limit = GENERATE(0, 1, 2);
+    for (int tag = 0; limit == 0 && tag < 12'000; ++tag) tags += ",t" + std::to_string(tag);
+    if (limit == 1) tags += "," + std::string(1'200'000, 'x');
+    return {"HSET", limit == 2 ? key + std::string(2000, 'k') : key, "t", tags};
+  }
+  std::string cancel_index_job() {
+    const std::vector<Job> jobs = nodes[0]->node->admin().jobs();
+    const auto job = std::ranges::find(jobs, Job::Kind::kIndex, &Job::kind);
+    REQUIRE(job != jobs.end());
+    std::string reply;
+    nodes[0]->node->admin().cancel_job(*job, false, [&](std::string text) { reply = std::move(text); });
+    wait([&] { return !reply.empty(); }, "the cancellation");
+    h.run_for(3 * kSecond);
+    return reply;
+  }
   // Of one node, but for the heads.
   size_t index_rows() {
     size_t rows = 0;
@@ -73,6 +91,94 @@ TEST_CASE_METHOD(Indexed, "a taken unique value undoes the whole command, script
         "*2\r\n:0\r\n:0\r\n");
   CHECK(last_reply(session, {{"RENAME", "d1", "d4"}}) == "+OK\r\n");
   CHECK(last_reply(session, {{"DEL", "d4"}, {"HSET", "d5", "u", "b"}}) == ":1\r\n");
+}
+
+TEST_CASE_METHOD(Indexed, "a local index finds documents that exceed the limits of postings") {
+  Session& session = client(*nodes[0]);
+  const Words before = large_write("d1");
+  Words after = before, across = before;
+  after[1][1] = '2';
+  across[1][1] = '3';
+  last_reply(session, {before});
+  create(session, {}, {"t", "TAG"});
+  last_reply(session,
+             {after, {"MULTI"}, across, {"SET", "a", "1"}, {"SET", "b", "1"}, {"EXEC"}, {"HSET", "d4", "t", "8"}});
+  for (int round = 0; round < 2; ++round, h.run_for(3 * kSecond)) {
+    CHECK(pipeline(session, {count("@t:{7}"), count("@t:{8}"), count("*")}) == Words{total(3), total(1), total(4)});
+    CHECK(last_reply(session, {{"FT.INFO", "i"}}).contains("hash_indexing_failures\r\n:0\r\n"));
+  }
+  last_reply(session, {{"HSET", after[1], "t", "8"}, {"DEL", across[1]}});
+  CHECK(pipeline(session, {count("@t:{7}"), count("@t:{8}")}) == Words{total(1), total(2)});
+}
+
+TEST_CASE_METHOD(Indexed, "a global index refuses every write of a document that exceeds the limits of postings") {
+  Session& session = client(*nodes[0]);
+  const Words write = large_write("d1");
+  create(session, GENERATE(Words{"SCOPE", "GLOBAL"}, Words{"SCOPE", "GLOBAL", "ASYNC"}), {"t", "TAG"});
+  REQUIRE(last_reply(session, {{"HSET", "other", "t", write[3]}}) == ":1\r\n");
+  const Words script{"EVAL", "return redis.call('HSET', KEYS[1], 't', ARGV[1])", "1", write[1], write[3]};
+  for (const Commands& commands : {Commands{write}, Commands{script}, Commands{{"RENAME", "other", write[1]}},
+                                   Commands{{"MULTI"}, write, {"SET", "a", "1"}, {"SET", "b", "1"}, {"EXEC"}}})
+    CHECK_THAT(last_reply(session, commands),
+               Catch::StartsWith("-ERR the document is too large for the global index i"));
+  CHECK(last_reply(session, {{"EXISTS", write[1], "a", "b"}}) == ":0\r\n");
+}
+
+TEST_CASE_METHOD(Indexed, "a global index fails if an existing document exceeds the limits of postings") {
+  Session& session = client(*nodes[0]);
+  last_reply(session, {large_write("d1")});
+  create(session, GENERATE(Words{"SCOPE", "GLOBAL"}, Words{"SCOPE", "GLOBAL", "ASYNC"}), {"t", "TAG"});
+  CHECK_THAT(last_reply(session, {count("@t:{7}")}),
+             Catch::StartsWith("-ERR") && Catch::Contains("cannot take the document"));
+}
+
+TEST_CASE_METHOD(Indexed, "cancelling the job of FT.ALTER restores the index as it was") {
+  Session& session = client(*nodes[0]);
+  const bool is_unique = GENERATE(false, true);
+  for (int n = 0; n < 3000; ++n) last_reply(session, {{"HSET", "d" + std::to_string(n), "u", std::to_string(n)}});
+  is_unique ? create(session, {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"}) : create(session, {}, {"u", "TAG"});
+  const auto has_job = [&] {
+    return std::ranges::count(nodes[0]->node->admin().jobs(), Job::Kind::kIndex, &Job::kind) > 0;
+  };
+  wait([&] { return !has_job(); }, "the build");
+  send(session, {{"FT.ALTER", "i", "SCHEMA", "ADD", "n", "NUMERIC"}});
+  wait(has_job, "the job");
+  CHECK_THAT(cancel_index_job(), !Catch::StartsWith("-"));
+  CHECK(replies(session, 1) == Words{"+OK\r\n"});
+  CHECK_FALSE(has_job());
+  CHECK(last_reply(session, {count("@u:{17}")}) == total(1));
+  CHECK(last_reply(session, {{"FT.INFO", "i"}}).contains("FT.ALTER is undone, because its job was cancelled"));
+  CHECK(last_reply(session, {{"HSET", "dx", "u", "17"}}).starts_with("-ERR unique index") == is_unique);
+}
+
+TEST_CASE_METHOD(Indexed, "a recovery builds global indexes again, because they may have lost postings") {
+  constexpr int kDocuments = 40;
+  const auto write = [](const std::string& key, int n) {
+    return Words{"HSET", key + std::to_string(n), "u", std::to_string(n)};
+  };
+  create(client(*nodes[0]), {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"});
+  // The survivor misses the entries of the ranges that the second node leads.
+  const NodeId lost_ids[] = {nodes[0]->node->identity().node, nodes[1]->node->identity().node};
+  Session& writer = client(*nodes[0]);
+  Commands writes;
+  for (int n = 0; n < kDocuments; ++n) writes.push_back(write("d", n));
+  cut_link(*nodes[1], *nodes[2]);
+  pipeline(writer, writes);
+  stop(*nodes[0]);
+  stop(*nodes[1]);
+  h.run_for(5 * kSecond);
+  REQUIRE(nodes[2]->node->admin().declare_nodes_lost({lost_ids[0], lost_ids[1]}));
+  h.run_for(15 * kSecond);
+
+  Session& session = client(*nodes[2]);
+  int survivors = 0;
+  for (int n = 0; n < kDocuments; ++n) {
+    if (last_reply(session, {{"EXISTS", "d" + std::to_string(n)}}) != ":1\r\n") continue;
+    ++survivors;
+    CHECK(last_reply(session, {count("@u:{" + std::to_string(n) + "}")}) == total(1));
+    CHECK_THAT(last_reply(session, {write("duplicate", n)}), Catch::StartsWith("-ERR unique index"));
+  }
+  CHECK((survivors > 0 && survivors < kDocuments));
 }
 
 TEST_CASE_METHOD(Indexed, "a token remembers that a unique value was taken") {
