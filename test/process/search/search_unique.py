@@ -92,7 +92,9 @@ def rules(shared):
         refused(["HSET", b, "mail", "free,ann"])
         refused(["HSET", c, "mail", "free", "seat", "1.0"], field="seat")
         refused(["HSET", c, "mail", "ann", "seat", "no number"])
-        refused(["HSET", c, "mail", "ann", "kind", ",".join(map(str, range(10001)))])
+        for key, kind in ((c, ",".join(map(str, range(10001)))), (c + "k" * 1024, "short")):
+            reply = client("HSET", key, "mail", "ann", "kind", kind)
+            expect("too large for the global index" in str(reply) and not client("EXISTS", key), "a large duplicate gets %r" % reply)
         refused(["HINCRBY", a, "seat", 1], field="seat")
         client.must("HDEL", a, "seat")
         refused(["COPY", a, c])
