@@ -452,7 +452,8 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   advance_script_clock(step);
   const size_t start = reply.size();
   Evaluation result = runner_.run_evaluator(call, reply, waiting);
-  if (result.outcome != Evaluation::Outcome::kReplied) return runner_.conclude(call, reply, start, result, waiting);
+  if (result.outcome != Evaluation::Outcome::kReplied || result.lacks_space)
+    return runner_.conclude(call, reply, start, result, waiting);
   result.seen_batch = std::max(result.seen_batch, holder->seen_batch);
   std::vector<std::string> others;
   for (Decoder in(request->others); !in.at_end();) others.emplace_back(in.bytes());
@@ -479,7 +480,8 @@ void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
 bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().current_index_catalog();
   if (!indexes || numeric_step_argument(step, StepWord::kCatalogVersion) >= indexes->version) return false;
-  if (indexes->has_index_with_scope(search::Scope::kGlobal)) return true;
+  if (indexes->has_index_with_scope(search::Scope::kGlobal) || indexes->has_index_with_scope(search::Scope::kAsync))
+    return true;
   const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;
   storage::BatchReader reader(effects);
   for (storage::Op op{}; reader.next(op);) {

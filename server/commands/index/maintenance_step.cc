@@ -165,7 +165,7 @@ class IndexMaintainer {
                                 .start_included = true,
                                 .rows_max = kKeysOfDrainStep};
     const auto take = [&](std::string_view row_key, std::string_view /*value*/) {
-      positions.emplace_back(row_key.substr(prefix.size()));
+      if (row_key.substr(prefix.size()) != kHasLargeMark) positions.emplace_back(row_key.substr(prefix.size()));
       return positions.size() < kKeysOfDrainStep;
     };
     RowView::PageEnd end;
@@ -233,6 +233,10 @@ void fields(auto& io, MaintenanceStep& step) {
 std::string MaintenanceStep::encode() const { return to_bytes(*this); }
 std::optional<MaintenanceStep> MaintenanceStep::decode(std::string_view bytes) {
   return from_bytes<MaintenanceStep>(bytes);
+}
+
+bool is_head_row(std::string_view row_key) {
+  return row_key.substr(sharding::key_prefix_of(row_key).size()) == make_index_row_prefix({}, Part::kHead);
 }
 
 void drop_segments_before_split_or_merge(RowView& rows, const sharding::RangeDescriptor& ordered) {

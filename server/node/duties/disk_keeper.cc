@@ -92,6 +92,8 @@ void DiskKeeper::tick(Instant now) {
     count_at_ = now + data_plane_.replicas().size() * kCountingPausePerReplica;
     refresh_sstable_sizes();
   }
+  const auto may_lead = [](const auto& node) { return node.second.membership < Membership::kLost; };
+  state_.full.nodes = std::max<uint64_t>(std::ranges::count_if(state_.directory.nodes(), may_lead), 1);
   measure_disk_usage();
   // The log has failed to allocate a segment.
   if (!data_plane_.log().has_room() && !account_.full()) infer_quota_from_refused_write();
@@ -192,8 +194,18 @@ std::optional<TempBytes> DiskKeeper::claim(uint64_t bytes, storage::DiskUse use)
   const uint64_t before = reserve_.bytes(),
                  given_max = std::min(before, bytes + disk_accounting_slack_bytes(state_.options));
   resize_reserve(std::max(account_.max_reserve_bytes_given_claims(bytes), before - given_max));
-  if (open_) publish_disk_full_state();
+  if (!open_) return claim;
+  publish_disk_full_state();
+  loop_.run_later([this] { recount_if_tables_have_grown(); });  // The caller may be changing a tablet.
   return claim;
+}
+
+// The debts for deletions and compaction grow with the SSTables. A burst must not take that space before the next tick.
+void DiskKeeper::recount_if_tables_have_grown() {
+  if (data_plane_.store().table_bytes() <= table_bytes_ + account_.room() / kDeletionsShare) return;
+  refresh_sstable_sizes();
+  measure_disk_usage();
+  publish_disk_full_state();
 }
 
 bool DiskKeeper::make_room() {
@@ -221,7 +233,7 @@ uint64_t DiskKeeper::room_without(uint64_t freed) const {
 void DiskKeeper::publish_disk_full_state() {
   const Instant now = loop_.now();
   if (std::exchange(state_.full.account, account_.full()) != account_.full()) state_.full.account_since = now;
-  state_.full.room_bytes = account_.room();
+  publish_room();
   const storage::DiskAccount::Facts& facts = account_.facts();
   const bool covers_writes = facts.free + facts.reserve >= facts.debts.start + facts.debts.writes;
   const uint64_t short_segments = covers_writes ? kSegmentsOfShortLog : kSegmentsOfShortestLog;
@@ -232,6 +244,18 @@ void DiskKeeper::publish_disk_full_state() {
   state_.full.deletions = !account_.overdrawn()      ? DeletionRoom::kLeft
                           : reclaims_ || log_shrinks ? DeletionRoom::kComing
                                                      : DeletionRoom::kSpent;
+}
+
+// The debts include the next log segments, so one segment counts as room even on a full disk. Like the compactions that
+// follow them, deletions may exceed a budget.
+void DiskKeeper::publish_room() {
+  const storage::DiskAccount::Facts& facts = account_.facts();
+  const uint64_t segment = state_.options.log.first_segment_bytes, on_disk = facts.free + facts.reserve;
+  const uint64_t kept = facts.claimed + facts.debts.start + facts.debts.writes + facts.debts.merge;
+  const DiskRoom room{
+      .writes = segment + account_.room(),
+      .deletions = segment + std::max(account_.room() + facts.debts.deletions, on_disk - std::min(on_disk, kept))};
+  if (std::exchange(state_.full.room, room) != room && room_changed_) room_changed_();
 }
 
 void DiskKeeper::report_space_to_storage() {

@@ -16,6 +16,7 @@
 #include "server/commands/index/index_updater.h"
 #include "server/commands/index/vector_cache.h"
 #include "server/commands/scripting/script_time_limit.h"
+#include "server/replica/admission/disk_room.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/evaluation/database_change_tracker.h"
@@ -61,6 +62,7 @@ struct Evaluation {
     kTooLong,      // The command is too much work for the loop.
     kOverdue,      // A hash has too many expired fields. Evaluator::take_overdue() names it.
     kNeedsMemory,  // The memory budget must first grant Evaluator::memory().wanted_bytes().
+    kNeedsSpace,   // A nearly full disk takes the effects only when less is uncommitted.
     kWouldWrite,   // The command may not write, but has to, as a read of an expired key does.
   };
   Outcome outcome = Outcome::kReplied;
@@ -68,7 +70,9 @@ struct Evaluation {
   uint64_t seen_batch = 0;    // The newest batch whose pending effects the reply depends on, or 0.
   bool wrote = false;         // The command has written, even if that was undone.
   bool has_turn = false;      // Evaluator::memory() holds a reservation, which the caller must take over.
+  bool lacks_space = false;   // The effects do not fit on the disks, and the reply is that error.
   DatabaseSet databases = 0;  // The databases that the command has used.
+  uint32_t held_bytes = 0;    // After kNeedsSpace, the size of the effects that have to wait.
   KeyLookups lookups;
 };
 
@@ -85,6 +89,7 @@ class Evaluator final : private RowView, private LeaderDuties {
     ConvergentRowSteps* steps = nullptr;                // Set only in a convergent range.
     std::function<bool(std::string_view key)> may_use;  // False if another command or a lock holds the key.
     std::function<bool()> may_list;                     // Says whether a listing sees all writes that it has to see.
+    std::function<EntryVerdict(const CommandCall& call, const EntryEffects& effects)> admit;  // See admit_effects().
     uint64_t &script_us, &evaluation;  // Counters of the replica, which continue from one evaluator to the next.
     const KeyUses* uses = nullptr;
   };
@@ -206,6 +211,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   Evaluation evaluate_command(const CommandCall& call, RespWriter& reply, uint64_t now_ms, EvaluationState* state,
                               bool may_write);
   void reset_for_evaluation(EvaluationState* state);
+  EntryVerdict admit_written(const CommandCall& call, size_t effects_start);
   EvalStatus update_indexes(const CommandSpec& spec, RespWriter& reply, size_t reply_start, size_t effects_start);
   void invalidate_watches_and_vectors(std::string_view operations);
 
