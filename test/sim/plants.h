@@ -17,6 +17,8 @@ inline std::vector<std::string_view> plants() {
           "candidates-do-not-yield",
           "purge-ignores-replaced-replicas",
           "outage-expires-tokens",
+          "script-size-ignored",
+          "follower-room-ignored",
           "lease-survives-clock-jump",
           "lease-reads-setting-ignored",
           "serve-before-noop-applied",
