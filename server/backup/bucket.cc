@@ -186,6 +186,17 @@ class BucketObjects final : public ObjectStore {
     return std::optional(written_ms != 0 && expires_ms > written_ms ? (expires_ms - written_ms) / kDayMs * kDayMs : 0);
   }
 
+  Result<std::optional<ObjectLock>> reported_lock(const std::string& name) override {
+    CAIRN_TRY(const BucketReply reply, ask({"HEAD", prefix_ + name}));
+    if (reply.status != 200 && reply.status != 404 && reply.status != kMethodNotAllowed &&
+        reply.status != kNotImplemented)
+      return refusal(reply, "HEAD " + name);
+    const std::string until = reply.header("x-amz-object-lock-retain-until-date");
+    if (until.empty()) return std::optional<ObjectLock>();
+    return std::optional(
+        ObjectLock{parse_time_ms(reply.header("last-modified"), kHeaderTime), parse_time_ms(until, kListingTime)});
+  }
+
   Result<void> remove(const std::string& name) override {
     CAIRN_TRY(const BucketReply reply, ask({"DELETE", prefix_ + name}));
     return reply.status / 100 == 2 || reply.status == 404 ? Result<void>() : refusal(reply, "DELETE " + name);

@@ -39,6 +39,11 @@ struct ListedObject {
 };
 using DetailedListing = std::map<std::string, ListedObject, std::less<>>;
 
+// The time in which S3 Object Lock protects a version of an object.
+struct ObjectLock {
+  uint64_t written_ms = 0, until_ms = 0;
+};
+
 // The error of put() and remove() if the storage service forbids changing an existing object, usually up to some age.
 inline constexpr ErrorCode kObjectLocked = ErrorCode::kAlreadyExists;
 inline bool is_locked(const Result<void>& result) { return !result && result.error().code == kObjectLocked; }
@@ -62,6 +67,10 @@ class ObjectStore {
   virtual Result<std::vector<std::string>> find_archived(std::span<const std::string> names);
   // The age at which a lifecycle rule will delete the object, if the storage service reports such a rule.
   virtual Result<std::optional<uint64_t>> reported_lifetime_ms(const std::string& name);
+  // Returns nothing if the storage service reports no lock of the object.
+  virtual Result<std::optional<ObjectLock>> reported_lock(const std::string& /*name*/) {
+    return std::optional<ObjectLock>();
+  }
   virtual Result<void> remove(const std::string& name) = 0;  // Succeeds also if there is no such object.
   // Whether a request of remove() has got no answer, so that the storage service may still delete the object at any
   // time.

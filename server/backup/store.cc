@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <numeric>
 #include <ranges>
 
 #include "base/assert.h"
@@ -354,8 +355,35 @@ Result<std::optional<uint64_t>> Store::shortest_lifetime_ms(const DetailedListin
   return shortest;
 }
 
-Result<DetailedListing> Store::list_reusable_chunks() const {
+// A lock counts from the upload of each object. The bucket's period may have been shorter or absent then, so the age of
+// a chunk does not tell. A binary search finds the oldest chunk whose lock lasts long enough.
+Result<void> Store::drop_chunks_with_short_locks(DetailedListing& chunks, const std::string& new_object) const {
+  CAIRN_TRY(const std::optional<ObjectLock> full,
+            chunks.empty() ? std::optional<ObjectLock>() : objects_->reported_lock(new_object));
+  if (!full) return {};
+  // If a date cannot be read, nothing is trusted to last.
+  const bool is_readable = full->written_ms != 0 && full->until_ms > full->written_ms;
+  const uint64_t needed_ms = is_readable ? std::midpoint(full->written_ms, full->until_ms) : UINT64_MAX;
+  std::vector<std::pair<uint64_t, std::string>> by_age;
+  for (const auto& [name, chunk] : chunks) by_age.emplace_back(chunk.written_ms, name);
+  std::ranges::sort(by_age);
+  size_t low = 0;
+  for (size_t high = by_age.size(); low < high;) {
+    const size_t middle = std::midpoint(low, high);
+    CAIRN_TRY(const std::optional<ObjectLock> lock, objects_->reported_lock("chunks/" + by_age[middle].second));
+    if (lock && lock->until_ms >= needed_ms) {
+      high = middle;
+    } else {
+      low = middle + 1;
+    }
+  }
+  for (const auto& [written_ms, name] : std::span(by_age).first(low)) chunks.erase(name);
+  return {};
+}
+
+Result<DetailedListing> Store::list_reusable_chunks(const std::string& new_object) const {
   CAIRN_TRY(DetailedListing chunks, list_intact_chunks());
+  CAIRN_TRY_VOID(drop_chunks_with_short_locks(chunks, new_object));
   CAIRN_TRY(const std::optional<uint64_t> lifetime_ms, shortest_lifetime_ms(chunks));
   if (!lifetime_ms) return chunks;
   const uint64_t now_ms = clock_->wall_ms();

@@ -53,8 +53,9 @@ class Store {
   // Lists the chunks, without those that are known to be damaged.
   Result<DetailedListing> list_intact_chunks() const;
   // Lists the intact chunks that a new backup may rely on. If a lifecycle rule deletes old objects, these are the
-  // chunks that have at least half of their lifetime left. The backup uploads the others again.
-  Result<DetailedListing> list_reusable_chunks() const;
+  // chunks that have at least half of their lifetime left. Under S3 Object Lock, they also have at least half of the
+  // period left that `new_object` has got, which the backup has just written. The backup uploads the others again.
+  Result<DetailedListing> list_reusable_chunks(const std::string& new_object) const;
   // Finds out which of the named chunks are in an archive tier that a listing does not show, and gives them the size
   // kArchivedObject. Whoever relies on a listed chunk must call this first.
   Result<void> detect_archived_chunks(DetailedListing& chunks, std::span<const std::string> names) const;
@@ -68,6 +69,7 @@ class Store {
   Result<std::set<std::string>> chunks_pending_deletion() const;
 
  private:
+  Result<void> drop_chunks_with_short_locks(DetailedListing& chunks, const std::string& new_object) const;
   Result<std::string> decrypt_or_verify(const std::string& name, Result<std::string> sealed) const;
   Result<std::optional<uint64_t>> shortest_lifetime_ms(const DetailedListing& chunks) const;
   Result<void> remove_old_condemned_lists() const;

@@ -141,7 +141,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
   if (backup_task.level >= kFencedRestoresLevel) {
     CAIRN_TRY(condemned, store.chunks_pending_deletion());
   }
-  CAIRN_TRY(DetailedListing present, store.list_reusable_chunks());
+  CAIRN_TRY(DetailedListing present, store.list_reusable_chunks(snapshot_manifest_name(backup_task.job)));
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;

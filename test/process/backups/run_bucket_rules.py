@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 from harness import s3_mock
@@ -312,11 +313,27 @@ def chunks_of_a_failed_backup(workspace):
         bucket.pass_days(1)
 
 
+def object_lock_covers_new_backups(workspace):
+    """Chunks are uploaded again if they have no lock, or less than half of the period left, and only then."""
+    site, bucket = site_with_bucket(workspace)
+    site.run("backup create")
+    bucket.retention_days = 30
+    for days, is_sent_again in (0, True), (10, False), (10, True), (40, True):
+        bucket.pass_days(days)
+        bucket.requests.clear()
+        site.run("backup create")
+        expect((largest_chunk(bucket) in chunk_requests(bucket, "PUT")) == is_sent_again, "the upload after %d days" % days)
+    for key in list(bucket.objects):
+        if bucket.retained_until(key) < time.time() + 14 * s3_mock.DAY:
+            del bucket.objects[key]
+    expect_restores(site)
+
+
 def main():
     runner = Runner(__doc__)
     for check in (expired_tokens, replaced_keys, private_and_system_authorities, intelligent_tiering, retention_under_lock, lock_outlasts_retention,
                   other_failures_of_retention, locked_chunks_are_replaced, repeated_writes_under_lock, key_rotation_under_lock,
-                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup, holds_on_old_backups):
+                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup, holds_on_old_backups, object_lock_covers_new_backups):
         runner.check("bucket_" + check.__name__, check)
     runner.finish()
 

@@ -74,6 +74,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if key in objects and self.headers["if-none-match"] == "*":
             return 412, b""
         objects[key], self.server.written[key] = body, time.time()
+        self.server.retained_days[key] = self.server.retention_days
         archived.pop(key, None)
         return 200, b""
 
@@ -105,7 +106,7 @@ class Bucket(http.server.ThreadingHTTPServer):
     It has Object Lock, so it wants a checksum of each object. `archived` maps keys to "frozen" or "thawed". If `expiry_days` is set,
     a lifecycle rule deletes objects of that age in `pass_days`. If `tiering_days` is set, all objects are in Intelligent-Tiering, and
     `pass_days` moves the chunks of that age to an archive tier. If `lock_days` is set, an object below `lock_prefix` can be neither replaced
-    nor deleted before that age. The keys in `held` are protected at any age."""
+    nor deleted before that age. The keys in `held` are protected at any age. `retention_days` is the default retention of Object Lock."""
     request_queue_size = 64
 
     def __init__(self, secret, pair=None):
@@ -113,6 +114,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.secret, self.objects, self.requests, self.lock, self.fault = secret, {}, [], threading.Lock(), lambda *_: None
         self.archived, self.observe = {}, lambda method, target, headers, body: None
         self.written, self.expiry_days, self.reports_expiry = {}, None, True
+        self.retention_days, self.retained_days = 0, {}
         self.expired_tokens, self.tiering_days = set(), None
         self.lock_days, self.lock_prefix, self.lock_answer, self.held = 0, "", GOOGLE_LOCK, set()
         self.url = "%s://127.0.0.1:%d/%s" % ("https" if pair else "http", self.server_port, BUCKET)
@@ -128,12 +130,17 @@ class Bucket(http.server.ThreadingHTTPServer):
     def is_locked(self, key):
         return bool(self.lock_days) and key in self.objects and key.startswith(self.lock_prefix) and time.time() < self.written[key] + self.lock_days * DAY
 
+    def retained_until(self, key):
+        return self.written[key] + self.retained_days[key] * DAY
+
     def headers_of(self, key):
         written = self.written.get(key, time.time())
         headers = {"Last-Modified": email.utils.formatdate(written, usegmt=True)}
         if self.expiry_days and self.reports_expiry:
             midnight = (written // DAY + self.expiry_days + 1) * DAY
             headers["X-Amz-Expiration"] = 'expiry-date="%s", rule-id="old"' % email.utils.formatdate(midnight, usegmt=True)
+        if self.retained_days.get(key):
+            headers["X-Amz-Object-Lock-Retain-Until-Date"] = time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(self.retained_until(key)))
         if self.archived.get(key) == "tiered":
             headers["X-Amz-Archive-Status"] = "ARCHIVE_ACCESS"
         return headers
