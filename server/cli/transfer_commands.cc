@@ -216,6 +216,9 @@ Result<int> replicate_from_live_redis(const CliInput& input, Transfer& job) {
   if (!done) return error_with_advice(done.error(), job.advice_after_failed_import(transfer::kLiveImportPrefix));
   fmt::print("switched: the cluster has all writes of the source, and takes those of your applications{}\n",
              job.report_left_out(*done));
+  if (*pause_s != 0)
+    fmt::print(
+        "the source refuses writes until CLIENT UNPAUSE or a restart, so shut it down when its clients have moved\n");
   return kExitClean;
 }
 
@@ -406,9 +409,9 @@ void add_transfer_commands(CliTable& table) {
         {"fail", "skip", "replace"}},
        kDryRunOption,
        {"--switch", "", "catch up with --from, pause its writes, and end the import"},
-       {"--pause", "SECONDS", "of --switch; 0: you have stopped the writes; default: 300"},
+       {"--pause", "SECONDS", "time that --switch may take; 0: you have stopped the writes; default: 300"},
        {"--scan", "", "copy --from once, by SCAN and DUMP; nothing may write to it"},
-       {"--abort", "", "end all unfinished imports of commands, so that their keyspaces take writes"}},
+       {"--abort", "", "end all unfinished imports, and undo those that are still loading"}},
       run_import_command));
   table.push_back(make_transfer_cli_command(
       "verify", "compare an RDB file or a running Redis with a cluster; exit code 1 if they differ", {},

@@ -354,7 +354,9 @@ class LiveImport {
       }
       last_offsets_.push_back(parse_number_after_label(info, kOffset));
     }
-    if (seconds != 0) job_.tell(fmt::format("the source takes no writes until {:%F %T} UTC", fmt::gmtime(until)));
+    if (seconds != 0)
+      job_.tell(
+          fmt::format("the source takes no writes, and the switch has time until {:%F %T} UTC", fmt::gmtime(until)));
     return {};
   }
 
@@ -375,6 +377,8 @@ class LiveImport {
         return Error{ErrorCode::kUnavailable, "the source has got another master during the switch"};
     }
     CAIRN_TRY_VOID(check_sentinels());
+    // This comes before the look at the clock, which so shows that the first pause had not ended.
+    CAIRN_TRY_VOID(pause_.make_pause_permanent());
     if (job_.clock.now() < pause_ends_) return {};
     return Error{ErrorCode::kUnavailable, "the pause has ended before the cluster had all. Choose a longer --pause"};
   }

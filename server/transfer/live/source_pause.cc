@@ -19,6 +19,17 @@ Result<void> SourcePause::pause_writes_on_master(SourceClient& master, const std
   return paused.error();
 }
 
+Result<void> SourcePause::make_pause_permanent() {
+  constexpr uint64_t kCenturyMs = uint64_t{100} * 365 * 24 * 3600 * 1000;
+  const std::lock_guard lock(mutex_);
+  if (abandoned_) return switch_interrupted_error();
+  for (const std::string& address : paused_) {
+    CAIRN_TRY(SourceClient master, SourceClient::connect_and_log_in(access_, address));
+    CAIRN_TRY_VOID(master.call_and_flatten_reply({"CLIENT", "PAUSE", std::to_string(kCenturyMs), "WRITE"}));
+  }
+  return {};
+}
+
 Result<void> SourcePause::keep_source_paused() {
   const std::lock_guard lock(mutex_);
   kept_ = !abandoned_;

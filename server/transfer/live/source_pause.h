@@ -14,6 +14,9 @@ class SourcePause {
   explicit SourcePause(const SourceAccess& access) : access_(access) {}
 
   Result<void> pause_writes_on_master(SourceClient& master, const std::string& address, uint64_t seconds);
+  // Extends the pause of all paused masters, so that it ends only with CLIENT UNPAUSE or a restart. A client that has
+  // not moved to the cluster would otherwise get its writes acknowledged there, and they would be lost.
+  Result<void> make_pause_permanent();
   // From now on the cluster may take writes, so the pause stays. It fails if unpause_and_forbid_pausing() was called
   // first.
   Result<void> keep_source_paused();

@@ -208,13 +208,24 @@ def failed_switch(workspace):
         node.process.send_signal(signal.SIGCONT)
         expect(writer("INCR", "a") == 2, "after a failure")
         with following(workspace, old, to(node), "--switch", source=source) as importer:
-            wait_for(lambda: "takes no writes until" in said(workspace), "the pause", 60)
+            wait_for(lambda: "takes no writes" in said(workspace), "the pause", 60)
             importer.send_signal(signal.SIGINT)
         node.process.send_signal(signal.SIGCONT)
         expect(importer.returncode == -signal.SIGINT and "interrupted. The source takes writes again" in said(workspace), said(workspace))
         expect(writer("INCR", "a") == 3, "after Ctrl-C")
         cairnd("import", to(node), of(old), "--switch", says="switched", cwd=workspace.path)
         cairnd("verify", to(node), of(old), says="all equal", cwd=workspace.path)
+
+
+def pause_outlasts_switch(workspace):
+    """A client that has stayed with the source gets no write acknowledged when the time of --pause is over."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    with redis(workspace) as old, Client(old.port, 8) as writer:
+        run_all(old, [("SET", "a", 1)])
+        cairnd("import", to(node), of(old), "--switch", "--pause=5", says="until CLIENT UNPAUSE", cwd=workspace.path)
+        with contextlib.suppress(TimeoutError):
+            expect(False, "the source answers a write with %s" % writer("INCR", "a"))
+        expect(old("GET", "a") == b"1", "the source has taken a write")
 
 
 def scan_without_functions(workspace):
@@ -247,6 +258,7 @@ def main():
     runner.check("refused_at_unknown_level", refused_at_unknown_level)
     runner.check_with("CAIRND_RELEASED", "refused_before_upgrade", refused_before_upgrade)
     runner.check("failed_switch", failed_switch)
+    runner.check("pause_outlasts_switch", pause_outlasts_switch)
     runner.check("scan_without_functions", scan_without_functions)
     runner.finish()
 
