@@ -21,7 +21,7 @@ using transfer::Piece;
 RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent,
                          uint32_t level, const Clock& clock, std::string run)
     : target_(target),
-      convergent_(convergent),
+      route_([convergent](const transfer::Key& /*key*/) { return convergent ? Route::kConvergent : Route::kLeader; }),
       needs_groups_first_(level < kFencedRestoresLevel),
       takes_blocks_(level >= kRestoreInPartsLevel),
       keys_(target, plan_, transfer::Existing::kReplace, clock, std::move(run)) {
@@ -34,18 +34,20 @@ Result<void> RestoreSink::restore_range(const std::function<Result<void>()>& rea
   second_pass_ = !plan_.groups.empty();
   if (second_pass_) CAIRN_TRY_VOID(read());
   CAIRN_TRY_VOID(target_.wait_for_all_replies());
-  return create_series_compaction_rules();
+  CAIRN_TRY_VOID(create_series_compaction_rules());
+  return set_series_retentions();
 }
 
 Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   const uint64_t* database = plan_.target_database_for(piece.key);
-  if (database == nullptr) return {};
+  const Route route = database != nullptr ? route_(piece.key) : Route::kSkip;
+  if (route == Route::kSkip) return {};
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
   if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take_key_piece(piece) : Result<void>();
   // SET stores all zeros, where RESTORE would make a string sparse.
   const bool is_dense_string = value.type == ValueType::kString && large && value.bitmap_bytes == 0;
-  if (convergent_ || is_dense_string) return restore_with_plain_writes(*database, piece);
+  if (route == Route::kConvergent || is_dense_string) return restore_with_plain_writes(*database, piece);
   if (value.type == ValueType::kStream && large && needs_groups_first_) {
     if (piece.last) plan_.groups[piece.key.offset] = rdb::empty_stream_with_groups_payload(value.groups);
     return {};
@@ -54,7 +56,10 @@ Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   const series::Settings& settings = value.series.settings;
   if (!settings.rules.empty()) rules_[{*database, piece.key.name}] = settings.rules;
   if (settings.source) sources_[{*database, piece.key.name}] = *settings.source;
-  if (!large) return keys_.take_key_piece(piece);
+  const uint64_t retention_ms = value.series.options.retention_ms;
+  const bool postpones_retention = !settings.rules.empty() && retention_ms != 0;
+  if (postpones_retention) retentions_[{*database, piece.key.name}] = retention_ms;
+  if (!large && !postpones_retention) return keys_.take_key_piece(piece);
   return piece.first() ? restore_first_series_piece(*database, piece) : restore_next_series_piece(*database, piece);
 }
 
@@ -75,6 +80,12 @@ Result<void> RestoreSink::send_and_check_replies(uint64_t database, const transf
 Result<void> RestoreSink::restore_with_plain_writes(uint64_t database, const Piece& piece) {
   const ValueType type = piece.value.type;
   const std::string& key = piece.key.name;
+  if ((type != ValueType::kString && type != ValueType::kHash && type != ValueType::kSet) ||
+      piece.value.bitmap_bytes != 0) {
+    return Error{ErrorCode::kUnsupported,
+                 fmt::format("{} has a type that an eventually consistent keyspace cannot hold",
+                             piece.key.describe_with_location())};
+  }
   transfer::Request request;
   request.add_command({type == ValueType::kHash  ? "HSET"
                        : type == ValueType::kSet ? "SADD"
@@ -89,6 +100,7 @@ Result<void> RestoreSink::restore_with_plain_writes(uint64_t database, const Pie
 Result<void> RestoreSink::restore_first_series_piece(uint64_t database, const Piece& piece) {
   constexpr uint16_t kRdbVersion = 9;
   series::Dumped begun = piece.value.series;
+  if (retentions_.contains({database, piece.key.name})) begun.options.retention_ms = 0;
   if (!piece.last) begun.options = {begun.options.retention_ms, series::Policy::kLast, begun.options.packing};
   std::string payload(1, static_cast<char>(rdb::Type::kSeries));
   series::encode_dumped_series(begun, payload);
@@ -97,7 +109,7 @@ Result<void> RestoreSink::restore_first_series_piece(uint64_t database, const Pi
   request.add_command({"RESTORE", piece.key.name, piece.last ? std::to_string(piece.key.expire_ms) : "0", payload,
                        "ABSTTL", "REPLACE"});
   CAIRN_TRY_VOID(send_and_check_replies(database, piece.key, std::move(request)));
-  return target_.wait_for_all_replies();
+  return piece.last ? Result<void>() : target_.wait_for_all_replies();
 }
 
 // A block of equal samples is tiny, so a request is bounded by the number of its blocks and not by their bytes.
@@ -167,6 +179,16 @@ Result<void> RestoreSink::create_series_compaction_rules() {
     }
   }
   return {};
+}
+
+Result<void> RestoreSink::set_series_retentions() {
+  for (const auto& [name, retention_ms] : retentions_) {
+    const auto& [database, source] = name;
+    transfer::Request request;
+    request.add_command({"TS.ALTER", source, "RETENTION", std::to_string(retention_ms)});
+    CAIRN_TRY_VOID(send_and_check_replies(database, {database, source}, std::move(request)));
+  }
+  return target_.wait_for_all_replies();
 }
 
 }  // namespace cairn::server::backup

@@ -15,6 +15,10 @@ class RestoreSink final : public transfer::Sink {
   RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, uint32_t level,
               const Clock& clock, std::string run);
 
+  enum class Route : uint8_t { kSkip, kLeader, kConvergent };
+  // Lets `route` decide for each key whether it is written, and to which kind of keyspace it goes.
+  void route_keys_by(std::function<Route(const transfer::Key&)> route) { route_ = std::move(route); }
+
   // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below
   // kFencedRestoresLevel, `read` is called a second time if there are large streams, because their consumer groups must
   // then be written before their entries.
@@ -30,15 +34,20 @@ class RestoreSink final : public transfer::Sink {
   Result<void> append_series_blocks(uint64_t database, const transfer::Piece& piece);
   Result<void> add_samples_as_text(uint64_t database, const transfer::Piece& piece);
   Result<void> create_series_compaction_rules();
+  Result<void> set_series_retentions();
 
   transfer::Target& target_;
-  const bool convergent_, needs_groups_first_;
+  std::function<Route(const transfer::Key&)> route_;
+  const bool needs_groups_first_;
   const bool takes_blocks_;  // RESTORE can add blocks of samples to a series.
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
   bool second_pass_ = false;
   std::map<Name, std::vector<series::Rule>> rules_;  // The compaction rules of each source series.
-  std::map<Name, std::string> sources_;              // Maps the destination of a rule to its source series.
+  // The RETENTION of each source series. It is set after the rules, without which the series would drop the hidden
+  // samples of their buckets.
+  std::map<Name, uint64_t> retentions_;
+  std::map<Name, std::string> sources_;  // Maps the destination of a rule to its source series.
 };
 
 }  // namespace cairn::server::backup

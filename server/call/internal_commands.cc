@@ -87,6 +87,18 @@ const CommandSpec kReadingStepCommand = step_command("\x01LOOK", kReadOnly);
 const CommandSpec kWritingStepCommand = step_command("\x01STEP", kWrite | kDenyOom);
 const CommandSpec kFreeingStepCommand = step_command("\001FREE", kWrite);
 
+const CommandSpec& page_command_for_load(const CommandSpec& page) {
+  const auto as_upkeep = [](CommandSpec spec, std::string_view name) {
+    spec.name = name;
+    spec.flags |= kUpkeep;
+    return spec;
+  };
+  static const CommandSpec scan = as_upkeep(kScanRangeCommand, "\001LOADSCAN");
+  static const CommandSpec ordered = as_upkeep(kOrderedPageCommand, "\001LOADORDERED");
+  if (&page == &kScanRangeCommand) return scan;
+  return &page == &kOrderedPageCommand ? ordered : page;
+}
+
 const CommandSpec* find_client_or_internal_command(std::string_view name) {
   // These may come from another node, and so may the commands that a transaction holds.
   static constexpr std::array kOfRanges{
@@ -112,6 +124,9 @@ const CommandSpec* find_client_or_internal_command(std::string_view name) {
        std::initializer_list<Family>{kTransactionSteps, kExecCommands, kOfNodes, kOfRanges, kOfKeys, kOfSeries,
                                      kOfIndexing, kCutSteps, kOfFeeds, kOfKeyMoves}) {
     if (const auto found = std::ranges::find(family, name, &CommandSpec::name); found != family.end()) return *found;
+  }
+  for (const CommandSpec* page : {&kScanRangeCommand, &kOrderedPageCommand}) {
+    if (const CommandSpec& for_load = page_command_for_load(*page); for_load.name == name) return &for_load;
   }
   return find_queued_command(name);
 }

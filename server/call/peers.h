@@ -120,6 +120,7 @@ class ClusterWideValues {
     kLibraries = 'f',
     kEventClasses = 'e',
     kImports = 'i',
+    kImportHeartbeat = 'h',
     kUsers = 'u',
     kOpenNodes = 'o',
     kBackups = 'b',
@@ -134,6 +135,9 @@ class ClusterWideValues {
   // Computes the next value from the present one, or fails with an error for the client. It may be called several
   // times.
   using Change = std::function<Result<std::string>(std::string_view present)>;
+
+  // Stores the present fence in all ranges of the keyspaces that follow this import (docs/design/backups.md#fencing).
+  std::function<void(const std::string& import, ReplyDone done)> store_fence;
 
   virtual ~ClusterWideValues() = default;
   // Tells whether value() and libraries() show every change that was acknowledged. No value changes inside this call.

@@ -37,6 +37,7 @@ Result<void> ClientPipeline::connect_and_handshake() {
   RespConnection& server = connection_.emplace(std::move(dialled));
   transfer::Request greeting;
   if (database_ != 0) greeting.add_command({"SELECT", std::to_string(database_)});
+  if (!import_.empty()) greeting.add_command({"CAIRN.IMPORT", "AS", import_});
   // Detects Cairn, which answers with an arity error. Other servers answer "unknown command".
   greeting.add_command({"CAIRN.ONCE"});
   const Result<std::string_view> verdict = server.log_in(access_, greeting.bytes, greeting.commands);
@@ -82,6 +83,11 @@ void ClientPipeline::drain_and_discard_replies() {
   open_.clear();
   again_.clear();
   open_bytes_ = 0;
+}
+
+void ClientPipeline::send_as_import(const std::string& id) {
+  import_ = id;
+  connection_.reset();  // A new connection names the import before it sends anything else.
 }
 
 void ClientPipeline::flush() {

@@ -28,6 +28,7 @@ class ClientPipeline final : public transfer::Target {
   Result<void> send(uint64_t database, transfer::Request request) override;
   Result<void> wait_for_all_replies() override { return receive_until_within_window(0); }
   void drain_and_discard_replies() override;
+  void send_as_import(const std::string& id) override;
   // Sends `request` once. `on_reply` gets one reply after another, until it returns false. Requires: the pipeline is
   // connected, and no request is open.
   Result<void> send_and_stream_replies(const transfer::Request& request,
@@ -46,6 +47,7 @@ class ClientPipeline final : public transfer::Target {
   const Clock& clock_;
   size_t address_ = 0;
   uint64_t database_ = 0;
+  std::string import_;
   std::optional<RespConnection> connection_;
   std::deque<transfer::Request> open_, again_;  // Requests that are in flight, and requests that wait to be sent.
   size_t open_bytes_ = 0;                       // The size of the requests in both queues, with their expected replies.

@@ -15,6 +15,7 @@
 #include "server/cli/parts/sigint_message.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/source_options.h"
+#include "server/commands/import.h"
 #include "server/daemon/daemon.h"
 #include "server/resp/number.h"
 #include "server/runtime/event_loop.h"
@@ -23,6 +24,7 @@
 #include "server/transfer/live/live_comparison.h"
 #include "server/transfer/live/replication_spool.h"
 #include "server/transfer/live/scan_source.h"
+#include "server/transfer/replay/file_import.h"
 
 namespace cairn::server {
 namespace {
@@ -33,10 +35,11 @@ constexpr std::string_view kGoOnBySkipping =
 constexpr std::string_view kGoOnAsBefore = "The import is incomplete. To finish it, run the same command again";
 
 constexpr std::string_view kGoOnFollowing =
-    "Keyspaces that follow the import stay read-only. The same command resumes it; `cairnd import --abort` cancels it";
+    "Keyspaces that follow the import take no writes. The same command resumes it; `cairnd import --abort` cancels it";
 constexpr std::string_view kGoOnIfFollowing =
-    "If keyspaces follow the import already, they stay read-only. The same command resumes it; `cairnd import --abort` "
+    "If keyspaces follow the import already, they take no writes. The same command resumes it; `cairnd import --abort` "
     "cancels it";
+constexpr std::string_view kUndoneSoon = "The cluster undoes the import, and its keyspaces answer LOADING until then";
 
 Error transfer_usage_error(std::string why) { return {ErrorCode::kInvalidArgument, std::move(why)}; }
 
@@ -128,14 +131,20 @@ class Transfer {
   // Tells what a failed import leaves behind, if anything. Its id begins with `id_prefix`. The question has its own
   // connection and little patience, because the cluster may be what has failed.
   std::string_view advice_after_failed_import(std::string_view id_prefix) const {
-    ClientAccess access = access_;
-    access.patience_s = std::min<uint64_t>(access.patience_s, 2);
-    ClientPipeline cluster(std::move(access), clock);
+    ClientPipeline cluster(impatient_access(), clock);
     if (!cluster.connect_to_any_address()) return kGoOnIfFollowing;
     const auto all = transfer::ImportProgress::fetch_database_imports(cluster);
     if (!all) return kGoOnIfFollowing;
-    const auto follows = [&](const auto& database) { return database.second.import.starts_with(id_prefix); };
+    const auto follows = [&](const auto& database) {
+      return name_in_import_id(database.second.import).starts_with(id_prefix);
+    };
     return std::ranges::any_of(*all, follows) ? kGoOnFollowing : "";
+  }
+
+  // False: the cluster did not answer. It then undoes the import when it notices that the importer has gone.
+  bool abort_on_own_connection(const transfer::FileImport& import) const {
+    ClientPipeline cluster(impatient_access(), clock);
+    return cluster.connect_to_any_address() && import.abort(cluster);
   }
 
   RealClock clock;
@@ -146,6 +155,12 @@ class Transfer {
   transfer::Plan plan;
 
  private:
+  ClientAccess impatient_access() const {
+    ClientAccess access = access_;
+    access.patience_s = std::min<uint64_t>(access.patience_s, 2);
+    return access;
+  }
+
   const ClientAccess access_;
   transfer::Choices choices_;
   std::string list_path_;  // --left-out names it.
@@ -223,25 +238,59 @@ Result<int> replicate_from_live_redis(const CliInput& input, Transfer& job) {
 }
 
 Result<int> abort_imports(Transfer& job) {
-  CAIRN_TRY(const size_t count, transfer::ImportProgress::end_all_imports(job.target));
-  fmt::print("{}\n", count == 0 ? "no keyspace follows an import"
-                                : "ended " + count_text(count, "import") + "; the keys that have come so far stay");
+  CAIRN_TRY(const auto aborted, transfer::ImportProgress::abort_all_imports(job.target));
+  if (aborted.undone + aborted.kept == 0) fmt::print("no keyspace follows an import\n");
+  if (aborted.undone != 0) fmt::print("undid {}; the old data is back\n", count_text(aborted.undone, "import"));
+  if (aborted.kept != 0)
+    fmt::print("ended {}; the keys that have come so far stay\n", count_text(aborted.kept, "import"));
   return kExitClean;
 }
 
 // Existing keys are expected when an import of commands resumes. But whether this file has commands is known only after
 // all of it is read.
-Result<void> check_file_can_be_imported(Transfer& job, Existing existing) {
+Result<void> check_file_can_be_imported(Transfer& job, Existing existing, bool is_dry_run) {
   const auto all = transfer::ImportProgress::fetch_database_imports(job.target);
   const auto follows = [](const auto& one) { return !one.second.import.empty(); };
   if (!all || std::ranges::none_of(*all, follows)) return job.check(existing);
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0) return {};
   for (const auto& [from, to] : job.plan.databases) {
-    if (all->contains(to) && !all->at(to).import.empty())
+    if (is_dry_run && all->contains(to) && !all->at(to).import.empty())
       return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster follows another import", to)};
   }
+  const auto tell = [](std::string_view line) { fmt::print(stderr, "{}\n", line); };
+  if (!is_dry_run) CAIRN_TRY_VOID(transfer::FileImport::await_other_imports(job.target, job.plan, tell));
   return job.check(existing);
+}
+
+// Functions are not undone, so they come last.
+Result<void> load_file_or_undo(Transfer& job, Existing existing, transfer::ClusterSink& sink) {
+  transfer::FileImport import(job.target, job.plan, existing, job.clock);
+  const SigintMessage notice(kUndoneSoon, [&] {
+    (void)job.abort_on_own_connection(import);
+    return std::string();
+  });
+  Result<void> done = import.begin([&](transfer::Sink& log) { return job.pass("saving the old keys", log); });
+  if (done) done = job.pass("importing", sink);
+  if (done) done = sink.load_scripts_and_functions();
+  if (done) {
+    done = import.commit();
+    return done ? done
+                : error_with_advice(done.error(),
+                                    "The import is either complete or undone, and `cairnd verify` tells which");
+  }
+  job.target.drain_and_discard_replies();
+  const bool is_undone = job.abort_on_own_connection(import) && import.await_undo();
+  return error_with_advice(done.error(), is_undone ? "The import is undone" : kUndoneSoon);
+}
+
+// A cluster below kStagedRestoresLevel keeps what a failed import has written.
+Result<void> write_file_without_undo(Transfer& job, Existing existing, transfer::ClusterSink& sink) {
+  const std::string_view advice = existing == Existing::kFail ? kGoOnBySkipping : kGoOnAsBefore;
+  const SigintMessage notice(advice);
+  Result<void> done = sink.load_scripts_and_functions();
+  if (done) done = job.pass("importing", sink);
+  return done ? done : error_with_advice(done.error(), advice);
 }
 
 Result<int> run_import_command(const CliInput& input, Transfer& job) {
@@ -258,7 +307,7 @@ Result<int> run_import_command(const CliInput& input, Transfer& job) {
   const Existing existing = choice == "fail"   ? Existing::kFail
                             : choice == "skip" ? Existing::kSkip
                                                : Existing::kReplace;
-  if (const Result<void> checked = check_file_can_be_imported(job, existing); !checked)
+  if (const Result<void> checked = check_file_can_be_imported(job, existing, input.has("--dry-run")); !checked)
     return error_with_advice(checked.error(), "Nothing was written");
   if (job.plan.commands != 0) return import_aof_commands(input, job);
   if (const Result<void> checked = transfer::check_target_eviction_disabled(job.target, job.plan); !checked)
@@ -273,14 +322,12 @@ Result<int> run_import_command(const CliInput& input, Transfer& job) {
     return kExitClean;
   };
   if (input.has("--dry-run")) return tell("dry run: would import", job.plan.keys, job.plan.due, 0);
-  const std::string_view advice = existing == Existing::kFail ? kGoOnBySkipping : kGoOnAsBefore;
-  const SigintMessage notice(advice);
+  const Result<bool> can_undo = transfer::ImportProgress::can_load(job.target);
+  if (!can_undo) return error_with_advice(can_undo.error(), "Nothing was written");
   std::random_device chance;
   transfer::ClusterSink sink(job.target, job.plan, existing, job.clock,
                              fmt::format("import-{:x}{:x}{:x}", chance(), chance(), chance()));
-  Result<void> done = sink.load_scripts_and_functions();
-  if (done) done = job.pass("importing", sink);
-  if (!done) return error_with_advice(done.error(), advice);
+  CAIRN_TRY_VOID(*can_undo ? load_file_or_undo(job, existing, sink) : write_file_without_undo(job, existing, sink));
   return tell("imported", sink.counts().written, sink.counts().due, sink.counts().kept);
 }
 

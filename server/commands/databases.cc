@@ -43,7 +43,8 @@ EvalStatus evaluate_under_import_fence(EvalContext& ctx, const CommandSpec& spec
   const FencedWriter writer = FencedWriter::classify_command(spec, argv, ctx.rows.level);
   if (const std::string_view refusal = import_fence_error(ctx.rows.import, writer); !refusal.empty())
     return fail(ctx, refusal);
-  ctx.rows.importing = ctx.rows.import != 0 && writer.kind != FencedWriter::Kind::kReader;
+  ctx.rows.importing = ctx.rows.import != 0 && writer.kind != FencedWriter::Kind::kReader &&
+                       writer.kind != FencedWriter::Kind::kNodeReader;
   const size_t before = ctx.rows.written().count;
   const EvalStatus status = evaluate_and_log_feed_events(ctx, spec, argv);
   const bool undone = status == EvalStatus::kDone && bars_writes(ctx.rows) && ctx.rows.written().count != before;

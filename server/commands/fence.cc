@@ -16,12 +16,20 @@ constexpr auto kExemptCommands = std::to_array<std::string_view>({
     "\001PROBE", "\001FEEDTAKE",                     // They change no key.
     "\001MOVEPUT", "\001MOVEDELETE",                 // They check the fence themselves.
 });
+
+// Every other read is refused during a load, so a new command cannot show partial data by oversight.
+bool reads_for_node(const CommandSpec& spec) {
+  constexpr auto kNames = std::to_array<std::string_view>({"\001LOOK", "\001INDEXSTATUS", "\001PUBLISH"});
+  return (spec.flags & kUpkeep) != 0 || spec.step_kind != StepKind::kNone || spec.place == CommandPlace::kHome ||
+         std::ranges::count(kNames, spec.name) != 0;
+}
 }  // namespace
 
 FencedWriter FencedWriter::classify_command(const CommandSpec& spec, Argv argv, uint32_t level) {
   if (const auto step = is_exec(spec) && argv.size() >= 4 ? ImportStep::decode(argv[2]) : std::nullopt)
     return {CAIRN_PLANTED("restore-without-fence") ? Kind::kExempt : Kind::kWriter, step->import};
-  if ((spec.flags & kWrite) == 0 || is_exec(spec) || (spec.flags & kRunsScripts) != 0) return {};
+  if ((spec.flags & kWrite) == 0 || is_exec(spec) || (spec.flags & kRunsScripts) != 0)
+    return {reads_for_node(spec) ? Kind::kNodeReader : Kind::kReader};
   if (is_attempt(spec)) {  // Every attempt has the flag of a write, also that of XREAD BLOCK.
     const CommandSpec* blocking = argv.size() > 2 ? find_command(argv[2]) : nullptr;
     return {blocking != nullptr && (blocking->flags & kWrite) == 0 ? Kind::kReader : Kind::kWriter};
@@ -38,8 +46,22 @@ FencedWriter FencedWriter::classify_command(const CommandSpec& spec, Argv argv, 
 }
 
 std::string_view import_fence_error(uint64_t fence, FencedWriter writer) {
+  if (writer.kind == FencedWriter::Kind::kReader) return read_fence_error(fence);
   if (writer.kind != FencedWriter::Kind::kWriter || writer.import == fence) return {};
-  return writer.import == 0 ? kFollowsImport : kOtherImport;
+  if (writer.import != 0) return kOtherImport;
+  return is_load(fence) ? kKeyspaceLoading : kFollowsImport;
+}
+
+std::string_view read_fence_error(uint64_t fence) {
+  if (fence == 0 || CAIRN_PLANTED("load-serves-partial-data")) return {};
+  if (is_load(fence)) return kKeyspaceLoading;
+  return fence == kUnknownImport ? kFenceUnknown : "";
+}
+
+uint64_t fence_of_lagging_node(uint64_t known, uint32_t level) {
+  if (is_load(known)) return kUnconfirmedLoad;
+  return level < kStagedRestoresLevel || CAIRN_PLANTED("lagging-node-misses-load") ? kUnconfirmedImport
+                                                                                   : kUnknownImport;
 }
 
 bool is_same_fence(uint64_t evaluated_under, uint64_t present) {

@@ -1,5 +1,6 @@
 #include "server/commands/import.h"
 
+#include <algorithm>
 #include "base/checksum.h"
 #include "base/text.h"
 #include "server/commands/key_access.h"
@@ -37,7 +38,57 @@ Imports decode_imports(std::string_view row) {
   return imports;
 }
 
-uint64_t import_number(std::string_view id) { return hash64(id) | 1; }
+uint64_t import_number(std::string_view id) {
+  const uint64_t hash = hash64(id);
+  if (id.starts_with(kRestoreIdPrefix)) id.remove_prefix(kRestoreIdPrefix.size());
+  return id.starts_with(kLoadIdPrefix) ? (hash & ~uint64_t{3}) | 8 : hash | 1;
+}
+
+bool has_load(const Imports& imports) {
+  return std::ranges::any_of(imports, [](const auto& one) { return is_load(import_number(one.second)); });
+}
+
+std::string_view name_in_import_id(std::string_view id) {
+  for (const std::string_view prefix : {kRestoreIdPrefix, kUndoIdPrefix, kLoadIdPrefix}) {
+    if (id.starts_with(prefix)) id.remove_prefix(prefix.size());
+  }
+  return id;
+}
+
+std::string import_id_after_abort(std::string_view id) {
+  return id.starts_with(kLoadIdPrefix) ? std::string(kUndoIdPrefix).append(name_in_import_id(id)) : "";
+}
+
+std::string rename_import_in_row(std::string_view row, std::string_view id, std::string_view new_id) {
+  Imports imports = decode_imports(row);
+  for (auto& [keyspace, followed] : imports) {
+    if (followed == id) followed = new_id;
+  }
+  std::erase_if(imports, [](const auto& one) { return one.second.empty(); });
+  return encode_imports(imports);
+}
+
+std::string UndoLogPage::key_of_log(std::string_view import_id) {
+  return std::string("cairn-undo-log:").append(name_in_import_id(import_id));
+}
+
+std::string UndoLogPage::encode() const {
+  std::string out;
+  put_varint(out, database);
+  for (const Key& key : keys) {
+    put_bytes(out, key.name);
+    put_varint(out, key.expire_ms);
+    put_bytes(out, key.dump);
+  }
+  return out;
+}
+
+std::optional<UndoLogPage> UndoLogPage::decode(std::string_view bytes) {
+  Decoder in(bytes);
+  UndoLogPage page{in.varint()};
+  while (in.ok() && !in.at_end()) page.keys.push_back({std::string(in.bytes()), in.varint(), std::string(in.bytes())});
+  return in.ok() ? std::optional(std::move(page)) : std::nullopt;
+}
 
 // Returns the key `import:N` with the smallest N that hashes to the slot.
 std::string_view ImportStep::key_of_slot(uint16_t slot) {

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "server/commands/command.h"
 
@@ -14,6 +15,10 @@ namespace cairn::server {
 inline constexpr std::string_view kFollowsImport =
     "READONLY the keyspace follows an import. It takes writes after `cairnd import --switch` or `--abort`, or "
     "after the end of its restore";
+inline constexpr std::string_view kKeyspaceLoading =
+    "LOADING a restore or an import is loading the keyspace; the command was not applied";
+inline constexpr std::string_view kFenceUnknown =
+    "TRYAGAIN this node does not know yet whether the keyspace is loading; the command was not applied";
 inline constexpr std::string_view kOtherImport =
     "TRYAGAIN the keyspace does not follow this import; the command was not applied";
 
@@ -31,10 +36,51 @@ std::string encode_imports(const Imports& imports);
 Imports decode_imports(std::string_view row);
 // The number that stands for an import's id in steps and rows. It is never 0.
 uint64_t import_number(std::string_view id);
-// A value of RowView::import: the keyspace is receiving an import, but this node cannot be sure which. No import has an
-// even number, so all writes are refused.
-inline constexpr uint64_t kUnconfirmedImport = 2;
+// Values of RowView::import on a node that cannot be sure which import is active. No import has one of these numbers,
+// so all writes are refused.
+inline constexpr uint64_t kUnconfirmedImport = 2;  // The last import that the node knows of lets clients read.
+inline constexpr uint64_t kUnconfirmedLoad = 4;    // That import is a load.
+inline constexpr uint64_t kUnknownImport = 6;      // A range has seen a fence that is newer than the node's metadata.
+
+// A load is an import or a restore whose keys are incomplete, so that clients get LOADING. Its number is a multiple of
+// four, and that of any other import is odd. Loads exist from kStagedRestoresLevel on.
+inline bool is_load(uint64_t import) { return import != 0 && import % 4 == 0; }
+inline bool is_unconfirmed(uint64_t import) { return import != 0 && import % 2 == 0 && import <= kUnknownImport; }
+inline uint64_t as_unconfirmed(uint64_t import) {
+  if (import == 0 || is_unconfirmed(import)) return import;
+  return is_load(import) ? kUnconfirmedLoad : kUnconfirmedImport;
+}
+
+bool has_load(const Imports& imports);
+
+// An id has these parts, of which only the last is required: `restore:`, `load:`, `undo:`, and a name.
 inline constexpr std::string_view kRestoreIdPrefix = "restore:";  // No import of `cairnd import` has such an id.
+inline constexpr std::string_view kLoadIdPrefix = "load:";
+inline constexpr std::string_view kUndoIdPrefix = "load:undo:";  // The load has failed, and its keys are being removed.
+// The import of an RDB file has a name with one of these prefixes. It cannot be resumed, so the cluster aborts it when
+// its importer has gone. The second one writes beside existing keys, and so has an undo log.
+inline constexpr std::string_view kFileImportPrefix = "rdb-", kMergingImportPrefix = "rdb-merge-";
+std::string_view name_in_import_id(std::string_view id);
+// Returns the id with which the import goes on when it is aborted. Empty: it just ends.
+std::string import_id_after_abort(std::string_view id);
+// Returns the row of the imports in which `id` has become `new_id`. With an empty `new_id` the import ends.
+std::string rename_import_in_row(std::string_view row, std::string_view id, std::string_view new_id);
+
+// One element of the undo log of an import, which is a list in the lowest database that follows the import. It tells
+// what some keys were before the import wrote them.
+struct UndoLogPage {
+  struct Key {
+    std::string name;
+    uint64_t expire_ms = 0;
+    std::string dump = {};  // As DUMP has returned it. Empty: the key did not exist.
+  };
+  uint64_t database = 0;
+  std::vector<Key> keys = {};
+
+  static std::string key_of_log(std::string_view import_id);
+  std::string encode() const;
+  static std::optional<UndoLogPage> decode(std::string_view bytes);
+};
 
 // This command never runs: EXEC decodes it as its ImportStep.
 extern const CommandSpec kImportStepCommand;

@@ -34,6 +34,7 @@ void Coordination::tick(Instant now) {
     (void)system_rows_.check_freshness_and_renew_lease();
   }
   cut_images_.drop_images_if_expired_or_full(store_.storage().log().has_room());
+  imports_.tick(now);
   cuts_.calls().tick();
   exports_.tick_running_exports();
   pub_sub_.tick(now);

@@ -5,6 +5,7 @@
 #include "server/coordination/cache/size_limits.h"
 #include "server/coordination/clients/admin_command_runner.h"
 #include "server/coordination/clients/command_router.h"
+#include "server/coordination/clients/import_supervisor.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/cut_images.h"
 #include "server/coordination/cut/rdb_exports.h"
@@ -77,6 +78,7 @@ class Coordination : DataPlanePart {
   KeyMovePause key_move_pause_{*this, range_router_, hub_};
   CommandRouter router_;
   AdminCommandRunner admin_commands_{loop_, router_};
+  ImportSupervisor imports_{*this, store_.ranges(), system_rows_, cuts_, router_, hub_};
 };
 
 }  // namespace cairn::server

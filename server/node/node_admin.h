@@ -158,7 +158,8 @@ class NodeAdmin : NodePart {
   // request is granted, only once this node has applied the change. A dry run is answered from what this node knows.
   void submit_operator_request(const Request& request, bool dry_run, std::function<void(std::string)> done);
   // Cancels a job, but for a scrub. `done` gets a reply as from submit_operator_request().
-  void cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done);
+  // With `skips_undo`, a restore ends at once, and clients get whatever it has written.
+  void cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done, bool skips_undo = false);
   // What a request for a keyspace would change, or why it would be refused.
   Result<DirectoryChange> plan_request_without_applying(const Request& request) const;
   void find_key_with_prefix(KeyspaceId keyspace, const std::string& prefix, PrefixFound done);

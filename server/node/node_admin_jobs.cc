@@ -47,9 +47,9 @@ std::string cancel_snapshot_transfer(Snapshots& snapshots, const Job& job, const
                      moves ? fmt::format("; the job range-{}-{} is its move", row->id.value, row->serial) : "");
 }
 
-void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint64_t now_ms,
+void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, bool skips_undo, uint64_t now_ms,
                    std::function<void(std::string)> done) {
-  const auto change = [serial = job.serial, now_ms](std::string_view present) -> Result<std::string> {
+  const auto change = [serial = job.serial, skips_undo, now_ms](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
     if (catalog.queued && serial == catalog.last_serial + 1) {
       // Consume the serial number, so that a waiting flush does not mistake a later job for its backup.
@@ -59,13 +59,23 @@ void cancel_backup(ClusterWideValues& shared, const Job& job, bool dry_run, uint
       catalog.queued.reset();
       return catalog.encode();
     }
-    if (!catalog.job || catalog.job->serial != serial || !catalog.job->can_be_cancelled())
+    if (!catalog.job || catalog.job->serial != serial ||
+        !(catalog.job->can_be_cancelled() || (skips_undo && catalog.job->restored.is_hidden)))
       return Error{ErrorCode::kInvalidArgument,
                    std::string(kCannotBe.substr(1)) + "it is too late: the job is at its end"};
-    catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, std::string(kBackupCancelled)}, now_ms);
+    const std::string text(kBackupCancelled);
+    if (skips_undo && catalog.job->restored.has_written) {
+      catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, text + ". The restore is incomplete"}, now_ms);
+    } else if (!catalog.job->is_being_undone()) {
+      catalog.fail_or_undo_job({ErrorCode::kInUse, text}, now_ms);
+    }
     return catalog.encode();
   };
-  const std::string granted = fmt::format("+the job {} ends; what it has written stays\r\n", job.id);
+  const std::optional<BackupJob> running = BackupCatalog::decode(shared.value(ClusterWideValues::Name::kBackups)).job;
+  const bool undoes = !skips_undo && running && running->serial == job.serial && running->restored.can_be_undone;
+  const std::string granted =
+      fmt::format("+the job {} ends{}\r\n", job.id,
+                  undoes ? " as soon as the keyspaces have their old data" : "; what it has written stays");
   if (dry_run) {
     const Result<std::string> next = change(shared.value(ClusterWideValues::Name::kBackups));
     return done(next ? granted : error_reply(next.error().message));
@@ -108,10 +118,10 @@ std::vector<Job> NodeAdmin::jobs() const {
   return all_jobs_of(*this, planner_.build_planner_input(), recovery_.is_recovery_pending());
 }
 
-void NodeAdmin::cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done) {
+void NodeAdmin::cancel_job(const Job& job, bool dry_run, std::function<void(std::string)> done, bool skips_undo) {
   if (job.is_snapshot()) return done(cancel_snapshot_transfer(data_plane_.snapshots(), job, directory(), dry_run));
   if (job.kind == Job::Kind::kBackup && !job.has_ended())
-    return cancel_backup(data_plane_.system_rows(), job, dry_run, wall_ms(), std::move(done));
+    return cancel_backup(data_plane_.system_rows(), job, dry_run, skips_undo, wall_ms(), std::move(done));
   const Result<Request> asked = cancellation_request_for(job);
   if (!asked) return done(plan_result_to_resp_reply(asked.error()));
   submit_operator_request(*asked, dry_run, std::move(done));

@@ -7,6 +7,7 @@
 #include "server/call/internal_commands.h"
 #include "server/commands/arguments.h"
 #include "server/commands/databases.h"
+#include "server/commands/fence.h"
 #include "server/commands/messages/publish.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/commit/key_move_reads.h"
@@ -164,6 +165,11 @@ InternalCommands::Handled InternalCommands::execute(const CommandCall& call, Res
   }
   if (counts_keys(call) && has_lost_all_keys(leader_.replica.shape)) {
     reply.error(kFenced);
+    return ReplyDelivery::kWritten;
+  }
+  if (const std::string_view refusal = read_fence_error(leader_.replica.retention.import);
+      !refusal.empty() && (counts_keys(call) || call.spec == &kCountDatabaseCommand)) {
+    reply.error(refusal);
     return ReplyDelivery::kWritten;
   }
   return row.handler != nullptr ? row.handler(leader_, call, reply) : std::nullopt;

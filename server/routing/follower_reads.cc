@@ -7,6 +7,7 @@
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
+#include "server/commands/fence.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/evaluation/committed_rows.h"
 #include "server/replica/evaluation/follower_view.h"
@@ -86,6 +87,7 @@ bool FollowerReads::fresh(const Key& key, Execution execution, const Replica& re
     index = {LogIndex{1}, 0};
     return true;
   }
+  if (!is_past_loads(replica)) return false;
   if (execution != Execution::kOnAnyReplica) {
     const auto seen = seen_.find(key);
     if (execution == Execution::kInSession && (seen == seen_.end() || replica.applied() < seen->second)) return false;
@@ -111,8 +113,13 @@ void FollowerReads::ask() {
       const TraceId trace = read->command.target().trace;
       if (trace != 0) loop_.traces().add_wait(target.trace = trace, range, "the commit index of the leader");
     }
+    const Replica* replica = ranges_.find(range);
+    const LogIndex fence = replica != nullptr && !is_past_loads(*replica) ? lifted_fence_of(*replica) : LogIndex{};
     router_.ask({&kReadIndexCommand, Argv(&kReadIndexCommand.name, 1), {}, 2, target}, range,
-                [this, range, asked = loop_.now(), reads = std::move(reads)](std::string_view reply) {
+                [this, range, fence, asked = loop_.now(), reads = std::move(reads)](std::string_view reply) {
+                  const auto read = fence.value != 0 ? decode_bulk<ReadIndex>(reply) : std::nullopt;
+                  if (read && read->index != ReadIndex::kUnreachable && fence > caught_up_[range].fence)
+                    caught_up_[range] = {fence, read->index};
                   answered(range, asked, reads, reply);
                 });
   }
@@ -157,7 +164,39 @@ void FollowerReads::applied(RangeId range) {
   for (const auto& read : ready) run(read);
 }
 
+LogIndex FollowerReads::lifted_fence_of(const Replica& replica) const {
+  const Replica* system = ranges_.find(kSystemRange);
+  const LogIndex fence = replica.shape().fence_index;
+  const bool knows_fence = system != nullptr && node_.directory_loaded && system->applied() >= fence;
+  return knows_fence && read_fence_error(replica.retention().import).empty() ? fence : LogIndex{};
+}
+
+bool FollowerReads::is_past_loads(const Replica& replica) const {
+  const LogIndex fence = replica.shape().fence_index;
+  if (fence.value == 0 || node_.level() < kStagedRestoresLevel || CAIRN_PLANTED("follower-lags-in-load")) return true;
+  const auto known = caught_up_.find(replica.range());
+  return known != caught_up_.end() && known->second.fence == fence && replica.applied() >= known->second.index;
+}
+
+// This does not wait for a read, because reads at the level ONE must work when the leader has gone.
+void FollowerReads::catch_up_after_loads() {
+  next_catch_up_ = loop_.now() + kSecond;
+  std::erase_if(caught_up_, [this](const auto& known) { return ranges_.find(known.first) == nullptr; });
+  for (const auto& [range, replica] : ranges_.all()) {
+    if (replica->convergent() || is_past_loads(*replica)) continue;
+    const LogIndex fence = lifted_fence_of(*replica);
+    if (fence <= caught_up_[range].fence) continue;
+    if (replica->leads()) {
+      caught_up_[range] = {fence, replica->applied()};
+    } else {
+      gathered_.try_emplace(range);
+    }
+  }
+  if (gathering()) ask();
+}
+
 void FollowerReads::expire() {
+  if (loop_.now() >= next_catch_up_) catch_up_after_loads();
   Reads late;
   for (auto& [range, reads] : waiting_)
     move_if(reads, late, [now = loop_.now()](const auto& read) { return now >= read->deadline; });
@@ -195,7 +234,7 @@ std::optional<EvalStatus> FollowerReads::evaluate(Replica& replica, const Comman
                                                   const FetchedRows* fetched, RespWriter& reply,
                                                   storage::FetchRequest& missing) {
   const Intents* intents = replica.applier().intents();
-  if (intents == nullptr) return std::nullopt;
+  if (intents == nullptr || !is_past_loads(replica)) return std::nullopt;
   const Intents none(replica.keyspace());
   if (CAIRN_PLANTED("follower-ignores-intent")) intents = &none;
   FollowerView view(node_.level(), replica.tablet(), replica.shape(), *intents, fetched, index.time_ms,

@@ -64,7 +64,7 @@ class FollowerReads : DataPlanePart {
   bool gathering() const { return !gathered_.empty(); }
   void ask();
   void applied(RangeId range);  // the replica may have gone on
-  void expire();                // reads whose replica lags go to the leader
+  void expire();                // reads whose replica lags go to the leader; called at every tick
   void session_closed(uint64_t session);
   void fail_all(std::string_view error);  // shutdown
   const FollowerReadMetrics& metrics() const { return metrics_; }
@@ -83,6 +83,16 @@ class FollowerReads : DataPlanePart {
     Instant asked = 0;
   };
 
+  // A replica that has seen the fence of a restore or an import may lag in the middle of its keys, long after the
+  // fence was lifted. So it answers nothing until it has caught up with its leader once.
+  struct CaughtUp {
+    LogIndex fence;  // The replica's fence index when the leader was asked. No load was running then.
+    LogIndex index;  // The leader's answer.
+  };
+
+  LogIndex lifted_fence_of(const Replica& replica) const;  // 0: a load may be running.
+  bool is_past_loads(const Replica& replica) const;
+  void catch_up_after_loads();
   bool may_read_here(uint64_t session, Execution execution) const;
   void forward(const CommandCall& call, RangeId range, Instant since);  // `since`: when the command has come
   bool fresh(const Key& key, Execution execution, const Replica& replica, ReadIndex& index) const;
@@ -107,6 +117,8 @@ class FollowerReads : DataPlanePart {
   uint64_t next_fetch_ = 1;
   std::map<RangeId, Known> known_;  // newest answer by range; empty if linearizable
   std::map<Key, LogIndex> seen_;    // by the reads of sessions
+  std::map<RangeId, CaughtUp> caught_up_;
+  Instant next_catch_up_ = 0;
   FollowerReadMetrics metrics_;
 };
 

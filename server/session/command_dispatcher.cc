@@ -1,6 +1,7 @@
 #include "server/session/command_dispatcher.h"
 
 #include "server/call/tokens.h"
+#include "server/commands/fence.h"
 #include "server/commands/import.h"
 #include "server/commands/info/command_info.h"
 #include "server/session/parts/wording.h"
@@ -10,10 +11,19 @@ namespace {
 
 constexpr std::string_view kExecDiscarded = "EXECABORT Transaction discarded because of: ";
 
-// Whether a command such as FLUSHDB would write to a keyspace that an import is filling.
-bool writes_to_importing_keyspace(const CommandSpec& spec, const Selection& selected, const KeyspaceChoices& choices) {
-  return (spec.flags & kWrite) != 0 && !choices.imports.empty() &&
-         (spec.form == CommandForm::kAllKeyspaces || choices.imports.contains(selected.keyspace));
+// Returns the error for a command such as FLUSHDB that would write to a keyspace which an import is filling.
+std::string_view importing_keyspace_error(const CommandSpec& spec, const ClientState& client, const Imports& imports) {
+  if ((spec.flags & kWrite) == 0 || imports.empty()) return {};
+  if (spec.form == CommandForm::kAllKeyspaces) return has_load(imports) ? kKeyspaceLoading : kFollowsImport;
+  const auto followed = imports.find(client.selected.keyspace);
+  const uint64_t fence = followed != imports.end() ? import_number(followed->second) : 0;
+  return import_fence_error(fence, {FencedWriter::Kind::kWriter, client.import});
+}
+
+// Whether the command needs the number of its session's import to pass the fence.
+[[gnu::cold]] bool meets_fence(const CommandSpec& spec) {
+  const bool names_keys = spec.place == CommandPlace::kRange || spec.place == CommandPlace::kScatter;
+  return flushes_selected(spec) || (names_keys && spec.first_key != 0);
 }
 
 // The commands of a transaction are shown when it runs.
@@ -164,7 +174,7 @@ void CommandDispatcher::dispatch_with_accounting(const Invocation& command) {
   if (TransactionCommands::takes(spec)) return transactions_.execute(spec, argv);
   if (const std::optional<Invocation> once = behind_token(command)) return transactions_.run_once(command, *once);
   if (spec.session == SessionCommand::kImport) return transactions_.run_import(command);
-  if (client_.import != 0 && (spec.flags & kWrite) != 0) return transactions_.send_fenced(command);
+  if (client_.import != 0 && meets_fence(spec)) return transactions_.send_fenced(command);
   if (spec.session == SessionCommand::kSwapdb && has_databases(sink_)) return sender_.send_swapdb(spec, argv);
   if (command.subcommand != nullptr && runs_in_range(command, client_, sink_))
     return send_subcommand(command, sender_, replies_);
@@ -177,8 +187,9 @@ void CommandDispatcher::dispatch_with_accounting(const Invocation& command) {
     case CommandPlace::kRange: return sender_.send_to_range(command);
     case CommandPlace::kScatter: return scatter_.start_multi_key_command(spec, argv, input_.view());
     case CommandPlace::kEverywhere:
-      if (writes_to_importing_keyspace(spec, client_.selected, hub_.keyspaces))
-        return sender_.answer_error(kFollowsImport);
+      if (const std::string_view error = importing_keyspace_error(spec, client_, hub_.keyspaces.imports);
+          !error.empty())
+        return sender_.answer_error(error);
       [[fallthrough]];
     case CommandPlace::kWalk: return sender_.send_everywhere(spec, argv);
     case CommandPlace::kScript: return sender_.send_script(spec, argv);

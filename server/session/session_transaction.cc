@@ -71,12 +71,13 @@ std::string merge_exec(CommandSender& sender, std::span<const QueuedCommand> com
   return out;
 }
 
-// The ImportStep in front of the commands of a client with ClientState::import, which all begin with their key. Empty:
-// the transaction needs none.
+// The ImportStep in front of the commands of a client with ClientState::import. Empty: the transaction needs none, or
+// does not begin with a key, and so counts as that of any client.
 std::string fence_of(const ClientState& client, const Transaction& transaction) {
   std::vector<std::string_view> words;
   if (client.import == 0 || transaction.commands().empty()) return {};
-  (void)read_words(transaction.commands().front().words, words);
+  const QueuedCommand& first = transaction.commands().front();
+  if (first.spec->first_key != 1 || !first.in_range() || !read_words(first.words, words)) return {};
   return ImportStep{words.at(1), client.import}.encode();
 }
 
@@ -362,7 +363,6 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
 void TransactionCommands::run_once(const Invocation& sent, const Invocation& command) {
   const CommandSpec& spec = *command.spec;
   if (spec.session == SessionCommand::kExec) return exec(spec, &sent);
-  if (client_.import != 0) return sender_.answer_error("ERR a restore gives tokens only to transactions");
   const KeyLocator& places = sender_.places();
   std::optional<KeyPlace> place = places.of_keys(spec, command.argv);
   if (!place) return sender_.answer_error(places.apart_error(spec, command.argv));
@@ -382,6 +382,12 @@ void TransactionCommands::run_once(const Invocation& sent, const Invocation& com
   token.owner = token_owner(client_.login.user->name);
   token.reads_any = !client_.login.restricted;
   const std::string token_command = token.encode();
+  if (client_.import != 0) [[unlikely]] {
+    const std::string step = ImportStep{first_key(spec, command.argv), client_.import}.encode();
+    const std::array<std::string_view, 5> fenced{
+        carrier.name, {}, step, token_command, script ? resolved : queued.words};
+    return sender_.send(carrier, fenced, *place, {command});
+  }
   const std::array<std::string_view, 4> argv{carrier.name, {}, token_command, script ? resolved : queued.words};
   sender_.send(carrier, argv, *place, {command});
 }

@@ -175,6 +175,7 @@ Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
         fmt::format("an element above limits.value_max or limits.command_bytes in a {}", to_string(piece.value.type)));
   }
   if (!piece.last) return {};
+  plan_.names_digest = hash64(key.name, plan_.names_digest);
   CAIRN_TRY_VOID(check_key_against_prefix_rules(key));
   if (piece.value.type == ValueType::kStream && piece.whole.empty()) CAIRN_TRY_VOID(plan_stream_groups_import(piece));
   if (plan_.left_out.contains(key.offset)) return {};
@@ -276,6 +277,7 @@ Result<void> ImportSurvey::check_key_against_prefix_rules(const Key& key) {
   for (const Rule& rule : rules_) holder = rule.from == holder && key.name.starts_with(rule.prefix) ? rule.to : holder;
   if (holder == named || diverted_.contains(holder)) return {};
   diverted_[holder] = key.describe_with_location();
+  plan_.diverted.insert(holder);
   const auto keyspace = facts_.keyspaces.find(holder);
   if (choices_.only_compares || keyspace == facts_.keyspaces.end() || !keyspace->second.convergent) return {};
   return unsupported_import_error(fmt::format("a rule gives {} to keyspace {}, which is eventually consistent",
@@ -293,7 +295,9 @@ Result<void> ImportSurvey::validate_and_map_database(uint64_t database) {
   for (const auto& [other, taken] : plan_.databases) {
     if (taken == number) return wrong(fmt::format("as database {} does", other));
   }
-  const auto size = target_.send_and_await_reply(number, {"DBSIZE"});
+  // The load may be an earlier run of this import.
+  Request count{.accepts_loading = !choices_.only_compares};
+  const auto size = target_.send_and_await_reply(number, std::move(count.add_command({"DBSIZE"})));
   if (!size) return size.error().code == ErrorCode::kNotFound ? wrong("which the cluster lacks") : size.error();
   // A keyspace that does not exist yet will be like that of database 0.
   const auto keyspace = facts_.keyspaces.find(facts_.keyspaces.contains(number) ? number : 0);

@@ -35,6 +35,8 @@ struct Plan {
   // A prefix rule sends some keys of one database to another keyspace. This maps each such keyspace to the database of
   // the cluster through which the import reaches it.
   std::map<uint64_t, uint64_t> ruled;
+  std::set<uint64_t> diverted;  // Those of these keyspaces that get a key.
+  uint64_t names_digest = 0;    // A hash of the names of all keys.
   std::set<uint64_t> left_out;  // The keys that the import leaves out, by their Key::offset.
   // The keys of `left_out` by their names, as they are before any command of the source has run.
   LeftOutKeys left_out_keys;

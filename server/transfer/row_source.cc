@@ -124,7 +124,7 @@ class RowReader final : Sink {
       std::string bytes(1, static_cast<char>(rdb::Type::kSeries));
       if (series.found()) series::dump_options_and_labels(series.head().options, series.settings(), bytes);
       const size_t blocks_at = bytes.size();
-      if (series.found()) from_ms = series::dump_blocks(series, *from_ms, reading_.piece_bytes, bytes);
+      if (series.found()) from_ms = series::dump_blocks_for_rules(series, *from_ms, reading_.piece_bytes, bytes);
       if (rows.error()) return *rows.error();
       if (!call.ok() || !series.found())
         return Error{ErrorCode::kCorruption, key.describe_with_location() + " cannot be read"};

@@ -30,7 +30,7 @@ struct RowReading {
 // Key::database is the number that SELECT takes, and Key::offset is equal in every reading of these rows.
 // Each piece of a series has the options, all settings and some of the blocks in `value.series`, and Piece::before
 // counts blocks. Piece::whole lacks the rules of a series, as DUMP does. A string with concurrent values (siblings)
-// yields only the newest one, with a warning.
+// yields only the newest one, with a warning. The blocks of a series include the hidden samples that its rules need.
 Result<Census> read_range_keys_into_sink(const sharding::RangeDescriptor& range,
                                          std::span<storage::PinnedRows* const> replicas, const RowReading& reading,
                                          Sink& sink);

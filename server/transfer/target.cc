@@ -22,7 +22,7 @@ Request& Request::add_command(std::initializer_list<std::string_view> words, std
 
 bool Request::record_reply_and_check_retry(std::string_view reply) {
   repeated = repeated || may_have_run(reply);
-  return is_passing(reply);
+  return is_passing(reply) && !(accepts_loading && reply.starts_with("-LOADING"));
 }
 
 Result<std::string> Target::send_and_await_reply(uint64_t database, Request request) {

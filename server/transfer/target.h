@@ -23,7 +23,8 @@ struct Request {
   size_t reply_bytes = 0;
   // Gets the first error among the replies, or else the last reply. `repeated` says that an earlier try may have run.
   std::function<Result<void>(std::string_view reply, bool repeated)> done = {};
-  bool repeated = false;  // An earlier try may have run. The Target sets this.
+  bool repeated = false;         // An earlier try may have run. The Target sets this.
+  bool accepts_loading = false;  // The error LOADING goes to `done`, and is not waited out.
 
   Request& add_command(std::initializer_list<std::string_view> words, std::span<const std::string> more = {});
   // Takes note of the reply to a try. Returns whether the reply is a transient error, which `done` does not get.
@@ -40,6 +41,8 @@ class Target {
   virtual Result<void> send(uint64_t database, Request request) = 0;
   virtual Result<void> wait_for_all_replies() = 0;  // Waits until every open request is done.
   virtual void drain_and_discard_replies() {}  // Awaits the replies of open requests, ignores them, and repeats none.
+  // All later requests belong to this import, and so pass its fence. Requires: no request is open.
+  virtual void send_as_import(const std::string& /*id*/) {}
 
   // Waits for all open requests, then runs this one and returns its reply.
   Result<std::string> send_and_await_reply(uint64_t database, Request request);

@@ -222,8 +222,10 @@ void cancel_job(const AdminSources& s, const RouteCall& call, const AdminDone& d
   const Result<Request> request = cancellation_request_for(*job);
   if (request && job->kind != Job::Kind::kIndex && job->kind != Job::Kind::kKeyMove)
     return submit_request_as_job(s, *request, dry_run, done);
-  s.node->cancel_job(*job, dry_run,
-                     [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); });
+  const bool skips_undo = call.text("skip_undo") != nullptr && *call.text("skip_undo") == "true";
+  s.node->cancel_job(
+      *job, dry_run, [&s, dry_run, done](const std::string& reply) { answer_cancellation(s, reply, dry_run, done); },
+      skips_undo);
 }
 
 }  // namespace
@@ -270,7 +272,14 @@ void add_job_routes(RouteTable& table, const AdminSources& sources) {
        .id = "cancelJob",
        .summary = "Cancels a job, or says why it is too late",
        .access = Access::kOperator,
-       .parameters = {id, dry_run_parameter(), local},
+       .parameters = {id,
+                      dry_run_parameter(),
+                      {.name = "skip_undo",
+                       .kind = ParameterKind::kChoice,
+                       .help = "true: a restore ends at once, and clients get its partial data",
+                       .example = "false",
+                       .choices = "true|false"},
+                      local},
        .body = {},
        .answers = {{200, kJson, "Grant", "What would happen"},
                    {202, kJson, "Grant", "What happens now; `job` is the cancellation, such as the move back"},

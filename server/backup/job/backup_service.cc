@@ -21,6 +21,7 @@ constexpr Duration kJobLook = 50 * kMillisecond, kScheduleLook = 500 * kMillisec
 constexpr Duration kBackupTaskLease = 500 * kMillisecond;
 constexpr Duration kLostAfter = 3 * kSecond;  // Must exceed the sum of both leases.
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
+constexpr uint64_t kUndoPauseMs = 5000;
 
 Error cluster_level_too_low_error(std::string_view feature, uint32_t level) {
   return {ErrorCode::kUnsupported, level_too_low(feature, level)};
@@ -41,10 +42,18 @@ CatalogEdit run_backup_job_step(BackupTask& backup_task, BackupUploader& uploade
       if (catalog.job) catalog.job->reassign_ranges_of_node(self, error.message);
     };
   }
-  if (job.order.kind == Kind::kRestore)
-    error.message += job.stage < BackupJob::Stage::kAdmit && !job.restored.admitted ? ". Nothing was written"
-                                                                                    : ". The restore is incomplete";
-  return end_of_job(backup_task, error);
+  if (job.is_being_undone()) {
+    // Giving up would show partial data, so the undo is tried for as long as it takes.
+    backup_task.news.set_stall_reason("the old data cannot be put back yet: " + error.message);
+    (void)sleep_unless_cancelled(kUndoPauseMs, [&] { return backup_task.go_on(); });
+  } else if (job.order.kind == Kind::kRestore && !job.restored.has_written) {
+    const bool is_untouched =
+        job.restored.can_be_undone || (job.stage < BackupJob::Stage::kAdmit && !job.restored.admitted);
+    error.message += is_untouched ? ". Nothing was written" : ". The restore is incomplete";
+  }
+  return [error, now_ms = backup_task.node.clock.wall_ms()](BackupCatalog& catalog) {
+    catalog.fail_or_undo_job(error, now_ms);
+  };
 }
 
 }  // namespace

@@ -31,6 +31,14 @@ std::vector<KeyspaceGap> gaps_of_keyspaces(const RestoredNames& names, const Man
   return gaps;
 }
 
+// A replacement must reach every replica that may take writes alone. One that missed it would apply later writes to the
+// old values, and those writes could vanish when it catches up.
+Consistency consistency_of_restore(const BackupJob& job, const Directory& live, KeyspaceId keyspace) {
+  if (!consensus::is_convergent(keyspace)) return Consistency::kQuorum;
+  const bool had_keys = job.order.replace && !job.has_created(live.keyspace(keyspace).name);
+  return had_keys && takes_minority_writes(live, keyspace) ? Consistency::kAll : Consistency::kDefault;
+}
+
 Restoration::Restoration(BackupTask& backup_task, const Store& store, const Manifest& manifest)
     : backup_task_(backup_task),
       store_(store),
@@ -58,10 +66,18 @@ Result<std::string> Restoration::get_chunk(const std::string& name) {
   });
 }
 
+bool Restoration::is_written_by_undo(uint64_t database) const {
+  const BackupJob& job = backup_task_.job;
+  return std::ranges::count(job.restored.targets, database) +
+             std::ranges::count(job.replacement.prefix_databases, database) !=
+         0;
+}
+
 Result<void> Restoration::choose() {
   for (const auto& [id, record] : saved_.keyspaces()) {
     const std::string name = is_default(id) ? "default" : record.name;
-    if (id != kCursorKeyspace && (is_whole_backup() || name == order_.keyspace))
+    if (id != kCursorKeyspace &&
+        (is_undo() ? is_written_by_undo(record.number) : is_whole_backup() || name == order_.keyspace))
       names_[id] = order_.as.empty() ? name : order_.as;
   }
   if (names_.empty()) return restore_rejected_error("backup {} has no keyspace {}", manifest_.id, order_.keyspace);
@@ -93,11 +109,13 @@ Result<std::map<uint64_t, uint64_t>> Restoration::databases_of(KeyspaceId saved)
   if (is_default(saved) && is_default(id) && saved_.whole()) {
     for (uint64_t database = 1; database < kDatabases; ++database) databases[database] = database;
   }
+  if (is_undo()) std::erase_if(databases, [this](const auto& one) { return !is_written_by_undo(one.first); });
   return databases;
 }
 
 Result<KeyspaceId> Restoration::live_id(KeyspaceId saved) const {
-  const auto id = stand_in(saved).or_else([&] { return live_.keyspace_named(name_of(saved)); });
+  const auto id = is_undo() ? keyspace_of_database(live_, saved_.keyspace(saved).number)
+                            : stand_in(saved).or_else([&] { return live_.keyspace_named(name_of(saved)); });
   if (!id) return restore_rejected_error("the keyspace {} was deleted meanwhile", name_of(saved));
   return *id;
 }

@@ -38,7 +38,9 @@ class Restoration {
   using Ask = std::function<void(const NodeParts&, std::function<void(std::string)>)>;
 
   Result<void> load_metadata();  // Call this first.
-  bool is_whole_backup() const { return order_.keyspace.empty(); }
+  // An undo reads the safety backup, and writes each of its databases to the one with the same number.
+  bool is_undo() const { return backup_task_.job.is_being_undone(); }
+  bool is_whole_backup() const { return order_.keyspace.empty() && !is_undo(); }
   const std::string& name_of(KeyspaceId saved) const { return names_.at(saved); }
   // All workers and the final verification use this time, so that they skip the same expired keys.
   uint64_t now_ms() const { return std::max(backup_task_.job.began_ms, manifest_.cut.wall_ms); }
@@ -95,8 +97,15 @@ class Restoration {
  private:
   Result<std::string> get_chunk(const std::string& name);
   Result<void> choose();
+  bool is_written_by_undo(uint64_t database) const;
 };
 
+// A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is.
+Consistency consistency_of_restore(const BackupJob& job, const Directory& live, KeyspaceId keyspace);
+
+// These two steps need no store, whose loss may be the reason for an undo.
+Result<CatalogEdit> hide_restored_keyspaces(BackupTask& backup_task);
+Result<CatalogEdit> empty_keyspaces_for_undo(BackupTask& backup_task);
 Result<CatalogEdit> check_or_measure_restore(BackupTask& backup_task, const Store& store, const Manifest& manifest);
 Result<CatalogEdit> make_restored_keyspaces(BackupTask& backup_task, const Store& store, const Manifest& manifest);
 Result<CatalogEdit> prove_or_finish_restore(BackupTask& backup_task, const Store& store, const Manifest& manifest);

@@ -154,7 +154,7 @@ class RestoreChecks : Restoration {
   }
 
   Result<CatalogEdit> check() {
-    if (backup_task_.job.attempt > BackupJob::kRestoreAttemptsMax)
+    if (backup_task_.job.attempt > BackupJob::kRestoreAttemptsMax && !is_undo())
       return Error{ErrorCode::kUnavailable, backup_task_.job.trouble};
     if (!is_admitted()) CAIRN_TRY_VOID(check_all());
     CAIRN_TRY(const std::vector<NodeId> nodes, reachable_nodes());
@@ -172,6 +172,8 @@ class RestoreChecks : Restoration {
     RestoreLoad load;
     for (const CutPart& part : chosen_parts()) {
       if (backup_task_.job.has_restored(part.range.id)) continue;
+      // An undo writes only a few keys of the other databases.
+      if (is_undo() && std::ranges::count(backup_task_.job.restored.targets, part.range.number) == 0) continue;
       const KeyspaceId id = part.range.keyspace_id;
       const auto live = live_.keyspace_named(name_of(id));
       const uint64_t own = live ? live_.replication_factor(*live) : saved_.keyspace(id).replication_factor;

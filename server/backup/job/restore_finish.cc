@@ -1,11 +1,13 @@
-// The last stages of a restore: it verifies the keys, and then restores libraries, users and indexes.
+// The last stages of a restore: it verifies the keys, and then restores indexes, libraries, users and feeds.
 #include <fmt/ranges.h>
 #include "server/backup/job/restoration.h"
 #include "server/backup/job/restore_proof.h"
 #include "server/backup/job/restore_room.h"
 #include "server/client/retry.h"
+#include "server/cluster/backups/restore_conflicts.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/rows/feed.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
@@ -21,23 +23,39 @@ class RestoreFinish : Restoration {
 
   Result<CatalogEdit> step() {
     CAIRN_TRY_VOID(load_metadata());
-    return backup_task_.job.stage == BackupJob::Stage::kProve ? prove() : finish();
+    if (backup_task_.job.stage == BackupJob::Stage::kProve) return prove();
+    return is_undo() ? finish_undo() : finish();
   }
 
  private:
-  // A failed verification ends the job at once, so that a new leader cannot finish it as successful.
+  // After a failed verification the job is undone or ends at once, so that a new leader cannot finish it as successful.
   Result<CatalogEdit> prove() {
-    if (const Result<void> proved = verify_restored_keys(backup_task_, now_ms()); !proved) {
+    const BackupJob& job = backup_task_.job;
+    // An undo puts the keys with these prefixes into other databases than they came from, so the counts would differ.
+    const bool can_compare = !is_undo() || job.replacement.prefixes.empty();
+    if (const Result<void> proved = can_compare ? verify_restored_keys(backup_task_, now_ms()) : Result<void>();
+        !proved) {
       CAIRN_TRY_VOID(backup_task_.go_on());
-      return finish({proved.error().message});
+      return job.restored.can_be_undone ? proved.error() : finish({proved.error().message});
     }
     CAIRN_TRY_VOID(look());
+    if (job.restored.can_be_undone) CAIRN_TRY_VOID(build_indexes());
     CAIRN_TRY(const std::string exceeded, describe_exceeded_size_limits(backup_task_, live_));
     return CatalogEdit([exceeded](BackupCatalog& catalog) {
       if (!catalog.job) return;
-      catalog.job->unfence_and_enter_finish_stage();
+      catalog.job->enter_finish_stage();
       if (!exceeded.empty()) catalog.job->trouble = exceeded;  // finish() may run on another node.
     });
+  }
+
+  // This takes long, so it happens while the job can still be cancelled. The last stage reports the failures.
+  Result<void> build_indexes() {
+    for (const auto& [id, name] : names_) {
+      for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
+        if (index.failure.empty()) (void)make_index(id, index.definition);
+      }
+    }
+    return backup_task_.go_on();
   }
 
   Result<void> make_index(KeyspaceId saved, const search::Definition& definition) {
@@ -172,8 +190,48 @@ class RestoreFinish : Restoration {
     return fmt::format("; {} has the number {}, and had {}", name_of(saved), live_.keyspace(*live).number, number);
   }
 
-  // A failure in one of these steps is reported, but does not stop the others. Indexes come last, because they take
-  // longest.
+  // A keyspace that has had a feed in this cluster keeps its setting. A new feed begins with a gap entry, which tells
+  // the readers of the restored stream to scan again.
+  Result<void> resume_feed(KeyspaceId saved, std::string& remarks) {
+    const Feed feed = Feed::decode(saved_.feed(saved));
+    if (!feed.is_on() || !order_.as.empty()) return {};
+    CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    const auto has_feed = [&] { return Feed::decode(live_.feed(id)).version != 0; };
+    if (has_feed()) return {};
+    if (live_.keyspace(keyspace_of_prefix(live_, feed.stream)).name != saved_.keyspace(feed.keyspace).name) {
+      remarks += fmt::format("; without the feed of {}, because the keyspace of its stream is missing", name_of(saved));
+      return {};
+    }
+    return request_until_visible(
+        "the feed of " + name_of(saved), has_feed,
+        asking({.kind = Request::Kind::kSetFeed, .slot = id.value, .serial = own_fence(), .text = feed.encode()}));
+  }
+
+  void make_indexes_and_aliases(KeyspaceId saved, std::vector<std::string>& flaws, std::string& remarks) {
+    const auto note = [&](const Result<void>& done) {
+      if (!done) flaws.push_back(done.error().message);
+    };
+    for (const IndexRecord::Index& index : saved_.indexes(saved).record.indexes) {
+      if (index.failure.empty()) {
+        note(make_index_or_predecessor(saved, index, remarks));
+        for (const std::string& alias : index.aliases) note(make_alias(saved, alias, index.definition.name));
+      } else {
+        remarks += fmt::format("; without the index {}, which had failed", sharding::quoted(index.definition.name));
+      }
+    }
+  }
+
+  Result<CatalogEdit> finish_undo() {
+    std::vector<std::string> flaws;
+    std::string remarks;
+    if (const std::string lacks = backup_task_.job.restored.census.describe_unreadable_keys(); !lacks.empty())
+      flaws.push_back("the old data lacks " + lacks);
+    for (const auto& [id, name] : names_) make_indexes_and_aliases(id, flaws, remarks);
+    return CatalogEdit([text = fmt::format("{}", fmt::join(flaws, "; ")), now_ms = backup_task_.node.clock.wall_ms()](
+                           BackupCatalog& catalog) { catalog.finish_undo(text, now_ms); });
+  }
+
+  // A failure in one of these steps is reported, but does not stop the others.
   Result<CatalogEdit> finish(std::vector<std::string> flaws = {}) {
     std::vector<std::string> names;
     std::string remarks;
@@ -204,14 +262,8 @@ class RestoreFinish : Restoration {
     for (const auto& [id, name] : names_) {
       names.push_back(name);
       remarks += changed_number_warning(id);
-      for (const IndexRecord::Index& index : saved_.indexes(id).record.indexes) {
-        if (index.failure.empty()) {
-          note(make_index_or_predecessor(id, index, remarks));
-          for (const std::string& alias : index.aliases) note(make_alias(id, alias, index.definition.name));
-        } else {
-          remarks += fmt::format("; without the index {}, which had failed", sharding::quoted(index.definition.name));
-        }
-      }
+      make_indexes_and_aliases(id, flaws, remarks);
+      note(resume_feed(id, remarks));
     }
     if (backup_task_.job.trouble.starts_with(kExceedsSizeLimit)) remarks += "; " + backup_task_.job.trouble;
     const uint64_t keys = backup_task_.job.restored.census.total_keys();

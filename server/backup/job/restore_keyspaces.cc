@@ -98,8 +98,14 @@ class RestoreKeyspaces : Restoration {
       for (const auto& [saved, live] : databases) fenced.insert(live);
       has_stand_ins = has_stand_ins || stand_in(id).has_value();
     }
-    for (const auto& [prefix, id] : missing_rules())
-      fenced.insert(live_.keyspace(keyspace_of_prefix(live_, prefix)).number);
+    const std::vector<uint64_t> targets(fenced.begin(), fenced.end());
+    std::vector<std::string> prefixes;
+    std::vector<uint64_t> prefix_databases;
+    for (const auto& [prefix, id] : missing_rules()) {
+      prefixes.push_back(prefix);
+      const uint64_t database = live_.keyspace(keyspace_of_prefix(live_, prefix)).number;
+      if (fenced.insert(database).second) prefix_databases.push_back(database);
+    }
     if (backup_task_.level < kFencedRestoresLevel) fenced.clear();
     if (BackupJob job = backup_task_.job; job.must_save_first()) {
       job.record_created_keyspaces(created);
@@ -107,10 +113,11 @@ class RestoreKeyspaces : Restoration {
           check_replicas_for_safety_backup(databases_to_save_in_full(job, {fenced.begin(), fenced.end()}, live_)));
     }
     CAIRN_TRY(const config::NamedStore first, find_store(backup_task_.settings, ""));
-    return CatalogEdit([fenced, created, has_stand_ins, first = first.name,
-                        now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
+    return CatalogEdit([fenced, created, has_stand_ins, targets, prefixes, prefix_databases, level = backup_task_.level,
+                        first = first.name, now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
       if (!catalog.job) return;
       catalog.job->record_created_keyspaces(created);
+      if (level >= kStagedRestoresLevel) catalog.job->prepare_undo(targets, prefixes, prefix_databases);
       catalog.job->fence_databases_and_begin_copy({fenced.begin(), fenced.end()});
       const std::string* flush_store = catalog.store_for_pre_flush_backup();
       if (catalog.job->must_save_first()) {

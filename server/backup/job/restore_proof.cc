@@ -23,16 +23,21 @@ void exclude_expiring_keys(Census& census, const CutPart& part, const Directory&
   }
 }
 
-Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint64_t now_ms) {
-  const BackupJob::Restored& restored = backup_task.job.restored;
+constexpr uint64_t kProofPauseMs = 1000, kProofFailuresMax = 40;
+
+Result<Cut> take_snapshot_of_fenced_keyspaces(const BackupTask& backup_task) {
   // If the replicas that answer have the right keys, the restore has written them, whatever the others have.
-  const CutScope scope{.allowed_gaps = CutScope::Gaps::kAbsentReplicas, .only = restored.fenced};
+  const CutScope scope{.allowed_gaps = CutScope::Gaps::kAbsentReplicas, .only = backup_task.job.restored.fenced};
   CAIRN_TRY(Cut cut, backup_task.on_loop<Cut>([scope](const NodeParts& node, auto done) {
     node.cuts.take_cluster_snapshot(std::move(done), scope);
   }));
   std::erase_if(cut.parts, [&](const CutPart& part) {
     return part.range.id == kSystemRange || part.range.keyspace_id == kCursorKeyspace;
   });
+  return cut;
+}
+
+Result<Census> count_and_release(const BackupTask& backup_task, const Cut& cut, uint64_t now_ms) {
   const auto count = [cut, now_ms](const NodeParts& node, auto done) {
     const auto release = [&node, id = cut.id, done](Result<Census> census) {
       node.cuts.release(id);
@@ -40,11 +45,31 @@ Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint
     };
     cut.parts.empty() ? release(Census()) : node.cuts.count_and_digest_snapshot_keys(cut, now_ms, release);
   };
-  CAIRN_TRY(const Census counted, backup_task.on_loop<Census>(count));
+  return backup_task.on_loop<Census>(count);
+}
+
+// Repeats `attempt`, which needs all ranges, for a while. The job shows `what` and the error meanwhile.
+template <class Attempt>
+auto outlast_unavailable_ranges(BackupTask& backup_task, const std::string& what, const Attempt& attempt)
+    -> decltype(attempt()) {
+  for (uint64_t failures = 1;; ++failures) {
+    auto result = attempt();
+    backup_task.news.set_stall_reason(result ? "" : what + ": " + result.error().message);
+    if (result) return result;
+    if (failures == kProofFailuresMax) return with_context(result.error(), what);
+    CAIRN_TRY_VOID(sleep_unless_cancelled(kProofPauseMs, [&] { return backup_task.go_on(); }));
+  }
+}
+
+Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint64_t now_ms) {
+  const BackupJob::Restored& restored = backup_task.job.restored;
+  CAIRN_TRY(const Cut cut, take_snapshot_of_fenced_keyspaces(backup_task));
+  CAIRN_TRY(const Census counted, count_and_release(backup_task, cut, now_ms));
   CAIRN_TRY(const Directory directory,
             backup_task.on_loop<Directory>([](const NodeParts& node, auto done) { done(node.admin.directory()); }));
   std::map<uint64_t, uint64_t> fenced;
-  for (const uint64_t database : restored.fenced) fenced[database] = database;
+  for (const uint64_t database : restored.can_be_undone ? restored.targets : restored.fenced)
+    fenced[database] = database;
   Census found = counted.select_and_renumber_databases(fenced), expected = restored.census;
   for (const CutPart& part : cut.parts) {
     exclude_expiring_keys(found, part, directory);
@@ -56,16 +81,34 @@ Result<Proof> compare_cluster_keys_to_backup(const BackupTask& backup_task, uint
 }  // namespace
 
 Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms) {
-  constexpr uint64_t kPauseMs = 1000, kFailuresMax = 40, kHealingTriesMax = 15;
-  for (uint64_t failures = 0, healing_tries = 0;;) {
-    const Result<Proof> proof = compare_cluster_keys_to_backup(backup_task, now_ms);
-    backup_task.news.set_stall_reason(proof ? "" : "the restored keys cannot be counted: " + proof.error().message);
-    if (proof && proof->difference.empty()) return {};
-    if (proof && (!proof->may_heal || ++healing_tries == kHealingTriesMax))
-      return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof->difference};
-    if (!proof && ++failures == kFailuresMax) return with_context(proof.error(), "the keys cannot be counted");
-    CAIRN_TRY_VOID(sleep_unless_cancelled(kPauseMs, [&] { return backup_task.go_on(); }));
+  constexpr uint64_t kHealingTriesMax = 15;
+  for (uint64_t healing_tries = 1;; ++healing_tries) {
+    CAIRN_TRY(const Proof proof, outlast_unavailable_ranges(backup_task, "the restored keys cannot be counted", [&] {
+                return compare_cluster_keys_to_backup(backup_task, now_ms);
+              }));
+    if (proof.difference.empty()) return {};
+    if (!proof.may_heal || healing_tries == kHealingTriesMax)
+      return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof.difference};
+    CAIRN_TRY_VOID(sleep_unless_cancelled(kProofPauseMs, [&] { return backup_task.go_on(); }));
   }
+}
+
+Result<void> store_fence_in_ranges(BackupTask& backup_task) {
+  CAIRN_TRY(const Cut cut, outlast_unavailable_ranges(backup_task, "the keyspaces cannot be closed",
+                                                      [&] { return take_snapshot_of_fenced_keyspaces(backup_task); }));
+  backup_task.node.loop.post([&node = backup_task.node, id = cut.id] { node.cuts.release(id); });
+  return {};
+}
+
+Result<uint64_t> count_keys_in_targets(BackupTask& backup_task) {
+  CAIRN_TRY(const Census counted,
+            outlast_unavailable_ranges(backup_task, "the present keys cannot be counted", [&]() -> Result<Census> {
+              CAIRN_TRY(const Cut cut, take_snapshot_of_fenced_keyspaces(backup_task));
+              return count_and_release(backup_task, cut, cut.wall_ms);
+            }));
+  std::map<uint64_t, uint64_t> targets;
+  for (const uint64_t database : backup_task.job.restored.targets) targets[database] = database;
+  return counted.select_and_renumber_databases(targets).total_keys();
 }
 
 }  // namespace cairn::server::backup

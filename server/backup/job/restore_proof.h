@@ -10,4 +10,9 @@ namespace cairn::server::backup {
 // to expiry.
 Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms);
 
+// Takes a snapshot of the fenced keyspaces, whose only purpose is that each range stores the fence index.
+Result<void> store_fence_in_ranges(BackupTask& backup_task);
+// Counts the keys that the databases of the restore have behind its fence.
+Result<uint64_t> count_keys_in_targets(BackupTask& backup_task);
+
 }  // namespace cairn::server::backup

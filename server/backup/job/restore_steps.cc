@@ -5,7 +5,6 @@
 #include "server/backup/job/restore_prefixes.h"
 #include "server/backup/job/store_outages.h"
 #include "server/backup/restore_sink.h"
-#include "server/coordination/cut/replica_coverage.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server::backup {
@@ -21,13 +20,20 @@ class RestoreWrites : Restoration {
   }
 
  private:
-  // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is. A
-  // replacement must reach every replica that may take writes alone. One that missed it would apply later writes to the
-  // old values, and those writes could vanish when it catches up.
   Consistency consistency_of_writes(KeyspaceId keyspace) const {
-    if (!consensus::is_convergent(keyspace)) return Consistency::kQuorum;
-    const bool had_keys = order_.replace && !backup_task_.job.has_created(live_.keyspace(keyspace).name);
-    return had_keys && takes_minority_writes(live_, keyspace) ? Consistency::kAll : Consistency::kDefault;
+    return consistency_of_restore(backup_task_.job, live_, keyspace);
+  }
+
+  // The rules that the restore has made stay, so the keys that it has deleted for them go back through those rules.
+  RestoreSink::Route route_in_undo(KeyspaceId selected, const transfer::Key& key) const {
+    const BackupJob& job = backup_task_.job;
+    const auto begins_key = [&](const std::string& prefix) { return key.name.starts_with(prefix); };
+    const bool has_prefix =
+        key.database == live_.keyspace(selected).number && std::ranges::any_of(job.replacement.prefixes, begins_key);
+    if (!has_prefix && std::ranges::count(job.restored.targets, key.database) == 0) return RestoreSink::Route::kSkip;
+    return consensus::is_convergent(has_prefix ? keyspace_of_key(live_, selected, key.name) : selected)
+               ? RestoreSink::Route::kConvergent
+               : RestoreSink::Route::kLeader;
   }
 
   // FLUSHDB drops the indexes too. It brings the epoch of the fence to each range, as the writes do.
@@ -71,6 +77,7 @@ class RestoreWrites : Restoration {
     client_.set_consistency(consistency_of_writes(id));
     RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
                      "restore-" + to_hex(run));
+    if (is_undo()) sink.route_keys_by([this, id](const transfer::Key& key) { return route_in_undo(id, key); });
     Census census;
     CAIRN_TRY_VOID(sink.restore_range([&]() -> Result<void> {
       CAIRN_TRY(census, reader_.read_range_into_sink(part, now_ms(), saved_, sink));
@@ -83,6 +90,11 @@ class RestoreWrites : Restoration {
 }  // namespace
 
 Result<CatalogEdit> run_restore_step(BackupTask& backup_task) {
+  if (backup_task.job.stage == BackupJob::Stage::kHide) return hide_restored_keyspaces(backup_task);
+  if (backup_task.job.is_being_undone()) {
+    if (backup_task.job.stage == BackupJob::Stage::kEmpty) return empty_keyspaces_for_undo(backup_task);
+    if (backup_task.job.stage == BackupJob::Stage::kAdmit) return next_stage(BackupJob::Stage::kCopy);
+  }
   CAIRN_TRY(const Store store, outlast_outage(backup_task, [&] { return backup_task.open_store(false); }));
   const auto find_manifest = [&, &id = backup_task.job.order.backup]() -> Result<Manifest> {
     Result<Manifest> found = Manifest::read_by_id_or_latest(store, id);
@@ -96,6 +108,7 @@ Result<CatalogEdit> run_restore_step(BackupTask& backup_task) {
     case BackupJob::Stage::kAdmit: return make_restored_keyspaces(backup_task, store, manifest);
     case BackupJob::Stage::kEmpty:
     case BackupJob::Stage::kCopy: return RestoreWrites(backup_task, store, manifest).step();
+    case BackupJob::Stage::kHide:
     case BackupJob::Stage::kProve:
     case BackupJob::Stage::kFinish: break;
   }

@@ -7,6 +7,7 @@
 #include "server/backup/job/retention_steps.h"
 #include "server/backup/reading.h"
 #include "server/cluster/backups/restore_conflicts.h"
+#include "server/commands/import.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/node/node_admin.h"
 #include "storage/tablet/pinned_rows.h"
@@ -54,13 +55,34 @@ std::vector<NodeId> holders_worth_asking(const CutPart& part, const std::vector<
   return holders;
 }
 
+// The keys of an unfinished load are neither the old data nor the new, so the backup lacks their keyspaces.
+Result<Cut> without_loading_keyspaces(Cut cut, const Directory* directory) {
+  if (directory == nullptr)
+    return Error{ErrorCode::kUnavailable, "the leader has dropped the snapshot, because its disk is full"};
+  for (const auto& [keyspace, import] : directory->imports()) {
+    if (!is_load(import_number(import)) || !directory->keyspaces().contains(keyspace)) continue;
+    std::erase_if(cut.parts, [&](const CutPart& part) {
+      return part.range.id != kSystemRange && part.range.keyspace_id == keyspace;
+    });
+    std::erase_if(cut.gaps, [&](const KeyspaceGap& gap) { return gap.keyspace == keyspace; });
+    KeyspaceGap& gap =
+        cut.gaps.emplace_back(keyspace, is_default(keyspace) ? "default" : directory->keyspace(keyspace).name);
+    for (const auto& span : directory->range_map().spans(keyspace)) gap.missing_ranges.push_back(span.range);
+  }
+  return cut;
+}
+
 Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
   backup_task.news.set_stall_reason(backup_task.job.trouble);  // What has ended the last attempt may hold up this one.
   const auto gaps = backup_task.level >= kIncompleteBackupsLevel ? CutScope::Gaps::kAny : CutScope::Gaps::kNone;
   Result<Cut> cut = backup_task.on_loop<Cut>([gaps, job = backup_task.job](const NodeParts& node, auto done) {
+    const auto taken = [&node, done = std::move(done)](Result<Cut> all) {
+      const auto directory = all ? node.cuts.directory(*all) : nullptr;
+      done(all ? without_loading_keyspaces(std::move(*all), directory.get()) : std::move(all));
+    };
     node.cuts.take_cluster_snapshot(
-        std::move(done), {.allowed_gaps = gaps,
-                          .replaced = databases_to_save_in_full(job, job.restored.fenced, node.admin.directory())});
+        taken, {.allowed_gaps = gaps,
+                .replaced = databases_to_save_in_full(job, job.restored.fenced, node.admin.directory())});
   });
   backup_task.news.set_stall_reason({});
   if (!cut) {

@@ -85,7 +85,7 @@ Result<void> await_job(const OperatorCall& call) {
 Result<void> request_job_cancellation(const OperatorCall& call) {
   CAIRN_TRY(const AdminClient node, admin_client_for_job(call));
   const OperatorCall there{call.input, node};
-  CAIRN_TRY_VOID(there.order("DELETE", job_api_path(call)));
+  CAIRN_TRY_VOID(there.order("DELETE", job_api_path(call) + (call.input.has("--skip-undo") ? "?skip_undo=true" : "")));
   return {};
 }
 
@@ -94,18 +94,23 @@ Result<void> request_job_cancellation(const OperatorCall& call) {
 void add_job_commands(CliTable& table) {
   const CliArgument job{"job", "JOB", "its id", true};
   const CliArgument node{"--node", "NODE", "for a snapshot job, the node that lists it"};
-  table.insert(table.end(),
-               {{.name = "job", .summary = "list, wait for and cancel jobs"},
-                operator_command("job list", "list the jobs of the cluster, and the snapshots of a node",
-                                 {{"--all", "", "also the node's own jobs, and those that have ended"}, kNodesOption},
-                                 [](const OperatorCall& call) {
-                                   return call.ask_nodes("GET", call.with_query("/v1/jobs", {"--all"}), jobs_view);
-                                 }),
-                operator_command("job show", "show the details of one job", {job, node}, show_job),
-                operator_command("job wait", "wait until a job has ended, or all have",
-                                 {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
-                operator_command("job cancel", "cancel a job, or show why it is too late", {job, node, kDryRunOption},
-                                 request_job_cancellation)});
+  table.insert(
+      table.end(),
+      {{.name = "job", .summary = "list, wait for and cancel jobs"},
+       operator_command("job list", "list the jobs of the cluster, and the snapshots of a node",
+                        {{"--all", "", "also the node's own jobs, and those that have ended"}, kNodesOption},
+                        [](const OperatorCall& call) {
+                          return call.ask_nodes("GET", call.with_query("/v1/jobs", {"--all"}), jobs_view);
+                        }),
+       operator_command("job show", "show the details of one job", {job, node}, show_job),
+       operator_command("job wait", "wait until a job has ended, or all have",
+                        {{"job", "JOB", "its id; default: all"}, node, kTimeoutOption}, await_job),
+       operator_command("job cancel", "cancel a job, or show why it is too late",
+                        {job,
+                         node,
+                         {"--skip-undo", "", "end a restore at once, although clients then get its partial data"},
+                         kDryRunOption},
+                        request_job_cancellation)});
 }
 
 }  // namespace cairn::server

@@ -4,7 +4,9 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/fields.h"
+#include "base/plant.h"
 #include "server/call/peers.h"
 #include "server/cluster/backups/keyspace_gap.h"
 #include "server/cluster/backups/retention.h"
@@ -86,6 +88,11 @@ void fields(Io& io, BackupCatalog& b) {
   if (b.job) io.added_later(b.job->replacement.created);
   for (auto& [name, store] : b.stores) io.added_later(store.all_ranges_ms);
   if (b.job) io.added_later(b.job->order.allows_missing_ranges);
+  if (!b.job || !io.continues(b.job->restored.can_be_undone)) return;
+  BackupJob::Restored& restored = b.job->restored;
+  io(restored.can_be_undone, restored.targets, restored.is_hidden, restored.must_empty, restored.has_written);
+  io(b.job->replacement.saved_in, b.job->replacement.prefixes, b.job->replacement.prefix_databases);
+  io(b.job->undo.order, b.job->undo.cause);
 }
 
 uint64_t BackupCatalog::Store::next_backup_due_ms() const {
@@ -144,6 +151,19 @@ void BackupCatalog::finish_job_and_start_next(Result<std::string> outcome, uint6
   job.reset();
   if (const std::optional<Queued> next = std::exchange(queued, std::nullopt))
     (void)start_job({.store = next->store, .before = next->before}, now_ms);
+}
+
+void BackupCatalog::fail_or_undo_job(Error error, uint64_t now_ms) {
+  if (job && job->restored.has_written && !CAIRN_PLANTED("failed-restore-keeps-partial-data"))
+    return job->undo_after_failure(std::move(error.message));
+  finish_job_and_start_next(std::move(error), now_ms);
+}
+
+void BackupCatalog::finish_undo(const std::string& flaws, uint64_t now_ms) {
+  if (!job) return;
+  CAIRN_ASSERT(job->is_being_undone());
+  const std::string text = job->undo.cause + ". The restore is undone" + (flaws.empty() ? "" : ", but " + flaws);
+  finish_job_and_start_next(Error{ErrorCode::kInUse, text}, now_ms);
 }
 
 Result<void> BackupCatalog::set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms) {

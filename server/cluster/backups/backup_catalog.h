@@ -82,6 +82,10 @@ struct BackupCatalog {
   // instead. `flawed_keyspaces` is as in Ended.
   void finish_job_and_start_next(Result<std::string> outcome, uint64_t now_ms,
                                  std::optional<std::vector<KeyspaceId>> flawed_keyspaces = {});
+  // Ends the running job with this error, unless it is a restore that has to be undone first.
+  void fail_or_undo_job(Error error, uint64_t now_ms);
+  // Ends a restore whose undo is complete. `flaws` says what the old data lacks, if anything.
+  void finish_undo(const std::string& flaws, uint64_t now_ms);
   // kInUse: the schedule has `before_flush`, and so has that of another store. See also BackupSchedule::check().
   Result<void> set_schedule(const std::string& store, const BackupSchedule& schedule, uint64_t now_ms);
   const std::string* store_for_pre_flush_backup() const;  // The store with `before_flush`, or null.

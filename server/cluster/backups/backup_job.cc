@@ -24,6 +24,7 @@ std::string new_backup_id(uint64_t now_ms, uint64_t serial) {
 }
 
 std::string BackupJob::description() const {
+  if (is_being_undone()) return fmt::format("the restore of backup {} is undone: {}", undo.order->backup, undo.cause);
   constexpr std::array kVerbs{"is written to", "is verified in", "is deleted from", "is restored from"};
   return fmt::format("{} {} the store {}{}", order.backup.empty() ? "the latest backup" : "backup " + order.backup,
                      kVerbs.at(static_cast<size_t>(order.kind)), order.store,
@@ -51,7 +52,10 @@ std::vector<std::string> BackupJob::blocking_reasons() const {
 }
 
 RestoreFence BackupJob::restore_write_fence() const {
-  return {fmt::format("{}{}@{}", kRestoreIdPrefix, serial, restored.epoch), restored.fenced};
+  // The undo of a replacement is a load like any other: it drops the restored indexes, and creates the saved ones.
+  const std::string_view load = is_being_undone() && !order.replace ? kUndoIdPrefix : kLoadIdPrefix;
+  return {fmt::format("{}{}{}@{}", kRestoreIdPrefix, restored.is_hidden ? load : "", serial, restored.epoch),
+          restored.fenced};
 }
 
 bool BackupJob::has_restored(RangeId range) const { return std::ranges::count(restored.ranges, range) != 0; }
@@ -61,7 +65,39 @@ void BackupJob::fence_databases_and_begin_copy(std::vector<uint64_t> fenced_data
   // respect a fence.
   if (!std::exchange(restored.admitted, true) || !restored.fenced.empty())
     restored.fenced = std::move(fenced_databases);
-  stage = Stage::kCopy;
+  stage = restored.can_be_undone ? Stage::kHide : Stage::kCopy;
+}
+
+void BackupJob::prepare_undo(std::vector<uint64_t> targets, std::vector<std::string> prefixes,
+                             std::vector<uint64_t> prefix_databases) {
+  if (restored.admitted) return;
+  restored.can_be_undone = true;
+  restored.targets = std::move(targets);
+  replacement.prefixes = std::move(prefixes);
+  replacement.prefix_databases = std::move(prefix_databases);
+}
+
+void BackupJob::begin_writing() {
+  CAIRN_ASSERT(restored.is_hidden);
+  restored.has_written = true;
+  stage = restored.must_empty ? Stage::kEmpty : Stage::kCopy;
+}
+
+void BackupJob::undo_after_failure(std::string why) {
+  CAIRN_ASSERT(restored.has_written);
+  // An undo that was only interrupted keeps the ranges that it has written.
+  restored.must_empty = restored.must_empty || !is_being_undone() || stage == Stage::kProve;
+  if (!is_being_undone()) {
+    undo = {order, why};
+    order = {
+        .kind = order.kind, .store = replacement.saved_in, .backup = replacement.saved_as, .replace = order.replace};
+  }
+  ++restored.epoch;
+  start_next_attempt(std::move(why));
+  if (!restored.must_empty) return;
+  restored.ranges.clear();
+  restored.census = {};
+  stage = Stage::kHide;
 }
 
 void BackupJob::record_created_keyspaces(const std::vector<std::string>& names) {
@@ -86,14 +122,17 @@ void BackupJob::pause_restore_for_safety_backup(const std::string& store, uint64
 void BackupJob::resume_restore_after_backup() {
   CAIRN_ASSERT(replacement.paused.has_value());
   replacement.saved_as = order.backup;
+  replacement.saved_in = order.store;
+  restored.must_empty = true;
   order = *std::exchange(replacement.paused, std::nullopt);
   order.replace = true;  // The row does not store this flag of a paused order.
   start_next_attempt({});
-  stage = Stage::kEmpty;
+  stage = restored.can_be_undone ? Stage::kHide : Stage::kEmpty;
 }
 
 void BackupJob::restart_after_keyspaces_emptied() {
   CAIRN_ASSERT(!replacement.saved_as.empty());
+  restored.must_empty = false;
   ++restored.epoch;  // A new epoch rejects delayed flushes, which would delete restored keys.
   start_next_attempt({});
 }
@@ -104,8 +143,8 @@ void BackupJob::record_restored_range(RangeId range, const Census& census) {
   restored.census.merge_from(census);
 }
 
-void BackupJob::unfence_and_enter_finish_stage() {
-  restored.fenced.clear();
+void BackupJob::enter_finish_stage() {
+  if (!restored.can_be_undone) restored.fenced.clear();
   stage = Stage::kFinish;
 }
 
@@ -123,7 +162,8 @@ void BackupJob::start_next_attempt(std::string why) {
            .attempt = attempt + 1,
            .trouble = std::move(why),
            .restored = restored,
-           .replacement = replacement};
+           .replacement = replacement,
+           .undo = undo};
 }
 
 void BackupJob::record_progress(size_t share, uint64_t moved_bytes, uint64_t total_bytes) {

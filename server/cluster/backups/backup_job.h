@@ -5,11 +5,14 @@
 // Invariant: `attempt` and `restored.epoch` never fall, and a new attempt keeps all of `restored`.
 // Invariant: a restored range counts once in `restored.census`, however often it is copied.
 // Invariant: a restore empties its keyspaces only after a backup that was taken behind its fence is complete.
+// Invariant: a restore that can be undone writes only while clients get LOADING, and they get it until the job ends.
 //
 // A restore that replaces goes through the stages three times, and keeps its fence from the first kAdmit on:
 // 1. kOpen, kMeasure and kAdmit check the restore, and raise the fence.
 // 2. With another `order`, kOpen to kFinish make a backup.
-// 3. kEmpty follows, and then all stages of the restore.
+// 3. kHide and kEmpty follow, and then all stages of the restore.
+// If a restore fails or is cancelled after it has begun to write, it is undone: step 3 runs again, with the backup of
+// step 2 as its `order`. A restore that replaces nothing is undone when kEmpty has ended.
 #pragma once
 
 #include <cstdint>
@@ -55,6 +58,9 @@ struct BackupJob {
     // only if the restored databases were closed to other writers.
     kProve,
     kEmpty,  // The leader empties the keyspaces that a restore replaces.
+    // The leader closes the keyspaces to readers too, and makes sure that every range knows that. This stage comes
+    // before kEmpty and kCopy if the restore can be undone.
+    kHide,
   };
   // One range that the job has to copy.
   struct Part {
@@ -80,6 +86,12 @@ struct BackupJob {
     uint64_t epoch = 0;
     std::vector<RangeId> ranges = {};  // These ranges of the backup have been written.
     Census census = {};  // The count and the digest of the keys restored so far, for each database of the cluster.
+    // The following fields exist from the format level kStagedRestoresLevel on.
+    bool can_be_undone = false;          // The restore was admitted at that level.
+    std::vector<uint64_t> targets = {};  // The databases that get the keys of the backup.
+    bool is_hidden = false;              // Clients get LOADING in the fenced databases.
+    bool must_empty = false;             // kEmpty comes before kCopy.
+    bool has_written = false;            // Keys may have changed, so a failure has to be undone.
   };
   // The progress of the safety backup that a restore takes before it replaces existing keys.
   struct Replacement {
@@ -89,6 +101,15 @@ struct BackupJob {
     std::string absent = {};                 // Cut::describe_absent_replicas() of the replaced keyspaces.
     // The names of the keyspaces that this restore has created. No absent replica has earlier writes to them.
     std::vector<std::string> created = {};
+    // The following fields exist from kStagedRestoresLevel on.
+    std::string saved_in = {};  // The store that has the backup.
+    // The restore makes rules for these prefixes, and deletes the keys that have one from these other databases.
+    std::vector<std::string> prefixes = {};
+    std::vector<uint64_t> prefix_databases = {};
+  };
+  struct Undo {
+    std::optional<BackupOrder> order = {};  // The order of the restore, from the moment at which it has failed.
+    std::string cause = {};                 // Why it has failed.
   };
   static constexpr uint64_t kAttemptsMax = 5, kRestoreAttemptsMax = 50;
 
@@ -104,16 +125,24 @@ struct BackupJob {
   std::string trouble = {};       // The reason why a node last failed to copy its ranges.
   Restored restored = {};
   Replacement replacement = {};
+  Undo undo = {};
   std::string waits_for = {};  // As Share::waits_for, in a stage that the leader does alone.
 
   std::string id() const { return "backup-" + std::to_string(serial); }
-  const BackupOrder& ordered() const { return replacement.paused ? *replacement.paused : order; }
+  const BackupOrder& ordered() const {
+    if (undo.order) return *undo.order;
+    return replacement.paused ? *replacement.paused : order;
+  }
+  bool is_being_undone() const { return undo.order.has_value(); }
   std::string description() const;
   bool is_shared() const { return stage == Stage::kMeasure || stage == Stage::kCopy; }
   // Returns the bytes that are moved so far, and the total.
   std::pair<uint64_t, uint64_t> moved_and_total_bytes() const;
   std::vector<std::string> blocking_reasons() const;  // What its workers have said that they wait for.
-  bool can_be_cancelled() const { return stage != Stage::kFinish || order.kind == BackupOrder::Kind::kRestore; }
+  bool can_be_cancelled() const {
+    return stage != Stage::kFinish || is_being_undone() ||
+           (order.kind == BackupOrder::Kind::kRestore && !restored.can_be_undone);
+  }
   // Returns the databases that only this restore may write to. There may be none.
   RestoreFence restore_write_fence() const;
   bool has_restored(RangeId range) const;
@@ -128,7 +157,14 @@ struct BackupJob {
   void resume_restore_after_backup();
   void restart_after_keyspaces_emptied();
   void record_restored_range(RangeId range, const Census& census);  // A range counts once, however often it is noted.
-  void unfence_and_enter_finish_stage();
+  void enter_finish_stage();  // A restore that cannot be undone lifts its fence here.
+  // Makes the restore one that can be undone, unless it was admitted before.
+  void prepare_undo(std::vector<uint64_t> targets, std::vector<std::string> prefixes,
+                    std::vector<uint64_t> prefix_databases);
+  void hide_databases() { restored.is_hidden = true; }
+  void begin_writing();  // Ends kHide. Requires: every range knows that the databases are hidden.
+  // Begins to put the old data back. If that has begun already, it is tried again.
+  void undo_after_failure(std::string why);
   void start_measuring_parts(uint64_t of_cut, std::vector<Part> all);
   // Records the progress of one node's part of the job, or of the leader in a stage that it does alone.
   void record_progress(size_t share, uint64_t moved_bytes, uint64_t total_bytes);

@@ -33,6 +33,24 @@ KeyspaceId keyspace_of_prefix(const Directory& live, std::string_view prefix) {
   return owner;
 }
 
+std::optional<KeyspaceId> keyspace_of_database(const Directory& live, uint64_t database) {
+  if (database < (live.whole() ? kDatabases : 1U)) return KeyspaceId{};
+  for (const auto& [id, record] : live.keyspaces()) {
+    if (record.number == database) return id;
+  }
+  return std::nullopt;
+}
+
+KeyspaceId keyspace_of_key(const Directory& live, KeyspaceId selected, std::string_view key) {
+  for (const auto& [id, record] : live.keyspaces()) {
+    const auto takes_key = [&](const PrefixRule& rule) {
+      return rule.active() && rule.from == selected && key.starts_with(rule.prefix);
+    };
+    if (std::ranges::any_of(record.rules, takes_key)) return keyspace_of_key(live, id, key);
+  }
+  return selected;
+}
+
 std::vector<LaterRule> prefix_rules_added_since_backup(const Directory& saved, KeyspaceId id, const Directory& live,
                                                        KeyspaceId target) {
   std::vector<LaterRule> later;

@@ -21,6 +21,11 @@ std::optional<KeyspaceId> auto_created_replacement_of(const Directory& saved, Ke
 // Returns the keyspace that gets the keys with this prefix by the active rules.
 KeyspaceId keyspace_of_prefix(const Directory& live, std::string_view prefix);
 
+// Returns the keyspace that a client gets with SELECT, if it exists.
+std::optional<KeyspaceId> keyspace_of_database(const Directory& live, uint64_t database);
+// Returns the keyspace to which the active rules send a key of a client that has selected `selected`.
+KeyspaceId keyspace_of_key(const Directory& live, KeyspaceId selected, std::string_view key);
+
 // A rule of the cluster that the backup lacks.
 struct LaterRule {
   std::string prefix;

@@ -73,11 +73,13 @@ std::string append_to_ended_feeds(const Feed& before, uint32_t level) {
   return bytes;
 }
 
-std::string check_feed_allowed(const Directory& directory, KeyspaceId source, const Feed& feed) {
+// If a restore asks for the feed, `restore` is the number of its fence. Otherwise it is 0.
+std::string check_feed_allowed(const Directory& directory, KeyspaceId source, const Feed& feed, uint64_t restore) {
   if (const auto mistake = check_feed_settings(feed)) return mistake->text;
   if (consensus::is_convergent(source)) return "a feed needs one leader: the consensus quorum and sites have no events";
   if (has_retention(source)) return "a keyspace with a retention has no feed, because its samples go without an event";
-  if (directory.import_of(source) != 0) return "a keyspace that follows an import or a restore cannot get a feed";
+  if (const uint64_t fence = directory.import_of(source); fence != 0 && fence != restore)
+    return "a keyspace that follows an import or a restore cannot get a feed";
   if (const std::string other = name_of_keyspace_feeding_into(directory, source); !other.empty())
     return fmt::format("this keyspace has the stream of the feed of {}, so it cannot have a feed", other);
   const std::string place = fmt::format("the stream {} would lie in keyspace {}", sharding::quoted(feed.stream),
@@ -128,7 +130,8 @@ Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerF
   const auto keyspace = keyspace_of_stream(directory, feed.stream);
   if (!keyspace) return refuse("a rule for the prefix of the stream is not active yet");
   feed.keyspace = *keyspace;
-  if (std::string why = check_feed_allowed(directory, id, feed); !why.empty()) return refuse(std::move(why));
+  if (std::string why = check_feed_allowed(directory, id, feed, request.serial); !why.empty())
+    return refuse(std::move(why));
   const bool goes_on = before.is_on() && before.stream == feed.stream;
   feed.version = next_feed_version(facts);
   feed.id = goes_on ? before.id : feed.version;

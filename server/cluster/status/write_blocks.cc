@@ -34,10 +34,25 @@ class WriteBlockFinder {
   // The cluster cannot tell a running import from one that was interrupted, so the hint covers both.
   void add_imports_and_restore() {
     if (CAIRN_PLANTED("status-hides-imports")) return;
-    std::vector<KeyspaceId> imported, restored;
+    std::vector<KeyspaceId> imported, loaded, undone, restored;
     for (const auto& [id, import] : directory_.imports()) {
-      if (directory_.keyspaces().contains(id))
-        (import.starts_with(kRestoreIdPrefix) ? restored : imported).push_back(id);
+      if (!directory_.keyspaces().contains(id)) continue;
+      (import.starts_with(kRestoreIdPrefix) ? restored
+       : import.starts_with(kUndoIdPrefix)  ? undone
+       : import.starts_with(kLoadIdPrefix)  ? loaded
+                                            : imported)
+          .push_back(id);
+    }
+    if (!loaded.empty()) {
+      add(Reason::kImport, loaded, "import_blocks_writes",
+          fmt::format("an import is loading {}, so reads and writes get LOADING", names_of(loaded)),
+          "Run `cairnd import` again if it was interrupted. `cairnd import --abort --to HOST:PORT`, with a client "
+          "address of this cluster, puts the old data back.");
+    }
+    if (!undone.empty()) {
+      add(Reason::kImport, undone, "import_blocks_writes",
+          fmt::format("an import is being undone, so reads and writes in {} get LOADING", names_of(undone)),
+          "This ends automatically. If it lasts, the log of the system range's leader says why.");
     }
     if (!imported.empty()) {
       add(Reason::kImport, imported, "import_blocks_writes",
@@ -48,11 +63,21 @@ class WriteBlockFinder {
     if (restored.empty()) return;
     const BackupCatalog catalog = BackupCatalog::of(directory_);
     const std::string job = catalog.job ? catalog.job->id() : "";
+    if (catalog.job && catalog.job->restored.is_hidden) {
+      const bool is_undone = catalog.job->is_being_undone();
+      return add(Reason::kRestore, restored, "restore_blocks_writes",
+                 fmt::format("the restore {} is {}, so reads and writes in {} get LOADING", job,
+                             is_undone ? "being undone" : "running", names_of(restored)),
+                 is_undone
+                     ? fmt::format(
+                           "They resume when the old data is back. `cairnd job show {}` says what that waits for.", job)
+                     : fmt::format("They resume when it ends. `cairnd job cancel {}` puts the old data back.", job));
+    }
     add(Reason::kRestore, restored, "restore_blocks_writes",
         fmt::format("the restore {} is running, so writes to {} get READONLY", job, names_of(restored)),
-        fmt::format("Writes resume when it ends. `cairnd job cancel {}` ends it now, but may leave the data partly "
-                    "restored.",
-                    job));
+        fmt::format(
+            "Writes resume when it ends. `cairnd job cancel {}` ends it now{}.", job,
+            catalog.job && catalog.job->restored.can_be_undone ? "" : ", but may leave the data partly restored"));
   }
 
   void add_size_limit(const FullKeyspace& full) {

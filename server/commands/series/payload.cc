@@ -43,7 +43,8 @@ void dump_options_and_labels(const Options& options, Settings settings, std::str
   put_bytes(out, bytes);
 }
 
-std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out) {
+namespace {
+std::optional<uint64_t> dump_stored_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out) {
   Call& call = series.call();
   Samples block;
   std::string bytes;
@@ -56,22 +57,34 @@ std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t byt
     put_bytes(out, bytes);
     block.clear();
   };
-  series.scan_samples(std::max(from_ms, series.visible_from_ms()), kTimeMax, End::kLow,
-                      [&](std::span<const Sample> piece) {
-                        for (const Sample& sample : piece) {
-                          if (block.empty() && samples > 0 && out.size() >= bytes_max) {
-                            next_ms = sample.ms;
-                            return false;
-                          }
-                          block.push_back(sample);
-                          ++samples;
-                          if (block.size() == kDumpedBlockSamples) end_block();
-                        }
-                        if (samples > kDumpedSamplesMax) call.refuse(kTooManyDumped);
-                        return call.ok();
-                      });
+  series.scan_samples(from_ms, kTimeMax, End::kLow, [&](std::span<const Sample> piece) {
+    for (const Sample& sample : piece) {
+      if (block.empty() && samples > 0 && out.size() >= bytes_max) {
+        next_ms = sample.ms;
+        return false;
+      }
+      block.push_back(sample);
+      ++samples;
+      if (block.size() == kDumpedBlockSamples) end_block();
+    }
+    if (samples > kDumpedSamplesMax) call.refuse(kTooManyDumped);
+    return call.ok();
+  });
   if (call.ok()) end_block();
   return next_ms;
+}
+}  // namespace
+
+std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out) {
+  return dump_stored_blocks(series, std::max(from_ms, series.visible_from_ms()), bytes_max, out);
+}
+
+std::optional<uint64_t> dump_blocks_for_rules(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out) {
+  uint64_t needed_ms = series.retained_from_ms();
+  for (const Rule& rule : series.settings().rules)
+    needed_ms = std::min(needed_ms, rule.seen_from_ms(series.retained_from_ms()));
+  const uint64_t kept_ms = keyspace_retention_start_ms(series.call().ctx.rows);
+  return dump_stored_blocks(series, std::max({from_ms, needed_ms, kept_ms}), bytes_max, out);
 }
 
 void encode_dumped_series(const Dumped& dumped, std::string& out) {

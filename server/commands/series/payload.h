@@ -16,6 +16,8 @@ void dump_series(Call& call, std::string_view key, std::string& out);
 class Series;
 void dump_options_and_labels(const Options& options, Settings settings, std::string& out);
 std::optional<uint64_t> dump_blocks(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out);
+// As dump_blocks(), but also with the samples that RETENTION hides and a rule still needs for a bucket.
+std::optional<uint64_t> dump_blocks_for_rules(Series& series, uint64_t from_ms, size_t bytes_max, std::string& out);
 
 struct Dumped {
   Options options;

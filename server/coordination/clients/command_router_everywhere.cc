@@ -51,6 +51,18 @@ KeyspaceWalk::Slots advertised_slots(const Directory& directory, NodeId node) {
   return slots;
 }
 
+bool is_loading(const SessionHub& hub, KeyspaceId keyspace) {
+  const auto followed = hub.keyspaces.imports.find(keyspace);
+  return followed != hub.keyspaces.imports.end() && !read_fence_error(import_number(followed->second)).empty();
+}
+
+// The flush that undoes a load of an empty keyspace leaves the indexes that were there before. No client writes
+// meanwhile, so they are empty afterwards.
+bool flush_keeps_indexes(const SessionHub& hub, KeyspaceId keyspace) {
+  const auto followed = hub.keyspaces.imports.find(keyspace);
+  return followed != hub.keyspaces.imports.end() && followed->second.contains(kUndoIdPrefix);
+}
+
 bool has_feed_among(const std::vector<KeyspaceId>& keyspaces, const SessionHub& hub) {
   return std::ranges::find_first_of(keyspaces, hub.keyspaces.with_feed) != keyspaces.end();
 }
@@ -106,7 +118,9 @@ bool CommandRouter::scan_at_once(Argv argv, KeyPlace place, uint64_t session, Re
   place.slot = static_cast<uint16_t>(std::min(cursor, kScanCursorEnd - 1) >> 32);
   Replica* replica = ranges_.at(place);
   const CommandCall call{&kScanAtOnceCommand, argv, place, static_cast<uint8_t>(reply.proto()), target_of({session})};
-  if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call)) return false;
+  if (replica == nullptr || !replica->leads() || replica->convergent() || covers_only_own_slots(call) ||
+      is_load(replica->retention().import))
+    return false;
   return replica->read_at_once(call, reply);
 }
 
@@ -121,10 +135,20 @@ bool CommandRouter::covers_only_own_slots(const CommandCall& call) const {
 // Each page is requested in its own iteration of the event loop. Pages need no ordering with other commands, because
 // the connection sends nothing more until it has the reply.
 void CommandRouter::run_key_scan(const CommandCall& call, ReplyDone done) {
-  const auto ask = [this, client = call.target](const CommandCall& page, ReplyDone next) {
-    loop_.run_later([this, client, command = OwnedCommand(page), next = std::move(next)] {
+  // A restore, and the check of a prefix rule that it makes, look for keys while clients get LOADING.
+  const Session* session = call.target.kind == ReplyTarget::Kind::kSession ? hub_.find(call.target.id) : nullptr;
+  const bool is_own = call.target.kind == ReplyTarget::Kind::kCallback ||
+                      (session != nullptr && session->client().of_node && session->client().import != 0);
+  const bool passes_load = is_own && is_loading(hub_, call.place.keyspace);
+  const auto ask = [this, client = call.target, passes_load](const CommandCall& page, ReplyDone next) {
+    loop_.run_later([this, client, passes_load, command = OwnedCommand(page), next = std::move(next)] {
       std::vector<std::string_view> argv;
-      range_router_.ask(command.call(argv), [this, client, next](std::string_view reply) {
+      CommandCall sent = command.call(argv);
+      if (passes_load) {
+        sent.spec = &page_command_for_load(*sent.spec);
+        if (sent.spec != command.spec()) argv.front() = sent.spec->name;
+      }
+      range_router_.ask(sent, [this, client, next](std::string_view reply) {
         if (range_router_.awaited(client)) next(reply);
       });
     });
@@ -147,6 +171,10 @@ void CommandRouter::run_internal_key_scan(KeyPlace place, Argv argv, ReplyDone d
 }
 
 void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant deadline) {
+  // A restore drops the indexes and creates them again, so a search would otherwise be told that its index is unknown.
+  if ((call.spec->flags & (kOfIndexes | kWrite)) == kOfIndexes && is_loading(hub_, call.place.keyspace))
+    return loop_.run_later(
+        [this, target = call.target] { range_router_.deliver(target, error_reply(kKeyspaceLoading)); });
   if (is_series_search(*call.spec)) return series_.execute_multi_series_command(call);
   if ((call.spec->flags & kOfIndexes) != 0) return indexes_.execute(call);
   if (call.spec->place == CommandPlace::kWalk)
@@ -288,7 +316,8 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
     return import_fence_error(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
   };
   // A flush drops the indexes first. Otherwise a global index would lose the entries of keys written during the flush.
-  if (!counts && call.place.database == 0 && indexes_.has_user_defined_indexes(keyspace)) {
+  const bool drops_indexes = !counts && call.place.database == 0 && !flush_keeps_indexes(hub_, keyspace);
+  if (drops_indexes && indexes_.has_user_defined_indexes(keyspace)) {
     if (const std::string_view error = refusal(); !error.empty())
       return loop_.run_later([this, target = call.target, reply = error_of_parts(error_reply(error), flushed)] {
         range_router_.deliver(target, reply);
@@ -316,7 +345,7 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
   };
   all.done = [=, this](const std::vector<std::string>& replies, std::string_view error) {
     const bool some = (flushed || (!counts && !replies.empty())) && !CAIRN_PLANTED("partial-flush-says-not-applied");
-    if (!counts && call.place.database == 0 && indexes_.has_user_defined_indexes(keyspace) && refusal().empty())
+    if (drops_indexes && indexes_.has_user_defined_indexes(keyspace) && refusal().empty())
       // Drop the indexes that were created during the flush.
       indexes_.drop_user_defined_indexes(keyspace, [](std::string_view /*error*/) {});
     if (!keyspaces.empty() && (error.empty() || error == kKeyspaceDeleted))

@@ -7,6 +7,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
+#include "server/commands/import.h"
 #include "server/commands/rows/level_message.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/export_gaps.h"
@@ -46,6 +47,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       self->cut_ = std::move(*cut);
       if (self->dialect_.cairn_types && self->all_.node_.level() < kCairnExportsLevel)
         return self->fail(needs_level("an export for cairn", kCairnExportsLevel));
+      if (self->directory_ && has_load(self->directory_->imports())) return self->fail(std::string(kKeyspaceLoading));
       self->directory_ ? self->advance() : self->fail("ERR this node has dropped the moment, because its disk is full");
     };
     all_.cuts_.take_cluster_snapshot(taken, {.allowed_gaps = CutScope::Gaps::kAny});

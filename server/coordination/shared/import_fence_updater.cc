@@ -1,6 +1,7 @@
 #include "server/coordination/shared/import_fence_updater.h"
 
 #include "server/cluster/state/node_state.h"
+#include "server/commands/fence.h"
 #include "server/commands/import.h"
 #include "server/coordination/shared/leased_import.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -19,12 +20,12 @@ uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
   const uint64_t import = node_.directory.import_of(replica.keyspace());
   if (const auto rumor = rumored_.find(replica.keyspace());
       rumor != rumored_.end() && !has_applied_system_index(rumor->second))
-    return kUnconfirmedImport;
+    return fence_of_lagging_node(import, node_.level());
   const auto confirmed = confirmed_.find(replica.range());
   const bool is_confirmed = confirmed != confirmed_.end() && confirmed->second == replica.core().term();
   // An eventually consistent replica needs no confirmation, because the coordinator of each write checks
   // leased_import().
-  return import == 0 || is_confirmed || replica.convergent() ? import : kUnconfirmedImport;
+  return import == 0 || is_confirmed || replica.convergent() ? import : as_unconfirmed(import);
 }
 
 bool ImportFenceUpdater::has_applied_system_index(LogIndex system_index) const {
@@ -76,7 +77,7 @@ void ImportFenceUpdater::confirm_import_for_leaders() {
   if (asking_) return;
   std::map<RangeId, Term> leaders;
   for (const auto& [range, replica] : ranges_.all()) {
-    if (replica->retention().import == kUnconfirmedImport && replica->core().role() == consensus::Role::kLeader)
+    if (is_unconfirmed(replica->retention().import) && replica->core().role() == consensus::Role::kLeader)
       leaders[range] = replica->core().term();
   }
   if (leaders.empty()) return;

@@ -32,9 +32,9 @@ class ImportFenceUpdater final : DataPlanePart, public KnownFences {
   // Brings this node's cluster metadata up to date, for local leaders that do not know yet which import is active.
   void confirm_import_for_leaders();
   // The replica's log shows that an import had locked its keyspace as of this index of the system range. If this node
-  // lags behind that index, its replicas of the keyspace refuse writes until update_fences_once_caught_up() finds that
+  // lags behind that index, its replicas of the keyspace refuse clients until update_fences_once_caught_up() finds that
   // it has caught up.
-  void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index);
+  void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) override;
   void update_fences_once_caught_up();
   void on_settings_reloaded();
   void forget(RangeId range) { confirmed_.erase(range); }

@@ -9,12 +9,13 @@
 namespace cairn::server {
 
 // Returns the number of the keyspace's active import, or 0. A node that cannot be sure that its cluster metadata is
-// current may have missed the end of the import, so it gets kUnconfirmedImport.
+// current may have missed the end of the import, so it gets an unconfirmed number.
 inline uint64_t leased_import(KeyspaceId keyspace, SessionHub& hub) {
   const auto followed = hub.keyspaces.imports.find(keyspace);
   if (followed == hub.keyspaces.imports.end()) return 0;
   const bool is_current = hub.shared->check_freshness_and_renew_lease() == ClusterWideValues::Currency::kCurrent;
-  return is_current ? import_number(followed->second) : kUnconfirmedImport;
+  const uint64_t import = import_number(followed->second);
+  return is_current ? import : as_unconfirmed(import);
 }
 
 }  // namespace cairn::server

@@ -35,6 +35,8 @@ class KnownFences {
   virtual LogIndex known_system_index() = 0;
   // Reports the fence index of a replica, so that this node catches up with it.
   virtual void note_fence_index(LogIndex system_index) = 0;
+  // Closes the replica to scans and counts, which ask no quorum, until this node has caught up with that index.
+  virtual void block_writes_if_metadata_lags(Replica& replica, LogIndex system_index) = 0;
   // Whether this node has caught up with the system range in the last second. If not, it starts to do so.
   virtual bool check_metadata_is_current() = 0;
 };

@@ -5,7 +5,9 @@
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/data_plane_metrics.h"
+#include "server/commands/fence.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/level.h"
 #include "server/ranges/convergent/quorum_coordinator.h"
 #include "server/ranges/convergent/values/key_commands.h"
 #include "server/ranges/convergent/values/versioned_row.h"
@@ -15,7 +17,10 @@ namespace cairn::server {
 // The fence under which commands run here. The local replica may know of a restore that the node's metadata lacks.
 uint64_t QuorumCoordinator::fence_of(const ConvergentRange& range) {
   const uint64_t import = host_.fences().active_import_id(range.keyspace);
-  return import == 0 && range.copy->fence_index() > host_.fences().known_system_index() ? kUnconfirmedImport : import;
+  if (is_load(import) || range.copy->fence_index() <= host_.fences().known_system_index()) return import;
+  if (import == 0) return fence_of_lagging_node(import, exchange_.cluster_level());
+  // The restore that this node knows may have begun to load since.
+  return exchange_.cluster_level() < kStagedRestoresLevel ? import : kUnconfirmedLoad;
 }
 
 void QuorumCoordinator::note_fence_of_replica(Call& call, LogIndex fence_index) {

@@ -4,6 +4,7 @@
 #include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
+#include "server/commands/rows/level_message.h"
 #include "server/resp/messages.h"
 #include "server/session/connection_commands.h"
 
@@ -64,13 +65,15 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
           reply.starts_with('-') ? done(reply) : assign_database_to_import(sink, id, database, done);
         });
   }
-  if (is_ordered(keyspace) || consensus::is_convergent(keyspace))
+  // The import of an RDB file sends ordinary commands, and keeps no position in a slot.
+  const bool replays = !name_in_import_id(id).starts_with(kFileImportPrefix);
+  if ((replays && is_ordered(keyspace)) || consensus::is_convergent(keyspace))
     return done("-ERR an ordered or convergent keyspace cannot follow an import\r\n");
-  if (std::ranges::count(hub.keyspaces.with_feed, keyspace) != 0)
+  if (replays && std::ranges::count(hub.keyspaces.with_feed, keyspace) != 0)
     return done("-ERR a keyspace with a feed cannot follow an import\r\n");
   if (const auto& moving = hub.keyspaces.moving; moving && (moving->source == keyspace || moving->target == keyspace))
     return done("-ERR a keyspace cannot follow an import while a job moves its keys\r\n");
-  if (std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
+  if (replays && std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
     return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
   if (const auto followed = hub.keyspaces.imports.find(keyspace);
       followed != hub.keyspaces.imports.end() && followed->second.starts_with(kRestoreIdPrefix))
@@ -83,12 +86,33 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
 
 // With an empty `new_id` the import ends.
 void rename_or_end_import(SessionHub& hub, const std::string& id, const std::string& new_id, ReplyDone done) {
-  const auto edit = [=](Imports& imports) {
-    for (auto& [keyspace, followed] : imports) followed = followed == id ? new_id : followed;
-    std::erase_if(imports, [](const auto& one) { return one.second.empty(); });
-    return "";
+  const auto change = [=](std::string_view row) -> Result<std::string> {
+    return rename_import_in_row(row, id, new_id);
   };
-  edit_cluster_import_table(hub, edit, std::move(done));
+  hub.shared->change(ClusterWideValues::Name::kImports, change, std::move(done));
+}
+
+// A node that misses the new fence could otherwise become a leader, and serve the keys that the import writes next.
+ReplyDone storing_fence_first(SessionHub& hub, const std::string& id, ReplyDone done) {
+  return [&hub, id, done = std::move(done)](std::string_view reply) {
+    reply.starts_with('-') ? done(reply) : hub.shared->store_fence(id, done);
+  };
+}
+
+void change_import(CommandSink& sink, const std::vector<std::string>& words, ReplyDone done) {
+  SessionHub& hub = sink.hub();
+  const std::string &action = words[1], &id = words[2];
+  if (equals_ignoring_case(action, "END")) return rename_or_end_import(hub, id, "", std::move(done));
+  if (equals_ignoring_case(action, "ABORT"))
+    return rename_or_end_import(hub, id, import_id_after_abort(id), std::move(done));
+  if (equals_ignoring_case(action, "FOLLOW")) {
+    if (id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix))
+      done = storing_fence_first(hub, id, std::move(done));
+    return assign_database_to_import(sink, id, words[3], done);
+  }
+  if (words[3].starts_with(kLoadIdPrefix) && !id.starts_with(kLoadIdPrefix))
+    done = storing_fence_first(hub, words[3], std::move(done));
+  rename_or_end_import(hub, id, words[3], std::move(done));
 }
 }  // namespace
 
@@ -107,16 +131,23 @@ void answer_import(const ConnectionCall& call) {
       });
     });
   }
-  const bool follows = is("FOLLOW", 4);
-  if (!follows && !is("RENAME", 4) && !is("END", 3)) return call.reply.error(kSyntaxError);
+  if (!is("FOLLOW", 4) && !is("RENAME", 4) && !is("END", 3) && !is("ABORT", 3) && !is("AS", 3))
+    return call.reply.error(kSyntaxError);
   const auto is_odd = [](std::string_view word) { return word.empty() || word.size() > kImportIdBytesMax; };
   if (std::ranges::any_of(argv.subspan(2), is_odd)) return call.reply.error("ERR an import's id has 1 to 128 bytes");
   if (std::ranges::any_of(argv.subspan(2), [](std::string_view id) { return id.starts_with(kRestoreIdPrefix); }))
     return call.reply.error("ERR that is the id of a restore, which `cairnd job cancel` ends");
-  call.answer_later([&sink = call.sink, follows, id = std::string(argv[2]),
-                     more = std::string(argv.size() > 3 ? argv[3] : "")](ReplyDone done) {
-    follows ? assign_database_to_import(sink, id, more, done)
-            : rename_or_end_import(sink.hub(), id, more, std::move(done));
+  if (is("AS", 3)) {
+    call.client.import = import_number(argv[2]);
+    return call.reply.ok();
+  }
+  const auto is_new_kind = [](std::string_view id) {
+    return id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix);
+  };
+  if (call.sink.level() < kStagedRestoresLevel && (is("ABORT", 3) || std::ranges::any_of(argv.subspan(2), is_new_kind)))
+    return call.reply.error(needs_level("an import that can be undone", kStagedRestoresLevel));
+  call.answer_later([&sink = call.sink, words = std::vector<std::string>(argv.begin(), argv.end())](ReplyDone done) {
+    change_import(sink, words, std::move(done));
   });
 }
 

@@ -287,6 +287,7 @@ class LiveImport {
     for (ShardFeed& feed : feeds) feed.take_version(version_);
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.apply_copy());
+    CAIRN_TRY_VOID(following.end_load());
     last_offsets_.clear();
     for (Instant next_look = 0;;) {
       bool busy = false;

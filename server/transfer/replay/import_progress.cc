@@ -1,11 +1,13 @@
 #include "server/transfer/replay/import_progress.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <random>
 #include <set>
 
+#include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "sharding/slot.h"
 
@@ -29,27 +31,53 @@ Result<std::map<uint64_t, ImportProgress::Database>> ImportProgress::fetch_datab
   return all;
 }
 
-Result<size_t> ImportProgress::end_all_imports(Target& target) {
+// No import has this id. A cluster of an earlier level answers with ERR, because it does not know ABORT.
+Result<bool> ImportProgress::can_load(Target& target) {
+  CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"CAIRN.IMPORT", "ABORT", "none"}));
+  if (reply.starts_with("-ERR")) return false;
+  CAIRN_TRY_VOID(flatten_reply(reply));
+  return true;
+}
+
+Result<ImportProgress::Aborted> ImportProgress::abort_all_imports(Target& target) {
   CAIRN_TRY(const auto all, fetch_database_imports(target));
   std::set<std::string> ids;
+  Aborted aborted;
   for (const auto& [number, database] : all) {
-    if (!database.import.empty() && ids.insert(database.import).second)
-      CAIRN_TRY_VOID(ImportProgress(target, "").call_and_require_success(0, {"CAIRN.IMPORT", "END", database.import}));
+    const std::string& id = database.import;
+    if (id.empty() || !ids.insert(id).second) continue;
+    const bool undoes = id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix);
+    CAIRN_TRY_VOID(
+        ImportProgress(target, "").call_and_require_success(0, {"CAIRN.IMPORT", undoes ? "ABORT" : "END", id}));
+    CAIRN_TRY_VOID(await_end_of_import(target, name_in_import_id(id)));
+    ++(undoes ? aborted.undone : aborted.kept);
   }
-  return ids.size();
+  return aborted;
+}
+
+Result<void> ImportProgress::await_end_of_import(Target& target, std::string_view name) {
+  constexpr useconds_t kLookUs = 100'000;
+  for (;; ::usleep(kLookUs)) {
+    CAIRN_TRY(const auto all, fetch_database_imports(target));
+    const auto follows = [name](const auto& one) { return name_in_import_id(one.second.import) == name; };
+    if (std::ranges::none_of(all, follows)) return {};
+  }
 }
 
 Result<ImportProgress> ImportProgress::resume_or_prepare_import(Target& target, const std::string& name) {
   ImportProgress own(target, name);
-  own.id_ = make_import_run_id(name) + "@1";
+  CAIRN_TRY(own.can_load_, can_load(target));
+  own.id_ = fmt::format("{}{}@1", own.can_load_ ? kLoadIdPrefix : "", make_import_run_id(name));
   CAIRN_TRY(own.databases_, fetch_database_imports(target));
   for (const auto& [number, database] : own.databases_) {
-    if (!database.import.starts_with(name + "-") || !database.import.contains('@')) continue;
+    const std::string_view other = name_in_import_id(database.import);
+    if (!other.starts_with(name + "-") || !other.contains('@') || database.import.starts_with(kUndoIdPrefix)) continue;
     own.id_ = database.import;
     own.resumes_ = true;
   }
-  own.run_ = own.id_.substr(0, own.id_.rfind('@'));
-  own.passed_ = parse_decimal_at_offset(own.id_, own.run_.size() + 1);
+  const std::string run_and_position(name_in_import_id(own.id_));
+  own.run_ = run_and_position.substr(0, run_and_position.rfind('@'));
+  own.passed_ = parse_decimal_at_offset(run_and_position, own.run_.size() + 1);
   return own;
 }
 
@@ -144,8 +172,8 @@ Result<std::string> ImportProgress::run_index_command(uint64_t database, std::sp
 
 // Changes the import's id. That invalidates the stored position of every slot, and commands still in flight are
 // refused.
-Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed_position) {
-  std::string id = fmt::format("{}@{}", run, passed_position);
+Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed_position, bool is_loading) {
+  std::string id = fmt::format("{}{}@{}", is_loading ? kLoadIdPrefix : "", run, passed_position);
   CAIRN_TRY_VOID(call_and_require_success(0, {"CAIRN.IMPORT", "RENAME", id_, id}));
   for (auto& [number, database] : databases_) database.import = database.import == id_ ? id : database.import;
   std::tie(run_, id_, passed_) = std::tuple(std::move(run), std::move(id), passed_position);
@@ -156,17 +184,22 @@ Result<void> ImportProgress::change_import_id(std::string run, uint64_t passed_p
 // A flush also deletes the stored positions of the slots, so the progress is recorded in the import's id instead.
 Result<void> ImportProgress::flush_databases_at_position(std::optional<uint64_t> database, uint64_t position) {
   if (has_passed(position)) return {};
-  CAIRN_TRY_VOID(change_import_id(run_, position - 1));
+  const bool is_loading = id_.starts_with(kLoadIdPrefix);
+  CAIRN_TRY_VOID(change_import_id(run_, position - 1, is_loading));
   for (const auto& [number, one] : databases_) {
     if (one.import == id_ && database.value_or(number) == number)
       CAIRN_TRY_VOID(call_and_require_success(number, {"CAIRN.IMPORT", "FLUSH", id_}));
   }
-  return change_import_id(run_, position);
+  return change_import_id(run_, position, is_loading);
 }
 
 Result<void> ImportProgress::flush_and_restart_import() {
-  CAIRN_TRY_VOID(change_import_id(make_import_run_id(name_), 0));
+  CAIRN_TRY_VOID(change_import_id(make_import_run_id(name_), 0, can_load_));
   return flush_databases_at_position({}, 1);
+}
+
+Result<void> ImportProgress::end_load() {
+  return id_.starts_with(kLoadIdPrefix) ? change_import_id(run_, passed_, false) : Result<void>();
 }
 
 Result<void> ImportProgress::check_databases_still_attached() {

@@ -28,8 +28,15 @@ class ImportProgress {
     std::string import;  // The id of the import that writes into the database, or empty.
   };
   static Result<std::map<uint64_t, Database>> fetch_database_imports(Target& target);
-  // Ends every import of the cluster, and returns how many there were.
-  static Result<size_t> end_all_imports(Target& target);
+  // Whether the cluster can answer LOADING during an import, and undo it.
+  static Result<bool> can_load(Target& target);
+  struct Aborted {
+    size_t undone = 0, kept = 0;  // The imports that were still loading, and the others, whose keys stay.
+  };
+  // Ends every import of the cluster, and waits until the loads among them are undone.
+  static Result<Aborted> abort_all_imports(Target& target);
+  // Waits until no database follows an import of this name, as name_in_import_id() gives it.
+  static Result<void> await_end_of_import(Target& target, std::string_view name);
 
   // Resumes the import called `name` if the cluster has one, and otherwise prepares a new one. It writes nothing.
   static Result<ImportProgress> resume_or_prepare_import(Target& target, const std::string& name);
@@ -53,6 +60,8 @@ class ImportProgress {
   // Empties one database, or all that are assigned to this import if `database` has no value.
   Result<void> flush_databases_at_position(std::optional<uint64_t> database, uint64_t position);
   Result<void> flush_and_restart_import();
+  // Lets clients read the keyspaces. Requires: they have a full copy, and no write behind it was sent.
+  Result<void> end_load();
   Result<void> check_databases_still_attached();
   Result<void> end_import_on_cluster();
 
@@ -64,14 +73,14 @@ class ImportProgress {
  private:
   ImportProgress(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
   Result<void> call_and_require_success(uint64_t database, std::initializer_list<std::string_view> words);
-  Result<void> change_import_id(std::string run, uint64_t passed_position);
+  Result<void> change_import_id(std::string run, uint64_t passed_position, bool is_loading);
   void record_if_write_refused(WriteId write, std::string_view error);
 
   Target* target_;
   std::string name_, run_, id_;
   // Every write of the import up to this position is applied, whatever position the cluster has stored for its slot.
   uint64_t passed_ = 1;
-  bool resumes_ = false;
+  bool resumes_ = false, can_load_ = false;
   std::optional<WriteId> refused_;
   std::map<uint64_t, Database> databases_;
   // The position of the last write that was sent, for each database and slot.

@@ -100,10 +100,12 @@ def odd_files(workspace):
         new("FLUSHALL")
         for _ in range(2):  # The second run finds the offsets of the first.
             take(aof("INCR k", "FLUSHALL", "INCR k", "INCR j", "MOVE j 1", "INCR j", "LPUSH k 1"), "the command 'LPUSH' at byte")
-            expect(new.pipeline([("MGET", "k", "j"), ("SELECT", 1), ("GET", "j"), ("SELECT", 0)])[::2] == [[b"1", b"1"], b"1"], "not once")
+            expect(new("GET", "k").startswith("LOADING"), "a failed import shows its keys")
+            own = new("CAIRN.IMPORT", "LIST")[0][2]
+            expect([new("CAIRN.IMPORT", "APPLY", own, number, 0, 0, "GET", key) for number, key in ((0, "k"), (0, "j"), (1, "j"))] == [b"1"] * 3, "not once")
         take(good, "follows another import")
-        cairnd("import", to(node), "--abort", says="ended 1 import")
-        expect(new("INCR", "k") == 2, "after the abort")
+        cairnd("import", to(node), "--abort", says="undid 1 import")
+        expect(new("INCR", "k") == 1, "after the abort")
 
 
 def followed_keyspace(workspace):

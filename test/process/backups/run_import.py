@@ -25,8 +25,6 @@ from harness.runner import Runner
 from harness.sample_data import FEW_RANGES, LIBRARY, SMALL_PIECES, content, every_type, expect_equal, run_all, saved, to
 from harness.tls import Certs, TlsCluster
 
-UNFINISHED = 253402300799958
-
 
 def recipe(workspace):
     """As the manual has it, with pieces of their true size."""
@@ -197,7 +195,7 @@ def lost_replies(workspace):
 
 
 def kills(workspace, size, victims):
-    """Each death comes while the importer stands still in the middle of a list."""
+    """Each death comes while the importer stands still in the middle of its keys."""
     cluster = Cluster(workspace.path, 3, SMALL_PIECES).start()
     commands = [("RPUSH", "list", *range(at, at + 1000)) for at in range(0, 20 * size, 1000)] + [("SET", i, i) for i in range(size)]
     with saved(workspace, commands) as (old, file):
@@ -209,9 +207,9 @@ def kills(workspace, size, victims):
             with others[0].client_connection(60) as new:
                 run_all(new, [("FLUSHALL",)])
                 with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as importer:
-                    wait_for(lambda: new("LLEN", "list"), "the first piece", 120, pause=0.001)
+                    wait_for(lambda: b"keys=" in new("INFO", "keyspace"), "the first piece", 120, pause=0.001)
                     importer.send_signal(signal.SIGSTOP)
-                    unfinished = new("PEXPIRETIME", "list") == UNFINISHED
+                    unfinished = str(new("LLEN", "list")).startswith("LOADING")
                     if victim == "signal":
                         importer.terminate()
                     else:
@@ -220,11 +218,10 @@ def kills(workspace, size, victims):
                     said = importer.communicate(timeout=600)[0]
             expect(unfinished, "the list was complete too early")
             if victim == "all":
-                expect(importer.returncode == 1 and "given up" in said and "again with --existing skip" in said, said)
+                expect(importer.returncode == 1 and "given up" in said and "undoes the import" in said, said)
                 break
             if victim in ("importer", "signal"):
-                expect(victim == "importer" or "again with --existing skip" in said, said)
-                cairnd("verify", to(*others), file, code=1, says="'list': its import is unfinished")
+                expect(victim == "importer" or "undoes the import" in said, said)
                 cairnd("import", to(*others), file, "--existing=skip")
             else:
                 expect(importer.returncode == 0, "%s: %s" % (victim, said))

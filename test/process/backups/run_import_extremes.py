@@ -166,12 +166,12 @@ def newer_formats(workspace):
 
 
 def read_only_advice(workspace):
-    """A failed import says that the keyspace is read-only exactly when it is."""
+    """A failed import says that the keyspace takes no writes exactly when that is so."""
     node = one_node(workspace)
 
     def expect_advice(is_read_only, *words):
         text = cairnd("import", to(node), *words, code=1, cwd=workspace.path)
-        expect(("read-only" in text, "READONLY" in str(new("DEL", "absent"))) == (is_read_only, is_read_only), text)
+        expect(("take no writes" in text, str(new("DEL", "absent")).startswith(("READONLY", "LOADING"))) == (is_read_only, is_read_only), text)
     with node.client_connection() as new, redis(workspace) as old:
         expect_advice(False, "--from=redis://127.0.0.1:%d" % free_base())
         for server in old, new:

@@ -124,8 +124,11 @@ def import_of_a_file(workspace):
     file = written(workspace, module_file(samples))
     cairnd("import", to(node), file, says="imported 10 keys")
     cairnd("verify", to(node), file, says="all equal")
-    cairnd("import", to(node), file, "--existing=replace", says="the index 'people' exists in the cluster")
+    cairnd("import", to(node), file, "--existing=replace", code=1, says="'large' cannot be saved for an undo")
     with node.client_connection() as client:
+        expect_imported(client, samples)
+        run_all(client, [("DEL", "large", "large:cbor", "long")])
+        cairnd("import", to(node), file, "--existing=replace", says="the index 'people' exists in the cluster")
         expect_imported(client, samples)
         run_all(client, [("JSON.SET", "large", "$.rows[3999].id", 0), ("TS.ADD", "long", samples[5000][0], 77, "ON_DUPLICATE", "LAST"),
                          ("TS.ALTER", "empty", "LABELS", "a", "b"), ("JSON.DEL", "small", "$.yes"), ("JSON.SET", "small", "$.yes", "true")])
@@ -203,8 +206,9 @@ def commands_that_fail_or_are_left_out(workspace):
         file = written(workspace, commands("TS.CREATE meter", "TS.MADD meter 1000 5", "TS.MADD meter 1000 7 meter 2000 8"))
         for _ in range(2):
             cairnd("import", to(node), file, code=1, says="TS.MADD")
+        expect(client("TS.GET", "meter").startswith("LOADING"), "a failed import shows its keys")
+        run_all(client, [("CAIRN.IMPORT", "END", client("CAIRN.IMPORT", "LIST")[0][2])])
         expect(samples_of(client, "meter") == [(1000, 5)], "a refused command has changed the series")
-        cairnd("import", to(node), "--abort")
         client("FLUSHALL")
         file = written(workspace, commands(
             "TS.CREATE raw", "TS.CREATE sum", "ts.createrule raw sum AGGREGATION sum 10", "TS.ADD raw 1 1", "TS.DELETERULE raw sum",

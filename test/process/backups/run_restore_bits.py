@@ -88,7 +88,7 @@ def writes_during_a_restore(workspace):
     goes_on, fenced = threading.Event(), threading.Event()
 
     def hold(_, target):
-        if "/chunks/" in target and not goes_on.is_set() and str(new.call("DEL", "absent")).startswith("READONLY"):
+        if "/chunks/" in target and not goes_on.is_set() and str(new.call("DEL", "absent")).startswith("LOADING"):
             fenced.set()
             goes_on.wait(60)
     bucket.fault = hold
@@ -104,10 +104,10 @@ def writes_during_a_restore(workspace):
     for commands in attempts:
         with new.asked.client_connection(30) as client:
             reply = client.pipeline(commands)[-1]
-        expect("READONLY" in str(reply), "%s gets %s" % (commands, reply))
+        expect("LOADING" in str(reply), "%s gets %s" % (commands, reply))
     expect(remote_write(new, "default", "up", [(2000, bytes(8))]) == 503, "a remote write is not told to come again")
     answer = ask(new.asked.admin, "POST", "/v1/commands", json.dumps({"commands": ["SET a 2"]}), {"Content-Type": "application/json"})
-    expect(b"READONLY" in answer.body, "a command over HTTP: %s" % answer.body)
+    expect(b"LOADING" in answer.body, "a command over HTTP: %s" % answer.body)
     new.run("keyspace delete ruled --yes", 1, "restore")
     goes_on.set()
     new.run("job wait " + job, says="is restored")

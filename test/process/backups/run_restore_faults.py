@@ -2,6 +2,7 @@
 """Restores while nodes are killed or stand still and the store fails: they end with the keys of the backup, and write nothing afterwards."""
 import json
 import random
+import re
 import signal
 import threading
 from pathlib import Path
@@ -9,7 +10,6 @@ from pathlib import Path
 from harness import s3_mock
 from harness.backup_place import SECRET, Place, credentials, expect_equal, strings
 from harness.cluster import expect, wait_for
-from harness.resp import Error
 from harness.runner import Runner
 from harness.sample_data import LIBRARY, every_type
 
@@ -33,8 +33,8 @@ class Restore:
 
     def size_of(self, name):
         numbers = [keyspace["number"] for keyspace in self.site.get("keyspaces") if keyspace["name"] == name]
-        size = self.site.call("DBSIZE", database=numbers[0]) if numbers else 0
-        return 0 if isinstance(size, Error) else size
+        counted = re.search(rb"db%d:keys=(\d+)" % numbers[0], self.site.call("INFO", "keyspace")) if numbers else None
+        return int(counted[1]) if counted else 0
 
     def fail_once_keys_arrive(self, name):
         """From then on the store refuses all requests, until the event that is returned is set."""
@@ -51,11 +51,11 @@ class Restore:
 
 
 def store_goes_away(workspace):
-    """A restore waits out an outage of its store and a restart, and its keyspace refuses writes until it ends or is cancelled."""
+    """A restore waits out an outage of its store and a restart, and its keyspace answers LOADING until it ends or is undone."""
     restore = Restore(workspace, 1, strings(600))
     site, over = restore.site, restore.fail_once_keys_arrive("copy")
     database = site.number("copy")
-    expect(site.call("SET", "intruder", 1, database=database).startswith("READONLY"), "a client writes during the restore")
+    expect(site.call("SET", "intruder", 1, database=database).startswith("LOADING"), "a client writes during the restore")
     site.run("keyspace delete copy --yes", 1, "restore")
     site.run("import --abort --to 127.0.0.1:%d" % site.asked.client, 1, "job cancel")
     wait_for(lambda: restore.state()["progress"]["done"] > 0, "the book knows of a range that is written")
@@ -68,11 +68,13 @@ def store_goes_away(workspace):
     expect(restore.state()["progress"]["done"] < total, "ranges that were written before the restart are written again")
     over = restore.fail_once_keys_arrive("cancelled")
     site.run("job cancel " + restore.job)
+    site.run("job wait " + restore.job, 1, "The restore is undone")
+    expect(site.call("DBSIZE", database=site.number("cancelled")) == 0, "a cancelled restore leaves keys")
     expect(site.call("SET", "mine", 1, database=site.number("cancelled")) == b"OK", "the keyspace stays closed after a cancel")
 
 
-def proof_fails(workspace):
-    """A key that comes after the check for emptiness, and before the fence, is one that the backup lacks."""
+def late_write_stops_it(workspace):
+    """A key that comes after the check for emptiness, and before the fence, would be lost in an undo."""
     restore = Restore(workspace, 1, [*strings(19), ("FT.CREATE", "mails", "PREFIX", 1, "u:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG"),
                                      ("HSET", "u:1", "mail", "ada"), ("ACL", "SETUSER", "app", "on", ">pw")])
     restore.site.send([("ACL", "DELUSER", "app")])
@@ -85,8 +87,8 @@ def proof_fails(workspace):
         if len(opened) == 3:  # The command has listed the store, and now the second step of the job opens it.
             site.call("SET", "intruder", 1, database=database)
     restore.bucket.fault = intrude
-    site.run("backup restore --keyspace default --as copy --users", 1, "has 21 keys in place of 20")
-    expect(site.call("FT.SEARCH", "mails", "@mail:{ada}", database=database)[0] == 1 and b"app" in site.call("ACL", "USERS"), "the rest is lost")
+    site.run("backup restore --keyspace default --as copy --users", 1, "a client has just written")
+    expect(site.call("KEYS", "*", database=database) == [b"intruder"] and b"app" not in site.call("ACL", "USERS"), "something was restored")
 
 
 def keys_expire_meanwhile(workspace):
@@ -154,7 +156,7 @@ def failing_index(workspace):
 def main():
     global RUNNER
     RUNNER = Runner(__doc__)
-    for check in store_goes_away, proof_fails, keys_expire_meanwhile, nodes_stand_still_or_die, failing_index:
+    for check in store_goes_away, late_write_stops_it, keys_expire_meanwhile, nodes_stand_still_or_die, failing_index:
         RUNNER.check("restore_" + check.__name__, check)
     RUNNER.finish()
 

@@ -374,10 +374,11 @@ def a_failed_restore_keeps_its_backup(workspace):
     site.send(strings(100, seed=2))
     site.run("backup create --store main")
     line = "backup restore %s --store main --replace --yes" % wanted
-    bucket.fault = lambda *_: 403 if site.call("DBSIZE") == 0 else None
+    bucket.fault = lambda *_: 403 if isinstance(site.call("DBSIZE"), Error) else None
     job = json.loads(site.run(line + " --no-wait --json").split("restoring")[0])["job"]
-    wait_for(lambda: site.call("DBSIZE") == 0, "the emptying")
+    wait_for(lambda: "waits for the store" in site.get("backup-jobs")[0]["text"], "the emptying")
     site.run("job cancel " + job)
+    site.run("job wait " + job, 1, "The restore is undone")
     bucket.fault = lambda *_: None
     for _ in range(22):  # The cluster remembers 20 jobs of other kinds.
         expect(ask(site.asked.admin, "POST", "/v1/backups?store=main").status == 202, "a backup")
@@ -399,11 +400,11 @@ def a_deleted_backup_ends_its_restore(workspace):
     site.send([("SET", "mine", 1)])
 
     def delete_once_emptied(*_):
-        if site.call("DBSIZE") == 0:
+        if isinstance(site.call("DBSIZE"), Error):
             bucket.objects.pop("backups/" + doomed, None)
     bucket.fault = delete_once_emptied
     said = site.run("backup restore %s --store main --replace --yes --timeout 30" % doomed, 1, "was deleted from the store main")
-    expect("has what was there before" in said, said)
+    expect("The restore is undone" in said and site.call("KEYS", "*") == [b"mine"], said)
     site.run("backup restore --replace --yes", 1, "give its id, such as " + site.ids()[0])
     site.run("backup restore %s --replace --yes" % site.ids()[0])
     expect(site.call("KEYS", "*") == [b"mine"], "the keys that were replaced")

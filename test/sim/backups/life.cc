@@ -8,6 +8,8 @@
 #include "server/coordination/cut/key_pages.h"
 #include "storage/tablet/pinned_rows.h"
 #include "storage/tablet/tablet_image.h"
+#include "test/sim/backups/import_faults.h"
+#include "test/sim/backups/load_watch.h"
 #include "test/sim/backups/slow_writers.h"
 #include "test/sim/backups/worker.h"
 #include "test/sim/harness/connection.h"
@@ -44,15 +46,18 @@ class BackupLife {
     begin_restore();
     copy();
     if (cancels_) {
-      ++report_.faults["cancel"];
-      change_book([](BackupCatalog& catalog) {
-        catalog.finish_job_and_start_next(Error{ErrorCode::kInUse, "it was cancelled"}, 0);
-      });
+      cancel();
     } else {
       prove();
+      end_job(std::string("restored"));
     }
     outlast_late_workers();
-    if (setup().chance(0.3)) take_cut_beside_dead_node();
+    if (setup().chance(0.8)) play_import_beside_lagging_node(cluster_, kSourceNumber, report_);
+    if (setup().chance(0.3)) {
+      take_cut_beside_dead_node();
+    } else if (!convergent_ && setup().chance(0.6)) {
+      play_abandoned_import(cluster_, kTargetNumber, report_);
+    }
   }
 
  private:
@@ -352,17 +357,91 @@ class BackupLife {
     cluster_.start(machine);
   }
 
-  void open_restore() {
+  void assign_saved_ranges() {
     std::vector<NodeId> nodes;
     for (const auto& machine : cluster_.machines()) nodes.push_back(machine->node()->identity().node);
     std::vector<BackupJob::Part> parts;
     for (const auto& [range, saved] : saved_) parts.push_back({range, nodes});
     change_job([parts](BackupJob& job) { job.start_measuring_parts(0, parts); });
     finish_measuring();
+  }
+
+  void open_restore() {
+    assign_saved_ranges();
     change_job([](BackupJob& job) {
+      job.prepare_undo({kTargetNumber}, {}, {});
       job.fence_databases_and_begin_copy({kTargetNumber});
       if (job.must_save_first()) job.pause_restore_for_safety_backup("main", 0);
     });
+    if (catalog_.job->stage == JobStage::kHide) hide_target();
+  }
+
+  void hide_target() {
+    change_job([](BackupJob& job) { job.hide_databases(); });
+    take_whole_cut({.allowed_gaps = server::CutScope::Gaps::kAbsentReplicas, .only = {kTargetNumber}});
+    change_job([](BackupJob& job) { job.begin_writing(); });
+  }
+
+  void read_target() {
+    if (watch_->read_through(awake_machine())) ++report_.faults["a client gets LOADING"];
+  }
+
+  void resume_paused_machine() {
+    if (SimMachine* machine = std::exchange(paused_, nullptr)) watch_->read_while_catching_up(*machine);
+  }
+
+  // Stands for the safety backup.
+  void save_old_data() {
+    const server::Cut cut = take_cut(kTargetNumber);
+    for (const server::CutPart& part : cut.parts) {
+      const auto image = open_image(*cluster_.machine_of(part.holders.front()), cut.id, part);
+      if (!image) throw Violation("the cut behind the fence cannot be read");
+      old_[part.range.id] = read_image(*image, part.range);
+    }
+  }
+
+  // The catalog decides whether an undo follows. This only carries it out.
+  void cancel() {
+    ++report_.faults["cancel"];
+    change_book([then = *catalog_.job](BackupCatalog& catalog) {
+      if (catalog.job_still_awaits_step(then, std::nullopt))
+        catalog.fail_or_undo_job({ErrorCode::kInUse, "it was cancelled"}, 0);
+    });
+    if (catalog_.job) undo();
+    Census old;
+    for (const auto& [range, saved] : old_) old.merge_from(saved.census);
+    if (const std::string difference = count_target().describe_difference_from(old); !difference.empty())
+      throw Violation("a cancelled restore does not end in the old data: " + difference);
+  }
+
+  void undo() {
+    saved_ = old_;
+    for (bool fails = faults().chance(0.3);; fails = false) {
+      hide_target();
+      flush_target();
+      if (!catalog_.job->order.replace) break;
+      change_job([](BackupJob& job) { job.restart_after_keyspaces_emptied(); });
+      assign_saved_ranges();
+      change_job([](BackupJob& job) { job.stage = JobStage::kCopy; });
+      started_.clear();
+      copy();
+      if (!fails) {
+        prove();
+        break;
+      }
+      ++report_.faults["an undo fails"];
+      change_job([](BackupJob& job) { job.undo_after_failure("the store is away"); });
+    }
+    change_book([](BackupCatalog& catalog) { catalog.finish_undo({}, 0); });
+  }
+
+  void flush_target() {
+    const Worker& worker = start_emptying();
+    repeat_until("the emptying", [&] {
+      if (!worker.failure().empty()) throw Violation("a flush is answered: " + worker.failure());
+      return worker.is_done();
+    });
+    read_target();
   }
 
   Worker& start_emptying() {
@@ -377,16 +456,20 @@ class BackupLife {
   // A deposed leader stands still with its flush, and its successor empties the target.
   void empty_target() {
     ++report_.faults["(a restore that replaces)"];
+    save_old_data();
     end_job(std::string("what the restore replaces is saved"));
+    if (faults().chance(0.5)) {
+      ++report_.faults["a node misses the start of a load"];
+      paused_ = &awake_machine();
+      keep_paused();
+    }
+    hide_target();
     Worker& deposed = start_emptying();
     deposed.stand_still_at(1);
     repeat_until("the first flush", [&] { return deposed.stands_still(); });
     if (faults().chance(0.3)) split_target();
-    const Worker& successor = start_emptying();
-    repeat_until("the emptying", [&] {
-      if (!successor.failure().empty()) throw Violation("a flush is answered: " + successor.failure());
-      return successor.is_done();
-    });
+    flush_target();
+    resume_paused_machine();
     change_job([](BackupJob& job) { job.restart_after_keyspaces_emptied(); });
     open_restore();
   }
@@ -415,7 +498,13 @@ class BackupLife {
 
   void begin_restore() {
     const bool replaces = setup().chance(0.5);
-    if (replaces) write(kTargetNumber, {{"SET", "old", "1"}, {"SET", key_number(2), "old"}, {"SADD", "older", "m"}});
+    LoadWatch::Subject watched{kTargetNumber, lasting_keys_, replaces, convergent_};
+    watched.keys.erase(key_number(1));  // back_up() deletes it.
+    std::vector<Words> old{{"SET", "old", "1"}, {convergent_ ? "SET" : "SADD", "older", "m"}};
+    for (const std::string& key : watched.keys) old.push_back({"SET", key, "old"});
+    if (replaces) write(kTargetNumber, old);
+    cluster_.settle();
+    watch_.emplace(cluster_, watched);
     change_book([replaces](BackupCatalog& catalog) {
       (void)catalog.start_job({.kind = server::BackupOrder::Kind::kRestore, .replace = replaces}, 0);
     });
@@ -423,7 +512,7 @@ class BackupLife {
     if (replaces) empty_target();
     Connection client(cluster_, awake_machine());
     client.require({"SELECT", std::to_string(kTargetNumber)});
-    if (const Reply reply = client.ask({"SET", "intruder", "1"}); !reply.text.starts_with("READONLY"))
+    if (const Reply reply = client.ask({"SET", "intruder", "1"}); !reply.text.starts_with("LOADING"))
       throw Violation("a client writes during the restore: " + to_text(reply));
   }
 
@@ -483,7 +572,7 @@ class BackupLife {
 
   void wake_late_worker(const std::string& when) {
     ++report_.faults["a worker wakes " + when];
-    paused_ = nullptr;
+    resume_paused_machine();
     const uint64_t refusals = late_->refusals();
     late_->wake();
     cluster_.run_until([&] { return late_->refusals() > refusals; }, kDroppedAfter);
@@ -502,6 +591,7 @@ class BackupLife {
     if (faults().chance(0.5)) split_target();
     repeat_until("the copying", [&] {
       start_workers();
+      if (faults().chance(0.3)) read_target();
       if (late_ != nullptr && late_->stands_still() && catalog_.job_still_awaits_step(late_->job(), late_->share())) {
         if (cancels_) return true;
         drop_late_worker();
@@ -518,7 +608,8 @@ class BackupLife {
   void finish_share(size_t share) {
     std::map<RangeId, Census> written;
     for (const RangeId range : catalog_.job->shares.at(share).ranges)
-      written[range] = saved_.at(range).census.select_and_renumber_databases({{kSourceNumber, kTargetNumber}});
+      written[range] = saved_.at(range).census.select_and_renumber_databases(
+          {{catalog_.job->is_being_undone() ? kTargetNumber : kSourceNumber, kTargetNumber}});
     const auto finish = [written, share](BackupJob& job) {
       for (const auto& [range, census] : written) job.record_restored_range(range, census);
       job.mark_node_share_done(share, 0, 0);
@@ -526,16 +617,20 @@ class BackupLife {
     change_job(finish, share);
   }
 
-  void prove() {
-    if (faults().chance(0.3)) wake_late_worker("before the proof");
-    if (faults().chance(0.5)) wake_late_flush("before the proof");
+  Census count_target() {
     Result<Census> found;
     repeat_until("the census", [&] { return (found = count(take_cut(kTargetNumber))).has_value(); });
-    if (found->total_keys() == 0 || !found->describe_difference_from(catalog_.job->restored.census).empty())
+    return *found;
+  }
+
+  void prove() {
+    if (faults().chance(0.3) && late_->stands_still()) wake_late_worker("before the proof");
+    if (faults().chance(0.5)) wake_late_flush("before the proof");
+    const Census found = count_target();
+    if (found.total_keys() == 0 || !found.describe_difference_from(catalog_.job->restored.census).empty())
       throw Violation("the restore is not equal to its backup: " +
-                      found->describe_difference_from(catalog_.job->restored.census));
-    change_job([](BackupJob& job) { job.unfence_and_enter_finish_stage(); });
-    change_book([](BackupCatalog& catalog) { catalog.finish_job_and_start_next(std::string("restored"), 0); });
+                      found.describe_difference_from(catalog_.job->restored.census));
+    change_job([](BackupJob& job) { job.enter_finish_stage(); });
   }
 
   void outlast_late_workers() {
@@ -591,6 +686,8 @@ class BackupLife {
   BackupCatalog catalog_;    // as of the last change
   uint64_t backup_ms_ = 0;
   std::map<RangeId, SavedRange> saved_;
+  std::map<RangeId, SavedRange> old_;  // The target before a restore that replaces.
+  std::optional<LoadWatch> watch_;
   std::set<std::string> lasting_keys_;  // The keys of the source that have no expiry.
   std::list<Worker> workers_, emptiers_;
   std::set<size_t> started_;      // shares whose worker lives

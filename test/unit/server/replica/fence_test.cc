@@ -155,11 +155,44 @@ TEST_CASE_METHOD(FencedCluster, "a node that lags behind the system range learns
   REQUIRE(h.run_until([&] { return cut && *cut; }));
   h.run_for(50 * kMillisecond);
   REQUIRE((lagging.node->directory().imports().empty() && !follower.leads()));
-  CHECK(follower.retention().import == kUnconfirmedImport);
+  CHECK(follower.retention().import == kUnknownImport);
 
   REQUIRE(ask(owner, {"CAIRN.IMPORT", "END", "id"}) == "+OK\r\n");
   h.cut.clear();
   CHECK(h.run_until([&] { return follower.retention().import == 0; }));
+}
+
+TEST_CASE_METHOD(FencedCluster, "a node that has missed the start of a load serves none of its keys") {
+  const auto leads_system = [](test::HarnessNode* node) { return node->node->replicas().at(kSystemRange)->leads(); };
+  std::ranges::partition(nodes, leads_system);
+  test::HarnessNode &first = *nodes[0], &lagging = *nodes[1], &origin = *nodes[2];
+  const auto key_led_by = [&](const test::HarnessNode& leader, std::string key) {
+    while (&leader_of(key) != &leader) key += "k";
+    return key;
+  };
+  const std::string own = key_led_by(lagging, "a"), foreign = key_led_by(origin, "b"), other = key_led_by(origin, "c");
+  h.cut.insert({first.options.addresses.peer, lagging.options.addresses.peer});
+  Session& owner = client(origin);
+  REQUIRE(ask(owner, {"CAIRN.IMPORT", "FOLLOW", "load:id", "0"}) == "+OK\r\n");
+  REQUIRE(ask(owner, {"CAIRN.IMPORT", "AS", "load:id"}) == "+OK\r\n");
+  REQUIRE(ask(owner, {"SET", foreign, "1"}) == "+OK\r\n");
+  h.run_for(50 * kMillisecond);
+  REQUIRE(lagging.node->directory().imports().empty());
+
+  Session& reader = client(lagging);
+  CHECK_THAT(ask(reader, {"GET", own}), Catch::StartsWith("-TRYAGAIN"));
+  CHECK_THAT(ask(reader, {"GET", foreign}), Catch::StartsWith("-LOADING"));
+  CHECK_THAT(ask(reader, {"CAIRN.WITH", "ONE", "GET", foreign}), Catch::StartsWith("-LOADING"));
+  CHECK_THAT(ask(reader, {"MGET", foreign, other}), Catch::StartsWith("-LOADING"));
+  CHECK_THAT(ask(reader, {"MGET", foreign, own}), Catch::StartsWith("-"));
+
+  REQUIRE(ask(owner, {"CAIRN.IMPORT", "END", "load:id"}) == "+OK\r\n");
+  h.cut.clear();
+  h.run_for(3 * kSecond);
+  // The follower has caught up by itself, so it needs no leader for this.
+  h.cut.insert({origin.options.addresses.peer, lagging.options.addresses.peer});
+  h.cut.insert({first.options.addresses.peer, lagging.options.addresses.peer});
+  CHECK(ask(reader, {"CAIRN.WITH", "ONE", "GET", foreign}) == "$1\r\n1\r\n");
 }
 
 }  // namespace

@@ -1,0 +1,245 @@
+#!/usr/bin/env python3
+"""During a restore or an import, clients see the old data, the new data or LOADING. One that fails ends in the old data."""
+import contextlib
+import json
+import signal
+import subprocess
+import threading
+from pathlib import Path
+
+from harness import s3_mock
+from harness.admin_api import ask
+from harness.backup_place import SECRET, Place, credentials, expect_equal, strings
+from harness.cluster import BINARY, expect, wait_for
+from harness.command_line import cairnd
+from harness.resp import Error
+from harness.runner import Runner
+from harness.sample_data import SMALL_PIECES, every_type, to
+
+UNIQUE_MAILS = ("FT.CREATE", "people", "PREFIX", 1, "person:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG", "UNIQUE")
+READS = ["GET key:1", "MGET key:1 key:2 key:3", "EXISTS key:1 key:2", "DBSIZE", "SCAN 0", "KEYS *", "RANDOMKEY", "CAIRN.WITH ONE GET key:1", "SET key:1 2"]
+READS_WITH_LEADER = ["FT.SEARCH people *", "FT.INFO people", "TS.MRANGE - + FILTER a=b", "XREAD BLOCK 1 STREAMS s 0", "SUNION a b c", "WATCH key:1"]
+HOUR = 3_600_000
+
+
+def is_loading(reply):
+    return isinstance(reply, Error) and reply.startswith("LOADING")
+
+
+class HeldRestore:
+    """A cluster whose backups lie in a bucket that fails while clients get LOADING. Its safety backups go to a directory."""
+
+    def __init__(self, workspace, nodes=1):
+        self.bucket, self.own = s3_mock.Bucket(SECRET), workspace.sub("own")
+        self.site = Place(workspace, "site", "own=%s main=%s" % (self.own, self.bucket.url), nodes, {"backup.credentials_file": credentials(workspace, SECRET)})
+
+    def begin(self, options="", database=0, chunks=1):
+        """Returns when the restore has read some chunks behind its fence, and waits for the others."""
+        seen = []
+
+        def fault(_, target):
+            if "/chunks/" in target and (seen or is_loading(self.site.call("DBSIZE", database=database))):
+                seen.append(target)
+            return 403 if len(seen) > chunks else None
+        self.bucket.fault = fault
+        self.job = json.loads(self.site.run("backup restore --store main --replace --yes --no-wait --json " + options).split("restoring")[0])["job"]
+        wait_for(lambda: "waits for the store" in self.site.get("backup-jobs")[0]["text"], "the job waits for the store", 60)
+
+    def cancel(self):
+        self.site.run("job cancel " + self.job)
+        self.site.run("job wait " + self.job, 1, "The restore is undone")
+
+
+def a_cancelled_restore(workspace):
+    """Every node answers LOADING on every path. A cancellation brings back the keys and the index, although the leader dies."""
+    held = HeldRestore(workspace, 3)
+    site = held.site
+    site.run("keyspace create carts --consensus quorum --ranges 1")
+    site.run("keyspace create other --ranges 1")
+    carts = site.number("carts")
+    site.send([*strings(50), ("TS.CREATE", "t", "LABELS", "a", "b"), ("SELECT", carts), *strings(20)])
+    site.run("backup create --store main")
+    site.send([*strings(80, seed=2), *every_type("", 5), UNIQUE_MAILS, ("HSET", "person:1", "mail", "ada"), ("SELECT", carts), *strings(30, seed=3)])
+    before = {database: site.contents(database) for database in (0, carts)}
+    held.begin(chunks=8)
+    for site.asked in site.nodes:
+        for database, lines in (0, READS + READS_WITH_LEADER), (carts, READS):
+            for line in lines:
+                expect(is_loading(reply := site.call(*line.split(), database=database)), "%s in database %d gets %s" % (line, database, reply))
+        with site.asked.client_connection() as client:
+            replies = [client.pipeline([("MULTI",), ("GET", "key:1"), ("GET", "key:2"), ("EXEC",)])[-1], client("EVAL", "return redis.call('GET', 'key:1')", 0)]
+            expect(all(map(is_loading, replies)) and client("PUBLISH", "news", 1) == 0, "a transaction and a script get %s" % replies)
+        for path, more in ("list", {}), ("count", {}), ("value", {"key": "key:1"}):
+            answer = ask(site.asked.admin, "POST", "/v1/keys/" + path, json.dumps({"keyspace": "default", **more}), {"Content-Type": "application/json"})
+            expect(answer.status == 503 and b"LOADING" in answer.body, "%s over HTTP: %d %s" % (path, answer.status, answer.body))
+    expect(site.get("cluster")["status"] != "ok", "the status hides the restore")
+    site.run("export --from 127.0.0.1:%d --for cairn --timeout 1 %s/dump.rdb" % (site.asked.client, workspace.path), 1, "LOADING")
+    site.run("job cancel " + held.job)
+    leader = next(node for node in site.nodes if site.get("ranges/0")["leader"]["client_addr"] == "127.0.0.1:%d" % node.client)
+    site.asked = next(node for node in site.nodes if node is not leader)
+    leader.kill()
+    site.run("job wait " + held.job, 1, "The restore is undone")
+    expect("unique index" in str(site.call("HSET", "person:2", "mail", "ada")), "the index is not ready")
+    for database, contents in before.items():
+        expect_equal(contents, site.contents(database), "database %d" % database)
+
+
+def keys_of_a_deleted_keyspace(workspace):
+    """The restore deletes the keys that went to `default` and `db2` while their keyspace was missing. Its undo brings them back."""
+    held = HeldRestore(workspace)
+    site = held.site
+    site.run("keyspace create carts --prefix cart: --number 2 --ranges 3")
+    site.send([("SET", "cart:%d" % i, "saved") for i in range(30)])
+    site.run("backup create --store main")
+    site.run("keyspace delete carts --yes")
+    site.send([("SET", "stays", 1), ("RPUSH", "cart:1", "since"), ("SELECT", 2), ("SET", "by number", 1)])
+    began = threading.Event()
+
+    def fail_once_default_is_open(*_):
+        if is_loading(site.call("DBSIZE", database=2)) and site.call("SET", "open", 1) == b"OK":
+            began.set()
+        return 403 if began.is_set() else None
+    held.bucket.fault = fail_once_default_is_open
+    held.job = json.loads(site.run("backup restore --store main --keyspace carts --replace --yes --no-wait --json").split("restoring")[0])["job"]
+    wait_for(began.is_set, "the keyspace default is open again", 60)
+    held.cancel()
+    replies = [site.call("LRANGE", "cart:1", 0, -1), site.call("GET", "cart:2"), site.call("MGET", "stays", "open"), site.call("GET", "by number", database=2)]
+    expect(replies == [[b"since"], None, [b"1", b"1"], b"1"], "after the undo: %s" % replies)
+
+
+def a_lost_safety_backup(workspace):
+    """An undo waits for its backup, and only --skip-undo ends it without one."""
+    held = HeldRestore(workspace)
+    site = held.site
+    site.send(strings(50))
+    site.run("backup create --store main")
+    held.begin()
+    chunks = Path(held.own, "chunks")
+    chunks.rename(chunks.with_name("away"))
+    for _ in range(2):
+        site.run("job cancel " + held.job)
+    wait_for(lambda: "cannot be put back" in site.run("job show " + held.job), "the reason", 60, 0.2)
+    expect(is_loading(site.call("GET", "key:1")), "the keyspace is open")
+    site.run("job cancel --skip-undo " + held.job)
+    site.run("job wait " + held.job, 1, "The restore is incomplete")
+    expect(site.call("SET", "mine", 1) == b"OK", "the keyspace stays closed")
+
+
+def indexes_come_before_writes(workspace):
+    """A client tries to write a duplicate throughout a restore."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.send([UNIQUE_MAILS, *(("HSET", "person:%d" % i, "mail", "m%d" % i) for i in range(2000)), ("SAVE",)])
+    job = json.loads(site.run("backup restore --replace --yes --no-wait --json").split("restoring")[0])["job"]
+    seen = set()
+    with site.asked.client_connection(60) as client:
+        while site.get("backup-jobs")[0]["state"] in ("running", "blocked"):
+            replies = client.pipeline([("HSET", "person:twin", "mail", "m1999"), ("HGET", "person:1999", "mail")])
+            seen |= {str(reply).removeprefix("ERR ").split()[0] for reply in replies}
+    site.run("job wait " + job, says="is restored")
+    expect("LOADING" in seen and seen <= {"LOADING", "READONLY", "unique", "b'm1999'"}, "the replies: %s" % seen)
+
+
+def buckets_and_feeds(workspace):
+    """A new cluster continues an open bucket whose samples RETENTION hides, and the feed."""
+    old = Place(workspace, "old", "main=" + (store := workspace.sub("store")))
+    old.run("keyspace create feeds --prefix feed: --number 100 --ranges 1")
+    old.run("keyspace set default --feed feed:main --feed-prefix user: --yes")
+    for name, step in ("{m}:few", HOUR), ("{m}:many", 3600):
+        old.send([("TS.CREATE", name, "RETENTION", HOUR), ("TS.CREATE", name + ":sum"), ("TS.CREATERULE", name, name + ":sum", "AGGREGATION", "sum", 24 * HOUR),
+                  *(("TS.ADD", name, at, 1) for at in range(24 * HOUR, 44 * HOUR, step))])
+    old.send([("SET", "user:1", "ada")])
+    wait_for(lambda: "user:1" in str(old.call("XRANGE", "feed:main", "-", "+")), "the feed")
+    old.run("backup create")
+    place = old.call("XREVRANGE", "feed:main", "+", "-", "COUNT", 1)[0][0]
+    new = Place(workspace, "new", "main=" + store)
+    new.run("backup restore", says="is restored")
+    expect_equal(old.contents(0), new.contents(0), "the series")
+    new.send([("TS.ADD", "{m}:few", 48 * HOUR, 1), ("TS.ADD", "{m}:many", 48 * HOUR, 1), ("SET", "user:2", "bob")])
+    sums = [new.call("TS.GET", name)[1] for name in ("{m}:few:sum", "{m}:many:sum")]
+    expect(sums == [b"20", b"20000"], "the sums: %s" % sums)
+    wait_for(lambda: all(word in str(new.call("XRANGE", "feed:main", b"(" + place, "+")) for word in ("gap", "user:2")), "the feed goes on")
+
+
+@contextlib.contextmanager
+def stopped_import(site, file, *options):
+    """An importer that stands still while it writes its keys."""
+    def written():
+        return site.call("INFO", "commandstats").partition(b"cmdstat_restore:")[2].partition(b",")[0]
+    before = written()
+    with subprocess.Popen([BINARY, "import", to(site.asked), file, *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as importer:
+        try:
+            wait_for(lambda: written() != before, "the first keys", 60, 0.001)
+            importer.send_signal(signal.SIGSTOP)
+            expect(is_loading(site.call("GET", "key:1")), "the keyspace is open")
+            yield importer
+        finally:
+            importer.kill()
+
+
+def site_and_file(workspace):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), settings=SMALL_PIECES)
+    site.run("keyspace create orders --prefix order: --sharding range")
+    site.send([*strings(3000), *(("RPUSH", "list%d" % (i % 9), *range(500)) for i in range(200)), *(("SET", "order:%d" % i, "new") for i in range(50))])
+    file = "%s/dump.rdb" % workspace.path
+    site.run("export --from 127.0.0.1:%d --for redis-7.0 %s" % (site.asked.client, file))
+    site.send([("FLUSHALL",), UNIQUE_MAILS])
+    return site, file
+
+
+def interrupted_imports(workspace):
+    """Each way of ending an import brings the old keys back, in empty keyspaces and beside other keys."""
+    site, file = site_and_file(workspace)
+    databases = 0, site.number("orders")
+    others = [*strings(40, seed=2), ("PEXPIREAT", "key:2", 2 ** 43), ("SET", "order:1", "old"), ("SET", "list1", "old"), ("HSET", "person:1", "mail", "ada")]
+    for old, existing, end in ([], "fail", "abort"), (others, "replace", "signal"), (others, "skip", "abort"):
+        site.send([("PING",), *old])
+        before = [site.contents(database) for database in databases]
+        with stopped_import(site, file, "--existing=" + existing) as importer:
+            if end == "signal":
+                importer.terminate()
+                importer.send_signal(signal.SIGCONT)
+                importer.wait(60)
+            elif not old:
+                site.run("backup create", 1, "is incomplete")
+        if end == "abort":
+            cairnd("import", to(site.asked), "--abort", says="the old data is back")
+        wait_for(lambda: not is_loading(site.call("DBSIZE")), "the undo")
+        expect([site.contents(database) for database in databases] == before and site.call("FT._LIST") == [b"people"], "after --existing " + existing)
+    with stopped_import(site, file, "--existing=replace"):
+        pass
+    cairnd("import", to(site.asked), file, "--existing=replace", says="imported 3059 keys")
+    expect(site.call("DBSIZE") == 3010 and site.call("LLEN", "list1") == 11500, "the second run")
+
+
+def a_large_key_comes_back(workspace):
+    """The rows of the replaced set are more than a transaction may write."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    key, file = "k" * 1000, "%s/dump.rdb" % workspace.path
+    site.send([("SET", key, 1), *strings(20_000)])
+    site.run("export --from 127.0.0.1:%d --for redis-7.0 %s" % (site.asked.client, file))
+    site.send([("FLUSHALL",), *(("SADD", key, *range(at, at + 1000)) for at in range(0, 70_000, 1000))])
+    with stopped_import(site, file, "--existing=replace"):
+        cairnd("import", to(site.asked), "--abort", says="the old data is back")
+    expect(site.call("SCARD", key) == 70_000 and site.call("DBSIZE") == 1, "the old key")
+
+
+def a_killed_importer(workspace):
+    """Nobody comes to end the import."""
+    site, file = site_and_file(workspace)
+    site.send([("SET", "key:1", "old")])
+    with stopped_import(site, file, "--existing=replace"):
+        expect("an import is loading" in site.run("status", None), "the status hides the import")
+    wait_for(lambda: not is_loading(site.call("DBSIZE")), "the undo", 90, 0.2)
+    expect(site.call("KEYS", "*") == [b"key:1"] and site.call("GET", "key:1") == b"old", "the old data")
+
+
+def main():
+    runner = Runner(__doc__)
+    for check in (a_cancelled_restore, keys_of_a_deleted_keyspace, a_lost_safety_backup, indexes_come_before_writes, buckets_and_feeds,
+                  interrupted_imports, a_large_key_comes_back, a_killed_importer):
+        runner.check("loads_" + check.__name__, check)
+    runner.finish()
+
+
+if __name__ == "__main__":
+    main()
