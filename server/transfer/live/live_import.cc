@@ -287,6 +287,7 @@ class LiveImport {
     for (ShardFeed& feed : feeds) feed.take_version(version_);
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.check_copy());
     for (ShardFeed& feed : feeds) CAIRN_TRY_VOID(feed.apply_copy());
+    CAIRN_TRY_VOID(following.end_load());
     last_offsets_.clear();
     for (Instant next_look = 0;;) {
       bool busy = false;
@@ -354,7 +355,9 @@ class LiveImport {
       }
       last_offsets_.push_back(parse_number_after_label(info, kOffset));
     }
-    if (seconds != 0) job_.tell(fmt::format("the source takes no writes until {:%F %T} UTC", fmt::gmtime(until)));
+    if (seconds != 0)
+      job_.tell(
+          fmt::format("the source takes no writes, and the switch has time until {:%F %T} UTC", fmt::gmtime(until)));
     return {};
   }
 
@@ -375,6 +378,8 @@ class LiveImport {
         return Error{ErrorCode::kUnavailable, "the source has got another master during the switch"};
     }
     CAIRN_TRY_VOID(check_sentinels());
+    // This comes before the look at the clock, which so shows that the first pause had not ended.
+    CAIRN_TRY_VOID(pause_.make_pause_permanent());
     if (job_.clock.now() < pause_ends_) return {};
     return Error{ErrorCode::kUnavailable, "the pause has ended before the cluster had all. Choose a longer --pause"};
   }
