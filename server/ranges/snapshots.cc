@@ -8,6 +8,7 @@
 #include "base/checksum.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/zones/standby_marks.h"
+#include "server/commands/import.h"
 #include "server/ranges/awaited_snapshot.h"
 #include "server/ranges/ranges.h"
 #include "server/ranges/stale_copy.h"
@@ -55,6 +56,10 @@ bool Snapshots::may_begin(RangeId range, NodeId peer) const {
   const Directory& directory = node_.directory;
   if (const sharding::RangeDescriptor* row = directory.find_range(range);
       row != nullptr && must_withhold_data(directory, row->keyspace_id, node_.identity.node, peer))
+    return false;
+  if (const Replica* replica = ranges_.find(range); replica != nullptr && is_unconfirmed(replica->retention().import) &&
+                                                    must_withhold_data(standby_zones_by_keyspace(directory), directory,
+                                                                       replica->keyspace(), node_.identity.node, peer))
     return false;
   const auto failure = failures_.find({range, peer});
   if (failure == failures_.end()) return true;

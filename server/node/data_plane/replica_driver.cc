@@ -11,6 +11,7 @@
 #include "server/cluster/wire/replica_report.h"
 #include "server/cluster/wire/requests.h"
 #include "server/cluster/zones/two_zones.h"
+#include "server/commands/import.h"
 #include "server/node/data_plane/write_admission.h"
 #include "server/replica/replica.h"
 #include "storage/log/shared_log.h"
@@ -221,15 +222,21 @@ void ReplicaDriver::applied(Replica& /*system*/, std::string_view operations) {
 // Such a message is dropped, and the consensus core repeats it. Writes that need the standby wait meanwhile.
 bool ReplicaDriver::would_overtake_metadata(NodeId to, RangeId range, const consensus::Message& message) const {
   const auto* append = std::get_if<consensus::AppendRequest>(&message);
-  const Replica* replica = range != kSystemRange ? store_.ranges().find(range) : nullptr;
-  return append != nullptr && !append->entries.empty() && replica != nullptr &&
-         must_withhold_data(unconfirmed_, node_.directory, replica->keyspace(), node_.identity.node, to);
+  if (append == nullptr || append->entries.empty() || range == kSystemRange) return false;
+  const Replica* replica = store_.ranges().find(range);
+  if (replica == nullptr) return false;
+  const auto withholds = [&](const ZoneByKeyspace& standbys) {
+    return must_withhold_data(standbys, node_.directory, replica->keyspace(), node_.identity.node, to);
+  };
+  // A new leader may have inherited writes from behind a switch that its own node has not applied yet.
+  if (is_unconfirmed(replica->retention().import)) return withholds(standby_zones_by_keyspace(node_.directory));
+  return !unconfirmed_.empty() && withholds(unconfirmed_);
 }
 
 void ReplicaDriver::send_consensus_message(NodeId to, RangeId range, ReplicaId from, ReplicaId to_replica,
                                            const consensus::Message& message) {
   if (admission_.should_skip_append_to_full_disk(range, to, message)) return;
-  if (!unconfirmed_.empty() && would_overtake_metadata(to, range, message)) return;
+  if (would_overtake_metadata(to, range, message)) return;
   if (to_replica.value == 0) to_replica = store_.ranges().destination_replica_id(range, to, message);
   if (to_replica.value == 0) return;
   if (TracedEntries& traced = loop_.traces().entries(); traced.any()) [[unlikely]] {
