@@ -17,6 +17,14 @@ NodeId PeerExchange::own_node_id() const { return node_.identity.node; }
 uint32_t PeerExchange::cluster_level() const { return node_.level(); }
 bool PeerExchange::can_reach(NodeId node) const { return node_.reaches(node); }
 
+std::vector<NodeId> PeerExchange::members_that_may_return() const {
+  std::vector<NodeId> members;
+  for (const auto& [id, record] : node_.directory.nodes()) {
+    if (record.membership < Membership::kLost && !node_.given_up(id)) members.push_back(id);
+  }
+  return members;
+}
+
 Source PeerExchange::next_local_source_stamp(uint64_t epoch) {
   return {own_node_id(), {node_.identity.incarnation, ++sequence_}, epoch};
 }

@@ -21,6 +21,7 @@ class PeerExchange : DataPlanePart {
   explicit PeerExchange(const DataPlanePart& part) : DataPlanePart(part) {}
 
   NodeId own_node_id() const;
+  std::vector<NodeId> members_that_may_return() const;  // All nodes but those that are lost permanently.
   uint32_t cluster_level() const;     // The cluster level, which says which data formats all nodes understand.
   bool can_reach(NodeId node) const;  // This node always reaches itself.
   // The newest timestamp in any row that some node has purged. Every new write gets a later timestamp.

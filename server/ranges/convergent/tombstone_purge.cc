@@ -5,7 +5,6 @@
 #include "base/assert.h"
 #include "base/codec.h"
 #include "base/plant.h"
-#include "server/cluster/state/node_state.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 
 namespace cairn::server {
@@ -25,12 +24,8 @@ std::vector<NodeId> TombstonePurge::participants_of_phase(const ConvergentRange&
   if (phase != Note::Kind::kFence) return nodes;
   // Any node may have a hint or a replaced replica, and hands its values over when it returns. Without the tombstone,
   // nobody could tell a value that has been deleted since from one that has never arrived.
-  nodes.clear();
-  for (const auto& [id, record] : node_.directory.nodes()) {
-    const bool is_forgotten = CAIRN_PLANTED("purge-ignores-replaced-replicas") && !range.chosen->sloppy;
-    if (record.membership < Membership::kLost && !node_.given_up(id) && !is_forgotten) nodes.push_back(id);
-  }
-  return nodes;
+  if (CAIRN_PLANTED("purge-ignores-replaced-replicas") && !range.chosen->sloppy) return {};
+  return exchange_.members_that_may_return();
 }
 
 // ---- the first replica ----
