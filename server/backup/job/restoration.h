@@ -103,9 +103,6 @@ class Restoration {
 // A range is not written again, so its keys must outlive their leader, whatever the durability of the keyspace is.
 Consistency consistency_of_restore(const BackupJob& job, const Directory& live, KeyspaceId keyspace);
 
-// These two steps need no store, whose loss may be the reason for an undo.
-Result<CatalogEdit> hide_restored_keyspaces(BackupTask& backup_task);
-Result<CatalogEdit> empty_keyspaces_for_undo(BackupTask& backup_task);
 Result<CatalogEdit> check_or_measure_restore(BackupTask& backup_task, const Store& store, const Manifest& manifest);
 Result<CatalogEdit> make_restored_keyspaces(BackupTask& backup_task, const Store& store, const Manifest& manifest);
 Result<CatalogEdit> prove_or_finish_restore(BackupTask& backup_task, const Store& store, const Manifest& manifest);

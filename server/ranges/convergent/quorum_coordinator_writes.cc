@@ -18,9 +18,9 @@ namespace cairn::server {
 uint64_t QuorumCoordinator::fence_of(const ConvergentRange& range) {
   const uint64_t import = host_.fences().active_import_id(range.keyspace);
   if (is_load(import) || range.copy->fence_index() <= host_.fences().known_system_index()) return import;
-  if (import == 0) return fence_of_lagging_node(import, exchange_.cluster_level());
-  // The restore that this node knows may have begun to load since.
-  return exchange_.cluster_level() < kStagedRestoresLevel ? import : kUnconfirmedLoad;
+  // A restore that this node knows may have begun to load since.
+  const uint32_t level = exchange_.cluster_level();
+  return import != 0 && level < kStagedRestoresLevel ? import : fence_of_lagging_node(import, level);
 }
 
 void QuorumCoordinator::note_fence_of_replica(Call& call, LogIndex fence_index) {

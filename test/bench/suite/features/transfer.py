@@ -9,6 +9,7 @@ from typing import Callable
 
 from harness.cluster import BINARY, Node, expect, wait_for
 from harness.command_line import cairnd
+from harness.resp import Client
 
 from ..clients import Commands, ask, checked, command_file, highest_during, milliseconds, pipe, pipe_file, seconds
 from ..processes import status_mib
@@ -75,7 +76,8 @@ def catching_up(keys: int) -> Figures:
                                    stderr=subprocess.DEVNULL)
         for key in "copied", "followed":
             ask(source, "SET", key, 1)
-            wait_for(lambda: ask(port, "EXISTS", key), "the importer", 60)
+            with Client(port, 600) as client:  # It gets LOADING until the full copy is complete.
+                wait_for(lambda: client("EXISTS", key) == 1, "the importer", 60)
         importer.send_signal(signal.SIGSTOP)
         pipe(source, itertools.chain(strings(keys), [("SET", "last", 1)]))
         importer.send_signal(signal.SIGCONT)
