@@ -161,7 +161,7 @@ void Replica::core_changed() {
     leadership_ = std::make_unique<Leadership>(state_, applier_, log_.rule());
     if (const LogIndex fence_index = state_.shape.fence_index; fence_index.value != 0)
       state_.host.block_writes_if_metadata_lags(*this, fence_index);
-    if (state_.retention.import != 0) state_.retention.import = kUnconfirmedImport;  // see ImportFenceUpdater
+    state_.retention.import = as_unconfirmed(state_.retention.import);  // see ImportFenceUpdater
     state_.uses.begin_leading();
     state_.metrics.leader_changes.add_owned();
   }

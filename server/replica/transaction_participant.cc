@@ -7,6 +7,7 @@
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
 #include "server/commands/eviction.h"
+#include "server/commands/fence.h"
 #include "server/commands/index/catalog.h"
 #include "server/commands/keys.h"
 #include "server/commands/scripting/script_call.h"
@@ -319,6 +320,10 @@ ReplyDelivery TransactionParticipant::release_locks_or_report_outcome(const Comm
                                         runner_.batches().newest());
   if (killed_.contains(step.id)) return write_step_reply(reply, kScriptKilled);
   if (!in_memory && !CAIRN_PLANTED("lock-not-confirmed")) return write_step_reply(reply, kLocksLost);
+  // A coordinator that has missed the start of a load has read partial data.
+  if (const uint64_t fence = replica_.retention.import;
+      fence != 0 && !read_fence_error(fence).empty() && numeric_step_argument(step, StepWord::kFence) != fence)
+    return write_step_reply(reply, error_reply(read_fence_error(fence)));
   return reply_after_leadership_check(call, reply, kStepDone, seen_batch);
 }
 

@@ -22,7 +22,7 @@ constexpr char kSlotMapRow = 's';
 constexpr char kKeyspaceRow = 'k';
 constexpr char kIndexesRow = 'x';
 constexpr char kFeedRow = 'd';
-constexpr char kLibrariesRow = 'f', kImportsRow = 'i';
+constexpr char kLibrariesRow = 'f', kImportsRow = 'i', kImportHeartbeatRow = 'h';
 constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u', kOpenNodesRow = 'o';
 constexpr char kBackupsRow = 'b';
@@ -239,6 +239,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
       return true;
     case kLibrariesRow:
     case kImportsRow:
+    case kImportHeartbeatRow:
     case kUsersRow:
     case kOpenNodesRow:
     case kBackupsRow:

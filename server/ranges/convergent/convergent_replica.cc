@@ -212,6 +212,7 @@ bool ConvergentReplica::load_control_row(RowView& rows) {
   if (!fence.value.empty()) {
     fence_index_ = std::max(fence_index_, Decoder(fence.value).number<LogIndexTag>());
     host_.fences().note_fence_index(fence_index_);
+    host_.fences().block_writes_if_metadata_lags(replica_, fence_index_);
   }
   const RowResult row = rows.get(kControlRow);
   if (row.state == RowState::kNeedsRows || fence.state == RowState::kNeedsRows) return false;
@@ -287,6 +288,7 @@ void ConvergentReplica::raise_fence_index(LogIndex index) {
   fence_index_ = index;
   control_unsaved_ = true;
   host_.fences().note_fence_index(index);
+  host_.fences().block_writes_if_metadata_lags(replica_, index);
 }
 
 void ConvergentReplica::persist_control_rows(StepDone done) {
