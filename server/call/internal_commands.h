@@ -35,7 +35,7 @@ extern const CommandSpec kCoordinateWritesCommand;
 extern const CommandSpec kCoordinateReadsCommand;
 extern const CommandSpec kReadKeysCommand;
 // Returns the form of a page of SCAN or CAIRN.RANGE that works during a load, or `page` if that is another command.
-// These forms exist from kStagedRestoresLevel on.
+// These forms exist from kLoadsLevel on.
 const CommandSpec& page_command_for_load(const CommandSpec& page);
 // Finds a command by name, among those of clients and then among the internal ones.
 const CommandSpec* find_client_or_internal_command(std::string_view name);

@@ -177,7 +177,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStandbyZonesLevel, "a cluster of two zones can have a primary and a standby zone"},
     {kKeyMovesLevel, "keys can move into another keyspace while they are in use, and a keyspace can be converted"},
     {kRetainedCopiesLevel, "outdated copies are kept for a standby zone, and while their range has no quorum"},
-    {kStagedRestoresLevel,
+    {kLoadsLevel,
      "restores and imports [answer LOADING](../operating/backups.md#what-clients-see), and are undone if they fail"},
     {kReportedRoomLevel, "nodes report their disk space at once, so that leaders admit writes by it"},
     {kIndexRepairsLevel, "local indexes take documents with long keys, many terms or large values"},

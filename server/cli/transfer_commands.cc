@@ -284,7 +284,7 @@ Result<void> load_file_or_undo(Transfer& job, Existing existing, transfer::Clust
   return error_with_advice(done.error(), is_undone ? "The import is undone" : kUndoneSoon);
 }
 
-// A cluster below kStagedRestoresLevel keeps what a failed import has written.
+// A cluster below kLoadsLevel keeps what a failed import has written.
 Result<void> write_file_without_undo(Transfer& job, Existing existing, transfer::ClusterSink& sink) {
   const std::string_view advice = existing == Existing::kFail ? kGoOnBySkipping : kGoOnAsBefore;
   const SigintMessage notice(advice);

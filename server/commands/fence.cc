@@ -60,8 +60,7 @@ std::string_view read_fence_error(uint64_t fence) {
 
 uint64_t fence_of_lagging_node(uint64_t known, uint32_t level) {
   if (is_load(known)) return kUnconfirmedLoad;
-  return level < kStagedRestoresLevel || CAIRN_PLANTED("lagging-node-misses-load") ? kUnconfirmedImport
-                                                                                   : kUnknownImport;
+  return level < kLoadsLevel || CAIRN_PLANTED("lagging-node-misses-load") ? kUnconfirmedImport : kUnknownImport;
 }
 
 bool is_same_fence(uint64_t evaluated_under, uint64_t present) {

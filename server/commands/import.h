@@ -43,7 +43,7 @@ inline constexpr uint64_t kUnconfirmedLoad = 4;    // That import is a load.
 inline constexpr uint64_t kUnknownImport = 6;      // A range has seen a fence that is newer than the node's metadata.
 
 // A load is an import or a restore whose keys are incomplete, so that clients get LOADING. Its number is a multiple of
-// four, and that of any other import is odd. Loads exist from kStagedRestoresLevel on.
+// four, and that of any other import is odd. Loads exist from kLoadsLevel on.
 inline bool is_load(uint64_t import) { return import != 0 && import % 4 == 0; }
 inline bool is_unconfirmed(uint64_t import) { return import != 0 && import % 2 == 0 && import <= kUnknownImport; }
 inline uint64_t as_unconfirmed(uint64_t import) {

@@ -173,7 +173,7 @@ LogIndex FollowerReads::lifted_fence_of(const Replica& replica) const {
 
 bool FollowerReads::is_past_loads(const Replica& replica) const {
   const LogIndex fence = replica.shape().fence_index;
-  if (fence.value == 0 || node_.level() < kStagedRestoresLevel || CAIRN_PLANTED("follower-lags-in-load")) return true;
+  if (fence.value == 0 || node_.level() < kLoadsLevel || CAIRN_PLANTED("follower-lags-in-load")) return true;
   const auto known = caught_up_.find(replica.range());
   return known != caught_up_.end() && known->second.fence == fence && replica.applied() >= known->second.index;
 }

@@ -117,7 +117,7 @@ class RestoreKeyspaces : Restoration {
                         first = first.name, now_ms = backup_task_.node.clock.wall_ms()](BackupCatalog& catalog) {
       if (!catalog.job) return;
       catalog.job->record_created_keyspaces(created);
-      if (level >= kStagedRestoresLevel) catalog.job->prepare_undo(targets, prefixes, prefix_databases);
+      if (level >= kLoadsLevel) catalog.job->prepare_undo(targets, prefixes, prefix_databases);
       catalog.job->fence_databases_and_begin_copy({fenced.begin(), fenced.end()});
       const std::string* flush_store = catalog.store_for_pre_flush_backup();
       if (catalog.job->must_save_first()) {

@@ -86,7 +86,7 @@ struct BackupJob {
     uint64_t epoch = 0;
     std::vector<RangeId> ranges = {};  // These ranges of the backup have been written.
     Census census = {};  // The count and the digest of the keys restored so far, for each database of the cluster.
-    // The following fields exist from the format level kStagedRestoresLevel on.
+    // The following fields exist from the format level kLoadsLevel on.
     bool can_be_undone = false;          // The restore was admitted at that level.
     std::vector<uint64_t> targets = {};  // The databases that get the keys of the backup.
     bool is_hidden = false;              // Clients get LOADING in the fenced databases.
@@ -101,7 +101,7 @@ struct BackupJob {
     std::string absent = {};                 // Cut::describe_absent_replicas() of the replaced keyspaces.
     // The names of the keyspaces that this restore has created. No absent replica has earlier writes to them.
     std::vector<std::string> created = {};
-    // The following fields exist from kStagedRestoresLevel on.
+    // The following fields exist from kLoadsLevel on.
     std::string saved_in = {};  // The store that has the backup.
     // The restore makes rules for these prefixes, and deletes the keys that have one from these other databases.
     std::vector<std::string> prefixes = {};

@@ -20,7 +20,7 @@ uint64_t QuorumCoordinator::fence_of(const ConvergentRange& range) {
   if (is_load(import) || range.copy->fence_index() <= host_.fences().known_system_index()) return import;
   // A restore that this node knows may have begun to load since.
   const uint32_t level = exchange_.cluster_level();
-  return import != 0 && level < kStagedRestoresLevel ? import : fence_of_lagging_node(import, level);
+  return import != 0 && level < kLoadsLevel ? import : fence_of_lagging_node(import, level);
 }
 
 void QuorumCoordinator::note_fence_of_replica(Call& call, LogIndex fence_index) {

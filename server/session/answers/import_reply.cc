@@ -144,8 +144,8 @@ void answer_import(const ConnectionCall& call) {
   const auto is_new_kind = [](std::string_view id) {
     return id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix);
   };
-  if (call.sink.level() < kStagedRestoresLevel && (is("ABORT", 3) || std::ranges::any_of(argv.subspan(2), is_new_kind)))
-    return call.reply.error(needs_level("an import that can be undone", kStagedRestoresLevel));
+  if (call.sink.level() < kLoadsLevel && (is("ABORT", 3) || std::ranges::any_of(argv.subspan(2), is_new_kind)))
+    return call.reply.error(needs_level("an import that can be undone", kLoadsLevel));
   call.answer_later([&sink = call.sink, words = std::vector<std::string>(argv.begin(), argv.end())](ReplyDone done) {
     change_import(sink, words, std::move(done));
   });
