@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/fields.h"
 #include "base/plant.h"
+#include "consensus/protocol.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
@@ -56,6 +57,16 @@ bool uses_standby_marks(const Directory& directory) {
   return directory.level() >= kStandbyMetadataLevel && !CAIRN_PLANTED("data-overtakes-metadata");
 }
 
+// A keyspace without a primary zone also has replicas in the standby of the system range, and its metadata reaches
+// them as late. Empty: there is no standby.
+std::string standby_zone_of(const TwoZones& zones, const Directory& directory, KeyspaceId keyspace) {
+  sharding::ZoneQuotas quotas = zones.quotas(keyspace);
+  if (!quotas.applies() && uses_standby_marks(directory) && !consensus::is_convergent(keyspace) &&
+      directory.replication_factor(keyspace) > 1)
+    quotas = zones.quotas();
+  return quotas.applies() ? std::move(quotas.standby) : "";
+}
+
 ZoneByKeyspace without_confirmed(const Directory& directory, ZoneByKeyspace standbys) {
   if (standbys.empty() || !uses_standby_marks(directory)) return {};
   const StandbyMarks marks = stored_standby_marks(directory);
@@ -71,7 +82,7 @@ ZoneByKeyspace standby_zones_by_keyspace(const Directory& directory) {
   const TwoZones zones(directory);
   ZoneByKeyspace found;
   for (const auto& [id, record] : directory.keyspaces()) {
-    if (sharding::ZoneQuotas quotas = zones.quotas(id); quotas.applies()) found[id] = std::move(quotas.standby);
+    if (std::string zone = standby_zone_of(zones, directory, id); !zone.empty()) found[id] = std::move(zone);
   }
   return found;
 }
@@ -81,9 +92,9 @@ ZoneByKeyspace unconfirmed_keyspaces(const Directory& directory) {
 }
 
 bool must_withhold_data(const Directory& directory, KeyspaceId keyspace, NodeId from, NodeId to) {
-  const sharding::ZoneQuotas quotas = TwoZones(directory).quotas(keyspace);
-  return quotas.applies() &&
-         must_withhold_data(without_confirmed(directory, {{keyspace, quotas.standby}}), directory, keyspace, from, to);
+  const std::string standby = standby_zone_of(TwoZones(directory), directory, keyspace);
+  return !standby.empty() &&
+         must_withhold_data(without_confirmed(directory, {{keyspace, standby}}), directory, keyspace, from, to);
 }
 
 // A sender in the standby zone has applied the metadata itself. Survivors must also be able to update each other.

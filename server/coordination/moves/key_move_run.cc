@@ -7,7 +7,7 @@
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
-#include "server/cluster/zones/two_zones.h"
+#include "server/cluster/zones/standby_marks.h"
 #include "server/commands/import.h"
 
 namespace cairn::server {
@@ -231,14 +231,14 @@ bool KeyMoveRun::waits_for_standby(const KeyMove& move, Instant written_until) {
   standby_obstacle_.clear();
   const Instant needed = written_until + kLagReportDelay;
   if (node_.standby_complete_before > needed || CAIRN_PLANTED("key-move-ignores-standby")) return false;
-  const TwoZones zones(node_.directory);
-  sharding::ZoneQuotas quotas = zones.quotas(move.target);
-  if (!quotas.applies()) quotas = zones.quotas(move.source);
-  if (!quotas.applies()) return false;
+  const ZoneByKeyspace standbys = standby_zones_by_keyspace(node_.directory);
+  const auto standby = standbys.contains(move.target) ? standbys.find(move.target) : standbys.find(move.source);
+  if (standby == standbys.end()) return false;
   if (loop_.now() >= needed + kTellObstacleAfter) {
-    standby_obstacle_ = fmt::format("standby zone {} is behind. To continue without it, {}clear --leader-zones of {}",
-                                    quotas.standby, move.has_switched() ? "" : "cancel the job and ",
-                                    move.has_switched() ? "both keyspaces" : "the keyspace");
+    standby_obstacle_ = fmt::format("standby zone {} is behind. To continue without it, {}clear --leader-zones of {}{}",
+                                    standby->second, move.has_switched() ? "" : "cancel the job and ",
+                                    move.has_switched() ? "both keyspaces" : "the keyspace",
+                                    standbys.contains({}) ? " and of `default`" : "");
   }
   return true;
 }

@@ -117,6 +117,14 @@ TEST_CASE("data waits in the primary until the standby has the metadata of its k
   }
 }
 
+TEST_CASE("a keyspace without a primary zone waits for the standby of the system range", "[zones]") {
+  Directory directory = directory_with_zones({"east", "east", "west", "west"});
+  const KeyspaceRecord other{.strategy = {}, .name = "other", .number = 20, .ranges = 1};
+  REQUIRE(directory.apply(keyspace_row_key({1}), other.encode()));
+  CHECK(must_withhold_data(directory, {1}, {1}, {3}));
+  CHECK(standby_zones_by_keyspace(directory).at({1}) == "west");
+}
+
 TEST_CASE("no mark is written while older nodes may run", "[zones]") {
   const Directory directory = directory_with_zones({"east", "west"}, kStandbyMetadataLevel - 1);
   CHECK(unconfirmed_keyspaces(directory).empty());
