@@ -28,6 +28,11 @@ std::vector<NodeId> TombstonePurge::participants_of_phase(const ConvergentRange&
   return exchange_.members_that_may_return();
 }
 
+bool TombstonePurge::reaches_participants(const ConvergentRange& range, Note::Kind phase) const {
+  return std::ranges::all_of(participants_of_phase(range, phase),
+                             [&](NodeId node) { return exchange_.can_reach(node); });
+}
+
 // ---- the first replica ----
 
 void TombstonePurge::start_next_due_sweep() {
@@ -37,11 +42,11 @@ void TombstonePurge::start_next_due_sweep() {
     const size_t from = *at == range_ ? leaf_ : 0;
     if (!range.coordinates() || range.replicas.moving() || range.replicas.present.front() != exchange_.own_node_id())
       continue;
-    const auto reached = [&](Note::Kind round) {
-      return std::ranges::all_of(participants_of_phase(range, round),
-                                 [&](NodeId node) { return exchange_.can_reach(node); });
-    };
-    if (!reached(Note::Kind::kBury) || !reached(Note::Kind::kFence)) continue;
+    if (!reaches_participants(range, Note::Kind::kBury)) continue;
+    if (awaiting_fence_.contains(range.id) && reaches_participants(range, Note::Kind::kFence)) {
+      awaiting_fence_.erase(range.id);
+      range.copy->flag_for_tombstone_purge(0, consensus::MerkleTree::kLeaves);
+    }
     const auto leaves = range.copy->take_purgeable_leaves(from, kLeavesASweep);
     if (!leaves) continue;
     range_ = range.id;
@@ -67,7 +72,10 @@ void TombstonePurge::purge_next_page(const SweepPointer& sweep) {
         ConvergentReplica* copy = ranges_.local_replica_of(sweep->range);
         if (!ok || copy == nullptr) return continue_or_finish_sweep(sweep, false);
         sweep->next = std::move(next);
+        sweep->can_fence = reaches_participants(*ranges_.find_and_refresh(sweep->range), Note::Kind::kFence);
+        if (!sweep->can_fence) awaiting_fence_.insert(sweep->range);
         std::erase_if(rows, [&](const auto& row) {
+          if (!sweep->can_fence && deletion_or_expiry_time_ms(row.second) == kDeletedAtMs) return true;
           if (is_tombstone_now(row.second) && purgeable_from_ms(row.second) <= loop_.wall_ms()) return false;
           copy->flag_for_tombstone_purge(row.first, row.second);
           return true;
@@ -126,6 +134,7 @@ void TombstonePurge::strip_values_or_start_fence(const SweepPointer& sweep) {
     emptied = emptied || deletion != row;
     row = std::move(deletion);
   }
+  if (!emptied && !sweep->can_fence) return continue_or_finish_sweep(sweep, true);
   if (emptied) sweep->marks.clear();
   run_purge_phase(sweep, emptied ? Note::Kind::kBury : Note::Kind::kFence);
 }

@@ -4,6 +4,7 @@
 //           an expired row that all of them have found dead, and had no more of, is buried again as a deletion
 //   fence   all nodes refuse rows from before these marks, and have neither a hint nor a replaced replica of the range
 //   purge   all replicas refuse rows from before the marks, and remove the rows that have not changed
+// While some node is unreachable, only the first round runs. It frees the values of expired keys.
 #pragma once
 
 #include <memory>
@@ -37,11 +38,13 @@ class TombstonePurge : DataPlanePart {
     Marks marks = {};
     // The cluster level is high enough that all replicas report `differing`, so expired rows can become deletions.
     bool empties = false;
+    bool can_fence = false;  // All nodes were reachable when the page was read.
   };
   using SweepPointer = std::shared_ptr<Sweep>;
   using Served = std::move_only_function<void(bool ok, std::string_view differing)>;
 
   std::vector<NodeId> participants_of_phase(const ConvergentRange& range, Note::Kind phase) const;
+  bool reaches_participants(const ConvergentRange& range, Note::Kind phase) const;
   void purge_next_page(const SweepPointer& sweep);
   void run_purge_phase(const SweepPointer& sweep, Note::Kind phase);
   void strip_values_or_start_fence(const SweepPointer& sweep);
@@ -58,6 +61,7 @@ class TombstonePurge : DataPlanePart {
   Instant next_at_ = 0;
   RangeId range_;  // The next sweep begins in this range, at `leaf_`.
   size_t leaf_ = 0;
+  std::set<RangeId> awaiting_fence_;  // These ranges have tombstones that no flag of a leaf tells of.
 };
 
 }  // namespace cairn::server

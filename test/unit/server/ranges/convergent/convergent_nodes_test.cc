@@ -275,6 +275,20 @@ TEST_CASE("a replaced replica does not bring back a write that has reached anoth
   CHECK(c.ask(home, {"CAIRN.WITH", "ALL", "GET", "alone"}) == bulk("v"));
 }
 
+TEST_CASE("expired values are freed while another node is dead, and their tombstones when it returns") {
+  ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
+  HarnessNode& away = **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return !c.is_member(*node); });
+  HarnessNode& home = **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return c.is_member(*node); });
+  c.cut_off(away);
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.ask(home, {"SET", "k", "v", "PX", "100"}) == "+OK\r\n");
+  c.h.run_for(10 * kSecond);
+  CHECK(c.ask(home, {"DBSIZE"}) == ":0\r\n");
+  CHECK(c.purged() == 0);
+  c.h.cut.clear();
+  c.wait([&] { return c.purged() == 3; }, "the purge");
+}
+
 TEST_CASE_METHOD(QuorumNodes, "a deletion of several keys that changes none of them is not INDETERMINATE") {
   cut_off(third);
   h.run_for(kSecond);
