@@ -1,4 +1,4 @@
-// The time in which a range has recently taken no writes, because it was down or idle. Compactions subtract it from the
+// The time in which a range has recently been down. Compactions subtract it from the
 // range's clock before they drop expired rows. Otherwise an outage would use up the life of idempotency tokens, and the
 // retries that have waited for its end would run twice.
 #pragma once

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <utility>
+
 #include "base/checksum.h"
 #include "server/commands/databases.h"
 #include "server/commands/rows/row_class.h"
@@ -17,6 +19,18 @@ namespace {
 constexpr std::string_view kAbortedReply = "-ABORTED the command of this token has not run, and will not run\r\n";
 constexpr uint64_t kAbortedFingerprint = 0;
 constexpr std::string_view kTokenOfAnotherUser = "NOPERM another user has used this token";
+
+// A day of large replies could fill the disk, and no command deletes them. So a large reply has a row of its own with a
+// short life, which still exceeds the longest pause that counts as service. The token's row then holds this error.
+constexpr size_t kLargeReplyBytes = 1U << 10;
+constexpr uint64_t kLargeReplyLifeMs = sharding::Downtime::kPauseMsMin * 3 / 2;
+constexpr std::string_view kReplyDropped =
+    "-ERR the command of this token has run, but its large reply is no longer stored\r\n";
+
+// No token has so long a name.
+std::string row_key_of_large_reply(std::string_view token_row_key) {
+  return std::string(token_row_key).append(kTokenBytesMax, '\0');
+}
 
 EvalStatus refuse_misplaced_token(EvalContext& ctx, Argv /*argv*/) {
   return fail(ctx, "ERR internal error: a token stands before the commands of a transaction");
@@ -50,9 +64,15 @@ EvalStatus replay_reply_and_rewrite_token(EvalContext& ctx, std::string_view row
     return fail(ctx, fmt::format("ERR the command of this token has run; repeat it after HELLO {} to get its reply",
                                  row.proto));
   }
-  ctx.reply.raw(row.reply);
   row.expire_ms = ctx.rows.now_ms() + kTokenLifeMs;
-  ctx.rows.put(row_key, row.encode());
+  const std::string renewed = row.encode();
+  if (row.reply == kReplyDropped) {
+    const RowResult large = ctx.rows.get(row_key_of_large_reply(row_key));
+    if (large.state == RowState::kNeedsRows) return EvalStatus::kNeedsRows;
+    row.reply = TokenRow::decode(large.value).value_or(TokenRow{.reply = kReplyDropped}).reply;
+  }
+  ctx.reply.raw(row.reply);
+  ctx.rows.put(row_key, renewed);
   return EvalStatus::kDone;
 }
 
@@ -90,7 +110,8 @@ std::string token_name_error(std::string_view name) {
 std::optional<std::string> renew_token_row(std::string_view row_key, std::string_view row, uint64_t now_ms) {
   std::optional<TokenRow> token = sharding::is_token_row(row_key) ? TokenRow::decode(row) : std::nullopt;
   if (!token) return std::nullopt;
-  token->expire_ms = now_ms + kTokenLifeMs;
+  token->expire_ms =
+      now_ms + (token->reply.size() > kLargeReplyBytes && token->fingerprint == 0 ? kLargeReplyLifeMs : kTokenLifeMs);
   return token->encode();
 }
 
@@ -127,11 +148,15 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t reply_start) {
         fmt::format("ERR CAIRN.ONCE keeps a reply of at most {} bytes; nothing was changed", kTokenReplyBytesMax));
     return EvalStatus::kRefused;
   }
-  const std::string row =
-      TokenRow{ctx.rows.now_ms() + kTokenLifeMs, token.fingerprint, static_cast<uint8_t>(ctx.reply.proto()),
-               std::string_view(ctx.reply.buffer()).substr(reply_start),
-               ctx.rows.level >= kTokenOwnersLevel ? token.owner : 0}
-          .encode();
+  TokenRow stored{ctx.rows.now_ms() + kTokenLifeMs, token.fingerprint, static_cast<uint8_t>(ctx.reply.proto()),
+                  std::string_view(ctx.reply.buffer()).substr(reply_start),
+                  ctx.rows.level >= kTokenOwnersLevel ? token.owner : 0};
+  std::string large_reply;
+  if (stored.reply.size() > kLargeReplyBytes && ctx.rows.level >= kLastingTokensLevel) {
+    const std::string_view reply = std::exchange(stored.reply, kReplyDropped);
+    large_reply = TokenRow{.expire_ms = ctx.rows.now_ms() + kLargeReplyLifeMs, .reply = reply}.encode();
+  }
+  const std::string row = stored.encode();
   const size_t end = ctx.reply.size();
   std::string row_key;
   if (const Answered answered = resolve_token_key_for_write(ctx, token, row_key)) {
@@ -139,6 +164,7 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t reply_start) {
     return *answered;
   }
   ctx.rows.put(row_key, row);
+  if (!large_reply.empty()) ctx.rows.put(row_key_of_large_reply(row_key), large_reply);
   return EvalStatus::kDone;
 }
 

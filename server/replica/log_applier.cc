@@ -112,9 +112,9 @@ bool LogApplier::apply_next_part_of_entry(const consensus::Entry& entry, size_t&
   if (entry.type == consensus::EntryType::kData) {
     const uint64_t before_ms = position.time_ms;
     position.time_ms = data->time_ms != 0 ? data->time_ms : std::max(before_ms, entry.time_ms);
-    if (parts_applied_ == 0) replica_.due_keys.count_downtime(before_ms, position.time_ms, entry.term);
     if (!leadership_ || entry.term != leadership_->term())
       replica_.clock.followed(position.time_ms, replica_.loop.now());
+    if (parts_applied_ == 0) replica_.due_keys.count_downtime(before_ms, position.time_ms, entry.term);
     if (replica_.retention.key_window_ms != 0) [[unlikely]]
       replica_.due_keys.choose_expiry_method();
     if (!replica_.shape.feed.empty()) [[unlikely]]

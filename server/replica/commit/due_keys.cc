@@ -56,10 +56,10 @@ bool DueKeys::has_feed() const { return Feed::decode(replica_.shape.feed).is_on(
 
 void DueKeys::advance_downtime(uint64_t time_ms, uint64_t pause_ms, bool has_new_leader) {
   if (replica_.range.value == 0 || replica_.convergent() || CAIRN_PLANTED("outage-expires-tokens")) return;
-  // A cache gets no entries while it is empty. If that counted, it could not drop whole files on the next day.
-  const bool was_empty_cache =
-      replica_.tablet.expiry_window_ms() != 0 && replica_.tablet.row_sum().expiring == 0 && !has_new_leader;
-  downtime_.advance(time_ms, was_empty_cache ? 0 : pause_ms);
+  // Under one leader, a range is only idle or full, and its tokens must age so that they free their space. But a
+  // machine that was suspended keeps its leader too, and shows only a jump of the clock.
+  const bool was_down = has_new_leader || replica_.clock.has_jumped_forward_within(kReplaysFor, replica_.loop.now());
+  downtime_.advance(time_ms, was_down ? pause_ms : 0);
   replica_.tablet.keep_expired_for(downtime_.total_ms);
 }
 

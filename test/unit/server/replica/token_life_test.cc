@@ -62,6 +62,20 @@ TEST_CASE_METHOD(PayingCluster, "a token outlives an outage of a week, restarts,
   CHECK(pay() == ":10\r\n");
 }
 
+TEST_CASE_METHOD(PayingCluster, "an idle range drops a large reply after half an hour, and keeps its token") {
+  const std::string job(2000, 'j');
+  REQUIRE(ask(*nodes[0], {"RPUSH", "paid", job, "next"}) == ":2\r\n");
+  const auto take_job = [&] { return ask(*nodes[0], {"CAIRN.ONCE", "job", "LPOP", "paid"}); };
+  REQUIRE(take_job() == bulk(job));
+  compact_everywhere();
+  CHECK(take_job() == bulk(job));
+  h.run_for(33 * 60 * kSecond);
+  write_another_key();
+  compact_everywhere();
+  CHECK_THAT(take_job(), Catch::StartsWith("-ERR the command of this token has run"));
+  CHECK(ask(*nodes[0], {"LLEN", "paid"}) == ":1\r\n");
+}
+
 TEST_CASE_METHOD(PayingCluster, "a token is dropped after a day of service") {
   REQUIRE(pay() == ":10\r\n");
   stay_down_for(kTokenTestDayMs / 2);
