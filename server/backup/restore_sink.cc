@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <bit>
 #include <cmath>
 #include <limits>
@@ -17,6 +18,16 @@
 
 namespace cairn::server::backup {
 using transfer::Piece;
+namespace {
+bool has_convergent_type(const rdb::Value& value) {
+  return (value.type == ValueType::kString || value.type == ValueType::kHash || value.type == ValueType::kSet) &&
+         value.bitmap_bytes == 0;
+}
+
+bool has_expiring_fields(const rdb::Value& value) {
+  return std::ranges::any_of(value.expiries, [](uint64_t expire_ms) { return expire_ms != 0; });
+}
+}  // namespace
 
 RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent,
                          uint32_t level, const Clock& clock, std::string run)
@@ -45,6 +56,15 @@ Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
   if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take_key_piece(piece) : Result<void>();
+  if (skips_misfits_ && route == Route::kConvergent) {
+    const Name name{*database, piece.key.name};
+    if (name == last_skipped_) return {};
+    if (!has_convergent_type(value) || has_expiring_fields(value)) {
+      skipped_.add_unreadable(*database, piece.key.name);
+      last_skipped_ = name;
+      return {};
+    }
+  }
   // SET stores all zeros, where RESTORE would make a string sparse.
   const bool is_dense_string = value.type == ValueType::kString && large && value.bitmap_bytes == 0;
   if (route == Route::kConvergent || is_dense_string) return restore_with_plain_writes(*database, piece);
@@ -80,8 +100,7 @@ Result<void> RestoreSink::send_and_check_replies(uint64_t database, const transf
 Result<void> RestoreSink::restore_with_plain_writes(uint64_t database, const Piece& piece) {
   const ValueType type = piece.value.type;
   const std::string& key = piece.key.name;
-  if ((type != ValueType::kString && type != ValueType::kHash && type != ValueType::kSet) ||
-      piece.value.bitmap_bytes != 0) {
+  if (!has_convergent_type(piece.value)) {
     return Error{ErrorCode::kUnsupported,
                  fmt::format("{} has a type that an eventually consistent keyspace cannot hold",
                              piece.key.describe_with_location())};

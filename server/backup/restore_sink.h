@@ -1,6 +1,7 @@
 // Writes the keys of one range of a backup into a cluster.
 #pragma once
 
+#include "server/cluster/backups/census.h"
 #include "server/commands/series/series_format.h"
 #include "server/transfer/cluster_sink.h"
 
@@ -18,6 +19,10 @@ class RestoreSink final : public transfer::Sink {
   enum class Route : uint8_t { kSkip, kLeader, kConvergent };
   // Lets `route` decide for each key whether it is written, and to which kind of keyspace it goes.
   void route_keys_by(std::function<Route(const transfer::Key&)> route) { route_ = std::move(route); }
+  // A key that its eventually consistent keyspace cannot hold is then no error, but an unreadable key of
+  // skipped_keys().
+  void skip_keys_that_do_not_fit() { skips_misfits_ = true; }
+  const Census& skipped_keys() const { return skipped_; }
 
   // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below
   // kFencedRestoresLevel, `read` is called a second time if there are large streams, because their consumer groups must
@@ -42,7 +47,9 @@ class RestoreSink final : public transfer::Sink {
   const bool takes_blocks_;  // RESTORE can add blocks of samples to a series.
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
-  bool second_pass_ = false;
+  bool second_pass_ = false, skips_misfits_ = false;
+  Census skipped_;
+  std::optional<Name> last_skipped_;                 // The further pieces of this key are skipped too.
   std::map<Name, std::vector<series::Rule>> rules_;  // The compaction rules of each source series.
   // The RETENTION of each source series. It is set after the rules, without which the series would drop the hidden
   // samples of their buckets.

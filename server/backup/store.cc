@@ -356,7 +356,8 @@ Result<std::optional<uint64_t>> Store::shortest_lifetime_ms(const DetailedListin
 }
 
 // A lock counts from the upload of each object. The bucket's period may have been shorter or absent then, so the age of
-// a chunk does not tell. A binary search finds the oldest chunk whose lock lasts long enough.
+// a chunk does not tell. A binary search finds the oldest chunk whose lock lasts long enough. That is exact only if the
+// period has never been shortened, so the upload asks again about each chunk that it reuses.
 Result<void> Store::drop_chunks_with_short_locks(DetailedListing& chunks, const std::string& new_object) const {
   CAIRN_TRY(const std::optional<ObjectLock> full,
             chunks.empty() ? std::optional<ObjectLock>() : objects_->reported_lock(new_object));

@@ -68,8 +68,12 @@ std::string rename_import_in_row(std::string_view row, std::string_view id, std:
   return encode_imports(imports);
 }
 
+// If a prefix rule would send the usual key to another keyspace, the importer ends its id with `+` and one byte, with
+// which the key then begins.
 std::string UndoLogPage::key_of_log(std::string_view import_id) {
-  return std::string("cairn-undo-log:").append(name_in_import_id(import_id));
+  const bool has_lead = import_id.size() >= 2 && import_id[import_id.size() - 2] == '+';
+  return std::string(has_lead ? 1 : 0, has_lead ? import_id.back() : '\0') +
+         "cairn-undo-log:" + std::string(name_in_import_id(import_id));
 }
 
 std::string UndoLogPage::encode() const {

@@ -32,7 +32,8 @@ class RestoreFinish : Restoration {
   Result<CatalogEdit> prove() {
     const BackupJob& job = backup_task_.job;
     // An undo puts the keys with these prefixes into other databases than they came from, so the counts would differ.
-    const bool can_compare = !is_undo() || job.replacement.prefixes.empty();
+    // They would also if it has skipped a key.
+    const bool can_compare = !is_undo() || (job.replacement.prefixes.empty() && job.restored.census.unreadable == 0);
     if (const Result<void> proved = can_compare ? verify_restored_keys(backup_task_, now_ms()) : Result<void>();
         !proved) {
       CAIRN_TRY_VOID(backup_task_.go_on());
@@ -224,8 +225,12 @@ class RestoreFinish : Restoration {
   Result<CatalogEdit> finish_undo() {
     std::vector<std::string> flaws;
     std::string remarks;
-    if (const std::string lacks = backup_task_.job.restored.census.describe_unreadable_keys(); !lacks.empty())
-      flaws.push_back("the old data lacks " + lacks);
+    if (const Census& census = backup_task_.job.restored.census; census.unreadable != 0) {
+      flaws.push_back(
+          fmt::format("the old data lacks what backup {} could not read, or what the keyspace cannot hold now: {}{}",
+                      manifest_.id, fmt::join(census.unreadable_names, ", "),
+                      census.unreadable > census.unreadable_names.size() ? ", and others" : ""));
+    }
     for (const auto& [id, name] : names_) make_indexes_and_aliases(id, flaws, remarks);
     return CatalogEdit([text = fmt::format("{}", fmt::join(flaws, "; ")), now_ms = backup_task_.node.clock.wall_ms()](
                            BackupCatalog& catalog) { catalog.finish_undo(text, now_ms); });

@@ -1,8 +1,11 @@
 #include "server/backup/job/restore_proof.h"
 
 #include "server/commands/databases.h"
+#include "server/commands/import.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
+#include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -91,6 +94,28 @@ Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms) {
       return Error{ErrorCode::kCorruption, "the cluster does not have the keys of the backup: " + proof.difference};
     CAIRN_TRY_VOID(sleep_unless_cancelled(kProofPauseMs, [&] { return backup_task.go_on(); }));
   }
+}
+
+// CAIRN.IMPORT FOLLOW commits its row and then looks for a fence, so at least one of the two sees the other.
+Result<void> check_no_import_behind_fence(BackupTask& backup_task) {
+  const auto read_current = [](const NodeParts& node, auto done) {
+    node.shared.refresh_keyspaces([&node, done](std::string_view reply) {
+      if (reply.starts_with('-')) return done(Error{ErrorCode::kUnavailable, std::string(first_line_of(reply))});
+      done(node.admin.directory());
+    });
+  };
+  CAIRN_TRY(const Directory live, outlast_unavailable_ranges(backup_task, "the imports cannot be listed", [&] {
+              return backup_task.on_loop<Directory>(read_current);
+            }));
+  const std::string_view row = live.shared(static_cast<char>(ClusterWideValues::Name::kImports)).bytes;
+  for (const auto& [keyspace, id] : decode_imports(row)) {
+    if (!live.keyspaces().contains(keyspace)) continue;
+    const KeyspaceRecord& record = live.keyspace(keyspace);
+    if (std::ranges::count(backup_task.job.restored.fenced, record.number) == 0) continue;
+    return Error{ErrorCode::kInUse, "the keyspace " + (is_default(keyspace) ? "default" : record.name) +
+                                        " follows an import; `cairnd import --abort` ends that"};
+  }
+  return {};
 }
 
 Result<void> store_fence_in_ranges(BackupTask& backup_task) {

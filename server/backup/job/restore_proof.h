@@ -10,6 +10,9 @@ namespace cairn::server::backup {
 // to expiry.
 Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms);
 
+// Fails if an import has taken a keyspace between the first check of the restore and its fence. The fence would hide
+// that import, whose undo would later delete the restored keys. Requires: the fence is up.
+Result<void> check_no_import_behind_fence(BackupTask& backup_task);
 // Takes a snapshot of the fenced keyspaces, whose only purpose is that each range stores the fence index.
 Result<void> store_fence_in_ranges(BackupTask& backup_task);
 // Counts the keys that the databases of the restore have behind its fence.

@@ -80,11 +80,13 @@ class RestoreWrites : Restoration {
     RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
                      "restore-" + to_hex(run));
     if (is_undo()) sink.route_keys_by([this, id](const transfer::Key& key) { return route_in_undo(id, key); });
+    if (is_undo()) sink.skip_keys_that_do_not_fit();
     Census census;
     CAIRN_TRY_VOID(sink.restore_range([&]() -> Result<void> {
       CAIRN_TRY(census, reader_.read_range_into_sink(part, now_ms(), saved_, sink));
       return {};
     }));
+    census.merge_from(sink.skipped_keys());
     return census.select_and_renumber_databases(databases);
   }
 };
@@ -131,6 +133,8 @@ Result<CatalogEdit> empty_keyspaces_for_undo(BackupTask& backup_task) {
 }  // namespace
 
 Result<CatalogEdit> run_restore_step(BackupTask& backup_task) {
+  if (const BackupJob::Restored& restored = backup_task.job.restored; restored.can_be_undone && !restored.is_hidden)
+    CAIRN_TRY_VOID(check_no_import_behind_fence(backup_task));
   if (backup_task.job.stage == BackupJob::Stage::kHide) return hide_restored_keyspaces(backup_task);
   if (backup_task.job.is_being_undone()) {
     if (backup_task.job.stage == BackupJob::Stage::kEmpty) return empty_keyspaces_for_undo(backup_task);

@@ -1,9 +1,12 @@
 // The steps that make, verify and delete backups.
 #include <fmt/format.h>
 
+#include <numeric>
+
 #include "server/backup/backup_uploader.h"
 #include "server/backup/catalog.h"
 #include "server/backup/job/backup_task.h"
+#include "server/backup/job/restore_proof.h"
 #include "server/backup/job/retention_steps.h"
 #include "server/backup/reading.h"
 #include "server/cluster/backups/restore_conflicts.h"
@@ -73,6 +76,7 @@ Result<Cut> without_loading_keyspaces(Cut cut, const Directory* directory) {
 }
 
 Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
+  if (backup_task.job.restored.can_be_undone) CAIRN_TRY_VOID(check_no_import_behind_fence(backup_task));
   backup_task.news.set_stall_reason(backup_task.job.trouble);  // What has ended the last attempt may hold up this one.
   const auto gaps = backup_task.level >= kIncompleteBackupsLevel ? CutScope::Gaps::kAny : CutScope::Gaps::kNone;
   Result<Cut> cut = backup_task.on_loop<Cut>([gaps, job = backup_task.job](const NodeParts& node, auto done) {
@@ -138,6 +142,23 @@ Result<SavedCensus> count_range_keys_cached(const BackupTask& backup_task, Backu
   });
 }
 
+// Asks for the Object Lock of each chunk of the range that is not in `settled` yet, and takes those out of `present`
+// that have less than half of the period of `full` left. Returns whether there were any. The listing has only guessed
+// from the ages of the chunks, which misleads it if the bucket's period has ever been shortened.
+Result<bool> drop_reused_chunks_with_short_locks(const Store& store, const SavedRange& range, const ObjectLock& full,
+                                                 std::set<std::string>& settled, DetailedListing& present) {
+  bool has_dropped = false;
+  for (const std::string& name : range.chunk_names()) {
+    if (!settled.insert(name).second) continue;
+    CAIRN_TRY_VOID(store.go_on()());
+    CAIRN_TRY(const std::optional<ObjectLock> lock, store.objects().reported_lock("chunks/" + name));
+    if (lock && lock->until_ms >= std::midpoint(full.written_ms, full.until_ms)) continue;
+    present.erase(name);
+    has_dropped = true;
+  }
+  return has_dropped;
+}
+
 // Without `should_upload` it only counts the bytes that the store lacks.
 Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& backup_task, const Store& store,
                                                                   const Manifest& begun, BackupUploader& uploader,
@@ -145,6 +166,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
   const Cut& cut = begun.cut;
   const Instant began = backup_task.node.clock.now();
   uint64_t lacking_bytes = 0;
+  std::set<std::string> settled;  // The chunks that were uploaded, or whose lock was looked at.
   const auto lacking = [&](const std::string& name, uint64_t bytes, const auto& read) -> Result<void> {
     backup_task.bytes = std::max(backup_task.bytes.load(), lacking_bytes += bytes);
     if (!should_upload) return {};
@@ -154,6 +176,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
     CAIRN_TRY_VOID(sleep_unless_cancelled(due_ms - std::min(due_ms, past_ms), store.go_on()));
     CAIRN_TRY(const std::string chunk, read());
     CAIRN_TRY_VOID(store.put_chunk(name, chunk));
+    settled.insert(name);
     backup_task.moved = lacking_bytes;
     return {};
   };
@@ -164,6 +187,10 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
     CAIRN_TRY(condemned, store.chunks_pending_deletion());
   }
   CAIRN_TRY(DetailedListing present, store.list_reusable_chunks(snapshot_manifest_name(backup_task.job)));
+  std::optional<ObjectLock> full_lock;
+  if (should_upload && !present.empty()) {
+    CAIRN_TRY(full_lock, store.objects().reported_lock(snapshot_manifest_name(backup_task.job)));
+  }
   std::vector<SavedRange> saved;
   for (const CutPart& part : cut.parts) {
     if (std::ranges::count(backup_task.job.shares.at(backup_task.share).ranges, part.range.id) == 0) continue;
@@ -173,8 +200,13 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
     if (should_upload && !begun.notes.skipped_census && part.range.id != kSystemRange) {
       CAIRN_TRY(counted, count_range_keys_cached(backup_task, uploader, part.range, *image, cut.wall_ms));
     }
-    CAIRN_TRY(saved.emplace_back(),
-              uploader.for_each_missing_chunk(store, part.range.id, *image, present, condemned, lacking));
+    saved.emplace_back();
+    for (bool lacks_chunks = true; lacks_chunks;) {
+      CAIRN_TRY(saved.back(),
+                uploader.for_each_missing_chunk(store, part.range.id, *image, present, condemned, lacking));
+      if (!full_lock) break;
+      CAIRN_TRY(lacks_chunks, drop_reused_chunks_with_short_locks(store, saved.back(), *full_lock, settled, present));
+    }
     saved.back().counted = std::move(counted);
   }
   backup_task.bytes = lacking_bytes;

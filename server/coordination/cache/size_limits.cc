@@ -24,11 +24,13 @@ SizeLimits::~SizeLimits() = default;
 
 // Returns the limit that applies now. Nothing is evicted during an import, because later pieces of a value need the
 // earlier ones. A restore may even exceed the limit, because the backup of a busy cache is slightly larger than that.
+// So may the undo of an import, which has deleted the old keys by the time that it needs room for them.
 SizeLimit SizeLimits::effective_limit(KeyspaceId keyspace, SizeLimit limit) const {
   const Imports imports = node_.directory.imports();
   const auto import = imports.find(keyspace);
   if (import == imports.end()) return limit;
-  return {import->second.starts_with(kRestoreIdPrefix) ? 0 : limit.max_bytes, EvictionPolicy::kNoEviction};
+  const bool is_exempt = import->second.starts_with(kRestoreIdPrefix) || import->second.starts_with(kUndoIdPrefix);
+  return {is_exempt ? 0 : limit.max_bytes, EvictionPolicy::kNoEviction};
 }
 
 void SizeLimits::sync_limits_with_directory() {

@@ -27,6 +27,7 @@ bool log_in_or_reply_error(const ConnectionCall& call, std::string_view user, st
   }
   if (call.hub.users.audit) call.hub.users.audit({"login", user, call.client.peer_address, {}, "ok"});
   if (before->name == user) return true;
+  call.client.import = 0;  // The new user may lack the right to CAIRN.IMPORT AS.
   Listeners& listeners = call.hub.listeners;
   listeners.tracking.invalidate_after_acl_change(call.session);
   if (!listeners.acl_allows_subscriptions(call.client, *call.client.login.user)) call.client.closing = true;

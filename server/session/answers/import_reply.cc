@@ -7,10 +7,12 @@
 #include "server/commands/rows/level_message.h"
 #include "server/resp/messages.h"
 #include "server/session/connection_commands.h"
+#include "server/session/parts/import_claim.h"
 
 namespace cairn::server {
 namespace {
 constexpr size_t kImportIdBytesMax = 128;
+constexpr std::string_view kRestoreWrites = "-ERR a restore writes to the keyspace\r\n";
 
 // `edit` returns an error, or nothing.
 void edit_cluster_import_table(SessionHub& hub, std::function<std::string(Imports&)> edit, ReplyDone done) {
@@ -53,6 +55,24 @@ void write_prefix_rules(const KeyspaceChoices& choices, RespWriter& reply) {
   }
 }
 
+bool follows_restore(const SessionHub& hub, KeyspaceId keyspace) {
+  const auto followed = hub.keyspaces.imports.find(keyspace);
+  return followed != hub.keyspaces.imports.end() && followed->second.starts_with(kRestoreIdPrefix);
+}
+
+// A restore may have raised its fence while the import took the keyspace. The import has written nothing there, so it
+// leaves without an undo, which would delete the restored keys.
+void leave_if_restore_has_begun(SessionHub& hub, KeyspaceId keyspace, const std::string& id, const ReplyDone& done) {
+  hub.shared->refresh_keyspaces([&hub, keyspace, id, done](std::string_view reply) {
+    if (reply.starts_with('-') || !follows_restore(hub, keyspace)) return done(reply);
+    const auto leave = [keyspace, id](Imports& imports) {
+      if (const auto own = imports.find(keyspace); own != imports.end() && own->second == id) imports.erase(own);
+      return "";
+    };
+    edit_cluster_import_table(hub, leave, [done](std::string_view /*reply*/) { done(kRestoreWrites); });
+  });
+}
+
 void assign_database_to_import(CommandSink& sink, const std::string& id, const std::string& database,
                                const ReplyDone& done) {
   const std::optional<Selection> selected = find_selection(sink, database);
@@ -75,13 +95,13 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
     return done("-ERR a keyspace cannot follow an import while a job moves its keys\r\n");
   if (replays && std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
     return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
-  if (const auto followed = hub.keyspaces.imports.find(keyspace);
-      followed != hub.keyspaces.imports.end() && followed->second.starts_with(kRestoreIdPrefix))
-    return done("-ERR a restore writes to the keyspace\r\n");
+  if (follows_restore(hub, keyspace)) return done(kRestoreWrites);
   const auto edit = [=](Imports& imports) {
     return imports.emplace(keyspace, id).first->second == id ? "" : "ERR the keyspace follows another import";
   };
-  edit_cluster_import_table(hub, edit, done);
+  edit_cluster_import_table(hub, edit, [&hub, keyspace, id, done](std::string_view reply) {
+    reply.starts_with('-') ? done(reply) : leave_if_restore_has_begun(hub, keyspace, id, done);
+  });
 }
 
 // With an empty `new_id` the import ends.
@@ -106,7 +126,8 @@ void change_import(CommandSink& sink, const std::vector<std::string>& words, Rep
   if (equals_ignoring_case(action, "ABORT"))
     return rename_or_end_import(hub, id, import_id_after_abort(id), std::move(done));
   if (equals_ignoring_case(action, "FOLLOW")) {
-    if (id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix))
+    const bool is_claim = id.starts_with(kClaimIdPrefix) && sink.level() >= kStagedRestoresLevel;
+    if (is_claim || id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix))
       done = storing_fence_first(hub, id, std::move(done));
     return assign_database_to_import(sink, id, words[3], done);
   }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <random>
 
+#include "server/commands/dump/rdb_value.h"
 #include "server/commands/import.h"
 #include "server/transfer/replay/import_progress.h"
 
@@ -49,13 +50,15 @@ class UndoLogWriter final : public Sink {
   Result<void> log_collected_keys() {
     std::vector<UndoLogPage::Key> absent, replaced;
     std::vector<std::string> expired;
+    CAIRN_TRY(const uint64_t now_ms, fetch_server_time_ms());
     for (const Key& key : keys_) {
       CAIRN_TRY_VOID(
           ask("PEXPIRETIME", key.name, [&](std::string_view reply, const std::string& expiry) -> Result<void> {
             const uint64_t expire_ms = expiry.starts_with('-') ? 0 : std::strtoull(expiry.c_str(), nullptr, 10);
             // Behind the fence an expired key is still there, and would count as one that exists.
-            if (is_due(expire_ms, clock_)) expired.push_back(key.name);
-            if (!expiry_reply_means_key_exists(reply) || is_due(expire_ms, clock_)) {
+            const bool has_expired = expire_ms != 0 && expire_ms < now_ms;
+            if (has_expired) expired.push_back(key.name);
+            if (!expiry_reply_means_key_exists(reply) || has_expired) {
               absent.push_back({key.name});
             } else if (existing_ == Existing::kReplace) {
               replaced.push_back({key.name, expire_ms});
@@ -79,6 +82,15 @@ class UndoLogWriter final : public Sink {
  private:
   static constexpr size_t kKeysAtOnce = 4096, kDumpsAtOnce = 64;
   using Take = std::function<Result<void>(std::string_view reply, const std::string& value)>;
+
+  // The importer's clock may be ahead, and must not delete a key that lives. If the user may not ask, no key counts as
+  // expired.
+  Result<uint64_t> fetch_server_time_ms() {
+    CAIRN_TRY(const std::string reply, target_.send_and_await_reply(database_, {"TIME"}));
+    const std::vector<std::string> time = flatten_reply(reply).value_or(std::vector<std::string>());
+    if (time.size() != 2) return 0;
+    return (std::strtoull(time[0].c_str(), nullptr, 10) * 1000) + (std::strtoull(time[1].c_str(), nullptr, 10) / 1000);
+  }
 
   Result<void> ask(std::string_view command, const std::string& name, Take take) {
     Request request;
@@ -104,8 +116,19 @@ class UndoLogWriter final : public Sink {
       }));
     }
     CAIRN_TRY_VOID(target_.wait_for_all_replies());
+    for (const UndoLogPage::Key& key : keys) CAIRN_TRY_VOID(check_is_in_no_rule(key));
+    CAIRN_TRY_VOID(target_.wait_for_all_replies());
     for (const UndoLogPage::Key& key : keys) CAIRN_TRY_VOID(check_one_restore_suffices(key));
     return append_to_log(keys);
+  }
+
+  // The dump of a series has neither its downsampling rules nor its source, so an undo would lose them.
+  Result<void> check_is_in_no_rule(const UndoLogPage::Key& key) {
+    if (!key.dump.starts_with(static_cast<char>(rdb::Type::kSeries))) return {};
+    return ask("TS.INFO", key.name, [name = key.name](std::string_view reply, const std::string&) -> Result<void> {
+      if (reply.contains("+sourceKey\r\n$-1\r\n+rules\r\n*0\r\n")) return {};
+      return cannot_save(name, "it is part of a downsampling rule");
+    });
   }
 
   // The undo could never end if its RESTORE needed too much memory. So a value that may have very many elements is
@@ -201,8 +224,8 @@ Result<void> FileImport::begin(const ReadFile& read_file) {
     CAIRN_TRY(const std::string size, target_.send_and_await_reply(number, {"DBSIZE"}));
     if (size != ":0\r\n") log_database_ = *own.begin();
   }
-  const std::string load =
-      fmt::format("{}{}{}", kLoadIdPrefix, log_database_ ? kMergingImportPrefix : kFileImportPrefix, run_);
+  if (log_database_) CAIRN_TRY_VOID(choose_key_of_log());
+  const std::string load = log_database_ ? merging_id() : fmt::format("{}{}{}", kLoadIdPrefix, kFileImportPrefix, run_);
   CAIRN_TRY_VOID(call_import(target_, {"CAIRN.IMPORT", "RENAME", id_, load}));
   target_.send_as_import(id_ = load);
   CAIRN_TRY_VOID(fetch_own_databases());
@@ -212,37 +235,59 @@ Result<void> FileImport::begin(const ReadFile& read_file) {
   return log.log_collected_keys();
 }
 
-// Without its log, an undo changes nothing. So the import is complete from the deletion of the log on.
+// A prefix rule could send the log to a keyspace that does not follow the import, where neither the importer nor the
+// undo could reach it. The rules of a keyspace cannot grow behind its fence.
+Result<void> FileImport::choose_key_of_log() {
+  CAIRN_TRY(const std::string reply, target_.send_and_await_reply(0, {"CAIRN.IMPORT", "RULES"}));
+  CAIRN_TRY(const std::vector<std::string> words, flatten_reply(reply));
+  const auto escapes_rules = [&] {
+    const std::string key = UndoLogPage::key_of_log(merging_id());
+    for (size_t at = 0; at < words.size(); at += 3) {
+      if (key.starts_with(words[at])) return false;
+    }
+    return true;
+  };
+  for (char lead = '!'; !escapes_rules(); ++lead) {
+    if (lead > '~') return Error{ErrorCode::kUnsupported, "the prefix rules leave no key for the undo log"};
+    lead_of_log_ = lead;
+  }
+  return {};
+}
+
+std::string FileImport::merging_id() const {
+  const char lead = lead_of_log_;
+  return fmt::format("{}{}{}{}", kLoadIdPrefix, kMergingImportPrefix, run_, lead == '\0' ? "" : std::string{'+', lead});
+}
+
+// END answers OK also if an abort has come first, because it may be sent twice. So the import is complete before it:
+// with the deletion of its log, without which an undo changes nothing, or else with an id that no abort undoes.
 Result<void> FileImport::commit() {
   CAIRN_TRY_VOID(fetch_own_databases());
   if (log_database_) {
     CAIRN_TRY(const std::string reply,
               target_.send_and_await_reply(*log_database_, {"DEL", UndoLogPage::key_of_log(id_)}));
     CAIRN_TRY_VOID(flatten_reply(reply));
+  } else {
+    const std::string load = std::exchange(id_, fmt::format("{}{}", kCompleteFileImportPrefix, run_));
+    CAIRN_TRY_VOID(call_import(target_, {"CAIRN.IMPORT", "RENAME", load, id_}));
+    CAIRN_TRY_VOID(fetch_own_databases());
   }
-  CAIRN_TRY_VOID(call_import(target_, {"CAIRN.IMPORT", "END", id_}));
-  return log_database_ ? Result<void>() : check_not_aborted();
+  return call_import(target_, {"CAIRN.IMPORT", "END", id_});
 }
 
-// END does nothing if an abort has come first.
-Result<void> FileImport::check_not_aborted() {
-  CAIRN_TRY(const auto all, ImportProgress::fetch_database_imports(target_));
-  const auto is_own = [this](const auto& one) { return one.second.import.ends_with(run_); };
-  return std::ranges::none_of(all, is_own) ? Result<void>() : Error{ErrorCode::kInUse, "the import was aborted"};
-}
-
-// The ids come in the order in which the import takes them, so it cannot escape by changing its id.
+// The ids come in the order in which the import takes them, so it cannot escape by changing its id. For that reason
+// merging_id() is read only after the first abort.
 Result<void> FileImport::abort(Target& target) const {
-  for (const std::string& id :
-       {fmt::format("{}{}", kFileImportPrefix, run_), fmt::format("{}{}{}", kLoadIdPrefix, kFileImportPrefix, run_),
-        fmt::format("{}{}{}", kLoadIdPrefix, kMergingImportPrefix, run_)})
+  CAIRN_TRY_VOID(call_import(target, {"CAIRN.IMPORT", "ABORT", fmt::format("{}{}", kFileImportPrefix, run_)}));
+  for (const std::string& id : {fmt::format("{}{}{}", kLoadIdPrefix, kFileImportPrefix, run_), merging_id(),
+                                fmt::format("{}{}", kCompleteFileImportPrefix, run_)})
     CAIRN_TRY_VOID(call_import(target, {"CAIRN.IMPORT", "ABORT", id}));
   return {};
 }
 
 Result<void> FileImport::await_undo() {
-  return ImportProgress::await_end_of_import(
-      target_, fmt::format("{}{}", log_database_ ? kMergingImportPrefix : kFileImportPrefix, run_));
+  const std::string id = log_database_ ? merging_id() : fmt::format("{}{}", kFileImportPrefix, run_);
+  return ImportProgress::await_end_of_import(target_, name_in_import_id(id));
 }
 
 }  // namespace cairn::server::transfer

@@ -1,6 +1,7 @@
 // The fence and the undo log of the import of an RDB file (docs/design/backups.md#loads).
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <set>
 #include <string>
@@ -31,14 +32,17 @@ class FileImport {
 
  private:
   Result<std::set<uint64_t>> fetch_own_databases();
-  Result<void> check_not_aborted();
+  Result<void> choose_key_of_log();
+  std::string merging_id() const;
 
   Target& target_;
   const Plan& plan_;
   const Existing existing_;
   const Clock& clock_;
-  const std::string run_;  // All ids of this import end with it.
+  const std::string run_;  // All ids of this import contain it.
   std::string id_;
+  std::atomic<char> lead_of_log_ =
+      '\0';  // If set, the key of the undo log begins with it, and so escapes the prefix rules.
   std::optional<uint64_t> log_database_;  // None: the keyspaces were empty, so there is no undo log.
 };
 

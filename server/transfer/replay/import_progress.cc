@@ -9,6 +9,7 @@
 
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
+#include "server/session/parts/import_claim.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {
@@ -46,7 +47,8 @@ Result<ImportProgress::Aborted> ImportProgress::abort_all_imports(Target& target
   for (const auto& [number, database] : all) {
     const std::string& id = database.import;
     if (id.empty() || !ids.insert(id).second) continue;
-    const bool undoes = id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix);
+    const bool undoes = id.starts_with(kLoadIdPrefix) ||
+                        (id.starts_with(kFileImportPrefix) && !id.starts_with(kCompleteFileImportPrefix));
     CAIRN_TRY_VOID(
         ImportProgress(target, "").call_and_require_success(0, {"CAIRN.IMPORT", undoes ? "ABORT" : "END", id}));
     CAIRN_TRY_VOID(await_end_of_import(target, name_in_import_id(id)));
@@ -88,15 +90,28 @@ Result<void> ImportProgress::call_and_require_success(uint64_t database,
   return {};
 }
 
+// The id is the same in each run, so that the next run takes over the claim of a killed importer.
+std::string ImportProgress::claim_id_of(uint64_t database) const {
+  const auto known = databases_.find(database);
+  return fmt::format("{}{}-{}", kClaimIdPrefix, name_, known != databases_.end() ? known->second.keyspace : database);
+}
+
 Result<void> ImportProgress::check_keyspace_empty_and_unclaimed(uint64_t database) {
   CAIRN_TRY(databases_, fetch_database_imports(*target_));
   const auto own = databases_.find(database);
   if (own == databases_.end() || own->second.import == id_) return {};  // An unused number gets a new keyspace.
+  if (own->second.import == claim_id_of(database)) return {};           // attach_database() counts its keys.
   if (!own->second.import.empty()) {
     return Error{
         ErrorCode::kInUse,
         fmt::format("database {} of the cluster follows another import. `cairnd import --abort` ends that", database)};
   }
+  return check_keyspace_empty(database);
+}
+
+Result<void> ImportProgress::check_keyspace_empty(uint64_t database) {
+  const auto own = databases_.find(database);
+  if (own == databases_.end()) return Error{ErrorCode::kInUse, fmt::format("database {} was deleted", database)};
   for (const auto& [number, other] : databases_) {
     if (other.keyspace != own->second.keyspace) continue;
     CAIRN_TRY(const std::string reply, target_->send_and_await_reply(number, {"DBSIZE"}));
@@ -110,12 +125,27 @@ Result<void> ImportProgress::check_keyspace_empty_and_unclaimed(uint64_t databas
   return {};
 }
 
+// An undo or a restart flushes every keyspace that has the import's id. So a keyspace gets that id only after it was
+// counted empty behind a fence, since a client may write to it until then.
 Result<void> ImportProgress::attach_database(uint64_t database) {
   if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
   CAIRN_TRY_VOID(check_keyspace_empty_and_unclaimed(database));
-  CAIRN_TRY_VOID(call_and_require_success(0, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(database)}));
+  if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
+  const std::string claim = claim_id_of(database);
+  Result<void> claimed = call_and_require_success(0, {"CAIRN.IMPORT", "FOLLOW", claim, std::to_string(database)});
+  if (claimed) {
+    CAIRN_TRY(databases_, fetch_database_imports(*target_));
+    claimed = check_keyspace_empty(database);
+  }
+  if (!claimed) {
+    if (claimed.error().code != ErrorCode::kUnavailable)
+      (void)call_and_require_success(0, {"CAIRN.IMPORT", "END", claim});
+    return claimed;
+  }
+  CAIRN_TRY_VOID(call_and_require_success(0, {"CAIRN.IMPORT", "RENAME", claim, id_}));
   CAIRN_TRY(databases_, fetch_database_imports(*target_));
-  return {};
+  if (const auto own = databases_.find(database); own != databases_.end() && own->second.import == id_) return {};
+  return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster has stopped following", database)};
 }
 
 void ImportProgress::record_if_write_refused(WriteId write, std::string_view error) {
@@ -211,7 +241,13 @@ Result<void> ImportProgress::check_databases_still_attached() {
   return {};
 }
 
+// END answers OK also if an abort has come first, because it may be sent twice. So a load first takes an id that no
+// abort undoes, and looks whether it has got it. All positions count as passed then, in case the importer is run again.
 Result<void> ImportProgress::end_import_on_cluster() {
+  if (id_.starts_with(kLoadIdPrefix)) {
+    CAIRN_TRY_VOID(change_import_id(run_, UINT64_MAX, false));
+    CAIRN_TRY_VOID(check_databases_still_attached());
+  }
   return call_and_require_success(0, {"CAIRN.IMPORT", "END", id_});
 }
 

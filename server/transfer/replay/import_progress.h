@@ -8,6 +8,9 @@
 
 namespace cairn::server::transfer {
 
+// The import of an RDB file takes an id with this prefix when it has all its keys. An abort then keeps them.
+inline constexpr std::string_view kCompleteFileImportPrefix = "rdb-done-";
+
 // Identifies one write among all writes of an import.
 struct WriteId {
   uint64_t position = 0;
@@ -63,6 +66,7 @@ class ImportProgress {
   // Lets clients read the keyspaces. Requires: they have a full copy, and no write behind it was sent.
   Result<void> end_load();
   Result<void> check_databases_still_attached();
+  // Fails if an abort has undone the import.
   Result<void> end_import_on_cluster();
 
   // After an error, this names the write that the cluster has refused because of its arguments or its keys.
@@ -73,6 +77,8 @@ class ImportProgress {
  private:
   ImportProgress(Target& target, std::string name) : target_(&target), name_(std::move(name)) {}
   Result<void> call_and_require_success(uint64_t database, std::initializer_list<std::string_view> words);
+  std::string claim_id_of(uint64_t database) const;
+  Result<void> check_keyspace_empty(uint64_t database);
   Result<void> change_import_id(std::string run, uint64_t passed_position, bool is_loading);
   void record_if_write_refused(WriteId write, std::string_view error);
 

@@ -329,11 +329,29 @@ def object_lock_covers_new_backups(workspace):
     expect_restores(site)
 
 
+def object_lock_after_a_pause(workspace):
+    """The chunks without a lock are newer than those with a long one."""
+    site, bucket = site_with_bucket(workspace)
+    bucket.retention_days = 365
+    for number in range(4):
+        site.send([("SET", "a%d:%d" % (number, i), "x" * 1000) for i in range(100)])
+        site.run("backup create")
+    site.send([("SET", "unlocked", "y" * 1000)])
+    for bucket.retention_days in 0, 30:
+        bucket.pass_days(1)
+        site.run("backup create")
+    for key in list(bucket.objects):
+        if "chunks/" in key and bucket.retained_until(key) < time.time() + 14 * s3_mock.DAY:
+            del bucket.objects[key]
+    site.run("backup verify latest")
+
+
 def main():
     runner = Runner(__doc__)
     for check in (expired_tokens, replaced_keys, private_and_system_authorities, intelligent_tiering, retention_under_lock, lock_outlasts_retention,
                   other_failures_of_retention, locked_chunks_are_replaced, repeated_writes_under_lock, key_rotation_under_lock,
-                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup, holds_on_old_backups, object_lock_covers_new_backups):
+                  deletion_after_rotation, a_locked_damage_mark, chunks_of_a_failed_backup, holds_on_old_backups, object_lock_covers_new_backups,
+                  object_lock_after_a_pause):
         runner.check("bucket_" + check.__name__, check)
     runner.finish()
 

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import signal
+import socket
 import subprocess
 import threading
 from pathlib import Path
@@ -233,10 +234,178 @@ def a_killed_importer(workspace):
     expect(site.call("KEYS", "*") == [b"key:1"] and site.call("GET", "key:1") == b"old", "the old data")
 
 
+@contextlib.contextmanager
+def held_import(site, word, *arguments):
+    """An importer whose first request with `word` is held back. Yields a function that lets it go on, and returns its exit code and output."""
+    seen, go = threading.Event(), threading.Event()
+
+    def relay(source, target):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                if b"\r\n%s\r\n" % word in data and not seen.is_set():
+                    seen.set()
+                    go.wait()
+                    if importer.poll() is not None:
+                        break
+                target.sendall(data)
+            target.shutdown(socket.SHUT_RDWR)
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                ends = listener.accept()[0], socket.create_connection(("127.0.0.1", site.asked.client))
+                for pair in ends, ends[::-1]:
+                    threading.Thread(target=relay, args=pair, daemon=True).start()
+
+    def finish():
+        go.set()
+        output = importer.communicate(timeout=60)[0]
+        return importer.returncode, output
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        with subprocess.Popen([BINARY, "import", "--to=127.0.0.1:%d" % listener.getsockname()[1], *arguments],
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as importer:
+            try:
+                wait_for(seen.is_set, "the importer sends %s" % word, 60)
+                yield finish
+            finally:
+                importer.kill()
+                importer.wait()
+                go.set()
+
+
+def site_and_small_file(workspace, commands):
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    file = "%s/dump.rdb" % workspace.path
+    site.send(commands)
+    site.run("export --from 127.0.0.1:%d --for redis-7.0 %s" % (site.asked.client, file))
+    site.send([("FLUSHALL",)])
+    return site, file
+
+
+def small_aof(workspace):
+    file = Path(workspace.path, "small.aof")
+    file.write_bytes(b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n")
+    return str(file)
+
+
+def an_import_before_the_fence(workspace):
+    """An import begins between the check of a restore and its fence. Its undo would delete the restored keys."""
+    held = HeldRestore(workspace)
+    site = held.site
+    site.send(strings(50))
+    site.run("backup create --store main")
+    site.send([("FLUSHALL",)])
+    for options in "--replace --yes", "":
+        reads = []
+
+        def begin_import(method, target):
+            if method == "GET" and "/chunks/" in target:
+                reads.append(target)
+                if len(reads) == 3:
+                    site.call("CAIRN.IMPORT", "FOLLOW", "load:late", 0)
+        held.bucket.fault = begin_import
+        output = site.run("backup restore --store main " + options, 1, "follows an import")
+        expect("Nothing was" in output or "nothing was" in output, output)
+        cairnd("import", to(site.asked), "--abort", says="the old data is back")
+
+
+def a_write_before_the_fence(workspace):
+    """A client writes after the importer of an AOF has found the keyspace empty."""
+    site, file = Place(workspace, "site", "main=" + workspace.sub("store")), small_aof(workspace)
+    with held_import(site, b"FOLLOW", file) as finish:
+        site.send([("SET", "mine", 1)])
+        code, output = finish()
+    expect(code != 0 and "has keys" in output and site.call("GETDEL", "mine") == b"1", output)
+    with held_import(site, b"RENAME", file):
+        expect(site.call("DBSIZE") == 0 and "READONLY" in site.call("SET", "mine", 1), "the keys were counted without a fence")
+    cairnd("import", to(site.asked), file, says="imported 1 command")
+
+
+def an_abort_at_the_end(workspace):
+    """The importer reports success only if its keys are there."""
+    site, rdb = site_and_small_file(workspace, [("SET", "a", 1)])
+    for file in rdb, small_aof(workspace):
+        with held_import(site, b"END", file) as finish:
+            cairnd("import", to(site.asked), "--abort", says="stay")
+            code, output = finish()
+        expect(code == 0 and site.call("GETDEL", "a") == b"1", output)
+
+
+def a_rule_for_the_undo_log(workspace):
+    """A prefix rule matches the usual key of the undo log."""
+    site, file = site_and_small_file(workspace, [("SET", "a", "new")])
+    site.send([("SET", "a", "old")])
+    site.run("keyspace create others --prefix c")
+    with held_import(site, b"DEL", file, "--existing=replace"):
+        cairnd("import", to(site.asked), "--abort", says="the old data is back")
+    expect(site.call("GET", "a") == b"old", "the undo")
+    cairnd("import", to(site.asked), file, "--existing=replace", says="imported 1 key")
+    expect(site.call("KEYS", "*") == [b"a"] and site.call("GET", "a") == b"new", "the import")
+
+
+def an_undo_above_maxmemory(workspace):
+    """The undo log alone is larger than the limit."""
+    site, file = site_and_small_file(workspace, strings(1000, 2000))
+    site.send(strings(1000, 2000, seed=2))
+    before = site.contents(0)
+    with held_import(site, b"DEL", file, "--existing=replace"):
+        site.send([("CONFIG", "SET", "maxmemory", "1mb", "maxmemory-policy", "noeviction")])
+        wait_for(lambda: site.get("keyspaces/default")["used_bytes"], "the size is known")
+    cairnd("import", to(site.asked), "--abort", says="the old data is back")
+    expect_equal(before, site.contents(0), "the old data")
+
+
+def a_stray_key_that_does_not_fit(workspace):
+    """The undo cannot put a list into the quorum keyspace that the restore has created."""
+    held = HeldRestore(workspace)
+    site = held.site
+    site.run("keyspace create carts --prefix cart: --number 2 --consensus quorum --ranges 3")
+    site.send([("SET", "cart:%d" % i, "saved") for i in range(30)])
+    site.run("backup create --store main")
+    site.run("keyspace delete carts --yes")
+    site.send([("RPUSH", "cart:1", "since"), ("SET", "cart:2", "since")])
+    began = threading.Event()
+
+    def fail_once_default_is_open(*_):
+        if is_loading(site.call("DBSIZE", database=2)) and site.call("SET", "open", 1) == b"OK":
+            began.set()
+        return 403 if began.is_set() else None
+    held.bucket.fault = fail_once_default_is_open
+    job = json.loads(site.run("backup restore --store main --keyspace carts --replace --yes --no-wait --json").split("restoring")[0])["job"]
+    wait_for(began.is_set, "the keyspace default is open again", 60)
+    site.run("job cancel " + job)
+    site.run("job wait --timeout 40s " + job, 1, '"cart:1" in database 0')
+    expect([site.call("GET", "cart:%d" % i) for i in (1, 2, 3)] == [None, b"since", None], "after the undo")
+
+
+def series_with_rules_are_not_replaced(workspace):
+    """An undo could not bring their rule back."""
+    site, file = site_and_small_file(workspace, [("SET", "{m}a", 1)])
+    site.send([("TS.CREATE", "{m}a"), ("TS.CREATE", "{m}b")])
+    for source, destination in ("{m}a", "{m}b"), ("{m}b", "{m}a"):
+        site.send([("TS.CREATERULE", source, destination, "AGGREGATION", "sum", 1000)])
+        site.run("import %s %s --existing=replace" % (to(site.asked), file), 1, "Delete it first")
+        expect(site.call("TS.DELETERULE", source, destination) == b"OK", "the rule is lost")
+    cairnd("import", to(site.asked), file, "--existing=replace", says="imported 1 key")
+
+
+def another_user_stays_outside(workspace):
+    """A connection loses its way through the fence with its user."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"))
+    site.send([("ACL", "SETUSER", "app", "on", "nopass", "+@all", "~a*"), ("CAIRN.IMPORT", "FOLLOW", "load:x", 0)])
+    for login in ("AUTH", "app", "x"), ("HELLO", 2, "AUTH", "app", "x"), ("RESET",):
+        with site.asked.client_connection() as client:
+            replies = [client(*words) for words in (("CAIRN.IMPORT", "AS", "load:x"), ("SET", "a", 1), login, ("SET", "a", 2))]
+            expect(replies[1] == b"OK" and is_loading(replies[3]), "after %s: %s" % (login[0], replies))
+
+
 def main():
     runner = Runner(__doc__)
     for check in (a_cancelled_restore, keys_of_a_deleted_keyspace, a_lost_safety_backup, indexes_come_before_writes, buckets_and_feeds,
-                  interrupted_imports, a_large_key_comes_back, a_killed_importer):
+                  interrupted_imports, a_large_key_comes_back, a_killed_importer, an_import_before_the_fence, a_write_before_the_fence,
+                  an_abort_at_the_end, a_rule_for_the_undo_log, an_undo_above_maxmemory, a_stray_key_that_does_not_fit,
+                  series_with_rules_are_not_replaced, another_user_stays_outside):
         runner.check("loads_" + check.__name__, check)
     runner.finish()
 

@@ -124,9 +124,11 @@ def import_of_a_file(workspace):
     file = written(workspace, module_file(samples))
     cairnd("import", to(node), file, says="imported 10 keys")
     cairnd("verify", to(node), file, says="all equal")
-    cairnd("import", to(node), file, "--existing=replace", code=1, says="'large' cannot be saved for an undo")
+    cairnd("import", to(node), file, "--existing=replace", code=1, says="Delete it first")
     with node.client_connection() as client:
         expect_imported(client, samples)
+        run_all(client, [("DEL", "{r}raw", "{r}sum")])
+        cairnd("import", to(node), file, "--existing=replace", code=1, says="'large' cannot be saved for an undo")
         run_all(client, [("DEL", "large", "large:cbor", "long")])
         cairnd("import", to(node), file, "--existing=replace", says="the index 'people' exists in the cluster")
         expect_imported(client, samples)
