@@ -126,7 +126,7 @@ void change_import(CommandSink& sink, const std::vector<std::string>& words, Rep
   if (equals_ignoring_case(action, "ABORT"))
     return rename_or_end_import(hub, id, import_id_after_abort(id), std::move(done));
   if (equals_ignoring_case(action, "FOLLOW")) {
-    const bool is_claim = id.starts_with(kClaimIdPrefix) && sink.level() >= kStagedRestoresLevel;
+    const bool is_claim = id.starts_with(kClaimIdPrefix) && sink.level() >= kLoadsLevel;
     if (is_claim || id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix))
       done = storing_fence_first(hub, id, std::move(done));
     return assign_database_to_import(sink, id, words[3], done);
