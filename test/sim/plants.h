@@ -13,6 +13,8 @@ inline constexpr bool kHasPlants = true;
 inline std::vector<std::string_view> plants() {
   return {"append-ack-before-sync",
           "read-without-lease-check",
+          "script-size-ignored",
+          "follower-room-ignored",
           "lease-survives-clock-jump",
           "lease-reads-setting-ignored",
           "serve-before-noop-applied",

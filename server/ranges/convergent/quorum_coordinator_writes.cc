@@ -49,7 +49,7 @@ void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, Conve
         return call->round == round ? apply_to_local_row(call, own) : std::nullopt;
       },
       [this, call, round = call->round](std::string_view error) { on_local_write_done(call, round, error); },
-      call->writer, call->trace());
+      call->writer, call->trace(), call->added_bytes());
 }
 
 bool QuorumCoordinator::may_edit_local_row(const Call& call, const ConvergentRange& range) const {
