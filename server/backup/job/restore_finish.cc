@@ -6,6 +6,7 @@
 #include "server/client/retry.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/index/tolerance.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/coordination/shared/system_row_store.h"
 #include "server/node/node_admin.h"
@@ -40,8 +41,11 @@ class RestoreFinish : Restoration {
     });
   }
 
-  Result<void> make_index(KeyspaceId saved, const search::Definition& definition) {
+  Result<void> make_index(KeyspaceId saved, search::Definition definition) {
     CAIRN_TRY(const KeyspaceId id, live_id(saved));
+    // An earlier version may have stored documents that are too large for the index.
+    if (definition.scope != search::Scope::kLocal) indexing::add_tolerance(definition, indexing::kLeavesOutLarge);
+    definition.inert.erase(std::string(indexing::kKeepsDuplicates));
     const std::string what = "the index " + sharding::quoted(definition.name);
     const auto found = [&] { return live_.indexes(id).record.find(definition.name); };
     CAIRN_TRY_VOID(request_until_visible(

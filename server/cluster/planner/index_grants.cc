@@ -1,10 +1,11 @@
 #include "server/cluster/planner/index_grants.h"
-#include "server/commands/index/index_rows.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 
+#include "server/commands/index/index_rows.h"
+#include "server/commands/index/tolerance.h"
 #include "server/commands/rows/level_message.h"
 #include "server/resp/error_texts.h"
 
@@ -16,7 +17,7 @@ constexpr std::string_view kCancelWord = "cancel", kCancelled = "its job was can
 constexpr uint32_t kSkippedInRecovery = 1000;
 
 // FT.ALTER always adds a field. A predecessor with all fields is from before a recovery: it lacks postings, so the
-// index must never go back to it. It still catches nearly all duplicates until the index is built again.
+// index must never go back to it. Until the index is built again, clients cannot add unique values.
 bool is_being_repaired(const IndexRecord::Index& index) {
   return index.predecessor && index.predecessor->fields.size() == index.definition.fields.size();
 }
@@ -79,6 +80,12 @@ class IndexGrant {
     if (index == record_.indexes.end() || !index->failure.empty()) return unknown();
     if (!request_.text.empty()) {
       const std::string_view cause = cause_of_index_failure(request_.text);
+      if (const std::string_view mark = tolerance_for_failure(*index); !mark.empty()) {
+        const bool is_marked = indexing::tolerates(index->definition, mark) &&
+                               (!index->predecessor || indexing::tolerates(*index->predecessor, mark));
+        if (is_marked) return nothing();
+        if (tolerate(*index, mark)) return changed(fmt::format("{} goes on: {}", name_of(index->definition), cause));
+      }
       if (index->definition.id == request_.serial && can_undo_change(*index))
         return undo_change(*index, request_.text, cause);
       index->failure = request_.text;
@@ -88,7 +95,10 @@ class IndexGrant {
     const auto percent = static_cast<uint8_t>(std::min<uint64_t>(request_.node.value, IndexRecord::kBuilt));
     if (percent <= index->percent) return nothing();
     index->percent = percent;
-    if (percent == IndexRecord::kBuilt && std::exchange(index->predecessor, std::nullopt)) ++record_.version;
+    if (percent == IndexRecord::kBuilt && std::exchange(index->predecessor, std::nullopt)) {
+      index->definition.inert.erase(std::string(indexing::kKeepsDuplicates));
+      ++record_.version;
+    }
     return written(fmt::format("{} is built to {} %", name_of(index->definition), percent));
   }
 
@@ -122,6 +132,7 @@ class IndexGrant {
     index->id_before_changes = index->lasting_id();
     if (!index->predecessor) index->predecessor = std::move(index->definition);
     index->failure_of_change.clear();
+    altered.inert.erase(std::string(indexing::kLeavesOutLarge));
     altered.id = ++record_.last_id;
     const std::string event = name_of(altered) + " is altered";
     index->definition = std::move(altered);
@@ -129,6 +140,24 @@ class IndexGrant {
     sort_by_id();
     CAIRN_TRY_VOID(check_size());
     return changed(event);
+  }
+
+  // Returns the mark with which the index survives the failure in the request, or nothing if it must fail.
+  std::string_view tolerance_for_failure(const IndexRecord::Index& index) const {
+    if (directory_.level() < kIndexRepairsLevel) return {};
+    if (!request_.text.starts_with(indexing::kTooLargeFailure))
+      return is_being_repaired(index) ? indexing::kKeepsDuplicates : "";
+    const bool is_in_use =
+        index.percent == IndexRecord::kBuilt || is_being_repaired(index) || index.definition.id != request_.serial;
+    return is_in_use ? indexing::kLeavesOutLarge : "";
+  }
+
+  bool tolerate(IndexRecord::Index& index, std::string_view mark) const {
+    if (!indexing::add_tolerance(index.definition, mark)) return false;
+    if (index.predecessor && !indexing::add_tolerance(*index.predecessor, mark)) return false;
+    if (mark == indexing::kKeepsDuplicates)
+      index.failure_of_change = std::string(indexing::kDuplicatesKept) + request_.text;
+    return true;
   }
 
   bool can_undo_change(const IndexRecord::Index& index) const {

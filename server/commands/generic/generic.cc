@@ -149,10 +149,15 @@ Answered copy_series(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, bool
   return call.ok() ? Answered() : call.finish();
 }
 
+constexpr size_t kSmallCopyBytesMax = 4U << 10;
+
 // Puts what argv[1] holds, expiry included, in place of what argv[2] holds. With `renames` a series keeps its rules.
 Answered copy_key(EvalContext& ctx, KeyspaceId from_keyspace, Argv argv, const MetaRow& from, bool renames = false) {
   KeyAccess to(ctx, argv[2]);
   if (const Answered answered = load_key(ctx, to)) return answered;
+  // Even RENAME needs space for a second copy, until a compaction drops the first.
+  if (from.has_more_rows() || from.type() == ValueType::kSeries || from.payload.size() > kSmallCopyBytesMax)
+    ctx.rows.cache.took_room = true;
   if (from.type() == ValueType::kSeries) {
     to.drop();
     return copy_series(ctx, from_keyspace, argv, renames);

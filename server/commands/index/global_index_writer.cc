@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/plant.h"
+#include "server/commands/index/tolerance.h"
 #include "server/commands/rows/row_class.h"
 #include "sharding/range_descriptor.h"
 #include "storage/rows/row_page.h"
@@ -41,15 +42,24 @@ std::string GlobalIndexWriter::term_owners_row_prefix(const search::Definition& 
                                Part::kOwner);
 }
 
-void GlobalIndexWriter::publish_terms_if_any_added(const std::string& key_prefix, bool checks_size) {
+void GlobalIndexWriter::publish_terms_if_any_added(const std::string& key_prefix, bool is_for_client) {
   StoredDocument document(rows_, key_prefix);
   KeyIndexEntries entries(rows_, document, KeyIndexEntries::Indexes::kGlobal);
-  if (std::string error = entries.refusal_of_write(); checks_size && !error.empty() && !violation_)
+  if (std::string error = is_for_client ? entries.refusal_of_write() : ""; !error.empty() && !violation_)
     violation_ = Violation{0, std::move(error), {}};
   for (const KeyIndexEntries::Entry& entry : entries.entries()) {
     if (entry.index->scope != search::Scope::kGlobal) continue;
     const TermChange change = entry.terms.empty() ? TermChange() : entries.diff_global_terms(entry);
     if (!change.added.empty()) write_term_changes(document, *entry.index, change);
+    // The term's owner may have lost its posting, so a duplicate would go unnoticed.
+    const auto is_unique = [&](const std::string& term) { return search::is_term_of_unique_field(*entry.index, term); };
+    if (is_for_client && !violation_ && std::ranges::any_of(change.added, is_unique) &&
+        awaits_repair(*rows_.catalog, *entry.index)) {
+      violation_ = Violation{0,
+                             "TRYAGAIN unique index " + entry.index->name +
+                                 " is being rebuilt after a recovery; the command was not applied",
+                             {}};
+    }
   }
   complete_ = complete_ && entries.complete();
 }
@@ -65,7 +75,9 @@ void GlobalIndexWriter::update_global_indexes_for_key(const std::string& key_pre
           Violation{entry.index->id, {}, std::string(kTooLargeFailure) + key + ": " + std::string(entry.excess)};
     }
     const TermChange change = written_ >= kTermsOfPublication ? TermChange() : entries.diff_global_terms(entry);
+    const bool had_violation = violation_.has_value();
     if (!change.empty()) write_term_changes(document, *entry.index, change);
+    if (!had_violation && tolerates(*entry.index, kKeepsDuplicates)) violation_.reset();
   }
   complete_ = complete_ && entries.complete();
 }

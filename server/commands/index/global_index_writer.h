@@ -17,9 +17,9 @@ class GlobalIndexWriter {
 
   explicit GlobalIndexWriter(RowView& rows) : rows_(rows) {}
 
-  // Adds the key's new terms to the global indexes that are not ASYNC. With `checks_size`, the document must
-  // fit into all global indexes.
-  void publish_terms_if_any_added(const std::string& key_prefix, bool checks_size);
+  // Adds the key's new terms to the global indexes that are not ASYNC. A client's document must fit into all global
+  // indexes, and cannot take a unique value while its index is being repaired.
+  void publish_terms_if_any_added(const std::string& key_prefix, bool is_for_client);
   // Publishes the key's terms in all global indexes.
   void update_global_indexes_for_key(const std::string& key_prefix);
 

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "server/commands/index/tolerance.h"
+
 namespace cairn::server::indexing {
 namespace {
 constexpr char kRecordFormat = 'I', kDigestRecordFormat = 'J';  // Neither is the type of a meta row.
@@ -136,16 +138,25 @@ KeyIndexEntries::Unpublished KeyIndexEntries::summarize_pending_global_terms() {
   return left;
 }
 
-std::string KeyIndexEntries::refusal_of_write() const {
-  const auto entry = std::ranges::find_if(entries_, [](const Entry& one) { return !one.excess.empty(); });
+std::string KeyIndexEntries::refusal_of_write() {
+  const auto entry = std::ranges::find_if(entries_, [&](const Entry& one) { return is_newly_too_large(one); });
   if (entry == entries_.end() || !complete()) return {};
   return "ERR the document is too large for the global index " + entry->index->name + ": " + std::string(entry->excess);
 }
 
 bool KeyIndexEntries::fails_index(const Entry& entry) {
+  return !entry.excess.empty() && rows_.level >= kIndexRepairsLevel && !tolerates(*entry.index, kLeavesOutLarge) &&
+         is_newly_too_large(entry);
+}
+
+// While an index is built again under a new id, only its predecessor has a record of the document.
+bool KeyIndexEntries::is_newly_too_large(const Entry& entry) {
   if (entry.excess.empty()) return false;
-  const Terms stored = diff_stored_terms(Part::kRecord, entry.index->id, {}).before;
-  return complete() && !std::ranges::binary_search(stored, kLeftOutTerm);
+  const auto has_left_out = [&](const search::Definition& index) {
+    return index.name == entry.index->name &&
+           std::ranges::binary_search(diff_stored_terms(Part::kRecord, index.id, {}).before, kLeftOutTerm);
+  };
+  return std::ranges::none_of(rows_.catalog->indexes, has_left_out) && complete();
 }
 
 }  // namespace cairn::server::indexing

@@ -51,12 +51,13 @@ class KeyIndexEntries {
   TermChange diff_global_terms(const Entry& entry);
   Unpublished summarize_pending_global_terms();
   // Returns the error for a client's write that makes the document too large for a global index, or an empty string.
-  std::string refusal_of_write() const;
-  // Whether the index must fail, because its build has met a document that is too large. An index in which an earlier
-  // version has left the document out goes on, so that a split does not end its unique constraints.
+  std::string refusal_of_write();
+  // Whether the index must fail, because its build has met a document that is too large. An index goes on if it has
+  // left the document out before, or if nodes of an earlier version may still store such documents.
   bool fails_index(const Entry& entry);
 
  private:
+  bool is_newly_too_large(const Entry& entry);
   bool may_have_changed(const search::Definition& index);
   TermChange diff_stored_terms(Part record, uint32_t index, const Terms& wanted);
 

@@ -12,6 +12,7 @@
 #include "server/cluster/state/node_state.h"
 #include "server/commands/acl/authorize.h"
 #include "server/commands/index/query_pages.h"
+#include "server/commands/index/tolerance.h"
 #include "server/commands/key_access.h"
 #include "server/commands/search/index_info.h"
 #include "server/commands/search/words.h"
@@ -199,14 +200,15 @@ void SearchCommandRunner::list_indexes(const CommandCall& call) {
 }
 
 void SearchCommandRunner::answer_ft_info(const CommandCall& call, const Index& index) {
-  const bool is_undone = index.failure.empty() && !index.failure_of_change.empty();
-  const search::IndexFigures known{
-      .building = false,
-      .broken = is_undone ? "FT.ALTER is undone, because " + index.failure_of_change : index.failure,
-      .aliases = index.aliases,
-      .cursors_of_index = cursors_.count_owned_by(owner_of_cursors(call, index)),
-      .cursors_of_node = cursors_.size(),
-      .cursors_max = SearchCursors::kCursorsMax};
+  const bool has_remark = index.failure.empty() && !index.failure_of_change.empty();
+  const char* const cause =
+      index.failure_of_change.starts_with(indexing::kDuplicatesKept) ? "" : "FT.ALTER is undone, because ";
+  const search::IndexFigures known{.building = false,
+                                   .broken = has_remark ? cause + index.failure_of_change : index.failure,
+                                   .aliases = index.aliases,
+                                   .cursors_of_index = cursors_.count_owned_by(owner_of_cursors(call, index)),
+                                   .cursors_of_node = cursors_.size(),
+                                   .cursors_max = SearchCursors::kCursorsMax};
   if (!index.failure.empty())
     return deliver_reply_later(call, search::build_ft_info_reply(index.definition, known, call.proto));
   const auto tell = [index, known, proto = call.proto, deliver = reply_callback(call)](const indexing::StatusPage& all,

@@ -251,7 +251,7 @@ void TransactionEvaluator::store_refusal_under_token(size_t command) {
   std::vector<std::string_view> argv;
   const CommandCall call = commands_[command].call(argv);
   const std::optional<Token> token = is_exec(*call.spec) ? token_of_exec(call.argv) : std::nullopt;
-  if (!token) return;
+  if (!token || replies_[command].starts_with("-TRYAGAIN")) return;
   std::string refusal = replies_[command];
   RespWriter reply(refusal, call.proto);
   // The run that was refused has read and written the same row, so nothing is missing.

@@ -29,6 +29,16 @@ bool must_wait(const FullDisks& full, const DiskRoom& followers, uint64_t bytes,
   return full.deletions == DeletionRoom::kComing ||
          RoomShare({.writes = std::min(full.room.writes, followers.writes)}, full.nodes).must_wait(bytes, uncommitted);
 }
+
+// A voter that cannot store an entry stays behind it until a snapshot fits, and the next failure would stop the range.
+// A voter with a full disk is left behind anyway.
+bool would_strand_voter(const NodeState& node, const Replica& leader, const EntryDemand& entry, Instant now) {
+  if (entry.kind == EntryDemand::Kind::kStages || CAIRN_PLANTED("follower-room-ignored")) return false;
+  return std::ranges::any_of(leader.core().configuration().voters, [&](const consensus::Member& voter) {
+    return voter.node != node.identity.node && entry.bytes > node.full.room_of(voter.node).entry_bytes_max() &&
+           node.peer(voter.node).reachable && node.has_room(voter.node, now);
+  });
+}
 }  // namespace
 
 bool can_catch_up_from_log(const Replica& leader, const consensus::PeerStatus& peer) {
@@ -71,8 +81,15 @@ bool WriteAdmission::has_ample_room(uint64_t bytes) const {
 // The open batch does not count as uncommitted here, because it may hold nothing but this entry.
 EntryVerdict WriteAdmission::admit_by_size(const Replica& leader, const EntryDemand& entry) const {
   const DiskRoom followers = room_of_needed_followers(leader);
-  if (RoomShare(node_.full.room, node_.full.nodes).is_too_large(entry)) return {.refusal = StorageRefusal::kOwnDisk};
-  if (RoomShare(followers, node_.full.nodes).is_too_large(entry)) return {.refusal = StorageRefusal::kOtherDisks};
+  // While the reserve for deletions lasts, one of them may be as large as any entry, for it waits until little else is
+  // uncommitted. The room of followers needs a margin, since their reports may be off by an eighth.
+  const bool may_be_large = entry.kind == EntryDemand::Kind::kDeletes && node_.full.deletions != DeletionRoom::kSpent;
+  const auto exceeds = [&](const DiskRoom& room, uint64_t large_bytes_max) {
+    return may_be_large ? entry.bytes > large_bytes_max : RoomShare(room, node_.full.nodes).is_too_large(entry);
+  };
+  if (exceeds(node_.full.room, node_.full.room.entry_bytes_max())) return {.refusal = StorageRefusal::kOwnDisk};
+  if (exceeds(followers, followers.entry_bytes_max() / 5 * 4) || would_strand_voter(node_, leader, entry, loop_.now()))
+    return {.refusal = StorageRefusal::kOtherDisks};
   return {.waits = must_wait(node_.full, followers, entry.bytes,
                              {counters_.replica.pending_bytes, leader.backlog().pending_bytes, ranges_.all().size()})};
 }

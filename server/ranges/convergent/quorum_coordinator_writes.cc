@@ -5,12 +5,30 @@
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/data_plane_metrics.h"
+#include "server/cluster/state/node_state.h"
 #include "server/commands/import.h"
 #include "server/ranges/convergent/quorum_coordinator.h"
 #include "server/ranges/convergent/values/key_commands.h"
 #include "server/ranges/convergent/values/versioned_row.h"
+#include "server/resp/messages.h"
 
 namespace cairn::server {
+namespace {
+// Whether the replicas that would refuse a row of this size are so many that no quorum could store it.
+bool is_too_large_for_quorum(const NodeState& node, const ConvergentRange& range, const consensus::Quorum& quorum,
+                             uint64_t bytes) {
+  bytes += bytes / 4;  // A replica may have less room than it has last reported.
+  consensus::Quorum::Nodes all = 0, with_room = 0;
+  for (const NodeId replica : range.replicas.all) {
+    const bool refuses =
+        replica != node.identity.node && node.peer(replica).reachable &&
+        RoomShare(node.full.room_of(replica), node.full.nodes).is_too_large({EntryDemand::Kind::kAdds, bytes});
+    all |= bit_of(range.replicas, replica);
+    if (!refuses) with_room |= bit_of(range.replicas, replica);
+  }
+  return quorum.is_satisfied_by(all) && !quorum.is_satisfied_by(with_room);
+}
+}  // namespace
 
 // The fence under which commands run here. The local replica may know of a restore that the node's metadata lacks.
 uint64_t QuorumCoordinator::fence_of(const ConvergentRange& range) {
@@ -42,6 +60,12 @@ void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, Conve
   call->enter_phase(Call::Phase::kWriting);
   call->evaluated = false;
   call->outstanding = 1;
+  // The local edit cannot be undone, so the other replicas must be known to have room before it.
+  if (!call->wrote && (call->command.spec()->flags & kWrite) != 0 && call->use() == StepUse::kAdds &&
+      !RoomShare::is_ample(node_.full.least_peer_room, node_.full.nodes, call->added_bytes()) &&
+      is_too_large_for_quorum(node_, range, ranges_.quorum_for_consistency(range, call->level(), false),
+                              call->added_bytes()))
+    return on_local_write_done(call, call->round, error_reply(error_for(StorageRefusal::kOtherDisks)));
   if (call->admitted) return evaluate_in_background(call, range);
   range.copy->change(
       call->key, call->use(),

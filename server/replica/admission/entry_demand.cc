@@ -19,11 +19,22 @@ bool stores_rows(const CommandSpec& spec, std::string_view operations) {
   return false;
 }
 
+// RENAME and MOVE leave the amount of data as it is, so `maxmemory` allows them. But they write the value again. So may
+// a transaction that carries them.
+bool copies_data(const CommandSpec& spec, const EntryEffects& effects) {
+  constexpr size_t kSmallEntryBytesMax = 4U << 10;
+  const bool may_copy =
+      (spec.flags & kCarriesTransaction) != 0 || spec.name.starts_with("RENAME") || spec.name == "MOVE";
+  return may_copy && effects.took_room &&
+         (effects.staged_bytes != 0 || effects.operations.size() > kSmallEntryBytesMax);
+}
+
 // Deletions also store rows, such as the new length of a collection. So the command has to tell whether it adds data.
 EntryDemand::Kind kind_of(const CommandCall& call, const EntryEffects& effects) {
   const CommandSpec& spec = *call.spec;
-  if ((spec.flags & kDenyOom) == 0 || (effects.staged_bytes == 0 && !stores_rows(spec, effects.operations)))
-    return EntryDemand::Kind::kDeletes;
+  if ((spec.flags & kDenyOom) == 0)
+    return copies_data(spec, effects) ? EntryDemand::Kind::kAdds : EntryDemand::Kind::kDeletes;
+  if (effects.staged_bytes == 0 && !stores_rows(spec, effects.operations)) return EntryDemand::Kind::kDeletes;
   if ((spec.flags & kRunsScripts) != 0)
     return effects.took_room ? EntryDemand::Kind::kFinishes : EntryDemand::Kind::kDeletes;
   const bool is_spare_cursor =

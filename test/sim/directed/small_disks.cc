@@ -11,7 +11,7 @@ namespace cairn::sim::directed {
 namespace {
 constexpr uint64_t kSmallVolume = 4U << 20;
 constexpr uint32_t kFilledNumber = 20, kOrderedNumber = 21;
-constexpr size_t kElements = 300, kOrderedKeys = 50;
+constexpr size_t kElements = 300, kOrderedKeys = 50, kRenamedKeys = 8;
 
 class SmallDiskLife {
  public:
@@ -29,6 +29,7 @@ class SmallDiskLife {
     for (size_t refusals = 0, rounds = 0; refusals < 12 && rounds < 200; ++rounds) refusals += write_at_once() ? 0 : 1;
     fill_up();
     check_reads();
+    if (!is_leaderless_) check_renames();
     if (!is_leaderless_) check_partial_deletions();
     delete_keys();
     await_writes();
@@ -42,6 +43,7 @@ class SmallDiskLife {
     return keys_.emplace_back(fmt::format("{}key:{}", tag, keys_.size()));
   }
   static std::string element(size_t number) { return fmt::format("element-{:030}", number); }
+  static std::string renamed_key(size_t tag, size_t renames) { return fmt::format("{{renamed{}}}{}", tag, renames); }
 
   void create_keyspaces() {
     using consensus::Protocol;
@@ -76,6 +78,11 @@ class SmallDiskLife {
       set.push_back(element(i));
     }
     client.ask_all({sorted, list, set, hash, {"XADD", "stream", "1-1", "a", "1"}, {"XADD", "stream", "2-1", "a", "1"}});
+    for (size_t tag = 0; tag < kRenamedKeys; ++tag) {
+      Words push{"RPUSH", renamed_key(tag, 0)};
+      push.insert(push.end(), 100, std::string(500, 'v'));
+      client.require(push);
+    }
     client.require({"JSON.SET", "json", "$", R"({"a":1,"b":[1,2,3]})"});
   }
 
@@ -156,6 +163,22 @@ class SmallDiskLife {
     }
     if (found.size() != kOrderedKeys) throw Violation(fmt::format("SCAN finds {} keys on a full disk", found.size()));
     for (const auto& client : clients_) client->require({"SELECT", std::to_string(kFilledNumber)});
+  }
+
+  // RENAME copies a collection, which must not use the reserve. Some space may have become free since the last refusal.
+  void check_renames() {
+    std::array<size_t, kRenamedKeys> renames{};
+    for (size_t round = 0; round < 10; ++round) {
+      std::vector<Words> burst;
+      for (size_t tag = 0; tag < kRenamedKeys; ++tag)
+        burst.push_back({"RENAME", renamed_key(tag, renames.at(tag)), renamed_key(tag, renames.at(tag) + 1)});
+      const auto replies = any_client().ask_all(burst);
+      for (size_t tag = 0; tag < kRenamedKeys; ++tag) renames.at(tag) += is_refused(replies.at(tag)) ? 0 : 1;
+    }
+    for (size_t tag = 0; tag < kRenamedKeys; ++tag) {
+      if (any_client().require({"LLEN", keys_.emplace_back(renamed_key(tag, renames.at(tag)))}).number != 100)
+        throw Violation("a renamed list is lost on a full disk");
+    }
   }
 
   void check_partial_deletions() {

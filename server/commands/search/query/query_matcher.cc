@@ -63,7 +63,7 @@ const FieldValues& QueryMatcher::read_field_once(size_t field) {
 
 const FieldValues& QueryMatcher::cached_field_values(size_t field) {
   const FieldValues& values = read_field_once(field);
-  if (values.is_cut()) work_->failure = kFieldTooLarge;
+  if (values.is_cut() && work_->ok()) work_->failure = kFieldTooLarge;
   return values;
 }
 
@@ -71,8 +71,18 @@ bool QueryMatcher::matches_clause(const Clause& clause) {
   using enum Clause::Kind;
   if (clause.kind == kNot) return !matches_clause(clause.parts[0]);
   if (clause.kind == kEach || clause.kind == kEither) {
-    for (const Clause& part : clause.parts)
-      if (matches_clause(part) != (clause.kind == kEach)) return clause.kind == kEither;
+    // A part whose field is too large to read does not matter if another part decides.
+    bool is_undecided = false;
+    for (const Clause& part : clause.parts) {
+      const bool decides = matches_clause(part) != (clause.kind == kEach);
+      if (work_->failure == kFieldTooLarge) {
+        is_undecided = true;
+        work_->failure = {};
+      } else if (decides) {
+        return clause.kind == kEither;
+      }
+    }
+    if (is_undecided && work_->ok()) work_->failure = kFieldTooLarge;
     return clause.kind == kEach;
   }
   const FieldValues& found = cached_field_values(clause.field);

@@ -168,13 +168,23 @@ TEST_CASE_METHOD(Indexed, "a recovery builds global indexes again, because they 
   stop(*nodes[1]);
   h.run_for(5 * kSecond);
   REQUIRE(nodes[2]->node->admin().declare_nodes_lost({lost_ids[0], lost_ids[1]}));
-  h.run_for(15 * kSecond);
-
   Session& session = client(*nodes[2]);
+  const auto is_repaired = [&] {
+    const std::vector<Job> jobs = nodes[2]->node->admin().jobs();
+    return std::ranges::count(jobs, Job::Kind::kIndex, &Job::kind) == 0;
+  };
+  wait([&] { return !is_repaired(); }, "the repair");
+  Commands duplicates;
+  for (int n = 0; n < kDocuments; ++n) duplicates.push_back(write("dearly", n));
+  const Words early = pipeline(session, duplicates);
+  h.run_for(15 * kSecond);
+  REQUIRE(is_repaired());
+
   int survivors = 0;
   for (int n = 0; n < kDocuments; ++n) {
     if (last_reply(session, {{"EXISTS", "d" + std::to_string(n)}}) != ":1\r\n") continue;
     ++survivors;
+    CHECK_THAT(early.at(static_cast<size_t>(n)), Catch::StartsWith("-"));
     CHECK(last_reply(session, {count("@u:{" + std::to_string(n) + "}")}) == total(1));
     CHECK_THAT(last_reply(session, {write("duplicate", n)}), Catch::StartsWith("-ERR unique index"));
   }

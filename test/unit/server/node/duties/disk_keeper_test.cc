@@ -224,7 +224,7 @@ TEST_CASE("deletions go on after their reserve is spent, also after a burst of w
   CHECK(c.takes_writes_within(30 * kSecond));
 }
 
-TEST_CASE("a transaction is refused if it is too large for the followers that its commit needs") {
+TEST_CASE("a transaction is refused if it is too large for any follower that has space left") {
   const auto protocol =
       GENERATE(consensus::Protocol::kRaft, consensus::Protocol::kZab, consensus::Protocol::kMultiPaxos);
   const size_t small_disks = GENERATE(1U, 2U);
@@ -241,14 +241,24 @@ TEST_CASE("a transaction is refused if it is too large for the followers that it
   exec.push_back({"EXEC"});
   server::Session& client = *c.nodes[0]->session;
   TestCluster::send(client, exec);
-  CHECK_THAT(c.replies(client, exec.size(), 60 * kSecond).back(),
-             Catch::StartsWith(small_disks == 2 ? "-MISCONF" : "*400"));
+  CHECK_THAT(c.replies(client, exec.size(), 60 * kSecond).back(), Catch::StartsWith("-MISCONF"));
 
-  // A follower that was left out catches up once the data is gone.
-  for (size_t key = 0; key < kKeys; ++key)
-    REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == (small_disks == 2 ? ":0\r\n" : ":1\r\n"));
+  for (size_t key = 0; key < kKeys; ++key) REQUIRE(c.ask({"DEL", SmallDisks::key(key)}) == ":0\r\n");
   REQUIRE(c.h.run_until([&] { return c.has_caught_up((leader + 2) % 3) && c.is_well(); }, 90 * kSecond));
   CHECK(c.ask({"SET", "probe", "1"}) == "+OK\r\n");
+}
+
+TEST_CASE("a full disk refuses to rename a large value, also in a transaction") {
+  SmallDisks c(1);
+  for (int field = 0; field < 100; ++field)
+    REQUIRE(c.ask({"HSET", "{a}large", std::to_string(field), std::string(1000, 'v')}) == ":1\r\n");
+  REQUIRE(c.ask({"SET", "{a}small", "1"}) == "+OK\r\n");
+  c.fill();
+  CHECK_THAT(c.ask({"RENAME", "{a}large", "{a}new"}), Catch::StartsWith("-MISCONF"));
+  server::Session& client = *c.nodes[0]->session;
+  TestCluster::send(client, {{"MULTI"}, {"RENAME", "{a}large", "{a}new"}, {"EXEC"}});
+  CHECK_THAT(c.replies(client, 3, 60 * kSecond).back(), Catch::Contains("MISCONF"));
+  CHECK(c.ask({"RENAME", "{a}small", "{a}new"}) == "+OK\r\n");
 }
 
 TEST_CASE("dropping an index frees space on a full disk") {

@@ -1,0 +1,37 @@
+// What a global index tolerates among the documents that are stored already (docs/design/indexes.md). Pure.
+//
+// An index that fails enforces no UNIQUE constraint any more. That is right for a new index, whose creator is told. An
+// index that applications rely on must go on instead. The marks are inert options, so older builds read and skip them.
+#pragma once
+
+#include <algorithm>
+
+#include "server/commands/index/catalog.h"
+
+namespace cairn::server::indexing {
+
+inline constexpr std::string_view kLeavesOutLarge = "LEAVESOUTLARGE";    // FT.INFO counts such documents as failures.
+inline constexpr std::string_view kKeepsDuplicates = "KEEPSDUPLICATES";  // It lasts until the end of a repair.
+
+// IndexRecord::Index::failure_of_change begins with this if a repair has kept duplicates.
+inline constexpr std::string_view kDuplicatesKept = "a recovery has left duplicates: ";
+
+inline bool tolerates(const search::Definition& index, std::string_view mark) { return index.inert.contains(mark); }
+
+// False: the definition has no space for the mark.
+inline bool add_tolerance(search::Definition& index, std::string_view mark) {
+  const auto added = index.inert.emplace(mark, "").first;
+  if (index.encode().size() <= search::kStoredDefinitionBytesMax) return true;
+  index.inert.erase(added);
+  return false;
+}
+
+// Whether this is the definition from before a recovery, which lacks postings and is being replaced. The successor
+// that FT.ALTER makes has more fields.
+inline bool awaits_repair(const Catalog& catalog, const search::Definition& index) {
+  return std::ranges::any_of(catalog.indexes, [&](const search::Definition& other) {
+    return other.id > index.id && other.name == index.name && other.fields.size() == index.fields.size();
+  });
+}
+
+}  // namespace cairn::server::indexing
