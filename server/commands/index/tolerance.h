@@ -4,8 +4,6 @@
 // index that applications rely on must go on instead. The marks are inert options, so older builds read and skip them.
 #pragma once
 
-#include <algorithm>
-
 #include "server/commands/index/catalog.h"
 
 namespace cairn::server::indexing {
@@ -19,19 +17,10 @@ inline constexpr std::string_view kDuplicatesKept = "a recovery has left duplica
 inline bool tolerates(const search::Definition& index, std::string_view mark) { return index.inert.contains(mark); }
 
 // False: the definition has no space for the mark.
-inline bool add_tolerance(search::Definition& index, std::string_view mark) {
-  const auto added = index.inert.emplace(mark, "").first;
-  if (index.encode().size() <= search::kStoredDefinitionBytesMax) return true;
-  index.inert.erase(added);
-  return false;
-}
+bool add_tolerance(search::Definition& index, std::string_view mark);
 
 // Whether this is the definition from before a recovery, which lacks postings and is being replaced. The successor
 // that FT.ALTER makes has more fields.
-inline bool awaits_repair(const Catalog& catalog, const search::Definition& index) {
-  return std::ranges::any_of(catalog.indexes, [&](const search::Definition& other) {
-    return other.id > index.id && other.name == index.name && other.fields.size() == index.fields.size();
-  });
-}
+bool awaits_repair(const Catalog& catalog, const search::Definition& index);
 
 }  // namespace cairn::server::indexing
