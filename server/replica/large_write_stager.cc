@@ -68,7 +68,7 @@ bool LargeWriteStager::advance_first_write(LazyQueue<uint64_t>& queue) {
 
 // A deletion may stage rows too, as when it rewrites the rest of a sorted set. It goes on when the disk is full, but
 // all its further pieces together must then fit into the space for one deletion. Many such commands could still
-// use up the whole reserve, so all of them stop when the part for deletions is spent.
+// use up the whole reserve, so each gets only a fraction of that once the part for deletions is spent.
 EntryVerdict LargeWriteStager::admit_piece(WaitingCommand& waiting, bool is_chunks) {
   const uint64_t bytes =
       is_chunks ? kChunksPerEntry * replica_.options.chunk_bytes : waiting.detached->piece().bytes().size();
@@ -77,9 +77,10 @@ EntryVerdict LargeWriteStager::admit_piece(WaitingCommand& waiting, bool is_chun
   std::vector<std::string_view> argv;
   const EntryEffects staged{.staged_bytes = waiting.staged_in_reserve + bytes,
                             .took_room = is_chunks || waiting.detached->took_room()};
-  const EntryDemand demand = demand_of(waiting.command.call(argv), staged);
+  EntryDemand demand = demand_of(waiting.command.call(argv), staged);
   if (demand.kind != EntryDemand::Kind::kDeletes) return as_new_data;
-  if (replica_.admission.deletion_room() == DeletionRoom::kSpent) return as_new_data;
+  constexpr uint64_t kSharesWhenSpent = 8;
+  if (replica_.admission.deletion_room() == DeletionRoom::kSpent) demand.bytes *= kSharesWhenSpent;
   const EntryVerdict as_deletion = admit_entry(replica_, demand);
   if (!as_deletion.waits) waiting.staged_in_reserve += bytes;
   return as_deletion;

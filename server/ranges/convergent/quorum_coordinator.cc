@@ -298,4 +298,18 @@ void QuorumCoordinator::stop_and_fail_calls() {
   fail_expired_calls(kNever);
 }
 
+KeyContext QuorumCoordinator::make_key_context(Call& call, const ConvergentRange& range) {
+  call.ran_at_ms = loop_.wall_ms();
+  const uint64_t fence = fence_of(range);
+  if (fence == 0) call.fence_checked_at = host_.fences().known_system_index();
+  return {std::max(exchange_.purged().last(), call.newer),
+          range.copy->actor(),
+          call.ran_at_ms,
+          range.chosen && range.chosen->siblings,
+          loop_.random(),
+          exchange_.cluster_level(),
+          fence,
+          node_.options.replica.server};
+}
+
 }  // namespace cairn::server

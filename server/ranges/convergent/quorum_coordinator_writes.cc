@@ -5,30 +5,14 @@
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
 #include "server/cluster/state/data_plane_metrics.h"
-#include "server/cluster/state/node_state.h"
 #include "server/commands/import.h"
 #include "server/ranges/convergent/quorum_coordinator.h"
+#include "server/ranges/convergent/quorum_room.h"
 #include "server/ranges/convergent/values/key_commands.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/resp/messages.h"
 
 namespace cairn::server {
-namespace {
-// Whether the replicas that would refuse a row of this size are so many that no quorum could store it.
-bool is_too_large_for_quorum(const NodeState& node, const ConvergentRange& range, const consensus::Quorum& quorum,
-                             uint64_t bytes) {
-  bytes += bytes / 4;  // A replica may have less room than it has last reported.
-  consensus::Quorum::Nodes all = 0, with_room = 0;
-  for (const NodeId replica : range.replicas.all) {
-    const bool refuses =
-        replica != node.identity.node && node.peer(replica).reachable &&
-        RoomShare(node.full.room_of(replica), node.full.nodes).is_too_large({EntryDemand::Kind::kAdds, bytes});
-    all |= bit_of(range.replicas, replica);
-    if (!refuses) with_room |= bit_of(range.replicas, replica);
-  }
-  return quorum.is_satisfied_by(all) && !quorum.is_satisfied_by(with_room);
-}
-}  // namespace
 
 // The fence under which commands run here. The local replica may know of a restore that the node's metadata lacks.
 uint64_t QuorumCoordinator::fence_of(const ConvergentRange& range) {
@@ -42,27 +26,13 @@ void QuorumCoordinator::note_fence_of_replica(Call& call, LogIndex fence_index) 
   if (ConvergentReplica* copy = ranges_.local_replica_of(call.range)) copy->raise_fence_index(fence_index);
 }
 
-KeyContext QuorumCoordinator::make_key_context(Call& call, const ConvergentRange& range) {
-  call.ran_at_ms = loop_.wall_ms();
-  const uint64_t fence = fence_of(range);
-  if (fence == 0) call.fence_checked_at = host_.fences().known_system_index();
-  return {std::max(exchange_.purged().last(), call.newer),
-          range.copy->actor(),
-          call.ran_at_ms,
-          range.chosen && range.chosen->siblings,
-          loop_.random(),
-          exchange_.cluster_level(),
-          fence,
-          node_.options.replica.server};
-}
-
 void QuorumCoordinator::evaluate_on_local_replica(const CallPointer& call, ConvergentRange& range) {
   call->enter_phase(Call::Phase::kWriting);
   call->evaluated = false;
   call->outstanding = 1;
   // The local edit cannot be undone, so the other replicas must be known to have room before it.
   if (!call->wrote && (call->command.spec()->flags & kWrite) != 0 && call->use() == StepUse::kAdds &&
-      !RoomShare::is_ample(node_.full.least_peer_room, node_.full.nodes, call->added_bytes()) &&
+      !fits_on_every_peer(node_, call->added_bytes()) &&
       is_too_large_for_quorum(node_, range, ranges_.quorum_for_consistency(range, call->level(), false),
                               call->added_bytes()))
     return on_local_write_done(call, call->round, error_reply(error_for(StorageRefusal::kOtherDisks)));
