@@ -11,7 +11,7 @@
 #include "server/cluster/zones/two_zones.h"
 
 namespace cairn::server {
-namespace {
+
 struct StandbyMark {
   uint64_t fingerprint = 0;
   LogIndex awaited;  // 0: the standby has the metadata with this fingerprint.
@@ -27,6 +27,7 @@ void fields(auto& io, StandbyMarks& marks) {
   io(marks.by_keyspace);
 }
 
+namespace {
 // A row that is missing or unreadable confirms nothing.
 StandbyMarks stored_standby_marks(const Directory& directory) {
   return from_bytes<StandbyMarks>(directory.shared(kStandbyMarksRow).bytes).value_or(StandbyMarks());

@@ -94,7 +94,8 @@ void play_import_beside_lagging_node(Cluster& cluster, uint32_t database, LifeRe
     if (machine.get() == leader || machine.get() == system_leader) continue;
     (lagging == nullptr && cluster.replica(*machine, range) != nullptr ? lagging : entry) = machine.get();
   }
-  if (leader == nullptr || system_leader == nullptr || leader == system_leader || lagging == nullptr) return;
+  if (leader == nullptr || system_leader == nullptr || leader == system_leader) return;
+  if (lagging == nullptr || entry == nullptr) return;
   ++report.faults[misses_start ? "a leader misses the start of an import" : "a follower misses the end of an import"];
   const auto cut_off_from = [&](const SimMachine& other) {
     cluster.network().cut(lagging->address(), other.address());
