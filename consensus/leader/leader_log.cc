@@ -171,7 +171,10 @@ void LeaderLog::on_storage_done(WriteSeq up_to) {
 void LeaderLog::on_compact(const Compact& input) {
   release_log(input.held_bytes_max);
   // Only what the state machine has, and what this disk has: a log may never end before its state machine.
-  const LogIndex up_to = std::min({input.up_to, applied_, delivered_, durable_index_});
+  LogIndex up_to = std::min({input.up_to, applied_, delivered_, durable_index_});
+  // Multi-Paxos also commits on followers that have gaps. Without the entries that fill those, no quorum could go on
+  // before a snapshot has arrived, and on full disks none fits.
+  if (as_leader()) up_to = std::min(up_to, matched_by_quorum());
   if (up_to <= log_.start_index()) return;
   log_.compact_to(up_to);
   while (configurations_.size() > 1 && configurations_[1].first <= up_to) configurations_.pop_front();

@@ -124,6 +124,24 @@ TEST_CASE("Paxos: an acceptor stores only a bounded window of slots after a gap"
   CHECK(g.node({2}).durable.slots.size() - before == MultiPaxos::kWindow - 1);
 }
 
+TEST_CASE("Paxos: a leader keeps a chosen entry until a quorum has the log up to there without a gap") {
+  Group g(Protocol::kMultiPaxos);
+  g.elect(1);
+  g.propose(1, "a");
+  g.propose(1, "b");
+  g.settle([](const Packet& packet) { return accept_of("a", 3)(packet) || accept_of("b", 2)(packet); });
+  REQUIRE(g.data(1) == Group::Texts{"a", "b"});
+  const LogIndex chosen = g.core(1).commit_index();
+  g.step({1}, Compact{chosen});
+  CHECK(g.core(1).first_index() == chosen);
+  g.cut = {3};
+  g.retry();
+  g.retry();
+  CHECK(g.data(2) == Group::Texts{"a", "b"});
+  g.step({1}, Compact{chosen});
+  CHECK(g.core(1).first_index() == chosen.next());
+}
+
 TEST_CASE("Paxos: of two proposers that duel, one leads") {
   Group g(Protocol::kMultiPaxos);
   g.step({1}, Campaign{});
