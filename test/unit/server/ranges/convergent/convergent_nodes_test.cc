@@ -250,15 +250,21 @@ TEST_CASE("a replaced replica does not bring back a write that has reached anoth
   std::ranges::stable_partition(members, [&](HarnessNode* node) { return node == c.find_leader(RangeId{0}); });
   HarnessNode &home = *members[0], &other = *members[1], &away = *members[2];
 
-  // The write reaches both other replicas, but only through anti-entropy or a read repair.
-  c.cut_link(away, home);
+  // A restart loses the hints. So the write reaches the others through a read repair, and still counts as missed.
+  c.cut_off(away);
   c.h.run_for(kSecond);
-  REQUIRE(c.ask(away, {"SET", "k", "v"}) == "+OK\r\n");
-  c.cut_link(away, other);
+  REQUIRE(c.ask(away, {"CAIRN.WITH", "ONE", "SET", "k", "v"}) == "+OK\r\n");
+  c.h.run_for(kSecond);
+  c.restart(away);
+  c.h.cut.clear();
+  c.wait([&] { return away.node->directory().ranges_version() != 0 && away.node->ready(nullptr); }, "its return");
+  c.h.run_for(2 * kSecond);
+  REQUIRE(c.ask(away, {"SELECT", "1"}) == "+OK\r\n");
+  REQUIRE(c.ask(other, {"CAIRN.WITH", "ALL", "GET", "k"}) == bulk("v"));
+  c.cut_off(away);
   c.h.run_for(kSecond);
   REQUIRE(c.ask(away, {"CAIRN.WITH", "ONE", "SET", "alone", "v"}) == "+OK\r\n");
   c.h.run_for(kSecond);
-  c.cut_off(away);
   REQUIRE(c.order({.kind = Request::Kind::kMove,
                    .range = c.row().id,
                    .node = spare->node->identity().node,
