@@ -19,13 +19,13 @@ bool TombstonePurge::is_tombstone_now(std::string_view row) const {
 }
 
 std::vector<NodeId> TombstonePurge::participants_of_phase(const ConvergentRange& range, Note::Kind phase) const {
-  std::vector<NodeId> nodes = range.replicas.present;
-  if (CAIRN_PLANTED("purge-without-all")) std::erase_if(nodes, [&](NodeId node) { return !exchange_.can_reach(node); });
-  if (phase != Note::Kind::kFence) return nodes;
+  const bool is_fence = phase == Note::Kind::kFence;
   // Any node may have a hint or a replaced replica, and hands its values over when it returns. Without the tombstone,
   // nobody could tell a value that has been deleted since from one that has never arrived.
-  if (CAIRN_PLANTED("purge-ignores-replaced-replicas") && !range.chosen->sloppy) return {};
-  return exchange_.members_that_may_return();
+  std::vector<NodeId> nodes = is_fence ? exchange_.members_that_may_return() : range.replicas.present;
+  if (CAIRN_PLANTED("purge-ignores-replaced-replicas") && is_fence && !range.chosen->sloppy) return {};
+  if (CAIRN_PLANTED("purge-without-all")) std::erase_if(nodes, [&](NodeId node) { return !exchange_.can_reach(node); });
+  return nodes;
 }
 
 bool TombstonePurge::reaches_participants(const ConvergentRange& range, Note::Kind phase) const {
