@@ -233,8 +233,8 @@ Result<Replica*> Ranges::start_new_replica(const sharding::RangeDescriptor& rang
 
 bool Ranges::may_create_replica(const sharding::RangeDescriptor& range) const {
   const auto grave = CAIRN_PLANTED("tombstone-forgotten") ? tombstones_.end() : tombstones_.find(range.id);
-  // An eventually consistent replica may be recreated after its removal, because it counts for no quorum until it is
-  // filled.
+  // An eventually consistent replica that was corrupt is recreated for the same descriptor, and counts for no quorum
+  // until it is filled. One that has moved away is not, because of flush_metadata_before_removal().
   const bool free = grave == tombstones_.end() || consensus::is_convergent(range.keyspace_id);
   const ReplicaId last = free ? ReplicaId{} : grave->second;
   return range.replica_on(node_.identity.node) > last && !replicas_.contains(range.id) && !dropping_.contains(range.id);
@@ -375,6 +375,19 @@ bool Ranges::is_obsolete(const Replica& replica) const {
   return is_replaced_by_merge(replica) && std::ranges::none_of(node_.directory.ranges(), waits);
 }
 
+// After a restart, a node may know only the flushed metadata. If those still listed an eventually consistent replica
+// that has moved away, the node would create it again. The empty replica would count as filled once it had asked the
+// former members, which may be as empty. False: the flush has not ended.
+bool Ranges::flush_metadata_before_removal(const Replica& replica) {
+  if (!replica.convergent() || node_.directory.deleted(replica.keyspace()) ||
+      CAIRN_PLANTED("removal-overtakes-metadata"))
+    return true;
+  storage::Tablet& metadata = find(kSystemRange)->tablet();
+  const auto [removal, is_new] = unflushed_removals_.try_emplace(replica.range(), metadata.applied().index);
+  if (is_new) metadata.flush();
+  return metadata.flushed().index >= removal->second;
+}
+
 void Ranges::destroy_replicas(std::span<const RangeId> ranges) {
   std::vector<std::unique_ptr<Replica>> leaving;
   for (const RangeId range : ranges) {
@@ -382,6 +395,7 @@ void Ranges::destroy_replicas(std::span<const RangeId> ranges) {
     by_id_.erase(range.value);
     leaving.push_back(std::move(replicas_.extract(range).mapped()));
     attended_.erase(range);
+    unflushed_removals_.erase(range);
     heard_.erase(heard_.lower_bound({range, {}}), heard_.lower_bound({range.next(), {}}));
   }
   rebuild_range_map();
@@ -426,7 +440,8 @@ void Ranges::reconcile_with_directory() {
   for (const auto& [id, replica] : replicas_) {
     if (!is_obsolete(*replica)) {
       report_removed_members_to_core(*replica);
-    } else if (replica->applier().changes_tablet() || !retained_copies_->prepare_to_discard(*replica)) {
+    } else if (replica->applier().changes_tablet() || !flush_metadata_before_removal(*replica) ||
+               !retained_copies_->prepare_to_discard(*replica)) {
       reconciled_ = 0;
     } else {
       needless.push_back(id);

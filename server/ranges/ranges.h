@@ -136,6 +136,7 @@ class Ranges : DataPlanePart {
   bool is_obsolete(const Replica& replica) const;
   void report_removed_members_to_core(Replica& replica);
   bool needs_ticks(const Replica& replica) const;
+  bool flush_metadata_before_removal(const Replica& replica);
   void destroy_replicas(std::span<const RangeId> ranges);
   void drop_removed_replicas_tablets();
   void rebuild_range_map();
@@ -156,6 +157,8 @@ class Ranges : DataPlanePart {
   // The version of the directory's ranges that the replicas match. 0: reconcile_with_directory() has work left.
   uint64_t reconciled_ = 0;
   std::map<RangeId, ReplicaId> tombstones_;
+  // These replicas are removed when the system range is flushed up to the given index.
+  std::map<RangeId, LogIndex> unflushed_removals_;
   // These tablets are dropped when the log is durable up to the given position.
   std::map<RangeId, LogPosition> dropping_;
   std::set<RangeId> prepared_;  // The tablets that were made ahead of their replicas.

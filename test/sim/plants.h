@@ -16,6 +16,7 @@ inline std::vector<std::string_view> plants() {
           "deposed-leader-keeps-promises",
           "candidates-do-not-yield",
           "purge-ignores-replaced-replicas",
+          "removal-overtakes-metadata",
           "outage-expires-tokens",
           "script-size-ignored",
           "follower-room-ignored",

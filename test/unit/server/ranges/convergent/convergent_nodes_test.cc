@@ -281,6 +281,31 @@ TEST_CASE("a replaced replica does not bring back a write that has reached anoth
   CHECK(c.ask(home, {"CAIRN.WITH", "ALL", "GET", "alone"}) == bulk("v"));
 }
 
+TEST_CASE("a node that restarts alone does not serve an empty copy of a replica that it has handed over",
+          "[removal-overtakes-metadata]") {
+  ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 1);
+  HarnessNode& former = **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return c.is_member(*node); });
+  HarnessNode& next = **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return !c.is_member(*node); });
+  const RangeId range = c.row().id;
+  const auto has_replica = [&] { return former.node->data_plane().replicas().contains(range); };
+  REQUIRE(c.ask(former, {"SET", "k", "v"}) == "+OK\r\n");
+  REQUIRE(c.order({.kind = Request::Kind::kMove,
+                   .range = range,
+                   .node = next.node->identity().node,
+                   .from = former.node->identity().node}) == "+");
+  c.wait([&] { return !has_replica(); }, "the removal");
+  c.cut_off(former);
+  c.h.run_for(100 * kMillisecond);
+  c.restart(former);
+  c.h.run_for(3 * kSecond);
+  CHECK_FALSE(has_replica());
+
+  c.h.cut.clear();
+  c.wait([&] { return former.node->ready(nullptr); }, "its return");
+  REQUIRE(c.ask(former, {"SELECT", "1"}) == "+OK\r\n");
+  CHECK(c.ask(former, {"GET", "k"}) == bulk("v"));
+}
+
 TEST_CASE("expired values are freed while another node is dead, and their tombstones when it returns") {
   ConvergentNodes c(4, {.protocol = Protocol::kQuorum}, 3);
   HarnessNode& away = **std::ranges::find_if(c.nodes, [&](const HarnessNode* node) { return !c.is_member(*node); });
