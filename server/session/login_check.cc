@@ -66,6 +66,13 @@ bool LoginCheck::follow_table() {
   return true;
 }
 
+// Subscriptions and CAIRN.IMPORT AS outlast the command whose rights were checked.
+bool LoginCheck::may_keep_connection_state() const {
+  constexpr auto kImportAs = std::to_array<std::string_view>({"CAIRN.IMPORT", "AS", "id"});
+  return sink_.hub().listeners.acl_allows_subscriptions(client_, *client_.login.user) &&
+         (client_.import == 0 || !guard_of(client_, sink_).find_denial(look_up(kImportAs)));
+}
+
 bool LoginCheck::follow_users() {
   if (client_.closing) return false;
   const std::shared_ptr<const acl::User> before = client_.login.user;
@@ -73,7 +80,7 @@ bool LoginCheck::follow_users() {
   const acl::User& user = *client_.login.user;
   const bool same = user.encoded_selectors == before->encoded_selectors;
   if (exists && !client_.login.restricted && same) return false;
-  if (!exists || (client_.login.restricted && !sink_.hub().listeners.acl_allows_subscriptions(client_, user))) {
+  if (!exists || (client_.login.restricted && !may_keep_connection_state())) {
     sink_.hub().listeners.forget(client_.id);
     session_.on_close();
     sender_.unblock_with_acl_error("NOPERM the user of this connection was deleted");

@@ -38,6 +38,8 @@ class LoginCheck {
   std::string check_acl_and_log_denial(const Invocation& sent);
 
  private:
+  bool may_keep_connection_state() const;
+
   Session& session_;
   ClientState& client_;
   CommandSink& sink_;

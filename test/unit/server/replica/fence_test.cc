@@ -67,6 +67,22 @@ TEST_CASE_METHOD(FencedCluster, "a fence refuses a write that has begun before i
   CHECK(ask(importer, {"DBSIZE"}) == ":0\r\n");
 }
 
+TEST_CASE_METHOD(FencedCluster, "a connection that writes for an import is closed when its user loses that right") {
+  REQUIRE(ask(importer, {"ACL", "SETUSER", "loader", "on", ">secret", "~*", "+@all"}) == "+OK\r\n");
+  raise_fence();
+  Session& loader = client(*nodes[1]);
+  REQUIRE(ask(loader, {"AUTH", "loader", "secret"}) == "+OK\r\n");
+  REQUIRE(ask(loader, {"CAIRN.IMPORT", "AS", "id"}) == "+OK\r\n");
+  REQUIRE(ask(importer, {"ACL", "SETUSER", "loader", "-lpush"}) == "+OK\r\n");
+  REQUIRE(ask(loader, {"SET", "a", "1"}) == "+OK\r\n");
+
+  REQUIRE(ask(importer, {"ACL", "SETUSER", "loader", "-cairn.import"}) == "+OK\r\n");
+  loader.on_input(test::request({"SET", "a", "2"}));
+  h.run_for(kSecond);
+  CHECK(take(loader).empty());
+  CHECK(ask(importer, {"GET", "a"}) == "$1\r\n1\r\n");
+}
+
 TEST_CASE_METHOD(FencedCluster, "a fence of a restore refuses a large convergent write that has begun before it") {
   std::string answer;
   const auto note = [&answer](std::string_view reply) { answer = reply; };
