@@ -68,9 +68,10 @@ bool CommandRunner::leads() const { return !ended() && leadership_.leads(); }
 bool CommandRunner::log_is_full() const {
   // A write that could not be admitted anyway is not evaluated. A step of an eventually consistent range cannot wait
   // once it has begun, so it is taken for large.
-  const uint64_t bytes = replica_.convergent() ? replica_.options.batch_bytes_max : held_entry_bytes_;
-  const bool waits_for_disk = !replica_.admission.has_ample_room(0) && replica_.range.value != 0 &&
-                              replica_.admission.must_wait_for_disk(replica_.self, bytes);
+  const bool waits_for_disk =
+      !replica_.admission.has_ample_room(0) && replica_.range.value != 0 &&
+      replica_.admission.must_wait_for_disk(
+          replica_.self, replica_.convergent() ? replica_.options.batch_bytes_max : held_entry_bytes_);
   return background_.has_ready() || waits_for_disk ||
          !replica_.core().has_room(batches_.open_bytes() + replica_.options.batch_bytes_max);
 }

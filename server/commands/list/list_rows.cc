@@ -227,7 +227,8 @@ void List::remove_from_end(End end, uint64_t count) {
         low ? Interval{row_name_for_position(from), row} : Interval{next_name(row), row_name_for_position(to)}, from,
         to, survivor);
   }
-  rows_.discard_rows_between(block_prefix(low ? first_ : end_ - 1), block_prefix(survivor));
+  if (const uint64_t edge = low ? first_ : end_ - 1; block_start(1, edge) != block_start(1, survivor))
+    rows_.discard_rows_between(block_prefix(edge), block_prefix(survivor));
   // Removed elements otherwise stay on disk until their whole block is dead. In a short list, such as a capped one,
   // they would take many times the space of the live ones. Under a size limit they would count as data.
   if (large_elements_ || rows_.call().ctx.rows.cache.limited || size() - count < kBlockSize) {
