@@ -257,6 +257,7 @@ void BackgroundCommands::route_background_result(WaitingCommand& waiting) {
     waiting.state.on_loop = true;
     return runner_.start_again(waiting);
   }
+  if (command.piece().empty()) runner_.write_stager().end_reserve_turn(waiting);
   command.piece().empty() ? ready_.push_back(waiting.id) : runner_.write_stager().add_piece(waiting);
   replica_.touch();
 }

@@ -61,14 +61,15 @@ bool LargeWriteStager::advance_first_write(LazyQueue<uint64_t>& queue) {
     return true;
   }
   queue.pop_front();
-  if (waiting != nullptr)
-    valid ? runner_.reply_and_finish(*waiting, error_reply(error_for(space.refusal))) : runner_.start_again(*waiting);
+  if (waiting == nullptr) return true;
+  end_reserve_turn(*waiting);
+  valid ? runner_.reply_and_finish(*waiting, error_reply(error_for(space.refusal))) : runner_.start_again(*waiting);
   return true;
 }
 
 // A deletion may stage rows too, as when it rewrites the rest of a sorted set. It goes on when the disk is full, but
-// all its further pieces together must then fit into the space for one deletion. Many such commands could still
-// use up the whole reserve, so each gets only a fraction of that once the part for deletions is spent.
+// all its further pieces together must then fit into the space for one deletion. Staged rows free nothing until their
+// command ends, so many such commands at once could use up the whole reserve. They therefore take turns on each node.
 EntryVerdict LargeWriteStager::admit_piece(WaitingCommand& waiting, bool is_chunks) {
   const uint64_t bytes =
       is_chunks ? kChunksPerEntry * replica_.options.chunk_bytes : waiting.detached->piece().bytes().size();
@@ -77,13 +78,24 @@ EntryVerdict LargeWriteStager::admit_piece(WaitingCommand& waiting, bool is_chun
   std::vector<std::string_view> argv;
   const EntryEffects staged{.staged_bytes = waiting.staged_in_reserve + bytes,
                             .took_room = is_chunks || waiting.detached->took_room()};
-  EntryDemand demand = demand_of(waiting.command.call(argv), staged);
+  const EntryDemand demand = demand_of(waiting.command.call(argv), staged);
   if (demand.kind != EntryDemand::Kind::kDeletes) return as_new_data;
-  constexpr uint64_t kSharesWhenSpent = 8;
-  if (replica_.admission.deletion_room() == DeletionRoom::kSpent) demand.bytes *= kSharesWhenSpent;
+  if (!has_reserve_turn(waiting)) {
+    if (!replica_.metrics.reserve_turn.expired()) return {.waits = true};
+    replica_.metrics.reserve_turn = reserve_turn_ = std::make_shared<uint64_t>(waiting.id);
+  }
   const EntryVerdict as_deletion = admit_entry(replica_, demand);
   if (!as_deletion.waits) waiting.staged_in_reserve += bytes;
   return as_deletion;
+}
+
+// The command with the turn goes first, because the one at the front may be waiting for that turn.
+void LargeWriteStager::add_piece(const WaitingCommand& waiting) {
+  has_reserve_turn(waiting) ? bulk_.push_front(waiting.id) : bulk_.push_back(waiting.id);
+}
+
+void LargeWriteStager::end_reserve_turn(const WaitingCommand& waiting) {
+  if (has_reserve_turn(waiting)) reserve_turn_.reset();
 }
 
 // Adds the next chunks of the command's strings to the open batch, and proposes that batch.
@@ -104,7 +116,10 @@ void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
   chunks_pending_ += bytes;
   replica_.metrics.chunk_bytes.add_owned(bytes);
   const bool last = text == waiting.state.chunked.end();
-  if (last) chunking_.pop_front();
+  if (last) {
+    chunking_.pop_front();
+    end_reserve_turn(waiting);
+  }
   runner_.batches().propose_open([this, bytes, last, id = waiting.id] {
     CAIRN_ASSERT(chunks_pending_ >= bytes);
     chunks_pending_ -= bytes;
@@ -139,6 +154,7 @@ void LargeWriteStager::keep_used_chunks(const WaitingCommand& waiting) {
 }
 
 void LargeWriteStager::discard_chunks(WaitingCommand& waiting) {
+  end_reserve_turn(waiting);
   const size_t abandoned_before = abandoned_.size();
   for (const LongString& text : waiting.state.chunked) {
     const bool was_listed = open_chunks_.erase(text.rows_prefix()) != 0;
@@ -156,6 +172,7 @@ void LargeWriteStager::mark_write_finished(const WaitingCommand& waiting, storag
 }
 
 void LargeWriteStager::mark_staged_rows_abandoned(const WaitingCommand& waiting) {
+  end_reserve_turn(waiting);
   if (auto prefixes = open_.extract(waiting.id)) abandoned_.merge(prefixes.mapped());
 }
 

@@ -25,7 +25,8 @@ class LargeWriteStager {
   void add_chunks(WaitingCommand& waiting);
   // Queues the next part of a long command's large result for the log. The command makes another when this one is
   // applied.
-  void add_piece(const WaitingCommand& waiting) { bulk_.push_back(waiting.id); }
+  void add_piece(const WaitingCommand& waiting);
+  void end_reserve_turn(const WaitingCommand& waiting);  // The command stages no more. See admit_piece().
   // Removes the chunks that the command now refers to from the list of unfinished writes, in the same batch as its
   // effects.
   void keep_used_chunks(const WaitingCommand& waiting);
@@ -51,6 +52,7 @@ class LargeWriteStager {
  private:
   bool advance_first_write(LazyQueue<uint64_t>& queue);
   EntryVerdict admit_piece(WaitingCommand& waiting, bool is_chunks);
+  bool has_reserve_turn(const WaitingCommand& waiting) const { return reserve_turn_ && *reserve_turn_ == waiting.id; }
   void propose_chunks(WaitingCommand& waiting);
   void propose_next_bulk_batch(WaitingCommand& waiting);
   void load_abandoned_prefixes(std::string_view row);
@@ -67,6 +69,7 @@ class LargeWriteStager {
   std::map<uint64_t, Prefixes> open_;  // The prefixes of the bulk rows of each unfinished command, by its id.
   Prefixes open_chunks_;  // The prefix of each long string whose first chunk is proposed, and that no row refers to.
   Prefixes abandoned_;    // The prefixes of the rows that delete_abandoned_rows() will delete.
+  std::shared_ptr<uint64_t> reserve_turn_;  // The id of the command that holds ReplicaMetrics::reserve_turn, or null.
   OrphanedChunkScan scan_{replica_, runner_, life_};
   bool loading_ = false, loaded_ = false;
 };

@@ -25,7 +25,9 @@ constexpr uint64_t kQuotaProbeStepMin = 1U << 20;
 constexpr uint64_t kFreedForStart = 64U << 20;
 // The limit for one step, because growing the file blocks the event loop.
 constexpr uint64_t kReserveGrowthMax = 16U << 20;
-constexpr uint64_t kDeletionsShare = 8;  // The space for deletions is the size of the SSTables divided by this.
+// The space for deletions is the size of the SSTables divided by this, up to the memtable budget. A small disk or
+// memory has a small budget, but one command still writes a tombstone for each member that it removes.
+constexpr uint64_t kDeletionsShare = 8, kDeletionsLimitMin = 64U << 20;
 // A node with little data on a large shared disk is not short of space. So percentages of the disk refer to at most
 // this multiple of the node's own files.
 constexpr uint64_t kScaleOfFiles = 8, kScaleFilesMin = uint64_t{1} << 30;
@@ -122,17 +124,18 @@ void DiskKeeper::measure_disk_usage() {
   const bool limited = options.disk_budget_bytes != 0 || account_.assumes_quota();
   const uint64_t tables = open_ && limited ? known_file_bytes() : table_bytes_;
   const uint64_t segments = options.log.first_segment_bytes;
+  const uint64_t deletions_max = std::max(options.store.memtable_budget_bytes, kDeletionsLimitMin);
   free_bytes_ = env_.fs->free_bytes(options.data_dir).value_or(free_bytes_);
-  account_.recompute_free_space({.free = free_bytes_,
-                                 .reserve = reserve_.bytes(),
-                                 .used = tables + log_bytes_ + held_bytes_,
-                                 .debts = {.start = segments / 2 + manifest_bytes_,
-                                           .writes = memtables + 2 * segments + manifest_bytes_,
-                                           .deletions = std::min(options.store.memtable_budget_bytes,
-                                                                 table_bytes_ / kDeletionsShare + segments / 4),
-                                           .merge = merge_bytes_},
-                                 .claimed = claimed_->load(),
-                                 .drawn = drawn_->load()});
+  account_.recompute_free_space(
+      {.free = free_bytes_,
+       .reserve = reserve_.bytes(),
+       .used = tables + log_bytes_ + held_bytes_,
+       .debts = {.start = segments / 2 + manifest_bytes_,
+                 .writes = memtables + 2 * segments + manifest_bytes_,
+                 .deletions = std::min(deletions_max, table_bytes_ / kDeletionsShare + segments / 4),
+                 .merge = merge_bytes_},
+       .claimed = claimed_->load(),
+       .drawn = drawn_->load()});
 }
 
 void DiskKeeper::resize_reserve_toward_target(uint64_t growth_max) {

@@ -58,9 +58,10 @@ struct ReplicaMetrics {
   LockContentionStats hot_locks;  // The keys whose locks were waited for most often. Only the range loop may read this.
   DurationHistogram commit_duration;  // The time from the proposal of an entry to its commit, on the leader.
   DurationHistogram apply_duration;   // The time to apply the entries that were committed together.
-  uint64_t waiting_bytes = 0;     // The size of all commands that wait in replicas. Only the range loop may read it.
-  uint64_t pending_bytes = 0;     // The effects that leaders have evaluated and not committed. Likewise.
-  Instant next_scan_page_at = 0;  // No OrphanedChunkScan of this node reads a page before this time. Likewise.
+  uint64_t waiting_bytes = 0;        // The size of all commands that wait in replicas. Only the range loop may read it.
+  uint64_t pending_bytes = 0;        // The effects that leaders have evaluated and not committed. Likewise.
+  Instant next_scan_page_at = 0;     // No OrphanedChunkScan of this node reads a page before this time. Likewise.
+  std::weak_ptr<void> reserve_turn;  // Alive while a deletion stages rows in the reserve of a full disk. Likewise.
 };
 
 // Takes the replies of a replica, and the commands that it cannot run. RangeRouter implements it.

@@ -11,7 +11,7 @@ namespace cairn::sim::directed {
 namespace {
 constexpr uint64_t kSmallVolume = 4U << 20;
 constexpr uint32_t kFilledNumber = 20, kOrderedNumber = 21;
-constexpr size_t kElements = 300, kOrderedKeys = 50, kRenamedKeys = 8;
+constexpr size_t kElements = 300, kOrderedKeys = 50, kRenamedKeys = 8, kTrimmedKeys = 12;
 
 class SmallDiskLife {
  public:
@@ -31,6 +31,7 @@ class SmallDiskLife {
     check_reads();
     if (!is_leaderless_) check_renames();
     if (!is_leaderless_) check_partial_deletions();
+    if (!is_leaderless_) check_concurrent_trims();
     delete_keys();
     await_writes();
     for (const auto& machine : cluster_.machines()) machine->set_capacity(uint64_t{1} << 40);
@@ -44,6 +45,7 @@ class SmallDiskLife {
   }
   static std::string element(size_t number) { return fmt::format("element-{:030}", number); }
   static std::string renamed_key(size_t tag, size_t renames) { return fmt::format("{{renamed{}}}{}", tag, renames); }
+  static std::string trimmed_key(size_t number) { return fmt::format("trimmed:{}", number); }
 
   void create_keyspaces() {
     using consensus::Protocol;
@@ -78,6 +80,10 @@ class SmallDiskLife {
       set.push_back(element(i));
     }
     client.ask_all({sorted, list, set, hash, {"XADD", "stream", "1-1", "a", "1"}, {"XADD", "stream", "2-1", "a", "1"}});
+    for (size_t key = 0; key < kTrimmedKeys; ++key) {
+      sorted[1] = trimmed_key(key);
+      client.require(sorted);
+    }
     for (size_t tag = 0; tag < kRenamedKeys; ++tag) {
       Words push{"RPUSH", renamed_key(tag, 0)};
       push.insert(push.end(), 100, std::string(500, 'v'));
@@ -197,6 +203,17 @@ class SmallDiskLife {
     for (const Words& deletion : deletions) any_client().require(deletion);
     if (any_client().require({"ZCARD", "sorted"}).number != kElements * 4 / 10 - 16)
       throw Violation("a sorted set is not trimmed on a full disk");
+  }
+
+  // Each trim rewrites the rest of its set. Together they need more space than one deletion may take.
+  void check_concurrent_trims() {
+    constexpr size_t kRemoved = kElements * 6 / 10;
+    std::vector<Words> burst;
+    for (size_t key = 0; key < kTrimmedKeys; ++key)
+      burst.push_back({"ZREMRANGEBYRANK", trimmed_key(key), "0", std::to_string(kRemoved - 1)});
+    for (const Reply& reply : any_client().ask_all(burst)) {
+      if (reply.number != kRemoved) throw Violation(fmt::format("a trim gets {} on a full disk", to_text(reply)));
+    }
   }
 
   void delete_keys() {
