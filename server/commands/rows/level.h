@@ -115,6 +115,7 @@ inline constexpr uint32_t kIndexRepairsLevel = 34;
 inline constexpr uint32_t kStandbyMetadataLevel = 34;
 inline constexpr uint32_t kLastingTokensLevel = 34;
 
-inline constexpr uint32_t kBuildLevel = 34;  // This build knows all levels up to this one.
+inline constexpr uint32_t kOldestLevel = 33;  // That of the previous release. No member is ever below it.
+inline constexpr uint32_t kBuildLevel = 34;   // This build knows all levels up to this one.
 
 }  // namespace cairn::server
