@@ -7,7 +7,7 @@ namespace cairn {
 
 struct NodeAddresses {
   std::string peer, client, admin;  // "host:port" to advertise; `client` is empty if clients need TLS
-  std::string tls = {};             // The address for TLS clients, or empty. It is sent from kTlsPortsLevel on.
+  std::string tls = {};             // The address for TLS clients, or empty.
   const std::string& any_client() const { return client.empty() ? tls : client; }  // for people
   friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
 };

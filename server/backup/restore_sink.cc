@@ -3,14 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <bit>
-#include <cmath>
-#include <limits>
 
 #include "server/commands/dump/rdb_value.h"
-#include "server/commands/rows/level.h"
-#include "server/commands/rows/level_message.h"
-#include "server/commands/series/codec/block.h"
 #include "server/commands/series/series_commands.h"
 #include "server/resp/error_texts.h"
 #include "server/resp/reply_parser.h"
@@ -30,20 +24,15 @@ bool has_expiring_fields(const rdb::Value& value) {
 }  // namespace
 
 RestoreSink::RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent,
-                         uint32_t level, const Clock& clock, std::string run)
+                         const Clock& clock, std::string run)
     : target_(target),
       route_([convergent](const transfer::Key& /*key*/) { return convergent ? Route::kConvergent : Route::kLeader; }),
-      needs_groups_first_(level < kFencedRestoresLevel),
-      takes_blocks_(level >= kRestoreInPartsLevel),
       keys_(target, plan_, transfer::Existing::kReplace, clock, std::move(run)) {
   plan_.databases = std::move(databases);
   plan_.writes_due_keys = true;
 }
 
-Result<void> RestoreSink::restore_range(const std::function<Result<void>()>& read) {
-  CAIRN_TRY_VOID(read());
-  second_pass_ = !plan_.groups.empty();
-  if (second_pass_) CAIRN_TRY_VOID(read());
+Result<void> RestoreSink::finish_range() {
   CAIRN_TRY_VOID(target_.wait_for_all_replies());
   CAIRN_TRY_VOID(create_series_compaction_rules());
   return set_series_retentions();
@@ -55,7 +44,6 @@ Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   if (route == Route::kSkip) return {};
   const rdb::Value& value = piece.value;
   const bool large = piece.whole.empty();
-  if (second_pass_) return plan_.groups.contains(piece.key.offset) ? keys_.take_key_piece(piece) : Result<void>();
   if (skips_misfits_ && route == Route::kConvergent) {
     const Name name{*database, piece.key.name};
     if (name == last_skipped_) return {};
@@ -68,10 +56,6 @@ Result<void> RestoreSink::take_key_piece(const Piece& piece) {
   // SET stores all zeros, where RESTORE would make a string sparse.
   const bool is_dense_string = value.type == ValueType::kString && large && value.bitmap_bytes == 0;
   if (route == Route::kConvergent || is_dense_string) return restore_with_plain_writes(*database, piece);
-  if (value.type == ValueType::kStream && large && needs_groups_first_) {
-    if (piece.last) plan_.groups[piece.key.offset] = rdb::empty_stream_with_groups_payload(value.groups);
-    return {};
-  }
   if (value.type != ValueType::kSeries) return keys_.take_key_piece(piece);
   const series::Settings& settings = value.series.settings;
   if (!settings.rules.empty()) rules_[{*database, piece.key.name}] = settings.rules;
@@ -147,31 +131,9 @@ Result<void> RestoreSink::append_series_blocks(uint64_t database, const Piece& p
   return {};
 }
 
-// Text keeps the bits of every value but a NaN with a sign or a payload, such as the stale mark of Prometheus.
-Result<void> RestoreSink::add_samples_as_text(uint64_t database, const Piece& piece) {
-  constexpr auto kPlainNan = std::bit_cast<uint64_t>(std::numeric_limits<double>::quiet_NaN());
-  for (Decoder in(piece.value.series.blocks); !in.at_end();) {
-    series::Samples samples;
-    if (!series::decode_block(in.bytes(), samples))
-      return Error{ErrorCode::kCorruption, piece.key.describe_with_location() + " is corrupt"};
-    std::vector<std::string> words;
-    for (const series::Sample& sample : samples) {
-      if (std::isnan(sample.value) && std::bit_cast<uint64_t>(sample.value) != kPlainNan) {
-        return Error{ErrorCode::kUnsupported, level_too_low(fmt::format("{}, a long series with stale marks,",
-                                                                        piece.key.describe_with_location()),
-                                                            kRestoreInPartsLevel)};
-      }
-      words.insert(words.end(), {piece.key.name, std::to_string(sample.ms), fmt::format("{}", sample.value)});
-    }
-    CAIRN_TRY_VOID(
-        send_and_check_replies(database, piece.key, std::move(transfer::Request().add_command({"TS.MADD"}, words))));
-  }
-  return {};
-}
-
 Result<void> RestoreSink::restore_next_series_piece(uint64_t database, const Piece& piece) {
   const std::string& key = piece.key.name;
-  CAIRN_TRY_VOID(takes_blocks_ ? append_series_blocks(database, piece) : add_samples_as_text(database, piece));
+  CAIRN_TRY_VOID(append_series_blocks(database, piece));
   if (!piece.last) return {};
   CAIRN_TRY_VOID(target_.wait_for_all_replies());
   const series::Options& options = piece.value.series.options;

@@ -12,9 +12,9 @@ namespace cairn::server::backup {
 class RestoreSink final : public transfer::Sink {
  public:
   // `databases` maps databases of the backup to those of the cluster; a database that is not listed is left out.
-  // `level` is the cluster's format level. `run` is the prefix of the idempotency tokens, as in ClusterSink.
-  RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, uint32_t level,
-              const Clock& clock, std::string run);
+  // `run` is the prefix of the idempotency tokens, as in ClusterSink.
+  RestoreSink(transfer::Target& target, std::map<uint64_t, uint64_t> databases, bool convergent, const Clock& clock,
+              std::string run);
 
   enum class Route : uint8_t { kSkip, kLeader, kConvergent };
   // Lets `route` decide for each key whether it is written, and to which kind of keyspace it goes.
@@ -24,10 +24,8 @@ class RestoreSink final : public transfer::Sink {
   void skip_keys_that_do_not_fit() { skips_misfits_ = true; }
   const Census& skipped_keys() const { return skipped_; }
 
-  // Writes one range. `read` must give all its keys to this sink. If the cluster's format level is below
-  // kFencedRestoresLevel, `read` is called a second time if there are large streams, because their consumer groups must
-  // then be written before their entries.
-  Result<void> restore_range(const std::function<Result<void>()>& read);
+  // Call this after the last key of the range. It waits for all writes, and then completes the time series.
+  Result<void> finish_range();
   Result<void> take_key_piece(const transfer::Piece& piece) override;
 
  private:
@@ -37,17 +35,14 @@ class RestoreSink final : public transfer::Sink {
   Result<void> restore_first_series_piece(uint64_t database, const transfer::Piece& piece);
   Result<void> restore_next_series_piece(uint64_t database, const transfer::Piece& piece);
   Result<void> append_series_blocks(uint64_t database, const transfer::Piece& piece);
-  Result<void> add_samples_as_text(uint64_t database, const transfer::Piece& piece);
   Result<void> create_series_compaction_rules();
   Result<void> set_series_retentions();
 
   transfer::Target& target_;
   std::function<Route(const transfer::Key&)> route_;
-  const bool needs_groups_first_;
-  const bool takes_blocks_;  // RESTORE can add blocks of samples to a series.
   transfer::Plan plan_;
   transfer::ClusterSink keys_;
-  bool second_pass_ = false, skips_misfits_ = false;
+  bool skips_misfits_ = false;
   Census skipped_;
   std::optional<Name> last_skipped_;                 // The further pieces of this key are skipped too.
   std::map<Name, std::vector<series::Rule>> rules_;  // The compaction rules of each source series.

@@ -9,7 +9,6 @@
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/json/text_parser.h"
 #include "server/commands/keys.h"
-#include "server/commands/rows/level.h"
 #include "server/commands/series/access.h"
 #include "server/lua/vm/engine.h"
 #include "server/resp/parser.h"
@@ -27,10 +26,6 @@ constexpr std::string_view kExistsAdvice =
 constexpr std::string_view kRuleApart = " between two slots of a keyspace without the sharding whole";
 
 Error unsupported_import_error(std::string why) { return {ErrorCode::kUnsupported, std::move(why)}; }
-
-std::string module_cluster_level_error(std::string_view what) {
-  return fmt::format("{} for a cluster below level {}", what, kModuleImportsLevel);
-}
 
 bool fits_target_size_limits(const Piece& piece, const TargetFacts& facts) {
   size_t longest = piece.key.name.size(), all = longest + piece.whole.size() + 16 * kItemBytes;
@@ -75,7 +70,6 @@ std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const st
   const auto is_too_long = [&](const std::string& word) { return word.size() > argument_bytes; };
   if (std::ranges::any_of(words, is_too_long) || has_too_many_bytes(words, command_bytes))
     return fmt::format("an element above limits.value_max or limits.command_bytes, written by {}", spec.name);
-  if (!takes_modules && (spec.categories & kAclJson) != 0) return module_cluster_level_error("a JSON document");
   if ((spec.categories & kAclJson) != 0 && std::ranges::any_of(words.subspan(2), is_json_nested_too_deeply))
     return fmt::format("a JSON document with more than {} arrays and objects within each other", json::kDepthMax);
   if ((spec.categories & kAclTimeSeries) != 0 && (spec.flags & kTakesSamples) == 0 && has_too_many_labels(words))
@@ -83,10 +77,7 @@ std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const st
   if (!spec.name.starts_with("RESTORE") || words[3].empty()) return {};
   rdb::Input in(std::string_view{words[3]});
   const auto type = static_cast<rdb::Type>(in.u8());
-  if (type == rdb::Type::kModule) {
-    const std::string unreadable = rdb::describe_module_if_unsupported(in.length());
-    return unreadable.empty() && !takes_modules ? module_cluster_level_error("data of a module") : unreadable;
-  }
+  if (type == rdb::Type::kModule) return rdb::describe_module_if_unsupported(in.length());
   const std::string_view payload = words[3];
   const uint16_t version = Decoder(payload.substr(payload.size() - std::min(payload.size(), rdb::kFooterBytes))).u16();
   if (type < rdb::Type::kSeries && !rdb::is_known_type(type, version)) return rdb::describe_unknown_type(type, version);
@@ -95,7 +86,6 @@ std::string Plan::unsupported_reason(const CommandSpec& spec, std::span<const st
 
 std::string Plan::unsupported_reason(const Command& definition) const {
   const std::string what = describe_index_or_rule(definition);
-  if (!takes_modules) return module_cluster_level_error(what);
   if (!is_rule(definition)) return {};
   const std::string &source = definition.words[1], &destination = definition.words[2];
   if (left_out_keys.find_skip_reason(definition.database, source) != nullptr ||
@@ -156,14 +146,6 @@ Result<void> ImportSurvey::take_key_piece(const Piece& piece) {
   const Key& key = piece.key;
   if (plan_.left_out.contains(key.offset)) return {};
   if (!plan_.databases.contains(key.database)) CAIRN_TRY_VOID(validate_and_map_database(key.database));
-  const ValueType type = piece.value.type;
-  if (!facts_.takes_modules && (type == ValueType::kJson || type == ValueType::kBloom || type == ValueType::kSeries))
-    return skip_or_reject_unsupported(&key,
-                                      module_cluster_level_error(fmt::format("data of the type {}", to_string(type))));
-  if (piece.value.bitmap_bytes > kStringBytesMax && !facts_.takes_long_bitmaps) {
-    return skip_or_reject_unsupported(
-        &key, fmt::format("a string of more than 32 MiB for a cluster below level {}", kSparseStringsLevel));
-  }
   // No piece has so many items, unless they belong to one entry of a stream. XADD has three more words.
   if (std::cmp_greater(piece.value.items.size() + 3, ParserLimits().arguments_max))
     return skip_or_reject_unsupported(&key, "a stream entry with more than a million fields and values");
@@ -202,9 +184,8 @@ Result<void> ImportSurvey::plan_stream_groups_import(const Piece& last_piece) {
 }
 
 Result<void> ImportSurvey::check_command_and_extend_plan(const Command& command, const ReplayAction& replay_action) {
-  const bool too_early = replay_action.kind == ReplayAction::Kind::kIndex && !facts_.takes_modules;
-  if (replay_action.kind == ReplayAction::Kind::kUnknown || too_early) {
-    if (!too_early && replay_action.named_keys.empty() && !can_omit_by_name(command.words)) {
+  if (replay_action.kind == ReplayAction::Kind::kUnknown) {
+    if (replay_action.named_keys.empty() && !can_omit_by_name(command.words)) {
       return unsupported_import_error(command.describe_with_location() +
                                       " is one that Cairn cannot take. It cannot be left out, because its keys are "
                                       "unknown. Import an RDB file that was saved after it");
@@ -256,7 +237,7 @@ Result<void> ImportSurvey::take_command(const Command& command) {
 }
 
 Result<void> ImportSurvey::take_definition(const Command& definition) {
-  if (facts_.takes_modules && !plan_.databases.contains(definition.database) && !is_rule(definition))
+  if (!plan_.databases.contains(definition.database) && !is_rule(definition))
     CAIRN_TRY_VOID(validate_and_map_database(definition.database));
   const std::string objection = plan_.unsupported_reason(definition);
   return objection.empty() ? Result<void>() : skip_or_reject_unsupported(nullptr, objection);

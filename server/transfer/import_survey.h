@@ -60,7 +60,6 @@ struct Plan {
   bool skips_unsupported = false;
   // Keys are written even if they have expired by the writer's clock, because the source has decided what is expired.
   bool writes_due_keys = false;
-  bool takes_modules = true;                                     // See TargetFacts.
   EmptiedDocument emptied_document = EmptiedDocument::kUnknown;  // What the source does with one.
   // The databases of the cluster in which a rule of a time series may join two slots.
   std::set<uint64_t> whole;
@@ -104,7 +103,6 @@ class ImportSurvey final : public Sink {
     plan_.argument_bytes = facts.argument_bytes;
     plan_.command_bytes = facts.command_bytes;
     plan_.skips_unsupported = choices.skip_unsupported;
-    plan_.takes_modules = facts.takes_modules;
     if (choices.warn) plan_.warn = choices.warn;
   }
 

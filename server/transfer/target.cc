@@ -66,7 +66,6 @@ Result<TargetFacts> TargetFacts::fetch_from_target(Target& target) {
     if (pair && pair->size() == 2) *limit = config::parse_bytes(pair->back()).value_or(*limit);
   }
   CAIRN_TRY(const std::string info, target.send_and_await_reply(0, {"INFO", "consensus"}));
-  facts.takes_modules = info.starts_with('-');
   facts.is_upgraded = false;  // No key is left out for good on a guess, so an unknown level counts as too low.
   for (const auto part : std::views::split(info, '\n')) {
     const std::string line(part.begin(), part.end());
@@ -74,11 +73,7 @@ Result<TargetFacts> TargetFacts::fetch_from_target(Target& target) {
     std::array<char, 65> name{};
     if (std::sscanf(line.c_str(), "keyspace_%5u:name=%64[^,]", &number, name.data()) == 2)
       facts.keyspaces[number] = {name.data(), line.contains("consensus=quorum") || line.contains("consensus=sites")};
-    if (std::sscanf(line.c_str(), "cluster_level:%5u", &number) == 1) {
-      facts.takes_modules = number >= kModuleImportsLevel;
-      facts.takes_long_bitmaps = number >= kSparseStringsLevel;
-      facts.is_upgraded = number >= kBuildLevel;
-    }
+    if (std::sscanf(line.c_str(), "cluster_level:%5u", &number) == 1) facts.is_upgraded = number >= kBuildLevel;
     if (!line.starts_with("whole_keyspaces:")) continue;
     for (const auto digits : std::views::split(line.substr(line.find(':') + 1), ',')) {
       if (std::sscanf(std::string(digits.begin(), digits.end()).c_str(), "%5u", &number) == 1)

@@ -65,9 +65,6 @@ struct TargetFacts {
   };
   std::map<uint64_t, Keyspace> keyspaces = {};
   std::set<uint64_t> whole = {};  // The numbers of the keyspaces with the sharding `whole`.
-  // The cluster has kModuleImportsLevel, from which on an import takes data of modules.
-  bool takes_modules = true;
-  bool takes_long_bitmaps = true;  // The cluster has kSparseStringsLevel, or its level is unknown.
   // The cluster has at least the level of this build. Below it, a refused write may succeed after the upgrade.
   bool is_upgraded = true;
 

@@ -11,7 +11,7 @@ namespace cairn::server {
 
 // Counts the ranges that have lost their quorum by what is left of them.
 struct RecoveryEffect {
-  // `ranges` is that member of a recovery's plan. An older node leaves `outdated` out.
+  // `ranges` is that member of a recovery's plan.
   explicit RecoveryEffect(const nlohmann::json& ranges) {
     for (const nlohmann::json& range : ranges) {
       const nlohmann::json& survivors = range.at("survivors");

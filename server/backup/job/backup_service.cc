@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/cluster/state/key_move.h"
-#include "server/commands/rows/level_message.h"
+#include "server/commands/rows/level.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -23,8 +23,10 @@ constexpr Duration kLostAfter = 3 * kSecond;  // Must exceed the sum of both lea
 constexpr Duration kTellEvery = kSecond, kKeepEvery = kCutLease / 6, kListLimit = 8 * kSecond;
 constexpr uint64_t kUndoPauseMs = 5000;
 
-Error cluster_level_too_low_error(std::string_view feature, uint32_t level) {
-  return {ErrorCode::kUnsupported, level_too_low(feature, level)};
+// A backup copies the cluster's row. Right after the migration of an old data directory, that row still has the old
+// level, and old builds would take the backup for one that they can read.
+bool is_ready_for_backups(const Directory& directory) {
+  return directory.cluster() && directory.cluster()->level >= kOldestLevel;
 }
 
 CatalogEdit run_backup_job_step(BackupTask& backup_task, BackupUploader& uploader, NodeId self) {
@@ -85,7 +87,8 @@ BackgroundPool& BackupService::get_or_create_thread_pool() {
 
 void BackupService::commit_catalog_change(std::function<Result<void>(BackupCatalog&)> edit,
                                           std::function<void(Result<void>)> done) {
-  if (node_.admin.cluster_level() < kCutsLevel) return done(cluster_level_too_low_error("a backup", kCutsLevel));
+  if (!is_ready_for_backups(node_.admin.directory()))
+    return done(Error{ErrorCode::kUnavailable, "this node does not have the cluster's current metadata yet"});
   const auto edited = std::make_shared<Result<void>>();
   const auto next = [edit = std::move(edit), edited](std::string_view present) -> Result<std::string> {
     BackupCatalog catalog = BackupCatalog::decode(present);
@@ -102,8 +105,6 @@ void BackupService::commit_catalog_change(std::function<Result<void>(BackupCatal
 void BackupService::start_job(BackupOrder order, std::function<void(Result<uint64_t>)> done) {
   const auto store = find_store(node_.settings, order.store);
   if (!store) return done(store.error());
-  if (order.replace && node_.admin.cluster_level() < kUndoLevel)
-    return done(cluster_level_too_low_error("--replace", kUndoLevel));
   if (const KeyMoves& moves = node_.admin.directory().key_moves(); moves.running)
     return done(Error{ErrorCode::kInUse, moves.running_job_text()});
   order.store = store->name;
@@ -121,10 +122,6 @@ void BackupService::change_schedule(const std::string& store, std::function<void
   const auto edit = [this, store, change = std::move(change)](BackupCatalog& catalog) -> Result<void> {
     BackupSchedule schedule = catalog.stores[store].schedule;
     change(schedule);
-    if (schedule.before_flush && node_.admin.cluster_level() < kUndoLevel)
-      return cluster_level_too_low_error("--before-flush", kUndoLevel);
-    if (schedule.at_ms && node_.admin.cluster_level() < kIncompleteBackupsLevel)
-      return cluster_level_too_low_error("a schedule with a time of day", kIncompleteBackupsLevel);
     return catalog.set_schedule(store, schedule, node_.clock.wall_ms());
   };
   commit_catalog_change(edit, std::move(done));
@@ -196,8 +193,10 @@ void BackupService::advance_jobs_and_schedules() {
                                     : out.error("ERR " + (ended != nullptr ? ended->text : "its end is not known"));
     saver.mapped()(reply);
   }
-  advance_local_task();
-  if (node_.leads()) coordinate_job_as_leader();
+  if (is_ready_for_backups(node_.admin.directory())) {
+    advance_local_task();
+    if (node_.leads()) coordinate_job_as_leader();
+  }
   const bool scheduled = std::ranges::any_of(catalog_.stores, [this](const auto& one) {
     return one.second.next_backup_due_ms() != 0 || one.second.is_outdated_by(moved_ms_);
   });
@@ -227,8 +226,7 @@ void BackupService::coordinate_job_as_leader() {
       const uint64_t now_ms = node_.clock.wall_ms();
       const std::string* store = catalog.most_overdue_store(now_ms, all_answer, moved_ms_);
       if (store == nullptr) return Result<void>();
-      const bool skips_census =
-          node_.admin.cluster_level() >= kKeptBackupsLevel && catalog.can_skip_key_counting(*store, now_ms);
+      const bool skips_census = catalog.can_skip_key_counting(*store, now_ms);
       return catalog.start_job({.store = *store, .skips_census = skips_census}, now_ms);
     };
     return commit_catalog_change(edit, [this](const Result<void>&) { writing_ = false; });

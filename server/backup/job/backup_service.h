@@ -25,8 +25,8 @@ class BackupService final : public SaveCommands {
   ~BackupService() override;
   void stop();  // Cancels the running task, and waits for the worker threads. Requires: the loop has ended.
 
-  // Begins a job. Errors: kInUse if another job runs, kInvalidArgument if there is no such store, kUnsupported if the
-  // cluster's format level is too low, and otherwise kUnavailable.
+  // Begins a job. Errors: kInUse if another job runs, kInvalidArgument if there is no such store, and otherwise
+  // kUnavailable.
   void start_job(BackupOrder order, std::function<void(Result<uint64_t> serial)> done);
   // Applies `change` to the store's current schedule, atomically. It may be called more than once.
   void change_schedule(const std::string& store, std::function<void(BackupSchedule&)> change,

@@ -98,7 +98,7 @@ KeyspaceRecord Restoration::record_for(KeyspaceId id) const {
   if (!order_.as.empty() || (!is_whole_backup() && std::ranges::count(live_.keyspaces(), record.number, number) != 0))
     record.number = 0;
   if (is_default(id) && saved_.whole()) record.sharding = Sharding::kWhole;
-  // Without this, a keyspace from before kProtocolPoliciesLevel would get the policy of a new one.
+  // Without this, a keyspace that an old backup records without a policy would get the policy of a new one.
   if (record.replication.protocol != consensus::Protocol::kRaft) record.rebalancing = saved_.rebalancing(id);
   return record;
 }

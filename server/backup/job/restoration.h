@@ -7,7 +7,6 @@
 #include "server/backup/reading.h"
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/requests.h"
-#include "server/commands/rows/level.h"
 
 namespace cairn::server::backup {
 
@@ -52,9 +51,8 @@ class Restoration {
   // Returns the cluster's id for a saved keyspace. Until that is created, it is the id of the keyspace that occupies
   // its place (its "stand-in").
   Result<KeyspaceId> live_id(KeyspaceId saved) const;
-  // Whether the restore may remove conflicting keyspaces and keys. An older planner would refuse that while they are
-  // fenced.
-  bool may_remove_conflicts() const { return order_.as.empty() && backup_task_.level >= kLiveUndoLevel; }
+  // Whether the restore may remove conflicting keyspaces and keys.
+  bool may_remove_conflicts() const { return order_.as.empty(); }
   bool is_admitted() const { return backup_task_.job.restored.admitted; }
   uint64_t own_fence() const;
   std::optional<KeyspaceId> stand_in(KeyspaceId saved) const;

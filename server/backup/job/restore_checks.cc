@@ -2,10 +2,7 @@
 #include "server/backup/job/restoration.h"
 #include "server/backup/job/restore_prefixes.h"
 #include "server/backup/job/restore_room.h"
-#include "server/cluster/state/replication_rules.h"
 #include "server/commands/databases.h"
-#include "server/commands/rows/feed.h"
-#include "server/commands/rows/level_message.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -49,7 +46,7 @@ class RestoreChecks : Restoration {
       const IndexRecord::Index* present = live_.indexes(live).record.find(index.definition.name);
       if (present == nullptr) continue;
       search::Definition wanted = index.definition, there = present->definition;
-      // These options change no answer, and an index from below kIndexOptionsLevel has lost them.
+      // These options change no answer, and an index in one of the first formats does not have them.
       wanted.clear_inert_options();
       there.clear_inert_options();
       wanted.id = present->definition.id;
@@ -65,9 +62,6 @@ class RestoreChecks : Restoration {
     if (live == kCursorKeyspace) return restore_rejected_error("SCAN needs the keyspace {}", name_of(saved));
     if (live_.import_of(live) != 0)
       return restore_rejected_error("the keyspace {} follows an import; `cairnd import --abort` ends that",
-                                    name_of(saved));
-    if (order_.replace && live_.level() < kFeedGapsLevel && Feed::decode(live_.feed(live)).is_on())
-      return restore_rejected_error("the keyspace {0} has a feed; `cairnd keyspace set {0} --feed off` ends that",
                                     name_of(saved));
     // Applications SELECT a keyspace by number, so the number must match. An unsharded `default` owns the low numbers
     // as databases.
@@ -102,7 +96,7 @@ class RestoreChecks : Restoration {
           "other keyspaces",
           manifest_.id, gap.name);
     }
-    if (order_.allows_missing_ranges || backup_task_.level < kMissingRangesLevel) return {};
+    if (order_.allows_missing_ranges) return {};
     return restore_rejected_error(
         "in backup {}, {}, so --replace would delete those keys. Choose another backup or --keyspace, or give "
         "--allow-missing-ranges",
@@ -110,14 +104,6 @@ class RestoreChecks : Restoration {
   }
 
   Result<void> check_all() {
-    if (saved_.level() >= kRestoreInPartsLevel && live_.level() < kRestoreInPartsLevel) {
-      return restore_rejected_error(
-          "{}", level_too_low("a backup that may have JSON documents and Bloom filters", kRestoreInPartsLevel));
-    }
-    if (saved_.level() >= kSparseStringsLevel && live_.level() < kSparseStringsLevel) {
-      return restore_rejected_error(
-          "{}", level_too_low("a backup that may have sparse bitmaps and packed hashes", kSparseStringsLevel));
-    }
     if (!is_whole_backup() && chosen_parts().empty())
       return restore_rejected_error("backup {} has nothing of that keyspace: {}", manifest_.id,
                                     describe_gaps(gaps_of_keyspaces(names_, manifest_)));
@@ -125,11 +111,6 @@ class RestoreChecks : Restoration {
     CAIRN_TRY_VOID(manifest_.check_chunks_present(store_));
     if (order_.replace) CAIRN_TRY_VOID(check_replicas_for_safety_backup(numbers_of_existing_keyspaces(names_, live_)));
     for (const auto& [id, name] : names_) {
-      // The record of `default` is written directly and not through the planner, so check the format level here.
-      if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
-        if (const std::string why = check_leader_zones_setting(saved_.keyspace(), live_.level()); !why.empty())
-          return restore_rejected_error("the keyspace default cannot be made as it was: {}", why);
-      }
       const auto live = live_.keyspace_named(name);
       CAIRN_TRY_VOID(live ? check_existing(id, *live) : check_absent(id));
     }

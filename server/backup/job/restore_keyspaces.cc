@@ -1,6 +1,7 @@
 // The stage in which a restore creates keyspaces and prefix rules, and fences them.
 #include "server/backup/job/restoration.h"
 #include "server/backup/job/restore_prefixes.h"
+#include "server/commands/rows/level.h"
 #include "server/node/node_admin.h"
 
 namespace cairn::server::backup {
@@ -106,7 +107,6 @@ class RestoreKeyspaces : Restoration {
       const uint64_t database = live_.keyspace(keyspace_of_prefix(live_, prefix)).number;
       if (fenced.insert(database).second) prefix_databases.push_back(database);
     }
-    if (backup_task_.level < kFencedRestoresLevel) fenced.clear();
     if (BackupJob job = backup_task_.job; job.must_save_first()) {
       job.record_created_keyspaces(created);
       CAIRN_TRY_VOID(

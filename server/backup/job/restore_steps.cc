@@ -77,15 +77,11 @@ class RestoreWrites : Restoration {
     CAIRN_TRY(const std::string run, random_bytes(12));
     const bool convergent = consensus::is_convergent(id);
     client_.set_consistency(consistency_of_writes(id));
-    RestoreSink sink(client_, databases, convergent, backup_task_.level, backup_task_.node.clock,
-                     "restore-" + to_hex(run));
+    RestoreSink sink(client_, databases, convergent, backup_task_.node.clock, "restore-" + to_hex(run));
     if (is_undo()) sink.route_keys_by([this, id](const transfer::Key& key) { return route_in_undo(id, key); });
     if (is_undo()) sink.skip_keys_that_do_not_fit();
-    Census census;
-    CAIRN_TRY_VOID(sink.restore_range([&]() -> Result<void> {
-      CAIRN_TRY(census, reader_.read_range_into_sink(part, now_ms(), saved_, sink));
-      return {};
-    }));
+    CAIRN_TRY(Census census, reader_.read_range_into_sink(part, now_ms(), saved_, sink));
+    CAIRN_TRY_VOID(sink.finish_range());
     census.merge_from(sink.skipped_keys());
     return census.select_and_renumber_databases(databases);
   }

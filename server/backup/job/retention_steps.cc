@@ -70,8 +70,7 @@ Result<void> delete_expired_backups(const BackupTask& backup_task, const Store& 
                                                            backups_held_after_restores(catalog, store.name()));
   CAIRN_TRY(const DetailedListing locked, remove_unless_locked(store.objects(), "backups", expired, store.go_on()));
   cleared.deleted = expired.size() - locked.size();
-  if (backup_task.level >= kKeptBackupsLevel &&
-      !known.needs_chunk_garbage_collection(cleared.deleted, all.size() - cleared.deleted)) {
+  if (!known.needs_chunk_garbage_collection(cleared.deleted, all.size() - cleared.deleted)) {
     CAIRN_TRY_VOID(remove_partial_manifests(store));
   } else {
     // Unless a backup was deleted, locked chunks are those of a failed job, and say nothing about the retention.
@@ -101,7 +100,6 @@ RetentionNotes initial_retention_notes(BackupTask& backup_task, const Store& sto
 }
 
 Result<void> record_key_count_drops(const BackupTask& backup_task, const Store& store, Manifest& manifest) {
-  if (backup_task.level < kKeptBackupsLevel) return {};
   CAIRN_TRY(const std::optional<Manifest> previous, read_newest_other_manifest(store, manifest.id));
   if (!previous) return {};
   CAIRN_TRY(const uint64_t lost,

@@ -78,14 +78,13 @@ Result<Cut> without_loading_keyspaces(Cut cut, const Directory* directory) {
 Result<CatalogEdit> take_cluster_snapshot(BackupTask& backup_task, const Store& store) {
   if (backup_task.job.restored.can_be_undone) CAIRN_TRY_VOID(check_no_import_behind_fence(backup_task));
   backup_task.news.set_stall_reason(backup_task.job.trouble);  // What has ended the last attempt may hold up this one.
-  const auto gaps = backup_task.level >= kIncompleteBackupsLevel ? CutScope::Gaps::kAny : CutScope::Gaps::kNone;
-  Result<Cut> cut = backup_task.on_loop<Cut>([gaps, job = backup_task.job](const NodeParts& node, auto done) {
+  Result<Cut> cut = backup_task.on_loop<Cut>([job = backup_task.job](const NodeParts& node, auto done) {
     const auto taken = [&node, done = std::move(done)](Result<Cut> all) {
       const auto directory = all ? node.cuts.directory(*all) : nullptr;
       done(all ? without_loading_keyspaces(std::move(*all), directory.get()) : std::move(all));
     };
     node.cuts.take_cluster_snapshot(
-        taken, {.allowed_gaps = gaps,
+        taken, {.allowed_gaps = CutScope::Gaps::kAny,
                 .replaced = databases_to_save_in_full(job, job.restored.fenced, node.admin.directory())});
   });
   backup_task.news.set_stall_reason({});
@@ -181,11 +180,7 @@ Result<std::vector<SavedRange>> upload_or_measure_assigned_ranges(BackupTask& ba
     return {};
   };
   // Read the pending deletions before listing the chunks, because their list is removed only after the chunks are gone.
-  // Builds at level 13 cannot read renamed chunks.
-  std::set<std::string> condemned;
-  if (backup_task.level >= kFencedRestoresLevel) {
-    CAIRN_TRY(condemned, store.chunks_pending_deletion());
-  }
+  CAIRN_TRY(const std::set<std::string> condemned, store.chunks_pending_deletion());
   CAIRN_TRY(DetailedListing present, store.list_reusable_chunks(snapshot_manifest_name(backup_task.job)));
   std::optional<ObjectLock> full_lock;
   if (should_upload && !present.empty()) {

@@ -21,7 +21,6 @@ namespace {
 
 using nlohmann::json;
 
-// Older nodes do not report gaps.
 std::string backup_flaws_cell(const json& backup) {
   std::string text = backup.value("damage", "");
   if (const std::string gaps = backup.value("incomplete", ""); !gaps.empty())
@@ -282,31 +281,12 @@ Result<json> schedule_changes_from_options(const CliInput& input) {
                "give --every, --at, --keep-last, --keep-for, --before-flush or --no-before-flush; or else --off"};
 }
 
-// An older node can only replace a schedule, so it gets the present settings with the changes.
-Result<json> schedule_for_older_node(const json& stores, const std::string& store, const json& changes) {
-  if (!changes.value("at", json()).is_null())
-    return Error{ErrorCode::kUnsupported, "this node is of an older version, whose schedules have no time of day"};
-  json schedule = json::object();
-  for (const json& present : stores) {
-    for (const char* field : {"every", "keep_last", "keep_for", "before_flush"}) {
-      if (present.at("store") == store && !present.value(field, json()).is_null()) schedule[field] = present.at(field);
-    }
-  }
-  schedule.merge_patch(changes);
-  if (!schedule.value("before_flush", false)) schedule.erase("before_flush");  // The oldest nodes do not know it.
-  return schedule;
-}
-
 Result<void> schedule_backups(const OperatorCall& call) {
-  CAIRN_TRY(json body, schedule_changes_from_options(call.input));
+  CAIRN_TRY(const json body, schedule_changes_from_options(call.input));
   CAIRN_TRY(const json stores, call.client.get("/v1/backup-schedules"));
   if (stores.empty()) return Error{ErrorCode::kNotFound, "backup.stores names no store"};
   const std::string store = call.input.text("--store", stores.front().at("store").get<std::string>());
-  const bool is_off = call.input.has("--off"), is_older_node = !stores.front().contains("at");
-  if (is_older_node && !is_off) {
-    CAIRN_TRY(body, schedule_for_older_node(stores, store, body));
-  }
-  CAIRN_TRY(const json set, call.client.call(is_off || is_older_node ? "PUT" : "PATCH",
+  CAIRN_TRY(const json set, call.client.call(call.input.has("--off") ? "PUT" : "PATCH",
                                              "/v1/backup-schedules/" + url_text(store), body));
   call.print_response(set, [](const json& one) { return stores_view()(json::array({one})); });
   return {};

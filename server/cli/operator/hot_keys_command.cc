@@ -23,8 +23,7 @@ std::string hot_keys_view(const json& answer) {
                                  {"KEY", "", key}},
                                 "no key stands out")(answer.at("keys"));
   for (const json& node : answer.at("missing_nodes"))
-    text += fmt::format("the clients of node {} are not counted: it has not answered, or runs an older version\n",
-                        node.get<uint64_t>());
+    text += fmt::format("the clients of node {} are not counted: it has not answered\n", node.get<uint64_t>());
   return text;
 }
 

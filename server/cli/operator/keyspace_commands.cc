@@ -106,14 +106,14 @@ std::string keyspace_api_path(const OperatorCall& call, std::string_view suffix 
 }
 
 std::string size_limit_cell(const json& keyspace) {
-  const json limit = keyspace.value("max_bytes", json());  // An older node does not have it.
+  const json& limit = keyspace.at("max_bytes");
   if (limit.is_null()) return value_cell(limit);
   const json& used = keyspace.at("used_bytes");
   return fmt::format("{}/{},{}", human_bytes(used.is_null() ? 0 : used.get<uint64_t>()),
                      human_bytes(limit.get<uint64_t>()), value_cell(keyspace.at("eviction")));
 }
 
-// A line follows the table for each feed. An older node does not tell of them.
+// A line follows the table for each feed.
 std::string feeds_view(const json& keyspaces) {
   std::string lines;
   for (const json& keyspace : keyspaces) {

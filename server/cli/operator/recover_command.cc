@@ -16,7 +16,7 @@ namespace {
 
 using nlohmann::json;
 
-// Says which machines the numbers of the lost nodes mean. It is empty if an older node has made the plan.
+// Says which machines the numbers of the lost nodes mean.
 std::string lost_nodes_text(const json& plan) {
   return fmt::format("{}", fmt::join(plan.value("lost", std::vector<std::string>()), "; "));
 }
@@ -92,10 +92,7 @@ Result<std::vector<ClusterMember>> dry_run_recovery_on_survivors(const OperatorC
   };
   for (size_t i = 0; i < plan.at("repeat_at").size(); ++i) {
     const auto address = plan.at("repeat_at").at(i).get<std::string>();
-    // A node of an older version names only addresses, and does not pass requests on.
-    AdminClient other = plan.contains("repeat_on")
-                            ? call.client.through(plan.at("repeat_on").at(i).get<uint64_t>(), address)
-                            : call.client.at(address);
+    AdminClient other = call.client.through(plan.at("repeat_on").at(i).get<uint64_t>(), address);
     Result<json> there = other.get("/v1/cluster");
     // A node that has restarted without a leader may know a survivor only from log entries that it has not applied.
     if (!there && there.error().code == ErrorCode::kNotFound) {

@@ -39,7 +39,7 @@ struct BackupCatalog {
     // and left `kept`.
     bool needs_chunk_garbage_collection(uint64_t deleted, uint64_t kept) const;
   };
-  // Further facts about a store. A node whose build knows only format level 13 drops them when it rewrites the catalog.
+  // Further facts about a store. An old stored catalog has none.
   struct StoreNotes {
     // The keys that the store's newest backup lacks, as Census::describe_unreadable_keys() names them.
     std::string lacks;

@@ -36,11 +36,11 @@ struct BackupOrder {
   std::string backup = {};
   std::string keyspace = {}, as = {};  // A restore may take only `keyspace`, and may give it the new name `as`.
   bool deep = false, users = false;
-  // The following fields exist from the format level kUndoLevel on.
+  // Old stored jobs lack the following fields.
   bool replace = false;       // A restore saves and empties the keyspaces that exist.
   bool skips_census = false;  // A backup need not read its keys.
   std::string before = {};    // What waits for a backup, such as "FLUSHALL". Empty: nothing does.
-  // A restore may replace a keyspace although the backup lacks some of its ranges. From kMissingRangesLevel on.
+  // A restore may replace a keyspace although the backup lacks some of its ranges.
   bool allows_missing_ranges = false;
 };
 std::string_view to_string(BackupOrder::Kind kind);
@@ -79,8 +79,8 @@ struct BackupJob {
   // What a restore keeps from one attempt to the next.
   struct Restored {
     bool admitted = false;  // The keyspaces are made, and may have keys by now.
-    // The databases that refuse all writes but those of this restore. The list is empty in a cluster whose format level
-    // is below kFencedRestoresLevel, and after the restore has been verified.
+    // The databases that refuse all writes but those of this restore. The list is empty after the restore has been
+    // verified, and in an old stored job that began without a fence.
     std::vector<uint64_t> fenced = {};
     // This number rises to revoke the right of earlier workers to write, so that their late writes are refused.
     uint64_t epoch = 0;

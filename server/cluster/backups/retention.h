@@ -25,7 +25,7 @@ struct HeldLoss {
   friend bool operator==(const HeldLoss&, const HeldLoss&) = default;
 };
 
-// What a manifest says for the retention, from kKeptBackupsLevel on.
+// What a manifest says for the retention. Old manifests have none of it.
 struct RetentionNotes {
   std::string before = {};  // As in BackupOrder.
   bool skipped_census = false;

@@ -133,7 +133,7 @@ class Summary {
     if (std::ranges::any_of(range.members, [&](NodeId member) { return witness_of(member) != nullptr; })) return true;
     if (range.leader.value != 0) return false;
     const ViewedNode* hint = find(range.hint);
-    // The likely leader runs a build that sends no health reports.
+    // The report of the likely leader has not arrived yet.
     return hint != nullptr && reachable(hint->id) && !has_valid_report(*hint);
   }
 

@@ -29,7 +29,7 @@ constexpr sharding::SlotMapPolicy kOwners{.return_after = kOwnerBack};
 bool is_ineligible_system_voter(const PlannerFacts& facts, NodeId node) {
   const auto record = facts.directory->nodes().find(node);
   if (record == facts.directory->nodes().end()) return true;
-  return record->second.leaves() || (facts.directory->level() >= kOrdersLevel && facts.is_dead(node));
+  return record->second.leaves() || facts.is_dead(node);
 }
 
 bool is_peer_caught_up(const PlannerFacts& facts, const consensus::PeerStatus& peer) {
@@ -174,7 +174,7 @@ std::optional<consensus::ChangeConfig> next_system_membership_change(const Plann
   return change.voters != configuration.voters ? change : next_system_voter_change(facts);
 }
 
-// Below format level 4, range descriptors have no preferred leader. This recomputes it from the initial placement.
+// The range descriptors of the first release have no preferred leader. This recomputes it from the initial placement.
 std::map<RangeId, NodeId> initial_preferred_leaders(const Directory& directory) {
   std::set<NodeId> members;
   for (const auto& [id, range] : directory.ranges()) {
@@ -221,7 +221,7 @@ std::map<KeyspaceId, std::vector<sharding::RangeFacts>> ranges_by_keyspace_after
 
 // Only cluster clients read a slot map, and they are told that of `default`.
 bool should_lend_slots_to_idle_nodes(const Directory& directory, KeyspaceId keyspace) {
-  return is_default(keyspace) && !directory.whole() && directory.level() >= kLentSlotsLevel;
+  return is_default(keyspace) && !directory.whole();
 }
 
 // Creates the ranges of a new cluster once enough nodes have joined. One log entry holds all their configurations.
@@ -246,7 +246,7 @@ PlannedStep plan_initial_ranges(const PlannerFacts& facts) {
     sharding::RangeDescriptor range = sharding::make_slot_range({i + 1}, "default", KeyspaceId{0}, place.first_slot,
                                                                 place.last_slot, std::move(members));
     range.whole = cluster.whole;
-    if (cluster.level >= kOrdersLevel) range.preferred = place.preferred_leader;
+    range.preferred = place.preferred_leader;
     map.owners.push_back({range.first_slot, range.last_slot, range.id, place.preferred_leader});
     sharding::encode(step.rows.emplace_back(range_row_key(range.id), "").second, range);
   }
@@ -296,7 +296,7 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
     return SystemRows{{{std::string(1, kStandbyMarksRow), std::move(*marks)}}};
   if (auto step = plan_format_level_upgrade(facts)) return std::move(*step);
   DirectoryChange change;
-  if (directory.level() >= kOrdersLevel && !directory.foreign()) {
+  if (!directory.foreign()) {
     if (preferred_leaders_are_assigned(directory)) {
       change = director_.plan_range_changes(facts);
     } else {
@@ -377,7 +377,7 @@ std::map<NodeId, sharding::NodeFacts> Planner::update_node_serving_states(const 
 SystemRows Planner::encode_change_with_slot_maps(DirectoryChange change, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
   const std::map<NodeId, sharding::NodeFacts> states = update_node_serving_states(facts);
-  std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version, directory.level()};
+  std::vector<uint64_t> inputs{directory.ranges_version(), directory.slot_map().version};
   for (const auto& [id, state] : states) {
     const bool for_long = state.since >= (state.reachable ? kOwners.return_after : kOwners.down_after);
     inputs.push_back(id.value << 2 | (state.reachable ? 2 : 0) | (for_long ? 1 : 0));

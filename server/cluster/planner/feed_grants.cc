@@ -8,7 +8,6 @@
 #include "server/cluster/state/retention_rules.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/feed.h"
-#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 namespace {
@@ -63,8 +62,8 @@ std::optional<KeyspaceId> keyspace_of_stream(const Directory& directory, std::st
 
 // Returns the list Feed::ended with the feed `before` appended. A few earlier feeds stay in the list, because their end
 // may not have been written to their streams yet.
-std::string append_to_ended_feeds(const Feed& before, uint32_t level) {
-  if (!before.is_on() || level < kFeedGapsLevel) return std::string(before.ended);
+std::string append_to_ended_feeds(const Feed& before) {
+  if (!before.is_on()) return std::string(before.ended);
   std::vector<EndedFeed> all = EndedFeed::decode_all(before.ended);
   if (all.size() == kEndedFeedsMax) all.erase(all.begin());
   all.push_back({before.id, before.keyspace, before.stream});
@@ -116,15 +115,12 @@ Result<DirectoryChange> plan_feed_request(const Request& request, const PlannerF
   if (!directory.keyspaces().contains(id)) return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   const Feed before = Feed::decode(directory.feed(id));
   Feed feed = Feed::decode(request.text);
-  const std::string ended = append_to_ended_feeds(before, directory.level());
+  const std::string ended = append_to_ended_feeds(before);
   DirectoryChange change;
   if (feed.stream.empty()) {
     change.events = {fmt::format("keyspace {} has no feed", keyspace_name(directory, id))};
     if (before.is_on()) change.feeds[id] = Feed{.version = next_feed_version(facts), .ended = ended}.encode();
     return change;
-  }
-  if (directory.level() < kFeedsLevel) {
-    return refuse(level_too_low("a feed", kFeedsLevel));
   }
   if (id == kCursorKeyspace) return refuse("this keyspace holds no keys of clients");
   const auto keyspace = keyspace_of_stream(directory, feed.stream);

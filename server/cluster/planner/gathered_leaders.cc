@@ -20,11 +20,9 @@ std::string name_of_gathered_keyspace(const Directory& directory, KeyspaceId key
   return is_default(keyspace) ? "default" : directory.keyspace(keyspace).name;
 }
 
-// Below kNodeTransactionsLevel, a transaction does not run on the node of its leaders, and a planner of an older build
-// would spread them again.
 bool is_gathering_enabled(const PlannerFacts& facts) {
-  return facts.settings->balance && facts.settings->follow_clients &&
-         facts.directory->level() >= kNodeTransactionsLevel && facts.traffic != nullptr;
+  return facts.settings->balance && facts.settings->follow_clients && facts.directory->cluster() &&
+         facts.traffic != nullptr;
 }
 
 HealthMessage gathered_leader_message(const PlannerFacts& facts, KeyspaceId keyspace, NodeId node) {

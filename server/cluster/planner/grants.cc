@@ -13,7 +13,6 @@
 #include "server/cluster/planner/keyspace_grants.h"
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/planner/range_change_orders.h"
-#include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
@@ -68,9 +67,8 @@ class Grant {
       : request_(request), facts_(facts), directory_(*facts.directory), edits_(facts, true) {}
 
   Result<DirectoryChange> decide() {
-    if (directory_.ranges().empty()) return operator_request_error("the cluster has no ranges yet");
-    if (directory_.level() < kOrdersLevel)
-      return operator_request_error("{}", level_too_low("this request", kOrdersLevel));
+    if (!directory_.cluster() || directory_.ranges().empty())
+      return operator_request_error("the cluster has no ranges yet");
     switch (request_.kind) {
       case Request::Kind::kSplit: CAIRN_TRY_VOID(split()); break;
       case Request::Kind::kMerge: CAIRN_TRY_VOID(merge()); break;
@@ -102,13 +100,12 @@ class Grant {
 
  private:
   void note_minority_writes() {
-    ClusterRecord cluster = directory_.cluster().value_or(ClusterRecord());
+    ClusterRecord cluster = *directory_.cluster();
     edits_.change.events.push_back(
         fmt::format("the keyspace with the id {} takes writes of a minority", request_.slot));
     if (!cluster.minority_writes.insert(KeyspaceId{static_cast<uint32_t>(request_.slot)}).second) return;
     std::erase_if(cluster.minority_writes, [this](KeyspaceId id) { return !directory_.keyspaces().contains(id); });
-    if (directory_.cluster() && directory_.level() >= kNodeTransactionsLevel)
-      edits_.change.cluster = std::move(cluster);
+    edits_.change.cluster = std::move(cluster);
   }
 
   Result<NodeRecord> member(NodeId id) const {
@@ -143,9 +140,6 @@ class Grant {
       return operator_request_error("the ranges of a keyspace with the consensus {} keep their bounds",
                                     to_string(protocol));
     }
-    if (protocol != consensus::Protocol::kRaft && directory_.level() < kProtocolPoliciesLevel)
-      return operator_request_error("{}",
-                                    level_too_low("a split or merge with this consensus", kProtocolPoliciesLevel));
     return range_without_order(id, true);
   }
 
@@ -401,8 +395,7 @@ class Grant {
     }
     if (staying == 0) return operator_request_error("node {} is the last one", node.id.value);
     node.leaves_with = held;
-    const bool writes_off = has_convergent_replica && !facts_.reaches(node.id) && !facts_.node(node.id).heard &&
-                            directory_.level() >= kReplacedNodesLevel;
+    const bool writes_off = has_convergent_replica && !facts_.reaches(node.id) && !facts_.node(node.id).heard;
     become(node, std::max(node.membership, Membership::kLeaving),
            fmt::format("node {} hands over {} replicas with {} bytes, and then leaves the cluster permanently{}",
                        node.id.value, held, bytes,

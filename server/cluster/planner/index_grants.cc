@@ -6,7 +6,6 @@
 
 #include "server/commands/index/index_rows.h"
 #include "server/commands/index/tolerance.h"
-#include "server/commands/rows/level_message.h"
 #include "server/resp/error_texts.h"
 
 namespace cairn::server {
@@ -30,7 +29,6 @@ class IndexGrant {
   Result<DirectoryChange> create() {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
-    CAIRN_TRY_VOID(drop_or_reject_newer_options(*wanted, directory_.level()));
     if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse(std::string(kIndexExists));
     CAIRN_TRY_VOID(check_keyspace(*wanted));
     wanted->id = ++record_.last_id;
@@ -40,8 +38,6 @@ class IndexGrant {
   }
 
   Result<DirectoryChange> change() {
-    if (directory_.level() < kDocumentIndexesLevel)
-      return refuse(needs_level("altering an index or an alias", kDocumentIndexesLevel));
     std::vector<std::string_view> words;
     Decoder in(request_.text);
     while (!in.at_end()) words.push_back(in.bytes());
@@ -128,7 +124,6 @@ class IndexGrant {
     if (is_being_repaired(*index))
       return refuse("ERR the index is being rebuilt after a recovery; alter it when `indexing` in FT.INFO is 0");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
-    CAIRN_TRY_VOID(drop_or_reject_newer_options(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
     if (!index->predecessor) index->predecessor = std::move(index->definition);
     index->failure_of_change.clear();
@@ -160,9 +155,7 @@ class IndexGrant {
     return true;
   }
 
-  bool can_undo_change(const IndexRecord::Index& index) const {
-    return index.predecessor && !is_being_repaired(index) && directory_.level() >= kUndoneAlterLevel;
-  }
+  bool can_undo_change(const IndexRecord::Index& index) const { return index.predecessor && !is_being_repaired(index); }
 
   Result<DirectoryChange> cancel_change(IndexRecord::Index& index) {
     if (can_undo_change(index)) return undo_change(index, kCancelled, kCancelled);
@@ -254,23 +247,12 @@ class IndexGrant {
 }  // namespace
 
 Result<DirectoryChange> plan_index_request(const Request& request, const Directory& directory) {
-  if (directory.level() < kIndexesLevel || !directory.keyspaces().contains({static_cast<uint32_t>(request.slot)}))
-    return Error{ErrorCode::kInvalidArgument, "ERR the keyspace is deleted, or the cluster is being upgraded"};
+  if (!directory.cluster() || !directory.keyspaces().contains({static_cast<uint32_t>(request.slot)}))
+    return Error{ErrorCode::kInvalidArgument, "ERR the keyspace is deleted, or not known here yet"};
   IndexGrant grant(request, directory);
   if (request.kind == Request::Kind::kCreateIndex) return grant.create();
   if (request.kind == Request::Kind::kChangeIndex) return grant.change();
   return request.kind == Request::Kind::kDropIndex ? grant.drop() : grant.tell();
-}
-
-Result<void> drop_or_reject_newer_options(search::Definition& index, uint32_t level) {
-  if (level >= kIndexOptionsLevel) return {};
-  if (level < kDocumentIndexesLevel && index.needs_documents_feature_level())
-    return Error{ErrorCode::kInvalidArgument,
-                 needs_level("an index with JSON, vectors or a filter", kDocumentIndexesLevel)};
-  index.clear_inert_options();
-  if (!index.needs_options_feature_level()) return {};
-  return Error{ErrorCode::kInvalidArgument,
-               needs_level("an indexed path that compares several values", kIndexOptionsLevel)};
 }
 
 Request make_index_change_request(KeyspaceId keyspace, search::Words words) {

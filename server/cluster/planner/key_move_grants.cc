@@ -11,7 +11,6 @@
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/state/key_move.h"
 #include "server/commands/rows/feed.h"
-#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 namespace {
@@ -80,8 +79,6 @@ class KeyMoveStart {
   KeyspaceRecord& target() { return *change_.keyspaces.at(move_.target); }
 
   Result<void> check_cluster() const {
-    if (directory_.level() < kKeyMovesLevel)
-      return key_move_refusal("{}", level_too_low("moving keys", kKeyMovesLevel));
     if (move_.max_pause_ms < KeyMove::kPauseMsMin || move_.max_pause_ms > KeyMove::kPauseMsMax)
       return key_move_refusal("the longest pause is {} to {} ms", KeyMove::kPauseMsMin, KeyMove::kPauseMsMax);
     if (moves_.running) return key_move_refusal("{}", moves_.running_job_text());

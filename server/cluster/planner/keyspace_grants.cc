@@ -16,7 +16,6 @@
 #include "server/cluster/wire/requests.h"
 #include "server/commands/databases.h"
 #include "server/commands/fence.h"
-#include "server/commands/rows/level_message.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 #include "sharding/ring_order.h"
@@ -129,8 +128,6 @@ class KeyspaceGrant {
     CAIRN_TRY_VOID(choose_number(cluster));
     const bool compound = wanted_.sharding == Sharding::kCompound, ordered = wanted_.sharding == Sharding::kRange;
     const bool hash = compound || wanted_.sharding == Sharding::kHash;
-    if (compound && directory_.level() < kCompoundShardingLevel)
-      return keyspace_request_error("{}", level_too_low("the sharding compound", kCompoundShardingLevel));
     const consensus::Protocol protocol = wanted_.replication.protocol;
     choose_default_ranges_and_policy(hash);
     if (protocol == consensus::Protocol::kSites && wanted_.replication_factor == 0) {
@@ -168,8 +165,7 @@ class KeyspaceGrant {
     const uint32_t quorum = old.replication.write_quorum;
     const uint32_t replicas = old.replication_factor != 0 ? old.replication_factor : cluster.replication_factor;
     if (quorum == changed.replication.write_quorum || quorum == 0 || 2 * quorum > replicas) return;
-    if (directory_.level() >= kNodeTransactionsLevel && cluster.minority_writes.insert(id).second)
-      edits_.change.cluster = std::move(cluster);
+    if (cluster.minority_writes.insert(id).second) edits_.change.cluster = std::move(cluster);
   }
 
   Result<DirectoryChange> remove() {
@@ -189,12 +185,11 @@ class KeyspaceGrant {
   void choose_default_ranges_and_policy(bool has_slots) {
     const consensus::Protocol protocol = wanted_.replication.protocol;
     const bool is_raft = protocol == consensus::Protocol::kRaft;
-    const bool can_split = is_raft || (!is_convergent(protocol) && directory_.level() >= kProtocolPoliciesLevel);
+    const bool can_split = !is_convergent(protocol);
     if (can_split && !is_raft && !wanted_.rebalancing) wanted_.rebalancing = default_rebalancing(wanted_);
     if (wanted_.ranges != 0) return;
     // The initial number of ranges limits merges only if the user has chosen it.
-    if (has_slots && can_split && wanted_.ranges_min == 0 && directory_.level() >= kRangesMinLevel)
-      wanted_.ranges_min = 1;
+    if (has_slots && can_split && wanted_.ranges_min == 0) wanted_.ranges_min = 1;
     wanted_.ranges = !has_slots ? 1 : is_placed_by_ring_only(wanted_) ? kUsualRingRanges : kUsualRanges;
   }
 
@@ -253,10 +248,6 @@ class KeyspaceGrant {
   // Validates and applies the settings that can be changed after a keyspace is created.
   Result<void> apply_settings(KeyspaceId id, KeyspaceRecord& record) const {
     CAIRN_TRY_VOID(check_rebalancing_suits_sharding(record.sharding, wanted_.rebalancing));
-    if (consensus::protocol_of(id) != consensus::Protocol::kRaft && directory_.level() < kProtocolPoliciesLevel &&
-        wanted_.rebalancing.value_or(sharding::Rebalancing::kFixed) != sharding::Rebalancing::kFixed)
-      return keyspace_request_error("{}",
-                                    level_too_low("this rebalancing with this consensus", kProtocolPoliciesLevel));
     record.strategy = wanted_.strategy;
     record.compression = wanted_.compression;
     record.rebalancing = wanted_.rebalancing;
@@ -438,7 +429,7 @@ Result<DirectoryChange> plan_size_limit_change(const Request& request, const Dir
 
 Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const PlannerFacts& facts) {
   const Directory& directory = *facts.directory;
-  if (number == 0 || number >= kDatabases || directory.whole() || directory.level() < kLazyKeyspacesLevel)
+  if (number == 0 || number >= kDatabases || !directory.cluster() || directory.whole())
     return keyspace_request_error("the number {} gets no keyspace automatically", number);
   for (const auto& [id, record] : directory.keyspaces()) {
     if (record.number != number) continue;

@@ -124,7 +124,6 @@ class ZoneShortages {
 
 // One forgotten setting would otherwise end the primary zone in silence.
 void warn_of_node_without_zone(const PlannerFacts& facts, Advice& advice) {
-  if (facts.directory->level() < kStandbyZonesLevel) return;
   std::set<std::string_view> zones;
   std::vector<uint64_t> without_zone;
   for (const auto& [id, record] : facts.directory->nodes()) {

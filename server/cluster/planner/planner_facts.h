@@ -23,7 +23,7 @@ struct PlannedNode {
   bool leaving = false;            // The node is shutting down gracefully.
   bool has_room = true;            // False: the node's disk is full.
   std::vector<NodeId> hears = {};  // The nodes that this one reaches.
-  uint32_t level = kFirstLevel;    // The highest format version (cluster level) that the node's build can read.
+  uint32_t level = kOldestLevel;   // The highest format version (cluster level) that the node's build can read.
   Duration silent_for = 0;  // For this long neither the planning node nor a node that it reaches has heard this one.
   std::optional<std::string> zone = {};  // The zone that the node has reported.
   std::string machine = {};              // The machine that the node has reported together with its zone.
@@ -92,9 +92,9 @@ struct PlannerFacts {
     }
     return bytes;
   }
-  // Classifies the keyspace's recent workload. None: the cluster's format level is too low for ranges to report it.
+  // Classifies the keyspace's recent workload. None: it is not known.
   std::optional<WorkloadHistory::Verdict> traffic_of(KeyspaceId keyspace) const {
-    if (traffic == nullptr || directory->level() < kCrossingMergesLevel) return std::nullopt;
+    if (traffic == nullptr || !directory->cluster()) return std::nullopt;
     return traffic->classify_workload(keyspace, directory->cluster()->crossing.contains(keyspace), *settings, now);
   }
 };

@@ -10,7 +10,6 @@
 #include "server/cluster/planner/range_change_orders.h"
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/zones/two_zones.h"
-#include "server/commands/rows/level_message.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 
@@ -202,7 +201,7 @@ class Rebuild {
   // Returns the replicas and retained copies that have keys of the gap, the newest first.
   std::vector<Source> outdated_rows_of(const RangeDescriptor& gap) const {
     std::vector<Source> sources;
-    if (directory_.level() < kRetainedCopiesLevel || consensus::is_convergent(gap.keyspace_id)) return sources;
+    if (consensus::is_convergent(gap.keyspace_id)) return sources;
     for (const auto& [node, replicas] : held_) {
       for (const SurvivingReplica& replica : replicas) {
         if (replica.state != HeldAs::kUseless && replica.shape.overlaps(gap)) sources.emplace_back(node, &replica);
@@ -303,8 +302,8 @@ Result<Losses> assess_permanent_node_loss(const std::set<NodeId>& lost, const Pl
                                           const std::set<RangeId>& damaged) {
   const auto refusal = [](std::string text) { return Error{ErrorCode::kInvalidArgument, std::move(text)}; };
   const Directory& directory = *facts.directory;
-  if (facts.group0 == nullptr) return refusal("this node has not read the rows of the system range yet");
-  if (directory.level() < kOrdersLevel) return refusal(level_too_low("recovery from a lost majority", kOrdersLevel));
+  if (facts.group0 == nullptr || !directory.cluster())
+    return refusal("this node has not read the rows of the system range yet");
   for (const NodeId id : lost) {
     if (!directory.all_nodes().contains(id)) return Error{ErrorCode::kNotFound, fmt::format("no node {}", id.value)};
     if (facts.reaches(id) || facts.node(id).heard) return refusal(fmt::format("node {} answers", id.value));
@@ -357,10 +356,7 @@ bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) 
       const RangeDescriptor* row = directory.find_range(shape.id);
       if (!seen.insert(shape.id).second && row != nullptr && !row->joining.empty()) followed.insert(shape.id);
       if (state == HeldAs::kFollows) followed.insert(shape.id);
-      // Only an older node still splits a range after it has reported it.
-      const bool may_split =
-          shape.order.kind == sharding::RangeOrder::Kind::kSplit && directory.level() < kRetainedCopiesLevel;
-      if (state == HeldAs::kLeads && !may_split) led.insert(shape.id);
+      if (state == HeldAs::kLeads) led.insert(shape.id);
       if (state == HeldAs::kLeads) followed.insert(shape.id);
     }
   }

@@ -26,7 +26,7 @@ struct SurvivingReplica {
   State state = State::kUseless;
   // The range as this replica knows it. `members` are the voters, and `joining` are all other replicas.
   sharding::RangeDescriptor shape;
-  LogIndex applied = {};  // 0: the cluster's level is too low to report it.
+  LogIndex applied = {};
 };
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas);
 std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes);

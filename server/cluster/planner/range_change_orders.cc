@@ -86,8 +86,7 @@ void RangeChangeOrders::plan_merge(const RangeDescriptor& left, const RangeDescr
 }
 
 void RangeChangeOrders::plan_merge_prepare_or_freeze(const RangeDescriptor& left, const RangeDescriptor& right) {
-  const bool freezes =
-      left.order.kind == sharding::RangeOrder::Kind::kPrepareMerge || facts_.directory->level() < kPreparedMergesLevel;
+  const bool freezes = left.order.kind == sharding::RangeOrder::Kind::kPrepareMerge;
   const auto order = freezes ? &sharding::order_freeze : &sharding::order_prepare_merge;
   RangeDescriptor next_left = order(left, right.id);
   next_left.decision = right.decision;

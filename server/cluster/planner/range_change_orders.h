@@ -24,7 +24,7 @@ class RangeChangeOrders {
   void set_preferred_leader(const sharding::RangeDescriptor& row, NodeId node, const std::string& why);
 
   // Gives two neighbours on the same nodes the next order of their merge: first to prepare while they serve, and then
-  // to freeze. Below kPreparedMergesLevel they freeze at once. Both keep the reason that is recorded for `right`.
+  // to freeze. Both keep the reason that is recorded for `right`.
   void plan_merge_prepare_or_freeze(const sharding::RangeDescriptor& left, const sharding::RangeDescriptor& right);
   void put(sharding::RangeDescriptor row) { change.ranges[row.id] = std::move(row); }
   RangeId allocate_range_id();  // Returns a range id that was never used before.

@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 TwoZones::TwoZones(const Directory& directory, bool has_zoneless_node) : directory_(directory) {
-  if (directory.level() < kStandbyZonesLevel || has_zoneless_node) return;
+  if (has_zoneless_node) return;
   for (const auto& [id, record] : directory.nodes()) {
     if (!record.leaves() && !record.zone.empty()) zones_.insert(record.zone);
   }

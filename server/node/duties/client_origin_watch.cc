@@ -23,9 +23,7 @@ bool has_several_zones(const Directory& directory) {
 }
 }  // namespace
 
-bool ClientOriginWatch::is_follow_clients_enabled() const {
-  return state_.options.follow_clients && state_.level() >= kLoadOriginsLevel;
-}
+bool ClientOriginWatch::is_follow_clients_enabled() const { return state_.options.follow_clients; }
 
 // Returns the client location that was last reported for the range or its busiest parent. Without it the planner would
 // spread the leaders after each failover, split and merge, and then move them back.

@@ -138,7 +138,7 @@ NodeId LeadershipTransfers::choose_healthier_leader(const Replica& replica, bool
         !health_.can_accept_leadership(node, replica.range()))
       continue;
     if (peer.match.value + state_.options.raft.transfer_lag_max < status.last_index.value) continue;
-    // An older build that sends no Findings knows nothing of probation, and would hand the leadership straight back.
+    // A node whose Findings have not arrived may know nothing of probation, and would hand the leadership back.
     const bool keeps_it = health_.own_report().disk >= DiskPace::kSlow || state_.liveness.at(node).findings.has_value();
     const std::pair rank(
         keeps_it && health_.disk_speed_class(node) == DiskPace::kFine && !health_.should_avoid_as_leader(node),

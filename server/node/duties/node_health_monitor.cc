@@ -161,7 +161,7 @@ void NodeHealthMonitor::record_replica_health(const Replica& replica, Instant no
   }
   if (replica.convergent()) {
     const NodeId source = data_plane_.convergent().awaited_unreachable_source(range);
-    if (source.value != 0 && state_.level() >= kReplacedNodesLevel) survey_->waits.push_back({range, source});
+    if (source.value != 0) survey_->waits.push_back({range, source});
     return survey_->led[data_plane_.convergent().replica_health(range)].push_back(range);
   }
   const consensus::Status status = core.status();
@@ -373,7 +373,7 @@ uint32_t NodeHealthMonitor::supported_format_level(NodeId node) const {
   const Peer* peer = peer_with_valid_report(node);
   const consensus::PeerLiveness& link = state_.peer(node);
   const bool current = peer != nullptr && link.reachable && peer->incarnation == link.incarnation;
-  return current && peer->report.facts ? peer->report.facts->level : kFirstLevel;
+  return current && peer->report.facts ? peer->report.facts->level : kOldestLevel;
 }
 
 // Returns the median of the samples, since a delayed report gives an outlier.
@@ -405,7 +405,7 @@ bool NodeHealthMonitor::should_avoid_as_leader(NodeId node) const {
 
 bool NodeHealthMonitor::can_accept_leadership(NodeId node, RangeId range) const {
   const Peer* peer = peer_with_valid_report(node);
-  if (peer == nullptr) return true;  // The node may run a build that sends no reports.
+  if (peer == nullptr) return true;  // Its first report may still be on the way.
   if (!peer->report.has_room || peer->report.draining) return false;
   return std::ranges::none_of(peer->report.unhealthy,
                               [&](const auto& part) { return std::ranges::binary_search(part.ranges, range); });

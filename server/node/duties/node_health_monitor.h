@@ -56,7 +56,7 @@ class NodeHealthMonitor : NodePart {
   const NodeFacts* last_reported_stats(NodeId node) const;
   // Unlike last_reported_stats(), this also works for the local node.
   std::optional<DiskFacts> disk_usage_of(NodeId node) const;
-  // The highest format version (cluster level) that the node's running process can read. kFirstLevel if it has not
+  // The highest format version (cluster level) that the node's running process can read. kOldestLevel if it has not
   // reported lately.
   uint32_t supported_format_level(NodeId node) const;
   Duration longest_report_interval() const;  // The longest time between two reports of a healthy peer.

@@ -35,8 +35,7 @@ PathProber::Peer& PathProber::find_or_reset_peer_state(NodeId node, Incarnation 
   if (incarnation > peer.life) {
     peer = {.life = incarnation, .path = {}};
     peer.path.record_connection_loss(loop_.now(), Channel::kData, env_.data->traffic(node, Channel::kData));
-    // The restarted peer may run a build that does not accept side-channel frames on the data connection. Frames that
-    // were sent that way to its old process may be lost.
+    // Side-channel frames that were sent to the peer's old process on the data connection may be lost.
     const auto is_to_node = [node](const auto& bypass) { return bypass.first.first == node; };
     if (std::erase_if(data_plane_.sender().bypasses(), is_to_node) > 0) data_plane_.peer_lost(node);
   }

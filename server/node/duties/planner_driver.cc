@@ -181,7 +181,7 @@ PlannerFacts PlannerDriver::build_planner_input() const {
     if (const auto told = reports_.locations().find(id); told != reports_.locations().end()) {
       node.zone = told->second.zone;
       node.loop_is_full = told->second.loop_is_full;
-      if (state_.directory.level() >= kMachinesLevel) node.machine = told->second.machine;
+      node.machine = told->second.machine;
     }
   }
   facts.leader_of = [this](RangeId range) { return data_plane_.range_router().last_leader(range); };

@@ -52,7 +52,7 @@ std::string split_key_halving_bytes(Replica& replica) {
 void RangeStatsReporter::tick(Instant now) {
   if (!state_.directory_loaded || state_.identity.node.value == 0) return;
   RangeFactsFrame frame{state_.options.zone, {}};
-  if (state_.level() >= kMachinesLevel) frame.machine = state_.options.machine;
+  frame.machine = state_.options.machine;
   if (told_machine_ != frame.machine) {
     told_machine_ = frame.machine;
     tell_all_at_ = 0;
@@ -83,16 +83,12 @@ void RangeStatsReporter::tick(Instant now) {
   if (now >= sample_at_) record_keyspace_traffic_sample(now);
 }
 
-// An older build could not read the tallies. So below kCrossingMergesLevel only those for ranges that are led here
-// count.
 TransactionTallies RangeStatsReporter::take_transaction_counts() {
   TransactionTallies all;
   for (auto& [range, tally] : data_plane_.transactions().take_tallies()) {
     all[range].count += tally.count;
     all[range].key = std::move(tally.key);
   }
-  if (state_.level() < kCrossingMergesLevel)
-    add_transactions_to_range_load(state_.identity.node, std::exchange(all, {}));
   return all;
 }
 
@@ -129,7 +125,6 @@ void RangeStatsReporter::measure_rates(Replica& replica, Measured& known, Instan
     return ((total - std::min(total, before)) * (kSecond / kMicrosecond) + elapsed_us / 2) / elapsed_us;
   };
   facts.load = rate(counts.commands, known.counts.commands);
-  if (state_.level() < kCrossingMergesLevel) return;
   if (counts.too_large > known.counts.too_large) known.too_large_until = now + kTooLargeToldFor;
   facts.mix = {rate(counts.writes, known.counts.writes), rate(counts.crossing, known.counts.crossing),
                now < known.too_large_until};

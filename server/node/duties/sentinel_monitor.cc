@@ -178,7 +178,7 @@ void SentinelMonitor::tick(Instant now) {
   const bool has_majority = can_reach_majority([this](NodeId node) { return state_.reaches(node); });
   isolation_.update(now, !has_majority && should_site_work_alone(state_, data_plane_));
   refresh_master_record(now);
-  if (state_.directory.level() >= kSentinelMasterLevel) replace_master_if_needed(now);
+  if (state_.directory.cluster()) replace_master_if_needed(now);
   last_tick_ = now;
   publish_events();
 }

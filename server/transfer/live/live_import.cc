@@ -249,7 +249,7 @@ class LiveImport {
     const TargetFacts &limits = job_.facts, usual;
     if (limits.argument_bytes != usual.argument_bytes || limits.command_bytes != usual.command_bytes)
       facts += fmt::format(" {} {}", limits.argument_bytes, limits.command_bytes);  // They decide what is left out.
-    if (limits.takes_modules) facts += " modules";  // Their keys and definitions take positions too.
+    facts += " modules";  // Stored spools have this word in their ids.
     if (has_bitmap_pieces) facts += " bitmaps";
     for (const auto& [from, to] : job_.choices.databases) facts += fmt::format(" {}={}", from, to);
     return fmt::format("{}-{:x}", following.run(), hash64(facts));

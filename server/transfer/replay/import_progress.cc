@@ -32,7 +32,7 @@ Result<std::map<uint64_t, ImportProgress::Database>> ImportProgress::fetch_datab
   return all;
 }
 
-// No import has this id. A cluster of an earlier level answers with ERR, because it does not know ABORT.
+// No import has this id. A cluster below kLoadsLevel answers with ERR, because it does not know ABORT.
 Result<bool> ImportProgress::can_load(Target& target) {
   CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"CAIRN.IMPORT", "ABORT", "none"}));
   if (reply.starts_with("-ERR")) return false;

@@ -63,7 +63,7 @@ Result<void> Replay::take_definition(const Command& definition) {
 // Index commands have no slot that could record their position. Replaying a sequence of them gives the same final
 // state.
 Result<void> Replay::replay_index_command(const Command& command, uint64_t position) {
-  if (following_.has_passed(position) || !plan_.takes_modules) return {};
+  if (following_.has_passed(position)) return {};
   CAIRN_TRY(const std::string reply, following_.run_index_command(target_database_of(command.database), command.words));
   return plan_.check_definition_reply(command, reply);
 }

@@ -118,8 +118,6 @@ void update_feed_settings(const AdminSources& sources, KeyspaceId keyspace, cons
   }
   const bool has_other_stream = before.stream != Feed::decode(request.text).stream;
   const bool drops = before.is_on() && has_other_stream && feed_health(node, keyspace).lags;
-  // Below kFeedsLevel nothing is sent: no feed can exist, and an older leader could not decode the request.
-  const bool sends = node.directory().level() >= kFeedsLevel;
   const AdminDone go_on = [=, &node, effect = change->events.front()](AdminReply rest) {
     if (rest.status != 200) return done(std::move(rest));
     if (dry_run) {
@@ -133,7 +131,6 @@ void update_feed_settings(const AdminSources& sources, KeyspaceId keyspace, cons
         done(json_reply(granted));
       });
     }
-    if (!sends) return done(answer());
     node.submit_operator_request(request, false, [=, &node](const std::string& reply) {
       if (!reply.starts_with('+')) return done(grant_of(reply, "/v1/keyspaces"));
       node.await_prefix_rules([=, &node] {

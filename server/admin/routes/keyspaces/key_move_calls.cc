@@ -176,7 +176,7 @@ void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, b
   const Request request{.kind = Request::Kind::kBeginKeyMove,
                         .serial = node.directory().key_moves().last_serial + 1,
                         .text = order.encode()};
-  // A leader of an older build would not know the request, so this node's refusal counts too.
+  // The answer describes the move, so this node plans it too.
   const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
   if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));
   const KeyMove move = KeyMoves::decode(plan->key_moves.value_or("")).value_or(KeyMoves()).running.value_or(KeyMove());

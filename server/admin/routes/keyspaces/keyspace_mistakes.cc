@@ -57,7 +57,6 @@ std::optional<Problem> check_prefixes_and_leader_zones(const KeyspaceRecord& wan
   return field_problem_if_error("leader_zones", check_leader_zones_setting(wanted, kBuildLevel));
 }
 
-// The checks assume the newest format level. A setting that only needs a cluster upgrade gets 409 later, not 400.
 std::optional<Problem> check_new_keyspace_settings(const KeyspaceRecord& wanted, const Directory& directory) {
   if (const auto mistake = check_name_and_sharding(wanted))
     return field_problem_if_error(mistake->field, mistake->text);
@@ -71,7 +70,7 @@ std::optional<Problem> check_new_keyspace_settings(const KeyspaceRecord& wanted,
         field_problem_if_error("max_bytes", check_size_limit_setting(wanted, kBuildLevel))}) {
     if (mistake) return mistake;
   }
-  return directory.level() >= kProtocolsLevel ? check_replication_settings(wanted, directory) : std::nullopt;
+  return directory.cluster() ? check_replication_settings(wanted, directory) : std::nullopt;
 }
 
 }  // namespace cairn::server

@@ -22,7 +22,6 @@
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/status/write_blocks.h"
 #include "server/cluster/wire/requests.h"
-#include "server/commands/rows/level_message.h"
 #include "server/coordination/clients/flush_guard.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
@@ -240,21 +239,6 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
         done_(std::move(done)) {}
 
   void start() {
-    // A leader of an older version would not read these choices.
-    if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
-      return done_(conflict_reply(check_keyspace_replication(record_, s_.node->directory()), "consensus"));
-    if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kRetentionLevel) {
-      const bool retained = record_.retention_ms != 0;
-      return done_(conflict_reply(check_retention_setting(record_, retained, s_.node->directory().level()),
-                                  retained ? "retention" : "compaction.window"));
-    }
-    if (record_.ranges_min != 0 && s_.node->directory().level() < kRangesMinLevel)
-      return done_(
-          conflict_reply(check_ranges_min_setting(record_, false, s_.node->directory().level()), "ranges_min"));
-    if (const std::string why = check_leader_zones_setting(record_, s_.node->directory().level()); !why.empty())
-      return done_(conflict_reply(why, "leader_zones"));
-    if (const std::string why = check_size_limit_setting(record_, s_.node->directory().level()); !why.empty())
-      return done_(conflict_reply(why, "max_bytes"));
     // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
     if (const Result<DirectoryChange> change = s_.node->plan_request_without_applying(request_)) {
@@ -348,19 +332,18 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
-// The record of `default` is written directly, without a Request to the planner, as the oldest builds do too.
+// The record of `default` is written directly, without a Request to the planner.
 void change_default_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
-  for (const char* field : {"rebalancing", "replication_factor"}) {
-    if (!body.contains(field) || directory.level() >= kKeyspacesLevel) continue;
-    return done(conflict_reply(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
+  if (!directory.cluster()) {  // The present settings are unknown, and the new record would reset them.
+    return done(Problem{.status = 503, .detail = "this node has not loaded the cluster's metadata yet"}.reply());
   }
   KeyspaceRecord record = directory.keyspace();
   apply_keyspace_settings_json(body, record);
   if (!record.rules.empty()) return done(conflict_reply("default has the keys that no rule takes", "prefixes"));
   if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
     return done(conflict_reply("a keyspace with the sharding whole has one range", "rebalancing"));
-  if (const std::string why = directory.cluster() ? check_keyspace_replication(record, directory) : ""; !why.empty())
+  if (const std::string why = check_keyspace_replication(record, directory); !why.empty())
     return done(conflict_reply(why, "durability"));
   if (const std::string why = check_ranges_min_setting(record, directory.whole(), directory.level()); !why.empty())
     return done(conflict_reply(why, "ranges_min"));
