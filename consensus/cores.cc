@@ -19,10 +19,4 @@ std::unique_ptr<ReplicatedLog> make_core(Protocol protocol, NodeId self, Replica
   return nullptr;
 }
 
-std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,
-                                         const RaftOptions& options, const LivenessView& liveness, Random& random,
-                                         Instant now, RecoveredState recovered) {
-  return make_core(Protocol::kRaft, self, replica, incarnation, options, liveness, random, now, std::move(recovered));
-}
-
 }  // namespace cairn::consensus

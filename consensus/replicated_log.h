@@ -293,7 +293,7 @@ class ReplicatedLog {
   // Leader that accepts proposals: own term durable, own-term no-op applied, no transfer under way.
   virtual bool may_propose() const = 0;
   // False: a proposal of so many bytes is refused until more is committed (RaftOptions::uncommitted_bytes_max).
-  virtual bool has_room(uint64_t /*payload_bytes*/) const { return true; }
+  virtual bool has_room(uint64_t payload_bytes) const = 0;
   virtual Status status() const = 0;  // a copy, for the admin API and tests
   // Cheap parts of status().
   virtual Role role() const = 0;
@@ -309,20 +309,17 @@ class ReplicatedLog {
   // In force at `index`, which is in the log or its start.
   virtual Configuration configuration_at(LogIndex index) const = 0;
   // Null: the core does not hold it. Valid until the next step.
-  virtual const Entry* held_entry(LogIndex /*index*/) const { return nullptr; }
+  virtual const Entry* held_entry(LogIndex index) const = 0;
   // Of a leader: how far the disk of a member, or its own, has the log.
-  virtual LogIndex durable_on(NodeId /*node*/) const { return {}; }
+  virtual LogIndex durable_on(NodeId node) const = 0;
   virtual uint64_t log_bytes() const = 0;  // payload bytes of the entries kept in memory
   // All that the disk has to keep from first_index() on, as AppendOps or PutSlotOps would write it. The driver may
   // write it again. Empty: there is none, or the core does not hold all of it.
   virtual std::vector<Entry> stored_entries() const;
 };
 
-// `liveness` and `random` outlive the core. `self` is the node the replica lives on.
-std::unique_ptr<ReplicatedLog> make_raft(NodeId self, ReplicaId replica, Incarnation incarnation,
-                                         const RaftOptions& options, const LivenessView& liveness, Random& random,
-                                         Instant now, RecoveredState recovered);
-// The same for any protocol. All replicas of a group have the same one, for ever.
+// `liveness` and `random` outlive the core. `self` is the node the replica lives on. All replicas of a group have
+// the same protocol, for ever.
 std::unique_ptr<ReplicatedLog> make_core(Protocol protocol, NodeId self, ReplicaId replica, Incarnation incarnation,
                                          const RaftOptions& options, const LivenessView& liveness, Random& random,
                                          Instant now, RecoveredState recovered);

@@ -89,8 +89,6 @@ const RangeMap::Span* RangeMap::span_below(KeyspaceId ordered, std::string_view 
   return found != all.end() && found->start_key < bound ? &*found : nullptr;
 }
 
-RangeId RangeMap::find(KeyPlace place, std::string_view key) const { return locate(place, key).value_or(RangeId{}); }
-
 std::optional<RangeId> RangeMap::locate(KeyPlace place, std::string_view key) const {
   const KeyspaceId keyspace = place.keyspace;
   const Span* span = is_ordered(keyspace)

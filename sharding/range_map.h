@@ -34,9 +34,6 @@ class RangeMap {
 
   // Returns the range that owns a key. `key` matters only in an ordered keyspace. The system range is never returned.
   std::optional<RangeId> locate(KeyPlace place, std::string_view key = {}) const;
-  // Like locate(), but returns 0 for no range, which is also the system range's id. Kept only for library
-  // compatibility.
-  RangeId find(KeyPlace place, std::string_view key = {}) const;
   bool covers(KeyspaceId keyspace) const;  // Whether the ranges cover the keyspace without a gap.
   bool has(RangeId range) const;
   std::span<const Span> spans(KeyspaceId keyspace) const;         // in the order of their rows

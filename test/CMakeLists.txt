@@ -29,7 +29,7 @@ if(Catch2_FOUND)
 else()
   cairn_add_test(unit_tests unit 1 QUICK COMMAND sh -c "echo 'FAIL Catch2 is not installed' && false")
 endif()
-foreach(folder bench fuzz process released sim torture)
+foreach(folder bench fuzz process sim torture)
   add_subdirectory(${folder})
 endforeach()
 

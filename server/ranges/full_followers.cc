@@ -71,7 +71,7 @@ void FullFollowers::prepare_or_offer_snapshot(Replica& replica, const consensus:
       if (snapshots_.offer(replica, {peer.member.node, peer.member.replica})) copy.record_snapshot_offer(facts);
       return;
     case StaleCopy::Step::kCompact:
-      if (compacting_ || storage_.store().space()->reclaims()) return;
+      if (compacting_ || storage_.store().space().reclaims()) return;
       compacting_ = key.first;
       return tablet.compact(loop_.unless_stopped([this, key, facts](const Result<void>& result) {
         compacting_.reset();

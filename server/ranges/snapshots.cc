@@ -229,7 +229,7 @@ void Snapshots::send_more(uint64_t id) {
     loop->post(then);
     return storage::PacedSlice{false, length};
   };
-  storage_.store().background_jobs()->submit(storage::JobKind::kCopy, std::move(job));
+  storage_.store().background_jobs().submit(storage::JobKind::kCopy, std::move(job));
 }
 
 // False: send_more() is called again when it is time.
@@ -446,7 +446,7 @@ void Snapshots::tick(Instant now) {
     return members && is_awaited(entry.second.begin.range, *members, node_.identity.node);
   };
   const bool hurries = std::ranges::any_of(outgoing_, sends_awaited) || std::ranges::any_of(incoming_, gets_awaited);
-  storage_.store().background_jobs()->hurry_copies(hurries);
+  storage_.store().background_jobs().hurry_copies(hurries);
   full_followers_.tick(now);
 }
 

@@ -220,7 +220,7 @@ void Snapshots::refuse_for_room(Incoming& incoming) {
                                  incoming.from.value, incoming.expected);
   if (own_bytes > 0 && has_quorum_without_replica(replica, node_) && !is_last_standby_replica(replica, node_) &&
       gains &&
-      storage_.store().space()->discard_tablet_data(
+      storage_.store().space().discard_tablet_data(
           range, "this stale replica was dropped to free space for a snapshot on the full disk")) {
     replica.step(consensus::Damaged{});
     text += ", so the stale replica is dropped to free space for the next one";
@@ -290,7 +290,7 @@ void Snapshots::write_more(uint64_t key) {
     reply(found->second, SnapshotReplyFrame::Status::kContinue);
     write_more(key);
   });
-  storage_.store().background_jobs()->submit(storage::JobKind::kCopy, [then, job, loop = storage_.env().loop] {
+  storage_.store().background_jobs().submit(storage::JobKind::kCopy, [then, job, loop = storage_.env().loop] {
     const storage::PacedSlice slice = job->step();
     if (!slice.more) loop->post(then);
     return slice;

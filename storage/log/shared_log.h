@@ -132,9 +132,8 @@ class SharedLog {
   virtual void put_slot(RangeId group, const LogEntry& entry) = 0;
   virtual void truncate_from(RangeId group, LogIndex index) = 0;
   virtual void hard_state(RangeId group, const HardStateRecord& state) = 0;
-  // The group's hard state is lost, and maybe entries; until the next hard_state(). The default writes no record: such
-  // a log must find the loss again at each recovery.
-  virtual void suspect(RangeId /*group*/) {}
+  // The group's hard state is lost, and maybe entries; until the next hard_state().
+  virtual void suspect(RangeId group) = 0;
   // Requires: the state machine has made everything up to start.index durable.
   virtual void compact_to(RangeId group, const LogStart& start) = 0;
   // Drops the group's entries up to start.index; later ones too, unless the log has start.index with the same
@@ -155,10 +154,10 @@ class SharedLog {
   // False while no room is prepared (disk full): callers refuse new writes; what was appended still fits.
   // Asking also makes the log try again in the background.
   virtual bool has_room() const = 0;
-  // So many bytes still fit where the log is written now. The default knows no bound while there is room.
-  virtual uint64_t room_bytes() const { return has_room() ? ~uint64_t{0} : 0; }
+  // So many bytes still fit where the log is written now.
+  virtual uint64_t room_bytes() const = 0;
   // The disk is full: spare segments go, and on_quiet names the groups that keep older ones. Call it again and again.
-  virtual void give_back() {}
+  virtual void give_back() = 0;
   // Groups whose entries keep the oldest segment alive although the log has more than `budget_bytes`; flush
   // their tablets.
   virtual std::vector<RangeId> pinning_groups(uint64_t budget_bytes) const = 0;
@@ -167,9 +166,7 @@ class SharedLog {
   // Writes entries again at the end of the log, so that they keep no old segment alive. A crash leaves all or none of
   // the new records. False: nothing was written, because it would free too little or the disk has no room for it.
   // Requires: `tail` has all that the log holds of the group from tail.front().index on, ordered by index.
-  virtual bool rewrite_tail(RangeId /*group*/, std::span<const LogEntry> /*tail*/, EntryOrder /*order*/) {
-    return false;
-  }
+  virtual bool rewrite_tail(RangeId group, std::span<const LogEntry> tail, EntryOrder order) = 0;
 };
 
 // Where the segments of a damaged log are kept, in the log's directory, until somebody removes them.

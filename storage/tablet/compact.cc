@@ -174,7 +174,7 @@ void TabletImpl::maybe_compact() {
   if (compacting_ || compaction_timer_ != 0 || frozen_ || corruption_ || dropped_ || store_.failed()) return;
   if (start_full()) return;
   const std::vector<SstableInfo> infos = tables();
-  const StoreSpace& space = *store_.space();
+  const StoreSpace& space = store_.space();
   const LsmView view{infos, {}, dead_before_ms(), space.room_bytes(), applied_.time_ms};
   auto plan = choice_.strategy().pick(view);
   if (!plan) reshaped_ = {};
@@ -216,7 +216,7 @@ void TabletImpl::start_compaction(CompactionPlan plan) {
   const uint64_t bytes_out =
       plan.swept_to_bytes.value_or(plan.incremental ? std::min(bytes_in, plan.output_table_bytes_max) : bytes_in);
   const bool can_end = !plan.incremental || !plan.from.empty() || chain_fits(*this, plan, store_.env().claim);
-  auto claim = can_end ? store_.space()->claim_for(plan, bytes_out) : std::nullopt;
+  auto claim = can_end ? store_.space().claim_for(plan, bytes_out) : std::nullopt;
   if (!claim && store_.env().claim && plan.strategy != kFullCompaction) return compaction_failed(plan, std::nullopt);
   if (!claim) {
     return compaction_failed(plan, Error{ErrorCode::kNoSpace, "a compaction needs " + std::to_string(bytes_out) +
@@ -327,7 +327,7 @@ void TabletImpl::compaction_failed(const CompactionPlan& plan, const std::option
   compaction_ended();
   if (error && plan.strategy == kFullCompaction) end_full(*error);
   if (corruption_) return;
-  if (!error || error->code == ErrorCode::kNoSpace) store_.space()->hurry_deletions();
+  if (!error || error->code == ErrorCode::kNoSpace) store_.space().hurry_deletions();
   const Duration delay = error ? compaction_errors_.failed(*error, store_.env().clock->wall_ms()) : kWaitForRoom;
   compaction_timer_ = store_.env().loop->run_after(delay, [weak = weak_from_this()] {
     const auto self = weak.lock();
@@ -339,7 +339,7 @@ void TabletImpl::compaction_failed(const CompactionPlan& plan, const std::option
 
 void TabletImpl::commit_compaction(CompactionPlan plan, Tables output, std::optional<std::string> rest) {
   committing_ = true;
-  if (plan.kind != CompactionPlan::Kind::kMerge) store_.space()->make_room_for_edit();
+  if (plan.kind != CompactionPlan::Kind::kMerge) store_.space().make_room_for_edit();
   // Inputs that a clear has taken meanwhile make the edit unfit, as they should.
   TabletEdit edit = edit_of(life_, *version_, plan, rest);
   for (const uint64_t id : plan.inputs) {

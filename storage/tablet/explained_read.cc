@@ -77,8 +77,8 @@ void trace_sstable_lookups(StoreImpl& store, const ReadView& view, std::string_v
 }  // namespace
 
 Lookup get_row_with_read_steps(Tablet& tablet, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps) {
-  auto* tree = dynamic_cast<TabletImpl*>(&tablet);
-  if (tree == nullptr || tree->damaged()) return tablet.get_hashed(row_key, hash);
+  auto* tree = static_cast<TabletImpl*>(&tablet);
+  if (tree->damaged()) return tablet.get_hashed(row_key, hash);
   const Counter& row_cache_hits = tree->store().metrics().hot_row_hits;
   const uint64_t hits_before = row_cache_hits.get();
   Lookup found = tablet.get_hashed(row_key, hash);

@@ -28,8 +28,8 @@ struct ReadStep {
   friend bool operator==(const ReadStep&, const ReadStep&) = default;
 };
 
-// Returns what Tablet::get_hashed() returns, and appends the places that it has looked at to `steps`, newest first. It
-// appends nothing for a tablet that no store of this library has made. Thread safety: on the loop of the tablet.
+// Returns what Tablet::get_hashed() returns, and appends the places that it has looked at to `steps`, newest first.
+// Thread safety: on the loop of the tablet.
 Lookup get_row_with_read_steps(Tablet& tablet, std::string_view row_key, uint64_t hash, std::vector<ReadStep>& steps);
 
 }  // namespace cairn::storage

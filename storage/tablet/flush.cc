@@ -162,7 +162,7 @@ void TabletImpl::stall(const Error& error) {
   flushing_ = false;
   sealed_.front().claim = {};
   const bool no_space = error.code == ErrorCode::kNoSpace;
-  if (no_space) store_.space()->hurry_deletions();
+  if (no_space) store_.space().hurry_deletions();
   if (no_space && store_.env().on_no_space && store_.env().on_no_space()) return next_flush();
   stalled_ = true;
   out_of_space_ = no_space;

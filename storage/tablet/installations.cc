@@ -16,7 +16,7 @@ void Installations::begin(std::shared_ptr<InstallJob> job, std::move_only_functi
   }
   auto callback = std::make_shared<std::move_only_function<void(Result<void>)>>(std::move(done));
   jobs_.push_back(job);
-  store_.space()->make_room_for_edit();
+  store_.space().make_room_for_edit();
   store_.env().background->submit(JobPriority::kHigh,
                                   [job, callback, this, loop = store_.env().loop, alive = store_.alive()] {
                                     if (job->step()) return true;

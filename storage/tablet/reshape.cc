@@ -230,16 +230,6 @@ std::optional<Error> StoreImpl::unfit_to_reshape(const Reshape& what) const {
   return std::nullopt;
 }
 
-void StoreImpl::split(RangeId parent, std::string_view key, RangeId left, RangeId right,
-                      std::move_only_function<void(Result<void>)> done) {
-  reshape({{parent}, std::string(key), {{left, {}}, {right, {}}}, {}}, std::move(done));
-}
-
-void StoreImpl::merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
-                      std::move_only_function<void(Result<void>)> done) {
-  reshape({{left, right}, std::string(key), {{merged, {}}}, {}}, std::move(done));
-}
-
 // Until `done` is called nobody else has a say in these ranges.
 void StoreImpl::reshape(Reshape what, std::move_only_function<void(Result<void>)> done) {
   if (const auto refusal = unfit_to_reshape(what)) return answer_later(*env_.loop, std::move(done), *refusal);

@@ -100,15 +100,11 @@ class StoreImpl final : public TabletStore {
     return {};
   }
   void look_for_missing_tables() override { missing_tables_.look(); }
-  void split(RangeId parent, std::string_view key, RangeId left, RangeId right,
-             std::move_only_function<void(Result<void>)> done) override;
-  void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
-             std::move_only_function<void(Result<void>)> done) override;
   void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) override;
   void remove_snapshot(const std::string& dir) override { shared_->deleter->add_dir(dir); }
   bool has_room() const override { return out_of_space_ == 0; }
-  StoreSpace* space() override { return &space_; }
-  BackgroundJobs* background_jobs() override { return &jobs_; }
+  StoreSpace& space() override { return space_; }
+  BackgroundJobs& background_jobs() override { return jobs_; }
   bool has_memory() const override {
     return sealed_bytes_ == 0 || memtable_bytes_ < kMemtableLimit * options_.memtable_budget_bytes;
   }

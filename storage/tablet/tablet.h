@@ -27,8 +27,7 @@ namespace cairn::storage {
 class PinnedRows;
 class TabletImage;
 
-// This interface is released, so each function that came after the first release has a default. A default that is asked
-// for what it cannot do answers kUnsupported, and calls `done` inside the call.
+// TabletImpl is the only implementation. The interface keeps its internals out of the server's builds.
 class Tablet {
  public:
   virtual ~Tablet() = default;
@@ -40,28 +39,25 @@ class Tablet {
   // Applies a large entry in consecutive parts. `first` is the number of operations in earlier parts. applied()
   // advances with the last part, and until then reads see a partly applied entry. A kClear must be in the last part.
   virtual Result<void> apply_part(const AppliedPosition& position, std::string_view operations, size_t first,
-                                  bool last);
+                                  bool last) = 0;
   // Applies an entry that changes only state(), or adds that change to the last entry. `state` must not be empty.
-  virtual Result<void> apply_state(const AppliedPosition& position, std::string state);
+  virtual Result<void> apply_state(const AppliedPosition& position, std::string state) = 0;
   // Returns the caller's opaque metadata as of applied(), or an empty string. Flushes persist it, and checkpoints
   // include it.
-  virtual const std::string& state() const;
+  virtual const std::string& state() const = 0;
   virtual const AppliedPosition& applied() const = 0;
   virtual const AppliedPosition& flushed() const = 0;
 
   // Newest committed value of a row, from memory only: memtables, filters, cached blocks, pages the kernel
   // holds.
-  virtual Lookup get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
-  // The same for a caller that has hash64() of the key. Each default calls the other, so a class overrides one or both.
-  virtual Lookup get_hashed(std::string_view row_key, uint64_t /*hash*/) { return get(row_key); }
+  Lookup get(std::string_view row_key) { return get_hashed(row_key, hash64(row_key)); }
+  virtual Lookup get_hashed(std::string_view row_key, uint64_t hash) = 0;  // `hash` is hash64() of the key.
   // CPU prefetch hints for an upcoming get() of the row with this hash64(). Use kPlace first, for the hash table slot,
   // and kRow a little later, for the row itself.
   enum class Hint : uint8_t { kPlace, kRow };
-  virtual void expect(uint64_t /*hash*/, Hint /*hint*/) const {}
-  virtual void expect_place(uint64_t hash) const { expect(hash, Hint::kPlace); }
-  virtual void expect_row(uint64_t hash) const { expect(hash, Hint::kRow); }
+  virtual void expect(uint64_t hash, Hint hint) const = 0;
   // Prefetches up to 16 rows into the CPU cache, including rows in cached blocks.
-  virtual void expect_rows(std::span<const std::string> row_keys) const;
+  virtual void expect_rows(std::span<const std::string> row_keys) const = 0;
   // Visits the rows with this prefix in key order from memory only. False if some block would have to come
   // from disk (nothing useful was visited then). `visit` returns false to stop early.
   virtual bool scan(std::string_view prefix, std::string_view start_after,
@@ -74,10 +70,9 @@ class Tablet {
   // damaged.
   virtual void fetch(FetchRequest request, std::move_only_function<void(Result<FetchResult>)> done) = 0;
   // The rows under these prefixes as they are now (pinned_rows.h). Other rows may be older. It may begin a flush.
-  // The default pins nothing, and returns null.
-  virtual std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes);
+  virtual std::shared_ptr<PinnedRows> pin(std::span<const std::string> prefixes) = 0;
   // Tells the tablet of the damage that a reader of pinned rows has met, if any.
-  virtual void report(const PinnedRows& /*rows*/) {}
+  virtual void report(const PinnedRows& rows) = 0;
 
   // Seals the memtable and writes it out in the background. Harmless when there is nothing to flush or one is
   // under way.
@@ -87,7 +82,7 @@ class Tablet {
   virtual void compact(std::move_only_function<void(Result<void>)> done) = 0;
   // Flushes, and returns a snapshot of exactly the entries applied so far. `done` runs on the event loop, possibly
   // inside this call, and must not change the tablet.
-  virtual void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done);
+  virtual void image(std::move_only_function<void(Result<std::shared_ptr<const TabletImage>>)> done) = 0;
   // Hard-links every file of an image into a fresh directory below snap/. The caller removes the directory.
   virtual void checkpoint(std::move_only_function<void(Result<Checkpoint>)> done) = 0;
   // Call this when a checkpoint file (SnapshotFile::name) no longer matches its hash. If the tablet still uses the
@@ -105,14 +100,14 @@ class Tablet {
 
   // How many rows TabletStoreOptions::classify counts. An estimate while rows are written for which it is not known yet
   // whether they were there before; exact some moments later.
-  virtual RowSum row_sum() const { return {}; }
+  virtual RowSum row_sum() const = 0;
   // Passes the exact row count as of this call to `done`, later on the event loop. It normally waits only for pending
   // lookups, but scans a tablet that was never counted.
-  virtual void count(std::move_only_function<void(Result<RowSum>)> done);
+  virtual void count(std::move_only_function<void(Result<RowSum>)> done) = 0;
   // Appends the keys of at most `rows_max` rows that expired by `now_ms`, each only once. Returns true if there may be
   // more; with `rows_max` 0 that includes rows that a scan has yet to find. The leader calls this often, and deletes
   // the rows that are still expired.
-  virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys);
+  virtual bool take_due(uint64_t now_ms, size_t rows_max, std::vector<std::string>& keys) = 0;
   // Whether take_due() may have rows that expired by `now_ms`. It consumes none, but counts as a call of take_due().
   bool has_due(uint64_t now_ms) {
     std::vector<std::string> none;
@@ -120,7 +115,7 @@ class Tablet {
   }
 
   // A key with about half of the bytes of its SSTables below it. It need not be a row's. Empty: there is no SSTable.
-  virtual std::string middle_key() const { return {}; }
+  virtual std::string middle_key() const = 0;
 
   virtual TabletStats stats() const = 0;
   virtual TreeShape shape() = 0;  // Describes the sorted runs, for monitoring. It is too slow for frequent calls.
@@ -131,7 +126,7 @@ class Tablet {
   virtual void set_strategy(StrategyKind kind) = 0;
   // Sets the time windows for compaction. It starts no compaction, so call it before set_strategy(). Splits and merges
   // inherit it.
-  virtual void set_windows(const TimeWindows& /*windows*/) {}
+  virtual void set_windows(const TimeWindows& windows) = 0;
   // Applies to future flushes and compactions. kZstd is used only for the oldest run; newer runs use kLz4, because they
   // will soon be rewritten.
   virtual void set_compression(Compression compression) = 0;

@@ -52,8 +52,6 @@ struct Reshape {
 // Thread safety: on the loop of the owner; flushes, compactions and fetches run on the background executor
 // and come back through `loop`. Ownership: owns its tablets; a Tablet* is valid until drop() or the store
 // dies.
-//
-// This interface is released, and has defaults in the same way as Tablet.
 class TabletStore {
  public:
   struct Environment {
@@ -97,12 +95,11 @@ class TabletStore {
   // One durable manifest edit; returns the tablet if it exists. kUnavailable: a snapshot that is being installed, a
   // split or a merge makes it just now.
   virtual Result<Tablet*> create(RangeId range) = 0;
-  virtual Result<void> create_all(std::span<const RangeId> ranges);  // in one edit; the default makes one for each
+  virtual Result<void> create_all(std::span<const RangeId> ranges) = 0;  // The same for many, in one edit.
   // One durable manifest edit; files go when unreferenced. Installations under way for the range end with kUnavailable,
   // however far they are. kUnavailable: a split or merge that concerns the range is under way.
-  virtual Result<void> drop(RangeId range) { return drop_all({&range, 1}); }
-  // The same for many, in one edit. The default calls drop() for each, so a class overrides one or both.
-  virtual Result<void> drop_all(std::span<const RangeId> ranges);
+  virtual Result<void> drop_all(std::span<const RangeId> ranges) = 0;
+  Result<void> drop(RangeId range) { return drop_all({&range, 1}); }
 
   // Replaces the whole content of `range` (created if needed) by the files of a received snapshot in `dir`,
   // verified against `manifest` before. Redone at recovery when the log's snapshot mark says so.
@@ -114,10 +111,8 @@ class TabletStore {
   // The same for files that a SnapshotCheck has passed just now. The store need not read their rows again, not even
   // to count them if `rows` has Checkpoint::rows.
   virtual void install_checked(RangeId range, const std::string& dir, const std::string& manifest,
-                               const AppliedPosition& position, std::optional<RowSum> /*rows*/,
-                               std::move_only_function<void(Result<void>)> done) {
-    install(range, dir, manifest, position, std::move(done));
-  }
+                               const AppliedPosition& position, std::optional<RowSum> rows,
+                               std::move_only_function<void(Result<void>)> done) = 0;
   // Like install(), while the node starts, before any loop runs.
   virtual Result<void> install_now(RangeId range, const std::string& dir, const std::string& manifest,
                                    const AppliedPosition& position) = 0;
@@ -127,32 +122,24 @@ class TabletStore {
 
   // The paths of the SSTables that open() found and the manifest did not name. No file that the store makes is among
   // them, for it gives each a higher number.
-  virtual const std::vector<std::string>& leftovers() const;
+  virtual const std::vector<std::string>& leftovers() const = 0;
   // Deletes the leftovers() in the background, and starts any needed compactions. It may be called at any time.
   virtual Result<void> collect_garbage() = 0;
   // Looks in the background whether every SSTable still has its file, and writes a missing one again; see on_missing.
-  virtual void look_for_missing_tables() {}
+  virtual void look_for_missing_tables() = 0;
 
-  // Two tablets in the place of one: `left` gets what lies below `key` (not empty), `right` the rest. One durable
-  // manifest edit; no row is written anew. Either may take over the parent's id, else they must not exist, and the
-  // Tablet of the parent dies. Both stand where the parent stood and inherit its strategy. Files with rows of both get
-  // a second name, and what a tablet does not use of one is given back by compactions, see SpaceOptions. A child may be
-  // split again at once.
+  // Splits one tablet into two, or merges two into one, with one durable manifest edit that also stores the position
+  // and the states. No row is written anew: files with rows of both children get a second name, and compactions give
+  // back what a tablet does not use of one (see SpaceOptions). Children inherit the strategy, and may be split again at
+  // once. A child with a parent's id keeps that Tablet object, and any other child must not exist. Any other parent's
+  // object stays valid until `done` returns. The log of a child must begin above the applied index of its parents.
   //
-  // Asynchronous: what is in memory is flushed first, `done` runs on the loop. From the call until then whatever would
-  // apply, create, install or drop something under these ids is refused with kUnavailable, another split or merge too.
-  // Sequences are those of the parent: the log of a child must begin above the parent's applied index. Errors leave all
-  // as it was: kNotFound, kAlreadyExists, kInvalidArgument, kNoSpace, kCorruption (reported like any other).
-  virtual void split(RangeId parent, std::string_view key, RangeId left, RangeId right,
-                     std::move_only_function<void(Result<void>)> done) = 0;
-  // The reverse of split(). `left` must hold only rows below `key`, and `right` only the others. The log of `merged`
-  // must begin above the applied index of both. Fails with kUnavailable if a prefix tombstone of one covers keys of the
-  // other; Tablet::compact() usually removes it.
-  virtual void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
-                     std::move_only_function<void(Result<void>)> done) = 0;
-  // Splits or merges, with one manifest edit that also stores the position and the states. A child with a parent's id
-  // keeps that Tablet object. Any other parent's object stays valid until `done` returns.
-  virtual void reshape(Reshape what, std::move_only_function<void(Result<void>)> done);
+  // Asynchronous: what is in memory is flushed first, and `done` runs on the loop. Until then, whatever would apply,
+  // create, install, drop or reshape something under these ids is refused with kUnavailable. Errors leave all as it
+  // was: kNotFound, kAlreadyExists, kInvalidArgument, kNoSpace, kCorruption (reported like any other). A merge fails
+  // with kUnavailable if a prefix tombstone of one parent covers keys of the other; Tablet::compact() usually removes
+  // it.
+  virtual void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) = 0;
 
   // Deletes a directory below snap/ in the background. It is rate limited, because it may hold the last links to large
   // files.
@@ -160,9 +147,9 @@ class TabletStore {
 
   // False while a flush could not get space: new writes are refused with MISCONF until true again.
   virtual bool has_room() const = 0;
-  virtual StoreSpace* space() { return nullptr; }  // Null: the store takes no part in an account of the disk.
-  // Lets the caller run its own disk work under the store's I/O rate limit. Returns null if the store has none.
-  virtual BackgroundJobs* background_jobs() { return nullptr; }
+  virtual StoreSpace& space() = 0;
+  // Lets the caller run its own disk work under the store's I/O rate limit.
+  virtual BackgroundJobs& background_jobs() = 0;
   // False while flushes lag: the memtables take kMemtableLimit times memtable_budget_bytes, and some of them wait to be
   // written. New writes wait until on_flushed finds it true again.
   virtual bool has_memory() const = 0;
@@ -178,15 +165,15 @@ class TabletStore {
   virtual Compression compression() const = 0;
   virtual Amplification amplification() const = 0;  // of all tablets together; counts never go down
   // The total_bytes of amplification(). It is cheap while no SSTable comes or goes.
-  virtual uint64_t table_bytes() const { return amplification().total_bytes; }
-  virtual uint64_t temp_bytes() const { return 0; }  // A cheap way to get StoreGauges::temp_bytes.
+  virtual uint64_t table_bytes() const = 0;
+  virtual uint64_t temp_bytes() const = 0;  // A cheap way to get StoreGauges::temp_bytes.
   // Visits every table that has changed since the last call, so avoid calling it often.
   virtual StoreGauges gauges() = 0;
   virtual const TabletStoreMetrics& metrics() const = 0;
-  virtual StoreResources resources() const { return {}; }  // This is cheap.
+  virtual StoreResources resources() const = 0;  // This is cheap.
   // These two replace block_cache_bytes, which stays the upper bound, and open_tables_max. They take effect at once.
-  virtual void set_cache_capacity(uint64_t /*bytes*/) {}
-  virtual void set_open_tables_max(size_t /*files*/) {}
+  virtual void set_cache_capacity(uint64_t bytes) = 0;
+  virtual void set_open_tables_max(size_t files) = 0;
 
   // Reads every SSTable of these tablets from the device, at low priority and at a bounded rate, and checks it. Damage
   // is reported as a read that meets it does. False: a scrub is under way.

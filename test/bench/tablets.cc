@@ -10,7 +10,8 @@
 #include "server/runtime/background_pool.h"
 #include "storage/io/real_file_system.h"
 #include "storage/rows/write_batch.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/bench/commands.h"
 #include "test/bench/engine_loop.h"
 

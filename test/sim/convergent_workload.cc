@@ -291,7 +291,8 @@ class ConvergentWorkload final : public ProtocolWorkload {
   bool site_has(const std::string& key, SimMachine& machine) const {
     const server::Directory& directory = machine.node()->directory();
     const KeyspaceId keyspace = directory.keyspace_named(stage_.choice.keyspace.name).value_or(KeyspaceId{});
-    const auto* row = directory.find_range(directory.range_map().find({keyspace, sharding::key_slot(key)}));
+    const auto* row =
+        directory.find_range(directory.range_map().locate({keyspace, sharding::key_slot(key)}).value_or(RangeId()));
     if (row == nullptr || directory.with_orders().contains(row->id)) return false;
     int lead = 0;  // of the site's replicas that exist over those on a lost disk
     for (const auto& [node, replica] : row->members) {

@@ -22,7 +22,7 @@
 #include "server/resp/reply_parser.h"
 #include "sharding/slot.h"
 #include "sharding/token_keys.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/sim/keyspace_workload.h"
 #include "test/sim/modes.h"
 #include "test/sim/protocol_workload.h"

@@ -8,7 +8,7 @@
 #include "server/replica/commit/feed_queue.h"
 #include "server/replica/evaluation/data_entry.h"
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/support/row_audit.h"
 
 namespace cairn::sim {

@@ -4,7 +4,7 @@
 #include "base/paranoid_checks.h"
 #include "server/replica/replica.h"
 #include "storage/compaction/output_job.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::sim {
 

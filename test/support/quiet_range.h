@@ -27,7 +27,7 @@ struct QuietRange : TestCluster {
     options.replica.operations_at_once = 16;
   }
   explicit QuietRange(const Configure& configure = small_limits)
-      : TestCluster(configure), range(nodes[0]->node->directory().range_map().find({{}, 0})) {}
+      : TestCluster(configure), range(nodes[0]->node->directory().range_map().locate({{}, 0}).value()) {}
 
   static Words numbered(Words words, int count) {
     for (int i = 0; i < count; ++i) words.push_back(std::to_string(i));
@@ -57,7 +57,7 @@ struct QuietRange : TestCluster {
     order({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()});
     h.run_for(3 * kSecond);
     const server::Directory& directory = nodes[0]->node->directory();
-    range = directory.range_map().find({directory.keyspace_named("other").value(), 0});
+    range = directory.range_map().locate({directory.keyspace_named("other").value(), 0}).value();
   }
 
   size_t rows() {

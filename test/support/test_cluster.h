@@ -217,7 +217,7 @@ class TestCluster {
   }
   // The key is in the keyspace `default`.
   RangeId range_of(const std::string& key) const {
-    return first_running().directory().range_map().find({{}, sharding::key_slot(key)});
+    return first_running().directory().range_map().locate({{}, sharding::key_slot(key)}).value();
   }
   // Returns null if no running node leads the range.
   HarnessNode* find_leader(RangeId range) const {

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "test/support/reshapes.h"
 #include "test/torture/entry.h"
 
 namespace cairn::storage::test {
@@ -270,7 +271,7 @@ class ReshapeHistory {
     (*after_)[left] = begun(parent.lo, key, base, rows_between(rows, parent.lo, key));
     (*after_)[right] = begun(key, parent.hi, base, rows_between(rows, key, parent.hi));
     std::optional<Result<void>> done;
-    f_.store->split(range, key, left, right, [&](Result<void> r) { done = std::move(r); });
+    f_.store->reshape(split_of(range, key, left, right), [&](Result<void> r) { done = std::move(r); });
     const auto result = run_until_done(done, {range});
     require(bool(result), "a split fails: " + (result ? "" : to_string(result.error())));
     became(left, right);
@@ -293,7 +294,7 @@ class ReshapeHistory {
     after_->erase(range);
     (*after_)[merged] = begun(a.lo, b.hi, std::max(a.last(), b.last()), std::move(rows));
     std::optional<Result<void>> done;
-    f_.store->merge(left, range, key, merged, [&](Result<void> r) { done = std::move(r); });
+    f_.store->reshape(merge_of(left, range, key, merged), [&](Result<void> r) { done = std::move(r); });
     const auto result = run_until_done(done, {left, range});
     if (!result) {
       // A prefix that was deleted on one side has keys on the other.

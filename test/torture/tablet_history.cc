@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <ranges>
 
-#include "storage/tablet.h"
+#include "storage/rows/write_batch.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/torture/entry.h"
 
 namespace cairn::storage::test {

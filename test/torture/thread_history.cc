@@ -2,7 +2,9 @@
 #include <algorithm>
 #include <optional>
 
-#include "storage/tablet.h"
+#include "storage/rows/write_batch.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/torture/entry.h"
 #include "test/torture/threads.h"
 

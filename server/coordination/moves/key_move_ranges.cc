@@ -114,7 +114,8 @@ void KeyMoveRanges::write_to_target(const KeyMoveReply& changes, KeyspaceId rows
   std::string scratch;
   SeriesPairs separated;
   const auto take = [&](const storage::Op& op, std::string_view key, uint16_t slot) {
-    batches[map.find({target_, slot}, key)].add(with_series_deadline(op, retention, now_ms, scratch));
+    batches[map.locate({target_, slot}, key).value_or(RangeId())].add(
+        with_series_deadline(op, retention, now_ms, scratch));
     for (std::string& partner : series_separated_from(op, key, prefixes_, target_))
       separated.emplace_back(key, std::move(partner));
   };

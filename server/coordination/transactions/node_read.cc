@@ -122,9 +122,9 @@ void NodeRead::prefetch_rows() {
     row_key.clear();
     sharding::append_meta_key(row_key, call_.place.keyspace, key.slot, request_.keys[i]);
     key.row_hash = hash64(row_key);
-    ranges_[key.range].replica->tablet().expect_place(key.row_hash);
+    ranges_[key.range].replica->tablet().expect(key.row_hash, storage::Tablet::Hint::kPlace);
   }
-  for (const Key& key : keys_) ranges_[key.range].replica->tablet().expect_row(key.row_hash);
+  for (const Key& key : keys_) ranges_[key.range].replica->tablet().expect(key.row_hash, storage::Tablet::Hint::kRow);
 }
 
 NodeRead::Progress NodeRead::validate_keys() {

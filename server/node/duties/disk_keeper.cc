@@ -104,7 +104,7 @@ void DiskKeeper::tick(Instant now) {
 }
 
 void DiskKeeper::refresh_sstable_sizes() {
-  const storage::StoreSpace::Needs needs = data_plane_.store().space()->compaction_and_manifest_headroom();
+  const storage::StoreSpace::Needs needs = data_plane_.store().space().compaction_and_manifest_headroom();
   table_bytes_ = data_plane_.store().table_bytes();
   merge_bytes_ = needs.merge_bytes;
   manifest_bytes_ = needs.manifest_bytes;
@@ -266,7 +266,7 @@ void DiskKeeper::report_space_to_storage() {
                     : "there is space on the disk again: writes resume");
   }
   reclaims_ =
-      data_plane_.store().space()->update_status_and_reclaim_space({account_.room(), full, account_.overdrawn()});
+      data_plane_.store().space().update_status_and_reclaim_space({account_.room(), full, account_.overdrawn()});
   if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
   publish_disk_full_state();
 }

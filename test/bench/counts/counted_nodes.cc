@@ -62,7 +62,7 @@ CountedNodes::CountedNodes(const Layout& layout) {
 test::HarnessNode* CountedNodes::leader() {
   for (auto& [address, n] : harness_.nodes) {
     const auto& replicas = n.node->replicas();
-    const auto found = replicas.find(n.node->directory().range_map().find({{}, 0}));
+    const auto found = replicas.find(n.node->directory().range_map().locate({{}, 0}).value_or(RangeId()));
     if (found != replicas.end() && found->second->leads()) return &n;
   }
   return nullptr;
@@ -95,7 +95,8 @@ bool CountedNodes::end_reads() {
 
 bool CountedNodes::is_forwarded(std::string_view key) const {
   const server::Node& node = *door_->node;
-  const auto found = node.replicas().find(node.directory().range_map().find({{}, sharding::key_slot(key)}));
+  const auto found =
+      node.replicas().find(node.directory().range_map().locate({{}, sharding::key_slot(key)}).value_or(RangeId()));
   return found == node.replicas().end() || !found->second->leads();
 }
 

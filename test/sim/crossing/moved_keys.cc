@@ -4,7 +4,7 @@
 #include <array>
 
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 
 namespace cairn::sim::crossing {
 namespace {

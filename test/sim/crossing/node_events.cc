@@ -5,7 +5,7 @@
 
 #include "server/commands/databases.h"
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_image.h"
 
 namespace cairn::sim::crossing {
@@ -19,7 +19,8 @@ sharding::RangeDescriptor row_of(const Scene& scene) {
 // Now and then it is the range that orders the messages.
 sharding::RangeDescriptor row_to_reshape(const Scene& scene) {
   const server::Directory& directory = scene.stage.subject().directory();
-  return scene.stage.faults().chance(0.3) ? *directory.find_range(directory.range_map().find({})) : row_of(scene);
+  return scene.stage.faults().chance(0.3) ? *directory.find_range(directory.range_map().locate({}).value_or(RangeId()))
+                                          : row_of(scene);
 }
 
 SimMachine* machine_where(const Scene& scene, const std::function<bool(SimMachine&)>& fits) {

@@ -196,13 +196,13 @@ KeyspaceId Stage::keyspace() {
 }
 
 RangeId Stage::range_of(const std::string& key) {
-  return subject_.directory().range_map().find({keyspace(), sharding::key_slot(key)}, key);
+  return subject_.directory().range_map().locate({keyspace(), sharding::key_slot(key)}, key).value_or(RangeId());
 }
 
 RangeId Stage::stranger_range() {
   const server::Directory& directory = subject_.directory();
   const KeyspaceId keyspace = stranger_has_rule_ ? *directory.keyspace_named("strangers") : KeyspaceId{};
-  return directory.range_map().find({keyspace, sharding::key_slot(kStranger)});
+  return directory.range_map().locate({keyspace, sharding::key_slot(kStranger)}).value_or(RangeId());
 }
 
 std::unique_ptr<Connection> Stage::connect(SimMachine& machine, uint32_t selected) {

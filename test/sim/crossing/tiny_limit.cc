@@ -9,7 +9,7 @@
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/row_format.h"
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/sim/crossing/forms.h"
 #include "test/sim/crossing/meanwhile.h"
 

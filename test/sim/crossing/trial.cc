@@ -6,7 +6,7 @@
 #include <functional>
 
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/sim/crossing/feed_reader.h"
 #include "test/sim/crossing/node_events.h"
 

@@ -132,7 +132,10 @@ void flush_while_a_range_is_lost(SpreadCluster& nodes) {
   Connection client(cluster, *nodes.system_leader);
   client.require({"SELECT", std::to_string(kOwnNumber)});
   const auto holder_of = [&](int key) {
-    return cluster.leader_of(cluster.directory().range_map().find({keyspace, sharding::key_slot(std::to_string(key))}));
+    return cluster.leader_of(cluster.directory()
+                                 .range_map()
+                                 .locate({keyspace, sharding::key_slot(std::to_string(key))})
+                                 .value_or(RangeId()));
   };
   int lost = 0, reached = 0;
   while (holder_of(lost) == nodes.system_leader) ++lost;
@@ -182,7 +185,7 @@ void follower_reads_what_a_weak_read_has_shown(SpreadCluster& nodes) {
   record.replication.gate = server::AckGate{.mode = server::Durability::kMemory};
   const KeyspaceId keyspace = create_keyspace(cluster, record);
   cluster.settle();
-  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({keyspace, 0}));
+  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().locate({keyspace, 0}).value_or(RangeId()));
   SimMachine& follower = &leader == nodes.bystander ? *nodes.system_leader : *nodes.bystander;
   Connection writer(cluster, leader), near(cluster, leader), far(cluster, follower);
   for (Connection* connection : {&writer, &near, &far}) connection->require({"SELECT", std::to_string(kOwnNumber)});

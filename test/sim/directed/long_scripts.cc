@@ -94,9 +94,10 @@ void commands_during_a_write_hold(SpreadCluster& nodes) {
   for (const Event event : {kNothing, kCut, kSplit, kFailover, kKill}) {
     if (count_ranges(cluster) > 1) reshape(cluster);
     set_script_time(cluster, kRunTime);
-    SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
+    SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().locate({}).value_or(RangeId()));
     SimMachine& door = **std::ranges::find_if(cluster.machines(), [&](const auto& machine) {
-      return machine.get() != &leader && cluster.replica(*machine, cluster.directory().range_map().find({})) != nullptr;
+      return machine.get() != &leader &&
+             cluster.replica(*machine, cluster.directory().range_map().locate({}).value_or(RangeId())) != nullptr;
     });
     Connection client(cluster, door), writer(cluster, door), reader(cluster, door), late_reader(cluster, door);
     writer.require({"MSET", "cache:1", "1", "cache:2", "1", "n", "0", "other", "0"});
@@ -145,7 +146,7 @@ void workers_close_during_a_long_write_hold(SpreadCluster& nodes) {
   Cluster& cluster = nodes.cluster;
   reshape(cluster);
   set_script_time(cluster, kRunTime);
-  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
+  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().locate({}).value_or(RangeId()));
   Connection client(cluster, leader), producer(cluster, leader);
   client.send({long_script("redis.call('KEYS', 'cache:*') return redis.call('INCR', 'n')", {})});
   cluster.run_for(kSecond);
@@ -190,7 +191,7 @@ void eviction_during_a_write_hold(SpreadCluster& nodes) {
   Cluster& cluster = nodes.cluster;
   reshape(cluster);
   set_script_time(cluster, kRunTime);
-  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().find({}));
+  SimMachine& leader = *cluster.leader_of(cluster.directory().range_map().locate({}).value_or(RangeId()));
   Connection client(cluster, leader), writer(cluster, leader), admin(cluster, *nodes.bystander);
   admin.require({"CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "volatile-lru"});
   cluster.settle();

@@ -28,7 +28,8 @@ SimMachine* SpreadCluster::take_free(const std::function<bool(SimMachine&)>& fit
 }
 
 SpreadCluster::Range SpreadCluster::spread(const std::string& key) {
-  const RangeId id = cluster.directory().range_map().find({KeyspaceId{}, sharding::key_slot(key)}, key);
+  const RangeId id =
+      cluster.directory().range_map().locate({KeyspaceId{}, sharding::key_slot(key)}, key).value_or(RangeId());
   SimMachine* leader = take_free([&](SimMachine& machine) { return cluster.replica(machine, id) != nullptr; });
   if (cluster.leader_of(id) != leader) {
     cluster.have_granted(
@@ -72,7 +73,7 @@ void set_script_time(Cluster& cluster, Duration time) {
 size_t count_ranges(Cluster& cluster) { return cluster.directory().range_map().spans({}).size(); }
 
 server::Request next_reshape(Cluster& cluster) {
-  const RangeId first = cluster.directory().range_map().find({});
+  const RangeId first = cluster.directory().range_map().locate({}).value_or(RangeId());
   if (count_ranges(cluster) > 1) return {.kind = server::Request::Kind::kMerge, .range = first};
   return {.kind = server::Request::Kind::kSplit, .range = first, .slot = sharding::kSlots / 2};
 }

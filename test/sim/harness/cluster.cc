@@ -7,7 +7,7 @@
 #include "server/replica/replica.h"
 #include "server/replica/undeclared_reads.h"
 #include "storage/compaction/output_job.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/sim/harness/reply.h"
 
 namespace cairn::sim {

@@ -156,7 +156,8 @@ void SizedCluster::use() {
   std::string commands, expected;
   for (uint64_t number = 0; keys_.size() < shape_.ranges; ++number) {
     const std::string key = fmt::format("key{}", number);
-    if (!keys_.try_emplace(map.find({KeyspaceId{}, sharding::key_slot(key)}, key), key).second) continue;
+    if (!keys_.try_emplace(map.locate({KeyspaceId{}, sharding::key_slot(key)}, key).value_or(RangeId()), key).second)
+      continue;
     commands += fmt::format("SET {0} {0}\r\n", key);
     expected += "+OK\r\n";
   }

@@ -6,8 +6,9 @@
 #include <numeric>
 
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
 #include "storage/tablet/background_jobs.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/sim/modes.h"
 
 namespace cairn::sim::stays {
@@ -127,7 +128,7 @@ void stall_compactions(Injector& in) {
   server::Node* node = in.machine().node();
   in.machine().run_on_loop([node] {
     for (size_t job = 0; job < kEndlessJobs; ++job) {
-      node->data_plane().store().background_jobs()->submit(storage::JobKind::kCompaction, [] {
+      node->data_plane().store().background_jobs().submit(storage::JobKind::kCompaction, [] {
         return storage::PacedSlice{true, 0};
       });
     }

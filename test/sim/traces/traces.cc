@@ -148,7 +148,8 @@ class TraceLife {
   bool repair_by_a_read() {
     const std::string key = next_mark();
     const KeyspaceId keyspace = *cluster_.directory().keyspace_named("traced");
-    const RangeId range = cluster_.directory().range_map().find({keyspace, sharding::key_slot(key)}, key);
+    const RangeId range =
+        cluster_.directory().range_map().locate({keyspace, sharding::key_slot(key)}, key).value_or(RangeId());
     std::vector<SimMachine*> holders;
     for (const auto& machine : cluster_.machines()) {
       if (cluster_.replica(*machine, range) != nullptr) holders.push_back(machine.get());

@@ -98,7 +98,9 @@ void Ledger::check_history() const {
 }
 
 RangeId Ledger::range_of(const std::string& key) {
-  return counters_have_moved ? RangeId() : cluster_.directory().range_map().find({keyspace_, sharding::key_slot(key)});
+  return counters_have_moved
+             ? RangeId()
+             : cluster_.directory().range_map().locate({keyspace_, sharding::key_slot(key)}).value_or(RangeId());
 }
 
 size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {

@@ -18,7 +18,7 @@ Configuration voters(uint64_t count) {
 }
 
 std::unique_ptr<ReplicatedLog> make(RecoveredState state, const Links& links, SeededRandom& random) {
-  return make_raft({1}, {10}, {1}, RaftOptions{}, links, random, 0, std::move(state));
+  return make_core(Protocol::kRaft, {1}, {10}, {1}, RaftOptions{}, links, random, 0, std::move(state));
 }
 
 // A leader of three with everything committed and applied.
@@ -190,7 +190,7 @@ TEST_CASE("a full pipeline whose answers were lost ends in a snapshot once the l
   state.start_configuration = voters(3);
   RaftOptions options;
   options.inflight_messages_max = 1;
-  auto core = make_raft({1}, {10}, {1}, options, links, random, 0, std::move(state));
+  auto core = make_core(Protocol::kRaft, {1}, {10}, {1}, options, links, random, 0, std::move(state));
   Output out;
   leave_behind(*core, out);
   core->step(4, Received{{2}, refusal()}, out);

@@ -235,19 +235,19 @@ TEST_CASE("a range map knows each keyspace by itself") {
   const auto add = [&](uint64_t id, uint32_t keyspace, uint32_t first, uint32_t last) {
     ranges.emplace(RangeId{id}, make_slot_range({id}, "k" + std::to_string(keyspace), {keyspace}, first, last, {}));
   };
-  CHECK(RangeMap(ranges).find({{0}, 5}).value == 0);
+  CHECK_FALSE(RangeMap(ranges).locate({{0}, 5}));
   CHECK_FALSE(RangeMap(ranges).covers({0}));
   add(1, 0, 0, 99);
   add(2, 0, 100, kSlots - 1);
   add(3, 7, 50, 60);
   const RangeMap map(ranges);
-  CHECK(map.find({{0}, 99}).value == 1);
-  CHECK(map.find({{0}, 100}).value == 2);
+  CHECK(map.locate({{0}, 99}) == RangeId{1});
+  CHECK(map.locate({{0}, 100}) == RangeId{2});
   CHECK(map.covers({0}));
-  CHECK(map.find({{7}, 55}).value == 3);
-  CHECK(map.find({{7}, 61}).value == 0);
+  CHECK(map.locate({{7}, 55}) == RangeId{3});
+  CHECK_FALSE(map.locate({{7}, 61}));
   CHECK_FALSE(map.covers({7}));
-  CHECK(map.find({{8}, 55}).value == 0);
+  CHECK_FALSE(map.locate({{8}, 55}));
 }
 
 TEST_CASE("each living node that owns no range borrows one slot") {

@@ -7,6 +7,7 @@
 #include "storage/sstable/sstable.h"
 #include "storage/version/filter_choice.h"
 #include "tablet_fixture.h"
+#include "test/support/reshapes.h"
 
 namespace cairn::storage::test {
 namespace {
@@ -191,7 +192,8 @@ TEST_CASE("a deletion hides its row in a run without a filter, through compactio
     f.machine.settle();
   }
   bool is_split = false;
-  f.store->split({1}, sized_key(2500), {1}, {3}, [&](const Result<void>& result) { is_split = result.has_value(); });
+  f.store->reshape(split_of({1}, sized_key(2500), {1}, {3}),
+                   [&](const Result<void>& result) { is_split = result.has_value(); });
   f.settle();
   REQUIRE(is_split);
   CHECK(f.index_bytes() <= f.options.index_bytes_max);

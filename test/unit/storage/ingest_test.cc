@@ -4,6 +4,7 @@
 #include "base/random.h"
 #include "storage/sstable/ingest_file.h"
 #include "tablet_fixture.h"
+#include "test/support/reshapes.h"
 
 using namespace cairn;
 using namespace cairn::storage;
@@ -139,7 +140,7 @@ TEST_CASE("rows of files that are taken in are newer than all before and older t
   }
   SECTION("in both halves of a split") {
     std::optional<Result<void>> done;
-    f.store->split({1}, ingest_key(26), {2}, {3}, [&](Result<void> r) { done = std::move(r); });
+    f.store->reshape(split_of({1}, ingest_key(26), {2}, {3}), [&](Result<void> r) { done = std::move(r); });
     f.machine.settle();
     REQUIRE((done && *done));
     REQUIRE(f.open());

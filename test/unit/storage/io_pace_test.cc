@@ -154,7 +154,7 @@ TEST_CASE("a compaction waits for its turn while a read from the device is under
   CHECK(has_checkpoint);
   CHECK(f.machine.clock.now() - asked > 300 * kMillisecond);  // The checkpoint of a move yields too, for 400 KB.
   has_checkpoint = false;
-  f.store->background_jobs()->hurry_copies(true);
+  f.store->background_jobs().hurry_copies(true);
   tablet->checkpoint([&](const Result<Checkpoint>& result) { has_checkpoint = result.has_value(); });
   f.machine.settle();
   CHECK(has_checkpoint);  // No time has passed.

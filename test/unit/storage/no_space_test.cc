@@ -83,7 +83,7 @@ TEST_CASE("runs that are too many to be merged in the room that is left are merg
   }
   REQUIRE(tablet->stats().runs == kRuns);
   // The debt is that of four runs and the table that is written.
-  CHECK(f.store->space()->compaction_and_manifest_headroom().merge_bytes <
+  CHECK(f.store->space().compaction_and_manifest_headroom().merge_bytes <
         tablet->stats().sstable_bytes * 5 / kRuns + (64U << 10));
   std::optional<Result<void>> result;
   tablet->compact([&](Result<void> ended) { result = std::move(ended); });
@@ -111,7 +111,7 @@ TEST_CASE("on a full disk, oversized SSTables are split so that compactions need
   f.options.compaction.ics.table_bytes_max = kLimit;
   REQUIRE(f.open());
   REQUIRE(f.tablet()->stats().runs == 1);
-  StoreSpace& space = *f.store->space();
+  StoreSpace& space = f.store->space();
   CHECK((space.compaction_and_manifest_headroom().merge_bytes > 4 * kLimit) == (halves_of_limit > 6));
   space.update_status_and_reclaim_space({.full = true});
   do f.machine.settle();

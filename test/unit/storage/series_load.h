@@ -5,6 +5,7 @@
 #include <map>
 #include <string>
 
+#include "test/support/reshapes.h"
 #include "test/unit/storage/engine_amplification.h"
 
 namespace cairn::storage::test {
@@ -143,8 +144,8 @@ class SeriesLoad {
     open();
     const auto done = [](const Result<void>& result) { CAIRN_ASSERT(bool(result)); };
     const uint64_t half = now_ms_ / (kRetentionMs / 2);
-    if (half == 3) f_.store->split({1}, kMiddle, {1}, {2}, done);
-    if (half == 7) f_.store->merge({1}, {2}, kMiddle, {1}, done);
+    if (half == 3) f_.store->reshape(split_of({1}, kMiddle, {1}, {2}), done);
+    if (half == 7) f_.store->reshape(merge_of({1}, {2}, kMiddle, {1}), done);
     settle(half > 2);
     split_ = f_.store->tablets().size() == 2;
     compare();

@@ -4,6 +4,7 @@
 
 #include "storage/sstable/ingest_file.h"
 #include "tablet_fixture.h"
+#include "test/support/reshapes.h"
 
 using namespace cairn;
 using namespace cairn::storage;
@@ -238,12 +239,12 @@ TEST_CASE("what is being split or merged is neither dropped, nor created, nor re
     f.tablet()->flush();
     f.machine.settle();
     const auto done = [&f](Result<void> r) { f.done = std::move(r); };
-    f.store->split({1}, drop_key(10), {1}, {5}, done);
+    f.store->reshape(split_of({1}, drop_key(10), {1}, {5}), done);
     if (!merges) return;
     f.machine.settle();
     REQUIRE((f.done && *f.done));
     f.done.reset();
-    f.store->merge({1}, {5}, drop_key(10), {1}, done);
+    f.store->reshape(merge_of({1}, {5}, drop_key(10), {1}), done);
   };
   at_any_moment(begin, [&](Going& f, const auto& go_on) {
     go_on();

@@ -10,9 +10,13 @@
 
 #include "base/assert.h"
 #include "fakes.h"
+#include "storage/io/async_reader.h"
 #include "storage/io/faulty_file_system.h"
 #include "storage/io/memory_file_system.h"
-#include "storage/tablet.h"
+#include "storage/io/paced_deleter.h"
+#include "storage/rows/write_batch.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 
 namespace cairn::storage::test {
 

@@ -9,6 +9,7 @@
 #include "storage/version/dump.h"
 #include "storage/version/manifest.h"
 #include "tablet_fixture.h"
+#include "test/support/reshapes.h"
 
 using namespace cairn;
 using namespace cairn::storage;
@@ -47,14 +48,14 @@ struct Reshaped : TabletFixture {
   }
   Result<void> split(uint64_t parent, const std::string& at, uint64_t left, uint64_t right) {
     std::optional<Result<void>> done;
-    store->split({parent}, at, {left}, {right}, [&](Result<void> r) { done = std::move(r); });
+    store->reshape(split_of({parent}, at, {left}, {right}), [&](Result<void> r) { done = std::move(r); });
     machine.settle();
     REQUIRE(done);
     return *done;
   }
   Result<void> merge(uint64_t left, uint64_t right, const std::string& at, uint64_t merged) {
     std::optional<Result<void>> done;
-    store->merge({left}, {right}, at, {merged}, [&](Result<void> r) { done = std::move(r); });
+    store->reshape(merge_of({left}, {right}, at, {merged}), [&](Result<void> r) { done = std::move(r); });
     machine.settle();
     REQUIRE(done);
     return *done;
@@ -353,12 +354,12 @@ TEST_CASE("nothing is applied to a tablet that is being split, and a compaction 
     for (int n = 0; n < 20; ++n) (void)f.machine.step();
   }
   std::optional<Result<void>> done;
-  f.store->split({1}, key(30), {2}, {3}, [&](Result<void> r) { done = std::move(r); });
+  f.store->reshape(split_of({1}, key(30), {2}, {3}), [&](Result<void> r) { done = std::move(r); });
   WriteBatch batch;
   batch.put("k", "v");
   CHECK(f.tablet()->apply(at(f.index + 1), batch.bytes()).error().code == ErrorCode::kUnavailable);
   std::optional<Result<void>> second, third;
-  f.store->split({1}, key(40), {4}, {5}, [&](Result<void> r) { second = std::move(r); });
+  f.store->reshape(split_of({1}, key(40), {4}, {5}), [&](Result<void> r) { second = std::move(r); });
   f.tablet()->ingest(at(f.index + 1), {"/none"}, [&](Result<void> r) { third = std::move(r); });
   f.machine.settle();
   for (const auto* refused : {&second, &third}) {
@@ -389,7 +390,7 @@ TEST_CASE("a merge that one side fails leaves the other frozen for whom it was f
   std::optional<Result<void>> taken, merged;
   f.tablet(2)->ingest(at(taken_at), {"/new"}, [&](Result<void> r) { taken = std::move(r); });
   f.put_row(1, key(1), "in memory");
-  f.store->merge({1}, {2}, key(30), {3}, [&](Result<void> r) { merged = std::move(r); });
+  f.store->reshape(merge_of({1}, {2}, key(30), {3}), [&](Result<void> r) { merged = std::move(r); });
   f.machine.settle();
   REQUIRE_FALSE(merged);  // it waits for a flush, and that for the log
   const SstableInfo left = f.tablet()->tables().at(0);

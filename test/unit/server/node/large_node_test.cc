@@ -5,7 +5,8 @@
 #include "server/cluster/wire/requests.h"
 #include "server/ranges/snapshots.h"
 #include "storage/census/row_sums.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/test_cluster.h"
 
 namespace cairn::server {

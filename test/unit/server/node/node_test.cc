@@ -2,7 +2,8 @@
 #include <catch2/catch.hpp>
 
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;

@@ -7,7 +7,7 @@
 #include "server/replica/replica.h"
 #include "storage/log/log_format.h"
 #include "storage/log/sector_stamps.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/support/test_cluster.h"
 
 using namespace cairn;

@@ -7,7 +7,8 @@
 #include "server/replica/replica.h"
 #include "sharding/slot.h"
 #include "storage/compaction/output_job.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/node_harness.h"
 
 using namespace cairn;
@@ -47,7 +48,7 @@ struct Trio {
   }
   Replica& replica(HarnessNode& n, RangeId range) { return *n.node->replicas().at(range); }
   RangeId range_of(const std::string& key) {
-    return nodes[0]->node->directory().range_map().find({{}, sharding::key_slot(key)});
+    return nodes[0]->node->directory().range_map().locate({{}, sharding::key_slot(key)}).value();
   }
   HarnessNode& leader(RangeId range) {
     HarnessNode* found = nullptr;

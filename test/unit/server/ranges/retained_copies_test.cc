@@ -56,7 +56,7 @@ struct OutdatedStandby : StandbyDisk, TestCluster {
   }
   void reshape(server::Request::Kind kind, uint16_t slot) {
     const size_t before = directory().ranges().size();
-    const RangeId range = directory().range_map().find({{}, slot});
+    const RangeId range = directory().range_map().locate({{}, slot}).value();
     nodes[0]->node->admin().submit_operator_request({.kind = kind, .range = range, .slot = slot}, false,
                                                     [](const std::string&) {});
     REQUIRE(h.run_until([&] { return directory().ranges().size() != before; }));

@@ -146,7 +146,7 @@ TEST_CASE_METHOD(FencedCluster, "a node that lags behind the system range learns
   std::string key = "k";
   while (&leader_of(key) != &origin) key += "k";
   const Replica& follower =
-      *lagging.node->replicas().at(origin.node->directory().range_map().find({{}, sharding::key_slot(key)}));
+      *lagging.node->replicas().at(origin.node->directory().range_map().locate({{}, sharding::key_slot(key)}).value());
   h.cut.insert({first.options.addresses.peer, lagging.options.addresses.peer});
   Session& owner = client(origin);
   REQUIRE(ask(owner, {"CAIRN.IMPORT", "FOLLOW", "id", "0"}) == "+OK\r\n");

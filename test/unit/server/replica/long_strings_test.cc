@@ -9,7 +9,7 @@
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/support/node_harness.h"
 #include "test/support/replies.h"
 

@@ -254,7 +254,7 @@ TEST_CASE("shard subscriptions survive the move of their slot, unless the librar
   while (words.size() <= kChannels) words.push_back("{news}" + std::to_string(words.size()));
   c.ask(follows, words);
 
-  const RangeId range = old.node->directory().range_map().find({{}, sharding::key_slot("news")});
+  const RangeId range = old.node->directory().range_map().locate({{}, sharding::key_slot("news")}).value();
   old.node->data_plane().system_rows().submit_to_system_leader(
       {.kind = Request::Kind::kTransfer, .range = range, .node = next.node->identity().node},
       [](std::string_view reply) { CHECK(reply.starts_with('+')); });

@@ -10,7 +10,7 @@ TEST_CASE("blocking polls keep their consumer listed, with few log entries") {
   test::TestCluster c;
   Session& client = c.client(*c.nodes[0]);
   c.ask(client, {"XGROUP", "CREATE", "a", "g", "0", "MKSTREAM"});
-  const RangeId range = c.nodes[0]->node->directory().range_map().find({{}, sharding::key_slot("a")});
+  const RangeId range = c.nodes[0]->node->directory().range_map().locate({{}, sharding::key_slot("a")}).value();
   const auto applied = [&] { return c.leader_of("a").node->replicas().at(range)->applied().value; };
   for (test::HarnessNode* node : c.nodes) {
     Session& consumer = c.client(*node);

@@ -74,7 +74,7 @@ TEST_CASE_METHOD(ImpatientCluster,
   Session& waiter = client(heir);
   send(waiter, {{"BLPOP", "a", "b", "0"}});
   h.run_for(3 * kSecond);
-  range = first.node->directory().range_map().find({{}, sharding::key_slot("a")});
+  range = first.node->directory().range_map().locate({{}, sharding::key_slot("a")}).value();
   h.frame_delay = 10 * kMillisecond;
   order({.kind = Request::Kind::kTransfer, .range = range, .node = heir.node->identity().node});
   REQUIRE(h.run_until([&] { return replica(heir).leads(); }));

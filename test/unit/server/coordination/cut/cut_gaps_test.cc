@@ -85,7 +85,7 @@ TEST_CASE("a transaction whose deciding range is dead does not block a cluster s
   const auto key_on = [&](HarnessNode& node) {
     for (size_t number = 0;; ++number) {
       const std::string key = std::to_string(number);
-      const RangeId range = directory.range_map().find({keyspace, sharding::key_slot(key)});
+      const RangeId range = directory.range_map().locate({keyspace, sharding::key_slot(key)}).value();
       if (c.find_leader(range) == &node) return std::pair(key, range);
     }
   };

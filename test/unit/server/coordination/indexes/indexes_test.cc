@@ -3,7 +3,7 @@
 
 #include "server/node/node_admin.h"
 #include "sharding/key_encoding.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {

@@ -94,7 +94,7 @@ TEST_CASE_METHOD(
   REQUIRE(&origin != &heir);
   test::HarnessNode& behind = **std::ranges::find_if(nodes, [&](auto* n) { return n != &origin && n != &heir; });
   const auto replica_of = [](test::HarnessNode& node, const std::string& key) -> Replica& {
-    return *node.node->replicas().at(node.node->directory().range_map().find({{}, sharding::key_slot(key)}));
+    return *node.node->replicas().at(node.node->directory().range_map().locate({{}, sharding::key_slot(key)}).value());
   };
   Session& session = client(origin);
   const std::string level = GENERATE("QUORUM", "ALL");

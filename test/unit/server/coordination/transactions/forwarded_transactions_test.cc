@@ -33,7 +33,7 @@ struct GatheredLeaders : test::QuietRange {
     REQUIRE(range_of("a") != range_of("b"));
   }
   RangeId range_of(const std::string& key) const {
-    return coordinator.node->directory().range_map().find({{}, sharding::key_slot(key)});
+    return coordinator.node->directory().range_map().locate({{}, sharding::key_slot(key)}).value();
   }
   static Replica& replica_of(test::HarnessNode& node, RangeId id) { return *node.node->replicas().at(id); }
   void move_leader(RangeId id, test::HarnessNode& to) {

@@ -491,7 +491,7 @@ TEST_CASE("a replica that waits for a snapshot keeps its log entries, but does n
     REQUIRE(c.h.run_until([&] { return waiting().tablet().flushed().index < waiting().applied(); }));
     dynamic_cast<storage::TabletImpl&>(waiting().tablet()).report_corruption({ErrorCode::kCorruption, "for the test"});
   } else {
-    REQUIRE(c.node(2).data_plane().store().space()->discard_tablet_data(range, "for the test"));
+    REQUIRE(c.node(2).data_plane().store().space().discard_tablet_data(range, "for the test"));
     waiting().step(consensus::Damaged{});
   }
   c.h.run_for(5 * kSecond);

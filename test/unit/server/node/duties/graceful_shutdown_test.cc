@@ -16,7 +16,7 @@ namespace {
 // A cluster in which one node has handed over all its leaderships, but still runs.
 struct ClusterWithDrainedNode : TestCluster {
   HarnessNode& stopping = leader_of("key");
-  const RangeId range = stopping.node->directory().range_map().find({{}, sharding::key_slot("key")});
+  const RangeId range = stopping.node->directory().range_map().locate({{}, sharding::key_slot("key")}).value();
 
   ClusterWithDrainedNode() {
     h.frame_delay = kMillisecond;

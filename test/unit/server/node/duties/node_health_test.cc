@@ -6,7 +6,8 @@
 
 #include "server/node/node_admin.h"
 #include "server/replica/replica.h"
-#include "storage/tablet.h"
+#include "storage/tablet/tablet.h"
+#include "storage/tablet/tablet_store.h"
 #include "test/support/test_cluster.h"
 
 using namespace cairn;

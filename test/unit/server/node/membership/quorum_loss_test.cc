@@ -77,7 +77,7 @@ class FiveNodes : public test::TestCluster {
   }
 
   void discard_rows_of_key(HarnessNode& node) {
-    REQUIRE(node.node->data_plane().store().space()->discard_tablet_data(range_of("key"), "for the test"));
+    REQUIRE(node.node->data_plane().store().space().discard_tablet_data(range_of("key"), "for the test"));
     node.node->replicas().at(range_of("key"))->step(consensus::Damaged{});
   }
 

@@ -306,7 +306,8 @@ TEST_CASE("a hint that is delivered late does not bring back a deleted key", "[p
   REQUIRE(c.create("sloppy", 2, {.protocol = Protocol::kQuorum, .sloppy = true}, 2, 3) == "+");
   c.h.run_for(3 * kSecond);
   const server::Directory& directory = c.nodes[0]->node->directory();
-  const RangeId range = directory.range_map().find({*directory.keyspace_named("sloppy"), sharding::key_slot("k")});
+  const RangeId range =
+      directory.range_map().locate({*directory.keyspace_named("sloppy"), sharding::key_slot("k")}).value();
   std::vector<HarnessNode*> replicas, others;
   for (HarnessNode* node : c.nodes) (node->node->replicas().contains(range) ? replicas : others).push_back(node);
   REQUIRE(others.size() == 1);

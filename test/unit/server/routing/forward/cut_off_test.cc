@@ -79,7 +79,7 @@ TEST_CASE("clients that have closed their side are served while a leadership pas
   TestCluster c;
   HarnessNode &from = *c.nodes[0], &to = *c.nodes[1];
   const std::string key = led_keys(c, from, 1)[0];
-  const RangeId range = from.node->directory().range_map().find({{}, sharding::key_slot(key)});
+  const RangeId range = from.node->directory().range_map().locate({{}, sharding::key_slot(key)}).value();
   c.h.frame_delay = 3 * kMillisecond;
   from.node->data_plane().transfer_leadership(*from.node->replicas().at(range), to.node->identity().node);
   std::vector<Session*> clients;

@@ -105,7 +105,7 @@ TEST_CASE("a pipeline keeps its order while a split takes its key to another ran
     lengths.push_back(":" + std::to_string(lengths.size() + 1) + "\r\n");
     c.h.machine.loop.run_after(kMillisecond / 2, [] {});  // Time would leap to the next timer.
     c.h.run_for(kMillisecond / 2);
-    if (origin.node->directory().range_map().find({{}, slot}) != c.range) ++after_split;
+    if (origin.node->directory().range_map().locate({{}, slot}).value() != c.range) ++after_split;
   }
   CHECK(c.replies(session, lengths.size()) == lengths);
 }
