@@ -128,8 +128,6 @@ void SearchCommandRunner::create_index(const CommandCall& call) {
   Result<search::Definition> index = search::parse_definition(
       call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
   if (!index) return deliver_error_later(call, index.error().message);
-  if (const Result<void> fits = drop_or_reject_newer_options(*index, node_.level()); !fits)
-    return deliver_error_later(call, fits.error().message);
   if (call.place.database != 0) return deliver_error_later(call, "ERR Cannot create index on db != 0");
   submit_index_change({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
                       reply_callback(call), index->scope == search::Scope::kGlobal);
