@@ -6,7 +6,7 @@
 #include "base/checksum.h"
 #include "storage/io/file_hash.h"
 #include "storage/io/real_file_system.h"
-#include "storage/tablet/tablet_image.h"
+#include "storage/tablet/snapshots/tablet_image.h"
 
 namespace cairn::server::backup {
 namespace {

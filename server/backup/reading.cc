@@ -6,8 +6,8 @@
 #include "server/commands/rows/row_families.h"
 #include "server/coordination/clients/local_session.h"
 #include "storage/io/real_file_system.h"
-#include "storage/tablet/pinned_rows.h"
-#include "storage/tablet/saved_image.h"
+#include "storage/tablet/reads/pinned_rows.h"
+#include "storage/tablet/snapshots/saved_image.h"
 
 namespace cairn::server::backup {
 namespace {

@@ -20,7 +20,7 @@
 #include "server/node/footprint.h"
 #include "storage/compaction/options.h"
 #include "storage/rows/compression.h"
-#include "storage/tablet/scrub_status.h"
+#include "storage/tablet/maintenance/scrub_status.h"
 
 namespace cairn::server {
 

@@ -14,7 +14,7 @@
 #include "server/ranges/stale_copy.h"
 #include "server/ranges/stranded_replica.h"
 #include "server/replica/replica.h"
-#include "storage/tablet/background_jobs.h"
+#include "storage/tablet/maintenance/background_jobs.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 

@@ -18,7 +18,7 @@
 #include "server/ranges/full_followers.h"
 #include "storage/io/file_hash.h"
 #include "storage/io/file_system.h"
-#include "storage/tablet/checkpoint.h"
+#include "storage/tablet/snapshots/checkpoint.h"
 
 namespace cairn::server {
 

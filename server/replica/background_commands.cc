@@ -15,7 +15,7 @@
 #include "server/resp/messages.h"
 #include "sharding/key_encoding.h"
 #include "sharding/slot.h"
-#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/reads/pinned_rows.h"
 
 namespace cairn::server {
 namespace {

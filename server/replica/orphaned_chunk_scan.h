@@ -7,7 +7,7 @@
 
 #include "server/replica/commit/replica_state.h"
 #include "server/replica/orphaned_chunk_finder.h"
-#include "storage/tablet/fetch.h"
+#include "storage/tablet/reads/fetch.h"
 
 namespace cairn::server {
 

@@ -5,9 +5,9 @@
 
 #include "base/assert.h"
 #include "storage/compaction/plan.h"
+#include "storage/tablet/reads/tablet_reads.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet.h"
-#include "storage/tablet/tablet_reads.h"
 #include "storage/version/cursors.h"
 
 namespace cairn::storage {

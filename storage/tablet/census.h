@@ -18,7 +18,7 @@
 #include "storage/census/due_shares.h"
 #include "storage/census/row_census.h"
 #include "storage/rows/write_batch.h"
-#include "storage/tablet/row_lookup.h"
+#include "storage/tablet/reads/row_lookup.h"
 #include "storage/version/version.h"
 
 namespace cairn::storage {

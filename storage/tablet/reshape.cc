@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "storage/io/link_or_copy.h"
-#include "storage/tablet/install.h"
+#include "storage/tablet/snapshots/install.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
 

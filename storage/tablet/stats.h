@@ -7,7 +7,7 @@
 #include "storage/compaction/options.h"
 #include "storage/compaction/tree_shape.h"
 #include "storage/rows/compression.h"
-#include "storage/tablet/background_errors.h"
+#include "storage/tablet/maintenance/background_errors.h"
 #include "storage/version/position.h"
 
 namespace cairn::storage {

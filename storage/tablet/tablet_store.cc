@@ -3,7 +3,7 @@
 
 #include "base/assert.h"
 #include "storage/compaction/strategy.h"
-#include "storage/tablet/install.h"
+#include "storage/tablet/snapshots/install.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/dump.h"

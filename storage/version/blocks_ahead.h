@@ -1,4 +1,4 @@
-// The blocks that were read ahead for one batch of lookups (storage/tablet/block_read_ahead.h).
+// The blocks that were read ahead for one batch of lookups (storage/tablet/reads/block_read_ahead.h).
 #pragma once
 
 #include <algorithm>

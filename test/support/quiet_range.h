@@ -7,7 +7,7 @@
 
 #include "server/cluster/state/keyspace_record.h"
 #include "server/cluster/wire/requests.h"
-#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/reads/pinned_rows.h"
 #include "storage/tablet/tablet.h"
 #include "test/support/test_cluster.h"
 

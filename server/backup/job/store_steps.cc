@@ -13,8 +13,8 @@
 #include "server/commands/import.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/node/node_admin.h"
-#include "storage/tablet/pinned_rows.h"
-#include "storage/tablet/tablet_image.h"
+#include "storage/tablet/reads/pinned_rows.h"
+#include "storage/tablet/snapshots/tablet_image.h"
 
 namespace cairn::server::backup {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/types.h"
-#include "storage/tablet/checkpoint.h"
+#include "storage/tablet/snapshots/checkpoint.h"
 
 namespace cairn::server {
 

@@ -4,7 +4,7 @@
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
 #include "sharding/key_encoding.h"
-#include "storage/tablet/block_read_ahead.h"
+#include "storage/tablet/reads/block_read_ahead.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {

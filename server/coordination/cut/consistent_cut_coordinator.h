@@ -31,7 +31,7 @@ class RangeRouter;
 // safety: on the range loop.
 class ConsistentCutCoordinator : DataPlanePart {
  public:
-  using Image = CutImages::Image;  // Any thread may read an image (storage/tablet/tablet_image.h).
+  using Image = CutImages::Image;  // Any thread may read an image (storage/tablet/snapshots/tablet_image.h).
   ConsistentCutCoordinator(const DataPlanePart& part, const Ranges& ranges, RangeRouter& router, CutImages& cut_images)
       : DataPlanePart(part), ranges_(ranges), router_(router), cut_images_(cut_images) {}
 

@@ -7,8 +7,8 @@
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/wire/frame_codec.h"
 #include "server/coordination/cut/key_pages.h"
-#include "storage/tablet/pinned_rows.h"
-#include "storage/tablet/tablet_image.h"
+#include "storage/tablet/reads/pinned_rows.h"
+#include "storage/tablet/snapshots/tablet_image.h"
 
 namespace cairn::server {
 namespace {

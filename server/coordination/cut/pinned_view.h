@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/replica/evaluation/committed_rows.h"
-#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/reads/pinned_rows.h"
 
 namespace cairn::server {
 

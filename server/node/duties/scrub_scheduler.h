@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/types.h"
 #include "server/node/duties/node_part.h"
-#include "storage/tablet/scrub_status.h"
+#include "storage/tablet/maintenance/scrub_status.h"
 
 namespace cairn::server {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/commands/key_move/key_move_commands.h"
-#include "storage/tablet/fetch.h"
+#include "storage/tablet/reads/fetch.h"
 
 namespace cairn::server {
 

@@ -12,7 +12,7 @@
 #include "server/replica/evaluation/long_strings.h"
 #include "server/replica/evaluation/pending_rows.h"
 #include "server/resp/messages.h"
-#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/reads/pinned_rows.h"
 
 namespace cairn::server {
 namespace {

@@ -5,7 +5,7 @@
 #include "server/call/command_call.h"
 #include "server/call/internal_commands.h"
 #include "server/call/trace/trace_recorder.h"
-#include "storage/tablet/explained_read.h"
+#include "storage/tablet/reads/explained_read.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {

@@ -6,8 +6,8 @@
 
 #include "server/commands/dump/rdb_value.h"
 #include "server/coordination/cut/key_pages.h"
-#include "storage/tablet/pinned_rows.h"
-#include "storage/tablet/tablet_image.h"
+#include "storage/tablet/reads/pinned_rows.h"
+#include "storage/tablet/snapshots/tablet_image.h"
 #include "test/sim/backups/import_faults.h"
 #include "test/sim/backups/load_watch.h"
 #include "test/sim/backups/slow_writers.h"

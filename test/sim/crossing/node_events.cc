@@ -5,8 +5,8 @@
 
 #include "server/commands/databases.h"
 #include "server/replica/replica.h"
+#include "storage/tablet/snapshots/tablet_image.h"
 #include "storage/tablet/tablet.h"
-#include "storage/tablet/tablet_image.h"
 
 namespace cairn::sim::crossing {
 namespace {

@@ -6,7 +6,7 @@
 #include <numeric>
 
 #include "server/replica/replica.h"
-#include "storage/tablet/background_jobs.h"
+#include "storage/tablet/maintenance/background_jobs.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
 #include "test/sim/modes.h"

@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "base/steps.h"
-#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/reads/pinned_rows.h"
 #include "storage/version/empty_stretches.h"
 #include "tablet_fixture.h"
 

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "storage/tablet/background_jobs.h"
+#include "storage/tablet/maintenance/background_jobs.h"
 #include "test/unit/storage/tablet_fixture.h"
 
 namespace cairn::storage {

@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "storage/compaction/output_job.h"
-#include "storage/tablet/table_samples.h"
+#include "storage/tablet/maintenance/table_samples.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/large_block_source.h"
 #include "storage/version/version.h"

@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "base/random.h"
-#include "storage/tablet/snapshot_check.h"
+#include "storage/tablet/snapshots/snapshot_check.h"
 #include "tablet_fixture.h"
 
 namespace cairn::storage::test {

@@ -1,7 +1,7 @@
 // Commands on many rows, in whole nodes: they leave the loop, and their bulk rows appear at once or never.
 #include <catch2/catch.hpp>
 
-#include "storage/tablet/pinned_rows.h"
+#include "storage/tablet/reads/pinned_rows.h"
 #include "storage/tablet/tablet.h"
 #include "test/support/row_audit.h"
 #include "test/support/test_cluster.h"

@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/call/standstill.h"
-#include "storage/tablet/block_read_ahead.h"
+#include "storage/tablet/reads/block_read_ahead.h"
 #include "test/support/quiet_range.h"
 
 namespace cairn::server {
