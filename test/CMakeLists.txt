@@ -1,3 +1,9 @@
+# File systems in memory and with injected faults. They are objects, so that they suit the libraries with and without
+# planted bugs.
+add_library(cairn_fake_disks OBJECT support/memory_file_system.cc support/faulty_file_system.cc)
+target_link_libraries(cairn_fake_disks PRIVATE cairn_flags)
+cairn_unity(cairn_fake_disks)
+
 if(CAIRN_FUZZ)
   add_subdirectory(fuzz)
   return()
@@ -13,15 +19,15 @@ if(Catch2_FOUND)
   target_link_libraries(cairn_source_tree PRIVATE cairn_flags)
   target_compile_definitions(cairn_source_tree PRIVATE CAIRN_SOURCE_TREE="${CMAKE_SOURCE_DIR}")
   cairn_test(test_base unit/base 1 cairn_base)
-  cairn_test(test_storage unit/storage 30 cairn_storage)
+  cairn_test(test_storage unit/storage 30 cairn_storage cairn_fake_disks)
   cairn_test(test_consensus unit/consensus 10 cairn_consensus)
   cairn_test(test_sharding unit/sharding 2 cairn_sharding)
   cairn_test(test_config unit/config 1 cairn_config)
-  cairn_test(test_server unit/server 40 cairn_server_core UNITS
+  cairn_test(test_server unit/server 40 cairn_server_core cairn_fake_disks UNITS
     "unit/server/cluster unit/server/ranges unit/server/node"
     "unit/server/replica unit/server/routing unit/server/coordination")
-  cairn_test(test_model model 10 cairn_server_core)
-  cairn_test(test_shell unit/shell 10 cairn_server_admin CLOCKS)
+  cairn_test(test_model model 10 cairn_server_core cairn_fake_disks)
+  cairn_test(test_shell unit/shell 10 cairn_server_admin cairn_fake_disks CLOCKS)
   add_subdirectory(zoo)
   if(TARGET cairn::jemalloc)
     target_link_libraries(test_shell PRIVATE cairn::jemalloc)

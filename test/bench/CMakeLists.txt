@@ -10,7 +10,7 @@ cairn_cold(cairn_growth)
 target_compile_options(cairn_growth PRIVATE -O1)  # most of its time goes into the node
 target_link_libraries(cairn_growth PRIVATE cairn_server_core)
 cairn_unity(cairn_growth)
-cairn_link_node(cairn-bench cairn_growth cairn_server_core cairn::uring OpenSSL::Crypto)
+cairn_link_node(cairn-bench cairn_growth cairn_fake_disks cairn_server_core cairn::uring OpenSSL::Crypto)
 # What the engine is compared with. Both libraries are linked into this program only.
 foreach(peer rocksdb leveldb)
   string(TOUPPER ${peer} upper)
@@ -32,7 +32,7 @@ add_executable(cairn-planner-bench planner.cc planner_steps.cc)
 cairn_link_node(cairn-planner-bench cairn_server_core)
 if(NOT CAIRN_SANITIZE)  # which has its own operator new
   add_executable(cairn-counts counts/counted_nodes.cc counts/main.cc counts/meter.cc)
-  cairn_link_node(cairn-counts cairn_server_core)
+  cairn_link_node(cairn-counts cairn_fake_disks cairn_server_core)
   cairn_unity(cairn-counts)
   set_source_files_properties(counts/meter.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # so that none of it is inlined
   cairn_add_test(counts counts 3 DEEP NEEDS cairn-counts COMMAND ${CMAKE_SOURCE_DIR}/scripts/bench counts --no-build

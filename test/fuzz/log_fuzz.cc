@@ -3,8 +3,8 @@
 #include <string_view>
 
 #include "base/checksum.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/log/log_recovery.h"
+#include "test/support/memory_file_system.h"
 
 using namespace cairn;
 using namespace cairn::storage;

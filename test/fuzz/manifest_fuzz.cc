@@ -6,9 +6,9 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/version/manifest.h"
 #include "test/fuzz/check.h"
+#include "test/support/memory_file_system.h"
 
 using namespace cairn;
 using fuzz::check;

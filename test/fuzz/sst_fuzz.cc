@@ -6,10 +6,10 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/codec.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/sstable/sstable.h"
 #include "storage/tablet/store_impl.h"
 #include "storage/version/dump.h"
+#include "test/support/memory_file_system.h"
 
 using namespace cairn;
 using namespace cairn::storage;

@@ -18,9 +18,9 @@ cairn_unity(cairn_sim_parts "crossing harness" "stays steady" "zones links" "dir
 # none to the nodes.
 add_library(cairn_sim_workloads STATIC $<TARGET_OBJECTS:cairn_sim_parts>)
 add_executable(cairn-sim $<TARGET_OBJECTS:cairn_sim_engine> main.cc)
-cairn_link_node(cairn-sim "$<LINK_GROUP:RESCAN,cairn_server_core,cairn_sim_workloads>" OpenSSL::Crypto)
+cairn_link_node(cairn-sim cairn_fake_disks "$<LINK_GROUP:RESCAN,cairn_server_core,cairn_sim_workloads>" OpenSSL::Crypto)
 add_executable(cairn-sim-zoo main.cc $<TARGET_OBJECTS:cairn_sim_engine> $<TARGET_OBJECTS:cairn_sim_parts>)
-target_link_libraries(cairn-sim-zoo PRIVATE cairn_server_core_zoo OpenSSL::Crypto)
+target_link_libraries(cairn-sim-zoo PRIVATE cairn_fake_disks cairn_server_core_zoo OpenSSL::Crypto)
 if(TARGET cairn::jemalloc)
   target_link_libraries(cairn-sim-zoo PRIVATE cairn::jemalloc)
 endif()

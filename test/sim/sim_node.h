@@ -7,11 +7,11 @@
 
 #include "server/node/node.h"
 #include "server/runtime/thread_coroutines.h"
-#include "storage/io/faulty_file_system.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/log/durable_writer.h"
 #include "test/sim/network.h"
 #include "test/sim/world.h"
+#include "test/support/faulty_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::sim {
 

@@ -11,8 +11,8 @@
 #include "server/node/node.h"
 #include "server/runtime/thread_coroutines.h"
 #include "server/session/session.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/log/durable_writer.h"
+#include "test/support/memory_file_system.h"
 #include "test/support/session_harness.h"
 #include "test/unit/storage/fakes.h"
 

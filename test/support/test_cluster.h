@@ -14,7 +14,7 @@
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
 #include "sharding/slot.h"
-#include "storage/io/faulty_file_system.h"
+#include "test/support/faulty_file_system.h"
 #include "test/support/node_harness.h"
 
 namespace cairn::test {

@@ -1,6 +1,6 @@
 # Random histories of the storage engine with power cuts: a few of them as a test, as many as one likes by cairn-torture.
 add_library(cairn_histories STATIC tablet_history.cc reshape_history.cc thread_history.cc log_history.cc)
-target_link_libraries(cairn_histories PUBLIC cairn_storage)
+target_link_libraries(cairn_histories PUBLIC cairn_storage PRIVATE cairn_fake_disks)
 cairn_cold(cairn_histories)  # most of its time goes into the engine
 cairn_unity(cairn_histories)
 add_executable(cairn-torture main.cc)

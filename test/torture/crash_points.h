@@ -5,8 +5,8 @@
 #include <stdexcept>
 #include <string>
 
-#include "storage/io/faulty_file_system.h"
-#include "storage/io/memory_file_system.h"
+#include "test/support/faulty_file_system.h"
+#include "test/support/memory_file_system.h"
 #include "test/torture/history.h"
 
 namespace cairn::storage::test {

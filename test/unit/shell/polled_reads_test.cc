@@ -4,8 +4,8 @@
 #include <catch2/catch.hpp>
 
 #include "base/random.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/io/real_file_system.h"
+#include "test/support/memory_file_system.h"
 #include "test/unit/shell/temp_file.h"
 
 namespace cairn::server {

@@ -4,7 +4,7 @@
 
 #include "base/random.h"
 #include "storage/io/disk_reserve.h"
-#include "storage/io/memory_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage {
 namespace {

@@ -6,9 +6,9 @@
 #include <string>
 
 #include "base/random.h"
-#include "storage/io/faulty_file_system.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/io/real_file_system.h"
+#include "test/support/faulty_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage {
 namespace {

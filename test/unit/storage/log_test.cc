@@ -4,11 +4,11 @@
 #include <string>
 
 #include "fakes.h"
-#include "storage/io/faulty_file_system.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/log/log_format.h"
 #include "storage/log/segment_sizes.h"
 #include "storage/log/shared_log.h"
+#include "test/support/faulty_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage {
 namespace {

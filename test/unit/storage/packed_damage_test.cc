@@ -3,10 +3,10 @@
 
 #include "base/checksum.h"
 #include "storage/cache/block_cache.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/sstable/point_reader.h"
 #include "storage/sstable/sstable.h"
 #include "storage/version/version.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage {
 namespace {

@@ -7,11 +7,11 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "base/random.h"
-#include "storage/io/faulty_file_system.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/rows/key_head.h"
 #include "storage/sstable/sstable.h"
 #include "storage/sstable/tags.h"
+#include "test/support/faulty_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage {
 namespace {

@@ -11,12 +11,12 @@
 #include "base/assert.h"
 #include "fakes.h"
 #include "storage/io/async_reader.h"
-#include "storage/io/faulty_file_system.h"
-#include "storage/io/memory_file_system.h"
 #include "storage/io/paced_deleter.h"
 #include "storage/rows/write_batch.h"
 #include "storage/tablet/tablet.h"
 #include "storage/tablet/tablet_store.h"
+#include "test/support/faulty_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage::test {
 

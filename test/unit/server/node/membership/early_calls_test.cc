@@ -2,7 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/node/membership/startup_responder.h"
-#include "storage/io/memory_file_system.h"
+#include "test/support/memory_file_system.h"
 
 using namespace cairn;
 using namespace cairn::server;

@@ -1,4 +1,4 @@
-#include "storage/io/faulty_file_system.h"
+#include "test/support/faulty_file_system.h"
 
 namespace cairn::storage {
 

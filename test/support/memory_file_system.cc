@@ -1,11 +1,11 @@
-#include "storage/io/memory_file_system.h"
+#include "test/support/memory_file_system.h"
 
 #include <algorithm>
 #include <atomic>
 #include <functional>
 #include <set>
 
-#include "storage/io/memory_node.h"
+#include "test/support/memory_node.h"
 
 namespace cairn::storage {
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "storage/io/memory_file_system.h"
+#include "test/support/memory_file_system.h"
 
 namespace cairn::storage::memory {
 
