@@ -12,7 +12,7 @@ cairn_library(cairn_server_core
     ${cuts} ${node_admin}
   UNITS "commands/json commands/bloom commands/search commands/series" "commands resp lua prometheus" "session call replica"
     coordination
-  PLANTED_UNITS "ranges cluster coordination"
+  PLANTED_UNITS "ranges cluster coordination node"
   DEPS cairn_base cairn_storage cairn_consensus cairn_sharding LIBS OpenSSL::Crypto cairn::lua
   cairn::snappy cairn::protozero cairn::re2 cairn::utf8proc cairn::boost_json ZOO)
 
