@@ -1,7 +1,6 @@
 #include "server/admin/admin_logins.h"
 
 #include <fmt/format.h>
-#include <openssl/evp.h>
 
 #include <algorithm>
 #include <array>
@@ -12,6 +11,7 @@
 #include "server/commands/acl/secrets.h"
 #include "server/commands/acl/user_table.h"
 #include "server/http/arguments.h"
+#include "server/http/base64.h"
 #include "server/node/duties/readiness_check.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
@@ -43,14 +43,6 @@ Caller make_authenticated_caller(acl::UserTable::Pointer user, Proof proof) {
   static_assert(static_cast<int>(acl::Role::kAdmin) == static_cast<int>(Access::kAdmin));
   const auto role = static_cast<Access>(user->role);
   return {proof, role, std::move(user)};
-}
-
-std::string from_base64(std::string_view text) {
-  const std::vector<unsigned char> in(text.begin(), text.end());
-  std::vector<unsigned char> out(in.size() + 3);
-  const int size = EVP_DecodeBlock(out.data(), in.data(), static_cast<int>(in.size()));
-  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
-  return {out.begin(), out.begin() + std::max(size - padding, 0)};
 }
 
 WrongLogin wrong_password_error() { return {"the user or the password is wrong, or the user is off"}; }

@@ -16,6 +16,7 @@
 #include "server/backup/credentials.h"
 #include "server/backup/object_store.h"
 #include "server/http/admin_message.h"
+#include "server/http/base64.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -262,7 +263,7 @@ class BucketObjects final : public ObjectStore {
     if (question.method != "PUT") return headers;
     headers["content-type"] = "application/octet-stream";
     const std::optional<std::string> sum = md5(question.body);
-    headers[sum ? "content-md5" : "x-amz-checksum-sha256"] = base64_of(sum.value_or(hash));
+    headers[sum ? "content-md5" : "x-amz-checksum-sha256"] = to_base64(sum.value_or(hash));
     return headers;
   }
 

@@ -52,13 +52,6 @@ std::optional<std::string> md5(std::string_view bytes) {
   return done == 1 ? std::optional(std::move(out)) : std::nullopt;
 }
 
-std::string base64_of(std::string_view bytes) {
-  std::string out((bytes.size() + 2) / 3 * 4 + 1, '\0');  // OpenSSL adds a zero byte.
-  out.resize(static_cast<size_t>(
-      EVP_EncodeBlock(as_openssl_output(out.data()), as_openssl_input(bytes), static_cast<int>(bytes.size()))));
-  return out;
-}
-
 std::string hmac_sha256(std::string_view key, std::string_view bytes) {
   std::string out(kDigestBytes, '\0');
   const unsigned char* done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), as_openssl_input(bytes),

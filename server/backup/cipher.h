@@ -17,7 +17,6 @@ std::string sha256(std::string_view bytes);
 std::string hmac_sha256(std::string_view key, std::string_view bytes);
 // Returns nothing if OpenSSL forbids MD5, as it does in FIPS mode.
 std::optional<std::string> md5(std::string_view bytes);
-std::string base64_of(std::string_view bytes);
 Result<std::string> random_bytes(size_t count);
 
 // `context` is authenticated but not stored, so decrypt() needs the one that encrypt() had. decrypt() fails with

@@ -7,8 +7,8 @@
 #include <boost/beast/http/string_body.hpp>
 
 #include "base/ascii.h"
-#include "server/backup/cipher.h"
 #include "server/client/blocking_stream.h"
+#include "server/http/base64.h"
 #include "server/http/http_guard.h"
 
 namespace cairn::server {
@@ -16,7 +16,7 @@ namespace {
 
 std::string authorization_line(const HttpCall& call) {
   if (call.login.empty()) return call.token.empty() ? "" : "Authorization: Bearer " + call.token + "\r\n";
-  return "Authorization: Basic " + backup::base64_of(call.login) + "\r\n";
+  return "Authorization: Basic " + to_base64(call.login) + "\r\n";
 }
 
 // A proxy chooses the site by this header, so it names the host that was dialled (RFC 9110, 7.2). It leaves out the
