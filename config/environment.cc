@@ -73,19 +73,13 @@ void report_if_misspelled_variable(NodeConfig& config, const std::string& name,
 // Handles a NAME_FILE variable: sets the secret to the first line of that file.
 Result<void> set_secret_from_file(NodeConfig& config, std::string_view key, const std::string& path,
                                   const std::string& where) {
-  bool marked = false;
-  const auto text = read_text(path, &marked);
+  const auto text = read_text(path);
   const std::string file = "'" + visible(path) + "' ";
   if (!text) return invalid(where, file + text.error().message);
   if (text->empty()) return invalid(where, file + "is empty");
   const std::string first = text->substr(0, text->find('\n'));
   if (first.empty()) doubt(config, invalid(where, file + "begins with an empty line"));
-  CAIRN_TRY_VOID(set_key(config, key, first, where));
-  // Earlier versions treated a byte order mark as part of the secret. Accept that form as the second secret, so that
-  // older nodes and their clients can still authenticate.
-  const KeySpec* second = find_key(std::string(key) + "_second");
-  if (!marked || second == nullptr || !second->text_of(config).empty()) return {};
-  return set_key(config, second->name, std::string(kByteOrderMark) + first, where + ", with its byte order mark");
+  return set_key(config, key, first, where);
 }
 
 Result<void> set_key_checking_quotes(NodeConfig& config, std::string_view key, const std::string& value,

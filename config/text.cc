@@ -1,20 +1,20 @@
 #include "config/text.h"
 
+#include <fmt/format.h>
+#include <utf8proc.h>
+
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstdint>
-#include <cstdio>
+#include <cstdlib>
 #include <cstring>
-#include <filesystem>
-#include <fstream>
-
-#include "base/text.h"
+#include <memory>
 
 namespace cairn::config {
 namespace {
 
 constexpr size_t kFileBytesMax = 1u << 20;  // a configuration has a few KiB
+constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 constexpr uint32_t kInvalid = ~uint32_t{0};
 
 struct Character {
@@ -22,43 +22,31 @@ struct Character {
   size_t bytes = 1;
 };
 
-// The UTF-8 character at the front of `text`, which is not empty.
-Character first_utf8_character(std::string_view text) {
-  const auto byte = [&](size_t i) { return static_cast<uint8_t>(text[i]); };
-  const uint8_t lead = byte(0);
-  if (lead < 0x80) return {lead, 1};
-  const size_t bytes = lead >= 0xF0 ? 4 : lead >= 0xE0 ? 3 : 2;
-  if (lead < 0xC2 || lead > 0xF4 || text.size() < bytes) return {};
-  uint32_t code = lead & (0xFFu >> (bytes + 1));
-  for (size_t i = 1; i < bytes; ++i) {
-    if ((byte(i) & 0xC0) != 0x80) return {};
-    code = code << 6 | (byte(i) & 0x3F);
-  }
-  constexpr std::array<uint32_t, 5> kLeast = {0, 0, 0x80, 0x800, 0x10000};
-  if (code < kLeast[bytes] || code > 0x10FFFF || (code >= 0xD800 && code < 0xE000)) return {};
-  return {code, bytes};
+const utf8proc_uint8_t* bytes_of(std::string_view text) {
+  return reinterpret_cast<const utf8proc_uint8_t*>(text.data());
 }
 
-// Converts UTF-16 to UTF-8, and returns other text unchanged. Without a byte order mark, a zero byte in the first
-// character indicates UTF-16.
-std::string convert_to_utf8_if_utf16(std::string bytes) {
-  const bool marked = bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF");
-  if (!marked && (bytes.size() < 2 || (bytes[0] == '\0') == (bytes[1] == '\0'))) return bytes;
-  const bool big_endian = marked ? bytes[0] == '\xFE' : bytes[0] == '\0';
-  const auto unit = [&](size_t i) -> uint32_t {
-    const auto a = static_cast<uint8_t>(bytes[i]), b = static_cast<uint8_t>(bytes[i + 1]);
-    return big_endian ? uint32_t{a} << 8 | b : uint32_t{b} << 8 | a;
-  };
-  std::string out;
-  for (size_t i = marked ? 2 : 0; i + 1 < bytes.size(); i += 2) {
-    uint32_t code = unit(i);
-    if (code >= 0xD800 && code < 0xDC00 && i + 3 < bytes.size()) {
-      code = 0x10000 + ((code - 0xD800) << 10) + (unit(i + 2) - 0xDC00);
-      i += 2;
-    }
-    append_utf8(out, code);
+// The UTF-8 character at the front of `text`, which is not empty.
+Character first_utf8_character(std::string_view text) {
+  utf8proc_int32_t code = 0;
+  const utf8proc_ssize_t bytes = utf8proc_iterate(bytes_of(text), std::ssize(text), &code);
+  return bytes < 0 ? Character() : Character{static_cast<uint32_t>(code), static_cast<size_t>(bytes)};
+}
+
+size_t first_line_with_invalid_utf8(std::string_view text) {
+  size_t line = 1;
+  while (!text.empty()) {
+    const Character next = first_utf8_character(text);
+    if (next.code == kInvalid) break;
+    if (next.code == '\n') ++line;
+    text.remove_prefix(next.bytes);
   }
-  return out;
+  return line;
+}
+
+Error unreadable_file_error() {
+  if (errno == EISDIR) return {ErrorCode::kIoError, "is a directory, not a file"};
+  return {ErrorCode::kIoError, "cannot be read: " + std::string(std::strerror(errno))};
 }
 
 bool is_control_character(uint32_t code) { return code < 0x20 || (code >= 0x7F && code < 0xA0); }
@@ -101,40 +89,28 @@ std::string visible(std::string_view text) {
   return out;
 }
 
-Result<std::string> read_text(const std::string& path, bool* had_byte_order_mark) {
-  const auto failed = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
-  std::error_code ignored;
-  if (std::filesystem::is_directory(path, ignored)) return failed("is a directory, not a file");
-  errno = 0;
-  std::ifstream in(path, std::ios::binary);
-  if (!in) return failed("cannot be read: " + std::string(std::strerror(errno)));
-  std::string bytes(kFileBytesMax + 1, '\0');
-  in.read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
-  bytes.resize(static_cast<size_t>(in.gcount()));
-  if (in.bad()) return failed("cannot be read");
-  if (bytes.size() > kFileBytesMax) return failed("is larger than 1 MiB, so it is something else");
-  const bool utf8 = bytes.starts_with(kByteOrderMark);
-  if (had_byte_order_mark != nullptr) *had_byte_order_mark = utf8;
-  const std::string text = utf8 ? bytes.substr(kByteOrderMark.size()) : convert_to_utf8_if_utf16(std::move(bytes));
-  std::string out;
-  out.reserve(text.size());
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '\r') {
-      out += text[i];
-    } else if (i + 1 == text.size() || text[i + 1] != '\n') {
-      out += '\n';
-    }
-  }
-  return out;
+Result<std::string> read_text(const std::string& path) {
+  std::FILE* file = std::fopen(path.c_str(), "rbe");
+  if (file == nullptr) return unreadable_file_error();
+  Result<std::string> text = read_text(*file);
+  std::fclose(file);
+  return text;
 }
 
-size_t find_invalid_utf8_offset(std::string_view text) {
-  for (size_t at = 0; at < text.size();) {
-    const Character next = first_utf8_character(text.substr(at));
-    if (next.code == kInvalid) return at;
-    at += next.bytes;
-  }
-  return std::string_view::npos;
+Result<std::string> read_text(std::FILE& file) {
+  const auto refusal = [](std::string why) { return Error{ErrorCode::kInvalidArgument, std::move(why)}; };
+  std::string bytes(kFileBytesMax + 1, '\0');
+  bytes.resize(std::fread(bytes.data(), 1, bytes.size(), &file));
+  if (std::ferror(&file) != 0) return unreadable_file_error();
+  if (bytes.size() > kFileBytesMax) return refusal("is larger than 1 MiB, so it is something else");
+  if (bytes.contains('\0')) return refusal("has zero bytes, so it is UTF-16 or no text; save it as UTF-8");
+  if (bytes.starts_with(kByteOrderMark)) bytes.erase(0, kByteOrderMark.size());
+  utf8proc_uint8_t* mapped = nullptr;
+  const utf8proc_ssize_t size = utf8proc_map(bytes_of(bytes), std::ssize(bytes), &mapped, UTF8PROC_NLF2LF);
+  const std::unique_ptr<utf8proc_uint8_t, void (*)(void*)> owner(mapped, std::free);
+  if (size >= 0) return std::string(mapped, mapped + size);
+  if (size != UTF8PROC_ERROR_INVALIDUTF8) return Error{ErrorCode::kIoError, "cannot be read: out of memory"};
+  return refusal(fmt::format("is not UTF-8 text in line {}; save it as UTF-8", first_line_with_invalid_utf8(bytes)));
 }
 
 std::string describe_unusual_whitespace(std::string_view text, std::string_view& bytes) {

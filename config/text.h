@@ -1,6 +1,7 @@
-// Handles hand-edited text: the encodings that editors save, and invisible characters.
+// Handles hand-edited text: reads its files, and finds invisible characters.
 #pragma once
 
+#include <cstdio>
 #include <string>
 #include <string_view>
 
@@ -12,14 +13,11 @@ namespace cairn::config {
 // into one line of a message or log.
 std::string visible(std::string_view text);
 
-inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
-
-// Reads a small UTF-8 or UTF-16 file, and returns UTF-8 with \n line endings and no byte order mark. Invalid UTF-8 is
-// kept, and errors omit the path. Sets `*marked` if the file began with kByteOrderMark.
-Result<std::string> read_text(const std::string& path, bool* had_byte_order_mark = nullptr);
-
-// Place of the first byte that is not UTF-8; npos: there is none.
-size_t find_invalid_utf8_offset(std::string_view text);
+// The one reader of the text files that people write: configuration, secrets, passwords, tokens, credentials and users.
+// The file must be UTF-8 without zero bytes, and have at most 1 MiB. The result has \n line endings and no byte order
+// mark. An error continues a sentence that begins with the file's name. It is kIoError if the file cannot be read.
+Result<std::string> read_text(const std::string& path);
+Result<std::string> read_text(std::FILE& file);
 
 // Describes the first invisible or space-like Unicode character, as in "a no-break space (U+00A0)", and sets `bytes` to
 // it. Returns an empty string if there is none.

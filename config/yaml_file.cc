@@ -139,9 +139,6 @@ class File {
         return invalid(line(static_cast<std::ptrdiff_t>(i)), "the line " + why);
       }
     }
-    if (stumbled < lines_.size() && find_invalid_utf8_offset(lines_[stumbled]) != std::string::npos) {
-      return invalid(line(error.mark.line), "the line is not UTF-8 text: save the file in that encoding");
-    }
     std::string hint;
     if (error.msg == YAML::ErrorMsg::MAP_VALUE || error.msg == YAML::ErrorMsg::END_OF_MAP ||
         error.msg == YAML::ErrorMsg::END_OF_MAP_FLOW) {
@@ -224,9 +221,6 @@ class File {
     std::vector<std::string> found;
     if (value.Tag().size() > 1 && value.Tag().front() == '!') {
       found.push_back(std::string("begins with !") + kNeedsQuotes);
-    }
-    if (find_invalid_utf8_offset(text) != std::string::npos) {
-      found.emplace_back("is not UTF-8 text: save the file in that encoding");
     }
     std::string_view bytes;
     if (const std::string odd = describe_unusual_whitespace(text, bytes);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "config/backup_stores.h"
+#include "config/text.h"
 #include "server/backup/bucket_connection.h"
 #include "server/backup/cipher.h"
 #include "server/backup/credentials.h"
@@ -32,8 +33,9 @@ constexpr const char *kHeaderTime = "%a, %d %b %Y %H:%M:%S", *kListingTime = "%Y
 
 Result<BucketLogin> read_s3_credentials_file(const std::string& path, const std::string& store) {
   if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
-  CAIRN_TRY(const std::string text, read_small_text_file(path));
-  Result<BucketLogin> login = parse_bucket_login(store, text);
+  const Result<std::string> text = config::read_text(path);
+  if (!text) return with_context(text.error(), path);
+  Result<BucketLogin> login = parse_bucket_login(store, *text);
   return login ? std::move(login) : with_context(login.error(), path);
 }
 

@@ -136,18 +136,4 @@ Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& check_cancelled) {
   return check_cancelled();
 }
 
-Result<std::string> read_small_text_file(const std::string& path) {
-  constexpr uint64_t kBytesMax = 1U << 20;
-  const auto fs = storage::make_real_file_system();
-  const auto status = fs->status(path);
-  if (!status) return Error{ErrorCode::kIoError, status.error().message};
-  if (status->bytes > kBytesMax) return Error{ErrorCode::kIoError, path + " is too large"};
-  CAIRN_TRY(std::string text, storage::read_file(*fs, path));
-  if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff"))
-    return Error{ErrorCode::kInvalidArgument, path + " is in UTF-16; save it as UTF-8"};
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
-  return text;
-}
-
 }  // namespace cairn::server::backup

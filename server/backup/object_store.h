@@ -85,6 +85,5 @@ Result<std::unique_ptr<ObjectStore>> open_bucket(const config::NamedStore& store
                                                  GoOn check_cancelled);
 
 Result<void> sleep_unless_cancelled(uint64_t ms, const GoOn& check_cancelled);
-Result<std::string> read_small_text_file(const std::string& path);  // Returns its text without a byte order mark.
 
 }  // namespace cairn::server::backup

@@ -12,6 +12,7 @@
 #include "base/fields.h"
 #include "base/text.h"
 #include "config/node_config.h"
+#include "config/text.h"
 #include "server/backup/cipher.h"
 #include "server/backup/object_removal.h"
 
@@ -84,11 +85,11 @@ Result<uint64_t> measure_locked_chunks(ObjectStore& objects, const DetailedListi
 Result<std::vector<std::string>> read_key_file(const std::string& path) {
   std::vector<std::string> keys;
   if (path.empty()) return keys;
-  CAIRN_TRY(std::string text, read_small_text_file(path));
-  std::ranges::replace_if(
-      text, [](char c) { return c == '\n' || c == '\r'; }, ' ');
+  Result<std::string> text = config::read_text(path);
+  if (!text) return with_context(text.error(), path);
+  std::ranges::replace(*text, '\n', ' ');
   const Error malformed = store_settings_error(path + " must have keys of 64 hexadecimal digits, one in a line");
-  for (const std::string& line : config::items_of(text)) {
+  for (const std::string& line : config::items_of(*text)) {
     const std::optional<std::string> key = from_hex(line);
     if (!key || key->size() != kKeyBytes) return malformed;
     keys.push_back(*key);

@@ -13,6 +13,7 @@
 
 #include "base/text.h"
 #include "config/node_config.h"
+#include "config/text.h"
 #include "server/cli/operator/older_nodes.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cluster/wire/address.h"
@@ -157,24 +158,16 @@ bool is_retryable_problem(const std::string& body) {
 }  // namespace
 
 Result<std::string> read_file_or_stdin(const std::string& path) {
-  constexpr size_t kBytesMax = 1U << 20;
-  std::FILE* file = path == "-" ? stdin : std::fopen(path.c_str(), "rb");
-  std::string text(kBytesMax + 1, '\0');
-  if (file != nullptr) text.resize(std::fread(text.data(), 1, text.size(), file));
-  const int failure = file == nullptr || std::ferror(file) != 0 ? errno : 0;
-  if (file != nullptr && file != stdin) std::fclose(file);
-  if (failure == 0 && text.size() <= kBytesMax) return text;
-  return Error{
-      ErrorCode::kInvalidArgument,
-      fmt::format("{}: {}", path, failure != 0 ? std::generic_category().message(failure) : "it is above 1 MiB")};
+  Result<std::string> text = path == "-" ? config::read_text(*stdin) : config::read_text(path);
+  if (text) return text;
+  return Error{ErrorCode::kInvalidArgument, fmt::format("{}: {}", path, text.error().message)};
 }
 
 Result<std::string> read_password_file(const std::string& path) {
   CAIRN_TRY(std::string text, read_file_or_stdin(path));
-  if (text.starts_with("\xef\xbb\xbf")) text.erase(0, 3);
-  text.resize(std::min(text.find_first_of("\r\n"), text.size()));
-  if (!text.empty() && !text.contains('\0')) return text;
-  return Error{ErrorCode::kInvalidArgument, path + ": its first line is empty, or no text in UTF-8"};
+  text.resize(std::min(text.find('\n'), text.size()));
+  if (!text.empty()) return text;
+  return Error{ErrorCode::kInvalidArgument, path + ": its first line is empty"};
 }
 
 Result<std::string> password_from_file_or_env(const CliInput& input) {

@@ -62,7 +62,7 @@ Result<std::vector<ClusterMember>> fetch_cluster_members(const AdminClient& aske
 // Returns the id of the member that has this number or name. A number is not checked.
 Result<uint64_t> resolve_node_id(const AdminClient& asked, std::string_view number_or_name);
 
-// "-" is standard input. The text may be as long as the body of a request.
+// Reads with config::read_text(). "-" is standard input.
 Result<std::string> read_file_or_stdin(const std::string& path);
 Result<std::string> read_password_file(const std::string& path);     // Returns the first line of the file.
 Result<std::string> normalize_admin_address(std::string_view text);  // Takes HOST:PORT or a URL, and returns HOST:PORT.

@@ -244,7 +244,7 @@ def imports(workspace):
         text = run(data, code=2)
         expect(told in text and SECRET not in text, "%s: %s" % (data, text))
     expect("created: one" in run(good, "--dry-run") and state_of(node) == before, "a refused import has changed something")
-    text = run(b"\xef\xbb\xbfuser ada on >it's ~new (+get ~b)\r\n# caf\xe9\r\n\r\n\tUSER  one on #%s +@read # Tom's\r\n"
+    text = run(b"\xef\xbb\xbfuser ada on >it's ~new (+get ~b)\r\n# caf\xc3\xa9\r\n\r\n\tUSER  one on #%s +@read # Tom's\r\n"
                % hashlib.sha256(b"1").hexdigest().encode())
     expect("replaced: ada" in text and logs_in("ada", "it's") and not logs_in("ada", "old") and logs_in("one", "1"), "an ACL file: " + text)
     ada = call(node, ROOT_LOGIN, "GET", "/v1/users/ada").json()

@@ -52,6 +52,25 @@ std::string utf16(const std::string& ascii, bool big_endian) {
 }
 }  // namespace
 
+TEST_CASE("a file that is not UTF-8 is refused with the cause, as configuration and as secret") {
+  const std::string text = "data_dir: /d\n";
+  const std::string wide = "has zero bytes, so it is UTF-16 or no text; save it as UTF-8";
+  const Folder folder;
+  for (const auto& [content, cause] : Pairs{{utf16(text, false), wide},
+                                            {utf16(text, true), wide},
+                                            {utf16(text, false).substr(2), wide},
+                                            {text + "# caf\xE9\n", "is not UTF-8 text in line 2; save it as UTF-8"}}) {
+    CHECK(refusal_of(content) == " " + cause);
+    CHECK(
+        refusal_of(text, {{"CAIRN_REQUIREPASS_FILE", folder.file("secret", content)}}).ends_with("/secret' " + cause));
+  }
+}
+
+TEST_CASE("reading a file changes no character of a secret") {
+  const std::string secret = "e\u0301 \u00e9\t\u00ad\uFB01\U0001F600";
+  CHECK(read_text(Folder().file("secret", secret + "\r\n")) == Result<std::string>(secret + "\n"));
+}
+
 TEST_CASE("a file means the same in every form that editors save") {
   const std::string text = "data_dir: /d\nclient:\n  max: 7\npeer:\n  secret: a b\n";
   std::string crlf, cr;
@@ -59,9 +78,9 @@ TEST_CASE("a file means the same in every form that editors save") {
     crlf += c == '\n' ? std::string("\r\n") : std::string{c};
     cr += c == '\n' ? '\r' : c;
   }
-  for (const std::string& form : {text, "\xEF\xBB\xBF" + text, crlf, cr, utf16(text, false), utf16(crlf, true),
-                                  utf16(text, false).substr(2), utf16(text, true).substr(2), "# caf\xE9\f\n" + text,
-                                  "---\n" + text + "...\n", text + "log:\n#  level: warn\n"}) {
+  for (const std::string& form :
+       {text, "\xEF\xBB\xBF" + text, crlf, cr, "\xEF\xBB\xBF" + crlf, "# caf\u00e9\f\n" + text,
+        "---\n" + text + "...\n", text + "log:\n#  level: warn\n"}) {
     const auto config = loaded(form);
     INFO(visible(form) << (config ? "" : config.error().message));
     REQUIRE(config);
@@ -147,12 +166,10 @@ TEST_CASE("a secret's file may have a byte order mark or a line end, but must no
     return load({"", {{"data_dir", "d"}}, {{"CAIRN_REQUIREPASS_FILE", folder.file("secret", content)}}});
   };
   for (const std::string& content :
-       {std::string("hush"), std::string("hush\n"), std::string("\xEF\xBB\xBFhush\r\nx"), utf16("hush\r\n", false)}) {
+       {std::string("hush"), std::string("hush\n"), std::string("\xEF\xBB\xBFhush\r\nx")}) {
     REQUIRE(config(content));
     CHECK(config(content)->node.requirepass == "hush");
-    // Nodes and clients of earlier versions have the mark in the secret.
-    const bool marked = content.starts_with(kByteOrderMark);
-    CHECK(config(content)->sessions.second_password == (marked ? "\xEF\xBB\xBFhush" : ""));
+    CHECK(config(content)->sessions.second_password.empty());
   }
   const std::string where = "environment CAIRN_REQUIREPASS_FILE: '" + folder.path + "/secret' ";
   CHECK(config("").error().message == where + "is empty");
