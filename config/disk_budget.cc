@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <charconv>
+#include "base/units.h"
 
 namespace cairn::config {
 

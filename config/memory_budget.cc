@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include "base/units.h"
 
 namespace cairn::config {
 
@@ -53,10 +54,9 @@ void divide_memory_budget(NodeConfig& config, const MachineMemory& machine) {
 
 std::string memory_budget_warning(uint64_t budget_bytes, const MachineMemory& machine) {
   if (budget_bytes <= machine.limit_bytes) return {};
-  return "memory.budget of " + std::to_string(budget_bytes >> 20) + " MiB is above the limit of the control group, " +
-         std::to_string(machine.limit_bytes >> 20) +
-         " MiB, where the kernel kills this node; choose auto, or at most " +
-         std::to_string(machine.limit_bytes / 4 * 3 >> 20) + "MiB";
+  return "memory.budget of " + size_text(budget_bytes) + " is above the limit of the control group, " +
+         size_text(machine.limit_bytes) + ", where the kernel kills this node; choose auto, or at most " +
+         format_bytes(machine.limit_bytes / 4 * 3 >> 20 << 20);
 }
 
 }  // namespace cairn::config

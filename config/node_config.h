@@ -173,12 +173,6 @@ bool is_address(std::string_view text);
 bool is_loopback(std::string_view address);
 // The address means every one of its machine: nobody can be told to connect to that.
 bool is_wildcard(std::string_view address);
-// "8MiB", "512 KiB", "1g", plain bytes.
-Result<uint64_t> parse_bytes(std::string_view text);
-// "5s", "200ms", "50 us", "2m".
-Result<Duration> parse_duration(std::string_view text);
-// As parse_duration() takes it, in the largest unit that is exact.
-std::string format_duration(Duration duration);
 // What a kChoice may be.
 std::vector<std::string> choices_of(const KeySpec& key);
 // The blank- or comma-separated items of a text.

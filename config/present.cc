@@ -5,23 +5,11 @@
 #include <map>
 #include <sstream>
 
+#include "base/units.h"
 #include "config/node_config.h"
 
 namespace cairn::config {
 namespace {
-
-template <size_t N>
-std::string with_unit(uint64_t value, const std::pair<uint64_t, std::string_view> (&units)[N]) {
-  for (const auto& [size, name] : units) {
-    if (value != 0 && value % size == 0) return std::to_string(value / size) + std::string(name);
-  }
-  return std::to_string(value);
-}
-
-constexpr std::pair<uint64_t, std::string_view> kSizes[] = {
-    {1ull << 40, "TiB"}, {1ull << 30, "GiB"}, {1ull << 20, "MiB"}, {1ull << 10, "KiB"}};
-constexpr std::pair<uint64_t, std::string_view> kTimes[] = {
-    {3600 * kSecond, "h"}, {60 * kSecond, "m"}, {kSecond, "s"}, {kMillisecond, "ms"}, {kMicrosecond, "us"}};
 
 std::string json_text(std::string_view text) {
   std::string out = "\"";
@@ -56,7 +44,7 @@ std::string schema_of(const KeySpec& key) {
       out += ", \"type\": [\"string\", \"integer\"], \"pattern\": \"^[0-9]+ ?([kKmMgGtT]([iI]?[bB])?|[bB])?$\"";
       break;
     case KeyKind::kDuration:
-      out += ", \"type\": [\"string\", \"integer\"], \"pattern\": \"^([0-9]+ *(us|ms|s|m|h)|0)$\"";
+      out += ", \"type\": [\"string\", \"integer\"], \"pattern\": \"^([0-9]+ *(us|ms|s|m|h|d|w|y)|0)$\"";
       break;
     case KeyKind::kChoice: {
       out += ", \"enum\": [";
@@ -129,8 +117,8 @@ std::string value_text(const NodeConfig& config, const KeySpec& key) {
   const uint64_t value = key.number_of(config);
   switch (key.kind) {
     case KeyKind::kBool: return value != 0 ? "true" : "false";
-    case KeyKind::kBytes: return with_unit(value, kSizes);
-    case KeyKind::kDuration: return with_unit(value, kTimes);
+    case KeyKind::kBytes: return format_bytes(value);
+    case KeyKind::kDuration: return format_duration(value);
     default: return std::to_string(value);
   }
 }

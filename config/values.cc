@@ -3,30 +3,14 @@
 #include <array>
 #include <cctype>
 #include <charconv>
-#include <map>
 
 #include "base/ascii.h"
+#include "base/units.h"
 #include "config/sources.h"
 #include "config/text.h"
 
 namespace cairn::config {
 namespace {
-
-constexpr std::string_view kWholeOnly = "only whole numbers are taken; write it in a smaller unit";
-
-// A number and the unit behind it, blanks between them or not.
-Result<uint64_t> parse_number_and_unit(std::string_view text, std::string& unit, const char* error_text) {
-  uint64_t value = 0;
-  const char* last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, value);
-  if (error == std::errc::result_out_of_range) return Error{ErrorCode::kInvalidArgument, "too large"};
-  if (error != std::errc{}) return Error{ErrorCode::kInvalidArgument, error_text};
-  if (end != last && (*end == '.' || *end == ',')) {
-    return Error{ErrorCode::kInvalidArgument, std::string(kWholeOnly)};
-  }
-  std::copy_if(end, last, std::back_inserter(unit), [](char c) { return c != ' '; });
-  return value;
-}
 
 // A name, an IPv4 address, or an IPv6 address in brackets.
 bool is_valid_host(std::string_view host) {
@@ -122,7 +106,7 @@ Result<void> set_key(NodeConfig& config, std::string_view name, const std::strin
     }
     default: {
       const auto number = parse_numeric_setting(key.kind, value);
-      if (!number) return wrong(": " + number.error().message);
+      if (!number) return wrong(": " + visible(number.error().message));
       if (*number < key.low || *number > key.high) return wrong(", out of range");
       key.number(config, *number);
     }
@@ -143,48 +127,6 @@ bool is_loopback(std::string_view address) {
   const std::string_view host = address.substr(0, address.rfind(':'));
   const bool numeric = host.find_first_not_of("0123456789.") == std::string_view::npos;
   return host == "localhost" || host == "[::1]" || (numeric && host.starts_with("127."));
-}
-
-Result<uint64_t> parse_bytes(std::string_view text) {
-  std::string unit;
-  CAIRN_TRY(const uint64_t value, parse_number_and_unit(text, unit, "not a size"));
-  static const std::map<std::string, unsigned, std::less<>> kShifts = {
-      {"", 0},     {"b", 0},  {"k", 10},  {"kb", 10},  {"kib", 10}, {"m", 20},  {"mb", 20},
-      {"mib", 20}, {"g", 30}, {"gb", 30}, {"gib", 30}, {"t", 40},   {"tb", 40}, {"tib", 40}};
-  const auto shift = kShifts.find(ascii_lower(unit));
-  if (shift == kShifts.end()) {
-    return Error{ErrorCode::kInvalidArgument, "unknown unit '" + visible(unit) + "'; known are KiB, MiB, GiB and TiB"};
-  }
-  if (shift->second > 0 && value >> (64 - shift->second) != 0) return Error{ErrorCode::kInvalidArgument, "too large"};
-  return value << shift->second;
-}
-
-Result<Duration> parse_duration(std::string_view text) {
-  std::string unit;
-  CAIRN_TRY(const uint64_t value, parse_number_and_unit(text, unit, "not a duration"));
-  uint64_t scale = 0;
-  if (unit == "us") scale = kMicrosecond;
-  if (unit == "ms") scale = kMillisecond;
-  if (unit == "s") scale = kSecond;
-  if (unit == "m") scale = 60 * kSecond;
-  if (unit == "h") scale = 3600 * kSecond;
-  if (unit.empty() && value == 0) return 0;
-  if (unit.empty()) return Error{ErrorCode::kInvalidArgument, "needs a unit: us, ms, s, m or h"};
-  if (scale == 0) {
-    return Error{ErrorCode::kInvalidArgument, "unknown unit '" + visible(unit) + "'; known are us, ms, s, m and h"};
-  }
-  if (value > ~uint64_t{0} / scale) return Error{ErrorCode::kInvalidArgument, "too large"};
-  return value * scale;
-}
-
-std::string format_duration(Duration duration) {
-  constexpr std::pair<const char*, uint64_t> kUnits[] = {
-      {"h", 3600 * kSecond}, {"m", 60 * kSecond}, {"s", kSecond}, {"ms", kMillisecond}, {"us", kMicrosecond}};
-  if (duration == 0) return "0";
-  for (const auto& [unit, scale] : kUnits) {
-    if (duration % scale == 0) return std::to_string(duration / scale) + unit;
-  }
-  return std::to_string(duration / kMicrosecond) + "us";
 }
 
 std::vector<std::string> items_of(std::string_view text) {

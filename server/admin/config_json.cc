@@ -6,6 +6,7 @@
 #include <openssl/rand.h>
 
 #include <array>
+#include "base/units.h"
 
 namespace cairn::server {
 
@@ -33,7 +34,7 @@ json json_of_key(const config::KeySpec& key, const config::NodeConfig& config) {
   if (key.text_of != nullptr) return key.text_of(config);
   const uint64_t number = key.number_of(config);
   if (key.kind == KeyKind::kBool) return number != 0;
-  if (key.kind == KeyKind::kDuration) return config::format_duration(number);
+  if (key.kind == KeyKind::kDuration) return format_duration(number);
   return number;
 }
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/assert.h"
-#include "server/admin/long_durations.h"
+#include "base/units.h"
 #include "server/node/node_admin.h"
 
 namespace cairn::server {
@@ -67,7 +67,7 @@ AdminReply accepted_reply(nlohmann::json body, const std::string& job) {
 std::expected<Duration, Problem> requested_wait(const RouteCall& call, Duration default_wait, Duration longest) {
   const std::string* text = call.text("wait");
   if (text == nullptr) return default_wait;
-  const std::optional<uint64_t> ms = parse_duration_with_unit_ms(*text);
+  const Result<uint64_t> ms = parse_duration_ms(*text);
   if (ms && *ms <= longest / kMillisecond) return *ms * kMillisecond;
   return std::unexpected(Problem{.status = 400,
                                  .detail = fmt::format("`wait` is not a duration from 0s to {}s", longest / kSecond),

@@ -7,9 +7,9 @@
 #include <sstream>
 
 #include "base/version.h"
+#include "server/http/argument_units.h"
 #include "server/http/arguments.h"
 #include "server/http/json_schema.h"
-#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <ctime>
 
+#include "base/units.h"
 #include "config/node_config.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/parts/terminal_text.h"
@@ -35,11 +35,7 @@ CertsFolder certs_folder_from_options(const CliInput& input, const Path& base_di
 Result<int64_t> parse_lifetime_seconds(const CliInput& input, int64_t default_seconds) {
   if (!input.has("--lifetime")) return default_seconds;
   const std::string text = input.text("--lifetime");
-  uint32_t days = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), days);
-  const int64_t seconds = error == std::errc() && std::string_view(end) == "d"
-                              ? days * CertsFolder::kDay
-                              : static_cast<int64_t>(config::parse_duration(text).value_or(0) / kSecond);
+  const auto seconds = static_cast<int64_t>(parse_duration(text).value_or(0) / kSecond);
   if (seconds >= 1 && seconds <= kLifetimeMax) return seconds;
   return Error{ErrorCode::kInvalidArgument,
                fmt::format("--lifetime takes a time from 1s to 36500d, such as 90d or 12h, not '{}'", text)};

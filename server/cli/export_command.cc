@@ -8,6 +8,7 @@
 #include <csignal>
 #include <cstring>
 
+#include "base/units.h"
 #include "server/call/outcome.h"
 #include "server/cli/client_pipeline.h"
 #include "server/cli/operator/operator_call.h"

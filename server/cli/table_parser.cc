@@ -9,7 +9,7 @@
 #include "server/cli/command_words.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/daemon/daemon.h"
-#include "server/http/units.h"
+#include "server/http/argument_units.h"
 
 namespace cairn::server {
 namespace {

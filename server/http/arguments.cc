@@ -6,8 +6,8 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "server/http/argument_units.h"
 #include "server/http/json_schema.h"
-#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "server/http/argument_units.h"
 #include "server/http/embedded.h"
-#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {

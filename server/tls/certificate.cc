@@ -1,6 +1,7 @@
 #include "server/tls/certificate.h"
 
 #include <fcntl.h>
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <unistd.h>
@@ -174,11 +175,7 @@ Result<bool> certificate_names_host(const PemFile& file, const std::string& host
 }
 
 std::string format_utc_timestamp(int64_t seconds) {
-  const std::time_t time = seconds;
-  std::tm parts{};
-  ::gmtime_r(&time, &parts);
-  std::array<char, 40> text{};
-  return {text.data(), std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S UTC", &parts)};
+  return fmt::format("{:%F %T} UTC", fmt::gmtime(static_cast<std::time_t>(seconds)));
 }
 
 }  // namespace cairn::server

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <ranges>
 
+#include "base/units.h"
 #include "config/node_config.h"
 #include "server/client/retry.h"
 #include "server/commands/rows/level.h"
@@ -63,7 +64,7 @@ Result<TargetFacts> TargetFacts::fetch_from_target(Target& target) {
        {std::pair{"limits.value_max", &facts.argument_bytes}, {"limits.command_bytes", &facts.command_bytes}}) {
     CAIRN_TRY(const std::string reply, target.send_and_await_reply(0, {"CONFIG", "GET", name}));
     const auto pair = flatten_reply(reply);
-    if (pair && pair->size() == 2) *limit = config::parse_bytes(pair->back()).value_or(*limit);
+    if (pair && pair->size() == 2) *limit = parse_bytes(pair->back()).value_or(*limit);
   }
   CAIRN_TRY(const std::string info, target.send_and_await_reply(0, {"INFO", "consensus"}));
   facts.is_upgraded = false;  // No key is left out for good on a guess, so an unknown level counts as too low.

@@ -3,6 +3,7 @@
 // above the last together are a ninth of it at fan-out 10.
 #include <algorithm>
 
+#include "base/units.h"
 #include "storage/compaction/runs.h"
 #include "storage/compaction/strategy.h"
 
@@ -103,7 +104,7 @@ class Leveled final : public CompactionStrategy {
     add_ids(oldest, plan.inputs);
     plan.output_run = oldest.number;
     plan.output_level = level;
-    plan.reason = "a run of " + megabytes(oldest.bytes) + " becomes level " + std::to_string(level);
+    plan.reason = "a run of " + size_text(oldest.bytes) + " becomes level " + std::to_string(level);
     return plan;
   }
 
@@ -187,7 +188,7 @@ class Leveled final : public CompactionStrategy {
     plan.output_level = level;
     plan.output_table_bytes_max = options_.table_bytes_max;
     plan.reason =
-        why + std::to_string(level) + ", " + megabytes(set.upper_bytes) + " onto " + megabytes(set.lower_bytes);
+        why + std::to_string(level) + ", " + size_text(set.upper_bytes) + " onto " + size_text(set.lower_bytes);
     return plan;
   }
 

@@ -1,6 +1,7 @@
 #include "storage/compaction/pickers.h"
 
 #include <algorithm>
+#include "base/units.h"
 
 namespace cairn::storage {
 namespace {
@@ -18,7 +19,7 @@ std::optional<CompactionPlan> rewrite(const LsmView& view, const RunView& run, c
   plan.output_level = run.level;
   plan.output_table_bytes_max = ~0ull;
   plan.cause = cause;
-  plan.reason = why + ", " + megabytes(set.upper_bytes);
+  plan.reason = why + ", " + size_text(set.upper_bytes);
   return plan;
 }
 
@@ -53,7 +54,7 @@ std::optional<CompactionPlan> drop_dead(const LsmView& view) {
   if (plan.inputs.empty()) return std::nullopt;
   plan.kind = CompactionPlan::Kind::kDrop;
   plan.cause = CompactionCause::kExpired;
-  plan.reason = std::to_string(plan.inputs.size()) + " tables of dead rows only, " + megabytes(bytes);
+  plan.reason = std::to_string(plan.inputs.size()) + " tables of dead rows only, " + size_text(bytes);
   return plan;
 }
 

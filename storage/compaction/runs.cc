@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include "base/units.h"
 
 namespace cairn::storage {
 namespace {
@@ -81,12 +82,6 @@ void add_ids(const RunView& run, std::vector<uint64_t>& ids) {
 
 bool is_busy(const LsmView& view, uint64_t id) { return std::ranges::find(view.busy, id) != view.busy.end(); }
 
-std::string megabytes(uint64_t bytes) {
-  char text[32];
-  std::snprintf(text, sizeof text, "%.1f MiB", static_cast<double>(bytes) / (1 << 20));
-  return text;
-}
-
 double droppable_ratio(const SstableInfo& table, uint64_t now_ms) {
   if (table.entries == 0) return table.tombstones > 0 ? 1 : 0;
   auto droppable = static_cast<double>(table.tombstones);
@@ -109,7 +104,7 @@ CompactionPlan merge_runs(const std::vector<RunView>& runs, const RunMerge& merg
   plan.output_level = merge.level;
   plan.output_table_bytes_max = table_bytes_max;
   plan.cause = merge.cause;
-  plan.reason = merge.why + ", " + megabytes(bytes);
+  plan.reason = merge.why + ", " + size_text(bytes);
   return plan;
 }
 
@@ -186,7 +181,7 @@ CompactionPlan merge_down(const DownSet& set, CompactionCause cause, const std::
   plan.output_level = set.level;
   plan.output_table_bytes_max = ~0ull;
   plan.down = true;
-  plan.reason = why + ", with all below, " + megabytes(set.bytes);
+  plan.reason = why + ", with all below, " + size_text(set.bytes);
   return plan;
 }
 

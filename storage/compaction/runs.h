@@ -28,7 +28,6 @@ struct RunView {
 std::vector<RunView> runs_of(const LsmView& view);  // newest first
 void add_ids(const RunView& run, std::vector<uint64_t>& ids);
 bool is_busy(const LsmView& view, uint64_t id);
-std::string megabytes(uint64_t bytes);
 
 // Rows that a compaction at `now_ms` may drop if nothing older lies below, as a share of all.
 double droppable_ratio(const SstableInfo& table, uint64_t now_ms);

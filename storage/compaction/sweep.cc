@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "storage/compaction/runs.h"
 
 namespace cairn::storage {
@@ -20,7 +21,7 @@ std::optional<CompactionPlan> plan_garbage_rewrite_of_table(const LsmView& view,
     plan.output_table_bytes_max = ~uint64_t{0};
     plan.swept_to_bytes = live_bytes + set.upper_bytes;
     plan.cause = CompactionCause::kTombstones;
-    plan.reason = "a table of " + megabytes(found->bytes) + " of which " + megabytes(live_bytes) + " live";
+    plan.reason = "a table of " + size_text(found->bytes) + " of which " + size_text(live_bytes) + " live";
     return plan;
   }
   return std::nullopt;

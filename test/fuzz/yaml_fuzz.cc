@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/units.h"
 #include "config/node_config.h"
 #include "test/fuzz/check.h"
 
@@ -31,11 +32,11 @@ Result<config::NodeConfig> load(std::string_view text) {
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string text(reinterpret_cast<const char*>(data), size);
-  (void)config::parse_bytes(text);
+  (void)parse_bytes(text);
   (void)config::is_address(text);
   (void)config::items_of(text);
-  if (const auto duration = config::parse_duration(text)) {
-    const auto again = config::parse_duration(config::format_duration(*duration));
+  if (const auto duration = parse_duration(text)) {
+    const auto again = parse_duration(format_duration(*duration));
     check(again.has_value() && *again == *duration, "a duration changes when it is printed");
   }
   const auto loaded = load(text);

@@ -3,10 +3,10 @@
 
 #include <ranges>
 
+#include "base/units.h"
 #include "config/node_config.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/local_jobs.h"
-#include "server/admin/long_durations.h"
 #include "server/admin/routes/backups_json.h"
 #include "server/backup/job/backup_service.h"
 #include "server/cluster/planner/keyspace_grants.h"
@@ -74,7 +74,7 @@ json backup_jobs_json(const BackupCatalog& catalog) {
 json schedule_json(const std::string& name, BackupCatalog& catalog, uint64_t now_ms) {
   const BackupCatalog::Store& store = catalog.stores[name];
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
-  const auto time = [](uint64_t ms) { return ms != 0 ? json(long_duration_text(ms)) : json(nullptr); };
+  const auto time = [](uint64_t ms) { return ms != 0 ? json(format_duration_ms(ms)) : json(nullptr); };
   return {{"store", name},
           {"every", time(store.schedule.every_ms)},
           {"at", store.schedule.at_ms ? json(time_of_day_text(*store.schedule.at_ms)) : json(nullptr)},
@@ -110,7 +110,7 @@ std::optional<Problem> apply_schedule_json(const json& body, BackupSchedule& sch
        {std::pair("every", &schedule.every_ms), std::pair("keep_for", &schedule.keep_for_ms)}) {
     if (!body.contains(field)) continue;
     const json& value = body.at(field);
-    *ms = value.is_null() ? 0 : parse_duration_with_unit_ms(value.get<std::string>()).value_or(0);
+    *ms = value.is_null() ? 0 : parse_duration_ms(value.get<std::string>()).value_or(0);
     if (value.is_null() || (*ms >= kMsMin && *ms <= kMsMax)) continue;
     return Problem{.status = 400,
                    .detail = fmt::format("{} is no length of time from 1s to 100y", field),

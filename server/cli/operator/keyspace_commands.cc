@@ -7,12 +7,12 @@
 #include <set>
 
 #include "base/text.h"
+#include "base/units.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/commands/rows/size_limit.h"
-#include "server/http/units.h"
 
 namespace cairn::server {
 namespace {
@@ -178,7 +178,7 @@ const CliArgument kMaxPauseOption{"--max-pause", "TIME", "give up a pause of com
 // Shows what the job will change, asks for confirmation, begins the job, and waits for its end.
 Result<void> run_key_move(const OperatorCall& call, const std::string& path, json body) {
   if (call.input.has("--max-pause")) {
-    const std::optional<uint64_t> ms = parse_duration_with_unit_ms(call.input.text("--max-pause"));
+    const Result<uint64_t> ms = parse_duration_ms(call.input.text("--max-pause"));
     if (!ms)
       return Error{ErrorCode::kInvalidArgument, "--max-pause takes a whole number and a unit, such as 500ms or 5s"};
     body["max_pause_ms"] = *ms;

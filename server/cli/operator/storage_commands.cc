@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 #include "server/cli/parts/terminal_text.h"

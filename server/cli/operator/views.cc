@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <ctime>
 
+#include "base/units.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/http/admin_message.h"
 

@@ -64,14 +64,6 @@ std::string format_aligned_columns(TextRows rows) {
   return text;
 }
 
-std::string size_text(uint64_t bytes) {
-  constexpr std::array kUnits{"KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
-  if (bytes < 1024) return fmt::format("{} B", bytes);
-  const auto power = static_cast<size_t>(std::bit_width(bytes) - 1) / 10;
-  return fmt::format("{:.1f} {}", static_cast<double>(bytes) / static_cast<double>(uint64_t{1} << (10 * power)),
-                     kUnits.at(power - 1));
-}
-
 std::string count_text(uint64_t count, std::string_view what) {
   return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
 }

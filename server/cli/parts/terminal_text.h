@@ -16,7 +16,6 @@ using TextRows = std::vector<std::vector<std::string>>;
 // One line for each row, with its cells below each other. Every cell passes terminal_text().
 std::string format_aligned_columns(TextRows rows);
 
-std::string size_text(uint64_t bytes);                          // "1.5 MiB"
 std::string count_text(uint64_t count, std::string_view what);  // "1 range", "2 ranges"
 
 }  // namespace cairn::server

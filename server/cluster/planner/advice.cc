@@ -7,6 +7,7 @@
 #include <array>
 #include <map>
 
+#include "base/units.h"
 #include "server/cluster/backups/retention_failure.h"
 #include "server/cluster/planner/network_messages.h"
 #include "server/cluster/planner/planner_facts.h"
@@ -264,9 +265,6 @@ class Adviser {
     return fmt::format("commands{} use keys of several slots",
                        prefix.empty() ? "" : " on keys that begin with " + sharding::quoted(prefix));
   }
-  static std::string mebibytes_text(uint64_t bytes) {
-    return fmt::format("{:.1f} MiB", static_cast<double>(bytes) / (1U << 20));
-  }
 
   // Advises on a keyspace with multi-slot commands that has outgrown the split size. Only its first split costs speed:
   // from then on, such commands run as distributed transactions anyway.
@@ -277,17 +275,17 @@ class Adviser {
         "Give the keys that are used together one {{tag}}, or keep the ranges as they are with `cairnd keyspace set {} "
         "--rebalancing fixed`.",
         keyspace.name);
-    const std::string size = mebibytes_text(keyspace.largest_bytes);
+    const std::string size = size_text(keyspace.largest_bytes);
     if (keyspace.ranges > 1 || keyspace.largest_bytes < limit / 4 * 3) {
       return note("split_withheld",
                   fmt::format("a range of keyspace {} has {}, and splits only at {}, because {}", keyspace.name, size,
-                              mebibytes_text(limit), crossing_text(keyspace)),
+                              size_text(limit), crossing_text(keyspace)),
                   remedy);
     }
     warn("split_ahead",
          fmt::format("keyspace {} has {} in its only range, which splits at {}; its {}, and will then be several times "
                      "slower{}",
-                     keyspace.name, size, mebibytes_text(limit), crossing_text(keyspace),
+                     keyspace.name, size, size_text(limit), crossing_text(keyspace),
                      keyspace.verdict.too_large ? "; some exceed the limits of a transaction, and will then fail" : ""),
          remedy);
   }
@@ -320,7 +318,7 @@ class Adviser {
     const size_t part = std::min<size_t>(static_cast<size_t>(node.disk->largest), kParts.size() - 1);
     warn("disk_low",
          fmt::format("the disk of node {} has {} left for writes; the largest part is {}, with {}", node.id.value,
-                     mebibytes_text(node.disk->room_bytes), kParts.at(part), mebibytes_text(node.disk->largest_bytes)),
+                     size_text(node.disk->room_bytes), kParts.at(part), size_text(node.disk->largest_bytes)),
          "Delete keys or other files, grow the disk or disk.budget, or add a node. A full disk refuses writes that add "
          "data.");
   }
@@ -330,19 +328,19 @@ class Adviser {
     const auto [all_bytes, least_bytes, bytes_max] = *node.table_indexes;
     // Returns the memory budget that would fit `bytes` of SSTable indexes. They get half of the budget, and Bloom
     // filters are loaded only if an eighth of that half stays free.
-    const auto budget_for = [](uint64_t bytes) { return mebibytes_text(bytes / 2 * 5 + (1U << 20)); };
+    const auto budget_for = [](uint64_t bytes) { return size_text(bytes / 2 * 5 + (1U << 20)); };
     if (least_bytes <= bytes_max) {
       return note(
           "filters_on_disk",
           fmt::format("node {} keeps some filters of its SSTables on disk, so absent keys cost reads there: all "
                       "indexes and filters would take {}, and may take {}",
-                      node.id.value, mebibytes_text(all_bytes), mebibytes_text(bytes_max)),
+                      node.id.value, size_text(all_bytes), size_text(bytes_max)),
           fmt::format("If that is too slow, raise its memory.budget to {}, or add a node.", budget_for(all_bytes)));
     }
     warn("memory_low",
          fmt::format("the indexes of the SSTables on node {} take {}, which is more than half of its memory.budget; it "
                      "keeps serving, with less cache, and may exceed the budget",
-                     node.id.value, mebibytes_text(least_bytes)),
+                     node.id.value, size_text(least_bytes)),
          fmt::format(
              "Raise its memory.budget to {} at least, add a node, or delete keys. If the data were written "
              "with a larger budget or by an earlier version, `cairnd storage compact` makes the indexes smaller.",

@@ -7,6 +7,7 @@
 #include <map>
 
 #include "base/plant.h"
+#include "base/units.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/state/directory.h"
 #include "server/commands/import.h"
@@ -81,15 +82,12 @@ class WriteBlockFinder {
   }
 
   void add_size_limit(const FullKeyspace& full) {
-    constexpr double kMebibyte = 1U << 20;
     const SizeLimit& limit = directory_.keyspace(full.id).limit;
     add(Reason::kSizeLimit, {full.id}, "keyspace_full",
-        fmt::format(
-            "keyspace {} is full, and refuses writes with OOM: it has {:.1f} MiB, its limit is {:.1f} MiB, and {}",
-            name_of(full.id), static_cast<double>(full.used_bytes) / kMebibyte,
-            static_cast<double>(limit.max_bytes) / kMebibyte,
-            limit.policy == EvictionPolicy::kNoEviction ? "it evicts nothing"
-                                                        : "no key is left that its policy may evict"),
+        fmt::format("keyspace {} is full, and refuses writes with OOM: it has {}, its limit is {}, and {}",
+                    name_of(full.id), size_text(full.used_bytes), size_text(limit.max_bytes),
+                    limit.policy == EvictionPolicy::kNoEviction ? "it evicts nothing"
+                                                                : "no key is left that its policy may evict"),
         fmt::format("Delete keys, or raise the limit with `cairnd keyspace set {} --max-bytes`. If it is a cache, "
                     "choose a policy that evicts any key, such as `--eviction allkeys-lru`.",
                     name_of(full.id)));

@@ -6,6 +6,7 @@
 #include <bit>
 #include <utility>
 
+#include "base/units.h"
 #include "server/node/data_plane/data_plane.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/store_space.h"
@@ -158,9 +159,9 @@ void DiskKeeper::infer_quota_from_refused_write() {
   probe_at_ = loop_.now() + kProbeQuotaEvery;
   if (knew_quota || !account_.assumes_quota()) return;
   loop_.note(LogLevel::kWarn, fmt::format("the file system refuses writes although it reports free space, so the node "
-                                          "assumes a quota of {} MiB; set disk.budget below the real quota, or "
+                                          "assumes a quota of {}; set disk.budget below the real quota, or "
                                           "check whether inodes are left",
-                                          account_.effective_capacity_bytes() >> 20));
+                                          size_text(account_.effective_capacity_bytes())));
 }
 
 // A large write that was refused says little about the space below it, and an estimate that is too low would keep

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/memory_budget.h"
+#include "base/units.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/coordination/cache/size_limits.h"
@@ -125,11 +126,11 @@ void MemoryGovernor::warn_if_exhausted() {
   std::string parts;
   for (size_t i = 0; i < kMemoryConsumerNames.size(); ++i) {
     const uint64_t bytes = budget.used(static_cast<MemoryConsumer>(i));
-    if (bytes >= budget.total() / 16) parts += fmt::format(", {} {} MiB", kMemoryConsumerNames.at(i), bytes >> 20);
+    if (bytes >= budget.total() / 16) parts += fmt::format(", {} {}", kMemoryConsumerNames.at(i), size_text(bytes));
   }
-  loop_.note(LogLevel::kWarn, fmt::format("memory.budget of {} MiB is too small: this node needs {} MiB that it cannot "
+  loop_.note(LogLevel::kWarn, fmt::format("memory.budget of {} is too small: this node needs {} that it cannot "
                                           "give back{}",
-                                          budget.total() >> 20, budget.unreclaimable_bytes() >> 20, parts));
+                                          size_text(budget.total()), size_text(budget.unreclaimable_bytes()), parts));
 }
 
 }  // namespace cairn::server

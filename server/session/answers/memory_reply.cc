@@ -2,15 +2,12 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/units.h"
 #include "server/session/connection_commands.h"
 #include "server/session/session.h"
 
 namespace cairn::server {
-namespace {
-
-std::string mebibytes(uint64_t bytes) { return std::to_string(bytes / 1'048'576) + " MiB"; }
-
-}  // namespace
+namespace {}  // namespace
 
 uint64_t info_number(const InfoSections& sections, std::string_view name) {
   for (const auto& [section, fields] : sections) {
@@ -47,16 +44,16 @@ void answer_memory(const ConnectionCall& call) {
   // DOCTOR
   std::string text;
   if (memory * 10 < peak * 7) {
-    text += "Memory is at " + mebibytes(memory) + ", its peak was " + mebibytes(peak) +
+    text += "Memory is at " + size_text(memory) + ", its peak was " + size_text(peak) +
             ": what was freed is kept for the next peak.\n";
   }
   if (clients > memory / 4 && clients > 64u << 20) {
-    text += "Buffers of " + std::to_string(call.hub.sessions().size()) + " connections take " + mebibytes(clients) +
+    text += "Buffers of " + std::to_string(call.hub.sessions().size()) + " connections take " + size_text(clients) +
             ": look for large omem, obl and qbuf in CLIENT LIST.\n";
   }
   if (memtables + cache + clients < memory / 2 && memory > 256u << 20) {
-    text += "Memtables (" + mebibytes(memtables) + "), cached blocks (" + mebibytes(cache) + ") and connections (" +
-            mebibytes(clients) + ") are less than half of " + mebibytes(memory) +
+    text += "Memtables (" + size_text(memtables) + "), cached blocks (" + size_text(cache) + ") and connections (" +
+            size_text(clients) + ") are less than half of " + size_text(memory) +
             ": the rest is logs in memory, filters and indexes, and free space of the allocator.\n";
   }
   call.reply.verbatim(text.empty() ? "Nothing about the memory of this node looks unusual.\n" : text);

@@ -20,7 +20,7 @@ TEST_CASE("the memory budget follows the machine, or the limit of a control grou
   CHECK(*memory_budget_bytes("8%", free) == 8 * kOneGiB);
   CHECK(*memory_budget_bytes("8%", limited) == 3 * kOneGiB);
   CHECK(*memory_budget_bytes("5GiB", limited) == 5 * kOneGiB);
-  CHECK_THAT(memory_budget_warning(5 * kOneGiB, limited), Catch::Contains("5120 MiB") && Catch::Contains("3072MiB"));
+  CHECK_THAT(memory_budget_warning(5 * kOneGiB, limited), Catch::Contains("5.0 GiB") && Catch::Contains("3GiB"));
   CHECK((memory_budget_warning(3 * kOneGiB, limited).empty() && memory_budget_warning(5 * kOneGiB, free).empty()));
 }
 

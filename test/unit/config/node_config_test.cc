@@ -8,6 +8,7 @@
 #include <filesystem>
 #include <fstream>
 #include <set>
+#include "base/units.h"
 
 using namespace cairn;
 using namespace cairn::config;
@@ -110,7 +111,7 @@ TEST_CASE("a wrong value is named with its place, itself and what is allowed") {
   CHECK(error_of("data_dir: d\npeer.listen: localhost\n") ==
         "cairn.yaml:2: `peer.listen` is 'localhost', which is not HOST:PORT; allowed: HOST:PORT");
   CHECK(error_of("data_dir: d\ncluster.wait_for_leader: 5\n") ==
-        "cairn.yaml:2: `cluster.wait_for_leader` is '5': needs a unit: us, ms, s, m or h; allowed: [0, 1h]");
+        "cairn.yaml:2: `cluster.wait_for_leader` is '5': needs a unit: us, ms, s, m, h, d, w or y; allowed: [0, 1h]");
   CHECK(error_of("data_dir: d\nstorage.memtable_bytes: 1 parsec\n") ==
         "cairn.yaml:2: `storage.memtable_bytes` is '1 parsec': unknown unit 'parsec'; known are KiB, MiB, GiB and "
         "TiB; allowed: [64KiB, 4GiB]");
@@ -170,32 +171,10 @@ TEST_CASE("a binding beyond loopback needs both secrets, or to be called insecur
   CHECK(error_of("data_dir: d\nclient.advertise: 10.0.0.1:6379\n") == "no error");  // only said, not bound
 }
 
-TEST_CASE("sizes") {
-  CHECK(parse_bytes("0") == Result<uint64_t>(0));
-  CHECK(parse_bytes("512") == Result<uint64_t>(512));
-  CHECK(parse_bytes("8MiB") == Result<uint64_t>(8u << 20));
-  CHECK(parse_bytes("512 KiB") == Result<uint64_t>(512u << 10));
-  CHECK(parse_bytes("1g") == Result<uint64_t>(1u << 30));
-  CHECK(parse_bytes("3tib") == Result<uint64_t>(3ull << 40));
-  CHECK(parse_bytes("7b") == Result<uint64_t>(7));
-  for (const char* bad : {"", "MiB", "-1", "1.5g", "1x", "99999999999999999999", "16777216tib"}) {
-    INFO(bad);
-    CHECK_FALSE(parse_bytes(bad));
-  }
-}
-
-TEST_CASE("durations") {
-  CHECK(parse_duration("5s") == Result<Duration>(5 * kSecond));
-  CHECK(parse_duration("200ms") == Result<Duration>(200 * kMillisecond));
-  CHECK(parse_duration("50us") == Result<Duration>(50 * kMicrosecond));
-  CHECK(parse_duration("2m") == Result<Duration>(120 * kSecond));
-  CHECK(parse_duration("1h") == Result<Duration>(3600 * kSecond));
-  CHECK(parse_duration("0") == Result<Duration>(0));
-  CHECK(parse_duration("5 s") == Result<Duration>(5 * kSecond));
-  for (const char* bad : {"", "5", "s", "-1s", "1.5s", "1d", "99999999999999h"}) {
-    INFO(bad);
-    CHECK_FALSE(parse_duration(bad));
-  }
+TEST_CASE("a setting takes every unit of time") {
+  const auto config = load({"", {{"data_dir", "d"}, {"backup.expire_after", "30d"}}, {}});
+  REQUIRE(config);
+  CHECK(value_text(*config, *find_key("backup.expire_after")) == "720h");
 }
 
 TEST_CASE("addresses") {

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "server/admin/long_durations.h"
+#include "base/units.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/outcome.h"
 #include "server/cluster/planner/cluster_health.h"
@@ -41,7 +41,7 @@ std::variant<std::string, Problem> apply_json_patch_to_feed(const Feed& before, 
   };
   const std::string stream = text("stream", before.stream, ""), prefix = text("prefix", before.prefix, "");
   const auto classes = parse_event_classes(text("events", event_classes_text(before.classes), "A"));
-  const auto keep_ms = parse_duration_with_unit_ms(text("keep", long_duration_text(before.keep_ms), "1d"));
+  const auto keep_ms = parse_duration_ms(text("keep", format_duration_ms(before.keep_ms), "1d"));
   if (stream.empty())
     return mistake("feed.stream", "the feed has no stream", "Name a key of another keyspace, such as feed:main.");
   if (!classes)
@@ -72,7 +72,7 @@ void describe_stream_takeover_loss(NodeAdmin& node, const Feed& feed, const std:
   constexpr size_t kReplyBytesMax = 64U << 10U;
   const std::string stream(feed.stream);
   const std::string effect = fmt::format("the feed deletes the entries of {} that are older than {}",
-                                         sharding::quoted(stream), long_duration_text(feed.keep_ms));
+                                         sharding::quoted(stream), format_duration_ms(feed.keep_ms));
   const auto judge = [=](const Result<std::string>& replies) {
     if (!replies || (replies->starts_with('-') && !replies->starts_with("-WRONGTYPE")))
       return done(effect + ", and that key cannot be read now to see whether it has any");
@@ -97,7 +97,7 @@ json feed_json(const NodeAdmin& node, KeyspaceId keyspace) {
           {"keyspace", name_of_keyspace(node.directory(), feed.keyspace)},
           {"events", event_classes_text(feed.classes)},
           {"prefix", feed.prefix},
-          {"keep", long_duration_text(feed.keep_ms)},
+          {"keep", format_duration_ms(feed.keep_ms)},
           {"lag_ms", health.lag_ms},
           {"queue_bytes", health.bytes}};
 }

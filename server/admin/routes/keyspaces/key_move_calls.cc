@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "server/admin/local_jobs.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
@@ -139,14 +140,12 @@ class KeyMoveConsequences {
   }
 
   void add_space() {
-    constexpr double kMebibyte = 1U << 20U;
     uint64_t bytes = 0;
     for (const auto& span : directory_.range_map().spans(move_.source)) {
       if (const RangeFacts* facts = node_.range_facts(span.range)) bytes += facts->bytes;
     }
-    lines_.push_back(
-        fmt::format("Until the job ends, each replica of the new keyspace needs {} {:.1f} MiB, the size of {}.",
-                    move_.is_conversion() ? "about" : "at most", static_cast<double>(bytes) / kMebibyte, source_name_));
+    lines_.push_back(fmt::format("Until the job ends, each replica of the new keyspace needs {} {}, the size of {}.",
+                                 move_.is_conversion() ? "about" : "at most", size_text(bytes), source_name_));
   }
 
   void add_backups() {

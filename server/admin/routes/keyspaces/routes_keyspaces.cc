@@ -5,10 +5,10 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "base/units.h"
 #include "base/wait_group.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/local_jobs.h"
-#include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
 #include "server/admin/routes/keyspaces/feed_choice.h"
 #include "server/admin/routes/keyspaces/key_move_calls.h"
@@ -51,7 +51,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
   const Duration limit = gate.ack_timeout(gate.mode);
   json compaction = {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}};
-  if (facts.window_ms != 0) compaction["window"] = long_duration_text(facts.window_ms);
+  if (facts.window_ms != 0) compaction["window"] = format_duration_ms(facts.window_ms);
   const uint64_t retention_ms = facts.chosen.retention_ms;
   return {{"name", name},
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
@@ -71,7 +71,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
           {"write_quorum", chosen(replication.write_quorum)},
           {"sloppy_quorum", replication.sloppy},
           {"siblings", replication.siblings},
-          {"retention", retention_ms != 0 ? json(long_duration_text(retention_ms)) : json(nullptr)},
+          {"retention", retention_ms != 0 ? json(format_duration_ms(retention_ms)) : json(nullptr)},
           {"max_bytes", chosen(facts.chosen.limit.max_bytes)},
           {"eviction", to_string(facts.chosen.limit.policy)},
           {"used_bytes", facts.used_bytes ? json(*facts.used_bytes) : json(nullptr)},
@@ -133,8 +133,8 @@ void apply_replication_json(const json& body, Replication& chosen) {
 // Parses a retention or window into ms. JSON null gives 0, and an invalid or out-of-range duration gives nothing.
 std::optional<uint64_t> parse_retention_or_window_ms(const json& text) {
   if (text.is_null()) return 0;
-  const auto ms = parse_duration_with_unit_ms(text.get_ref<const std::string&>());
-  return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? ms : std::nullopt;
+  const auto ms = parse_duration_ms(text.get_ref<const std::string&>());
+  return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? std::optional(*ms) : std::nullopt;
 }
 
 std::optional<AdminReply> invalid_duration_reply(const json& body) {
@@ -201,7 +201,7 @@ json data_loss_warning_for(const Directory& directory, KeyspaceId id, const json
   if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
     losses.push_back(fmt::format("keeps only {} of its {} replicas", after.replication_factor, copies));
   if (after.retention_ms < before.retention_ms) {
-    const std::string time = long_duration_text(after.retention_ms);
+    const std::string time = format_duration_ms(after.retention_ms);
     losses.push_back(fmt::format("drops all that is older than {}{}", time, time.ends_with('m') ? " (minutes)" : ""));
   }
   const auto mode = [](const KeyspaceRecord& record) { return record.replication.gate.value_or(AckGate()).mode; };

@@ -1,23 +1,9 @@
-#include "server/http/units.h"
-
-#include <charconv>
-#include <limits>
+#include "server/http/argument_units.h"
 
 #include "base/assert.h"
-#include "config/node_config.h"
+#include "base/units.h"
 
 namespace cairn::server {
-
-std::optional<uint64_t> parse_duration_with_unit_ms(std::string_view text) {
-  uint64_t number = 0;
-  const auto [unit, error] = std::from_chars(text.begin(), text.end(), number);
-  if (error != std::errc()) return std::nullopt;
-  for (const auto& [name, ms] : kLongUnits) {
-    if (name == std::string_view(unit, text.end()) && number <= std::numeric_limits<uint64_t>::max() / ms)
-      return number * ms;
-  }
-  return std::nullopt;
-}
 
 bool has_unit(std::string_view name) {
   return name.ends_with("bytes") || name.ends_with("_ms") || name.ends_with("seconds") ||
@@ -27,11 +13,11 @@ bool has_unit(std::string_view name) {
 Result<uint64_t> number_in_unit_of(std::string_view name, std::string_view text) {
   CAIRN_ASSERT(has_unit(name));
   if (name.ends_with("bytes")) {
-    const Result<uint64_t> bytes = config::parse_bytes(text);
+    const Result<uint64_t> bytes = parse_bytes(text);
     if (bytes) return *bytes;
     return Error{ErrorCode::kInvalidArgument, "is neither a whole number nor a size such as 100MiB"};
   }
-  const auto ms = parse_duration_with_unit_ms(text);
+  const auto ms = parse_duration_ms(text);
   if (!ms) return Error{ErrorCode::kInvalidArgument, "is neither a whole number nor a length of time such as 30s"};
   if (name.ends_with("_ms")) return *ms;
   if (*ms % 1000 != 0) return Error{ErrorCode::kInvalidArgument, "is not a whole number of seconds"};
