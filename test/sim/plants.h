@@ -177,6 +177,9 @@ inline std::vector<std::string_view> plants() {
           "key-move-switches-early",
           "key-move-reuses-versions",
           "key-move-ignores-standby",
+          "key-move-skips-check",
+          "key-move-trusts-old-fence",
+          "key-move-deletes-source-early",
           "data-overtakes-metadata",
           "start-collects-live-table"};
 }

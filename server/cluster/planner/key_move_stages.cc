@@ -1,4 +1,11 @@
 // The state machine of a key move that has begun. Each step is one atomic change of the system range.
+//
+// Every step is checked against these invariants before it is proposed:
+// 1. The stages follow each other only as may_follow() says.
+// 2. One keyspace at a time takes the writes of a key. The target gets its rules only with the switch. The switch needs
+//    every range of the source to have confirmed its fence, and no later step lifts that fence.
+// 3. Nothing of the source is deleted before the switch, and nothing of the target after it.
+// They follow from the step's own decisions, whatever the report or the directory says, so no fault can break them.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -14,6 +21,62 @@
 namespace cairn::server {
 namespace {
 
+bool fences_moving_keys(const sharding::RangeDescriptor& row, const KeyMove& move) {
+  return std::ranges::all_of(move.prefixes,
+                             [&](const std::string& prefix) { return std::ranges::count(row.fenced, prefix) != 0; });
+}
+
+// `next` is empty if the job ends. While the source is fenced, only the switch or the reopening may follow.
+bool may_follow(const KeyMove& move, std::optional<KeyMove::Stage> next) {
+  using enum KeyMove::Stage;
+  if (next == move.stage) return true;
+  const bool gives_up = !next || next == kPreparing;
+  switch (move.stage) {
+    case kPreparing: return gives_up || next == kCopying;
+    case kCopying: return gives_up || next == kChecking;
+    case kChecking: return gives_up || next == kCatchingUp;
+    case kCatchingUp: return gives_up || next == kPausing;
+    case kPausing: return gives_up || next == kFencing || next == kCatchingUp;
+    case kFencing: return next == kOpening || next == kReopening;
+    case kReopening: return gives_up || next == kCatchingUp;
+    case kOpening: return move.is_conversion() ? !next : next == kCleaning;
+    case kCleaning: return !next;
+  }
+  return false;
+}
+
+// `before` is the running job, `next` its stage after `change`, and `parts` is what the step was told of the source.
+void assert_key_move_invariants(const Directory& directory, const KeyMove& before, std::optional<KeyMove::Stage> next,
+                                const std::vector<KeyMove::Part>& parts, const DirectoryChange& change) {
+  CAIRN_ASSERT_MSG(may_follow(before, next), "the stages of a key move are out of order");
+
+  constexpr const char* kTwoOwners = "two keyspaces take the writes of a moving key";
+  const bool is_switched = before.has_switched() || next == KeyMove::Stage::kOpening;
+  const auto target = change.keyspaces.find(before.target);
+  if (!is_switched && target != change.keyspaces.end() && target->second)
+    CAIRN_ASSERT_MSG(target->second->rules.empty(), kTwoOwners);
+  if (is_switched && !before.has_switched()) {
+    for (const auto& span : directory.range_map().spans(before.source)) {
+      const sharding::RangeDescriptor& row = *directory.find_range(span.range);
+      const auto part = std::ranges::find(parts, row.id, &KeyMove::Part::range);
+      CAIRN_ASSERT_MSG(fences_moving_keys(row, before) && part != parts.end() && part->fenced_serial == row.serial,
+                       kTwoOwners);
+    }
+  }
+  for (const auto& [id, row] : change.ranges) {
+    if (is_switched && row && row->keyspace_id == before.source)
+      CAIRN_ASSERT_MSG(fences_moving_keys(*row, before), kTwoOwners);
+  }
+
+  constexpr const char* kLostKeys = "a key move deletes the keyspace that has the keys";
+  const KeyspaceId owner = is_switched ? before.target : before.source;
+  for (const auto& [id, record] : change.keyspaces) CAIRN_ASSERT_MSG(record || id != owner, kLostKeys);
+  for (const auto& [id, row] : change.ranges) {
+    const sharding::RangeDescriptor* known = directory.find_range(id);
+    CAIRN_ASSERT_MSG(row || known == nullptr || known->keyspace_id != owner, kLostKeys);
+  }
+}
+
 class KeyMoveStep {
  public:
   using Stage = KeyMove::Stage;
@@ -25,14 +88,15 @@ class KeyMoveStep {
       : facts_(facts),
         directory_(*facts.directory),
         moves_(directory_.key_moves()),
-        move_(moves_.running.value_or(KeyMove())),
+        before_(moves_.running.value_or(KeyMove())),
+        move_(before_),
         edits_(facts, false) {}
 
   Result<DirectoryChange> cancel() {
     if (move_.has_switched()) return refusal("it is too late: the keys have moved");
     tell(fmt::format("the job {} ends, and the keys stay where they are", key_move_job_id(move_.serial)));
     stop(Outcome::kCancelled, "it was cancelled");
-    return finish();
+    return finish({});
   }
 
   Result<DirectoryChange> advance(const KeyMoveReport& report) {
@@ -41,14 +105,14 @@ class KeyMoveStep {
     // This runs at every step, and so also in the change that switches.
     if (const std::string why = reason_to_give_up(); !why.empty() && move_.after_reopening <= Outcome::kRestart) {
       stop(Outcome::kFailed, why);
-      return finish();
+      return finish(report.progress.parts);
     }
     if (report.event == Event::kTakeOver) begin_next_epoch(report.reason);
     if (report.event == Event::kStageDone) CAIRN_TRY_VOID(end_stage());
     if (report.event == Event::kPauseExceeded) give_up_pause(report.reason);
     if (report.event == Event::kChangesLost) stop(Outcome::kRestart, report.reason);
     if (report.event == Event::kFailed) stop(Outcome::kFailed, report.reason);
-    return finish();
+    return finish(report.progress.parts);
   }
 
  private:
@@ -61,7 +125,11 @@ class KeyMoveStep {
     return rows;
   }
 
-  DirectoryChange finish() {
+  DirectoryChange finish(const std::vector<KeyMove::Part>& reported) {
+    const std::optional<Stage> next = moves_.running ? std::optional(move_.stage) : std::nullopt;
+    // That planted bug has to reach the clients, because it tests the simulator's checker.
+    if (!CAIRN_PLANTED("key-move-switches-early"))
+      assert_key_move_invariants(directory_, before_, next, reported, edits_.change);
     if (moves_.running) moves_.running = move_;
     edits_.change.key_moves = moves_.encode();
     return std::move(edits_.change);
@@ -84,7 +152,7 @@ class KeyMoveStep {
   Result<void> end_stage() {
     switch (move_.stage) {
       case Stage::kPreparing: CAIRN_TRY_VOID(check_source_keeps_its_ranges()); return enter(Stage::kCopying);
-      case Stage::kCopying: return enter(Stage::kChecking);
+      case Stage::kCopying: return enter(CAIRN_PLANTED("key-move-skips-check") ? Stage::kCatchingUp : Stage::kChecking);
       case Stage::kChecking: return enter(Stage::kCatchingUp);
       case Stage::kCatchingUp: CAIRN_TRY_VOID(check_pause_can_be_short()); return enter(Stage::kPausing);
       case Stage::kPausing: return fence_source();
@@ -139,6 +207,7 @@ class KeyMoveStep {
     fenced.insert(fenced.end(), move_.prefixes.begin(), move_.prefixes.end());
     std::ranges::sort(fenced);
     for (const sharding::RangeDescriptor* row : rows_of(move_.source)) edits_.order_keyspace_rules_update(*row, fenced);
+    if (CAIRN_PLANTED("key-move-deletes-source-early") && move_.is_conversion()) replace_source();
     return enter(Stage::kFencing);
   }
 
@@ -155,8 +224,9 @@ class KeyMoveStep {
   // A range may report the fence of an earlier pause, and then apply the order that has lifted it. So only a report
   // that includes the newest order counts.
   bool has_last_changes_of_all_ranges() const {
-    const auto is_final = [](const sharding::RangeDescriptor* row, const KeyMove::Part& part) {
-      return row->id == part.range && row->generation == part.generation && part.fenced_serial == row->serial;
+    const auto is_final = [this](const sharding::RangeDescriptor* row, const KeyMove::Part& part) {
+      return row->id == part.range && row->generation == part.generation && fences_moving_keys(*row, move_) &&
+             (part.fenced_serial == row->serial || CAIRN_PLANTED("key-move-trusts-old-fence"));
     };
     return std::ranges::equal(rows_of(move_.source), move_.progress.parts, is_final);
   }
@@ -253,6 +323,7 @@ class KeyMoveStep {
   const PlannerFacts& facts_;
   const Directory& directory_;
   KeyMoves moves_;
+  const KeyMove before_;
   KeyMove move_;
   RangeChangeOrders edits_;
 };

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/assert.h"
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
@@ -220,6 +221,7 @@ KeyMoveRun::Step KeyMoveRun::delete_old_rows(const KeyMove& move) {
     wait_and_retry("the old rows cannot be deleted: " + error);
     return std::nullopt;
   }
+  CAIRN_ASSERT_MSG(move.has_switched(), "a key move deletes rows before its switch");
   deleter_->advance();
   return std::nullopt;
 }

@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "base/random.h"
 #include "server/cluster/planner/cluster_planner.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/wire/requests.h"
@@ -48,12 +49,15 @@ struct MovingCluster {
   // The report of a copy that has got as far as the present orders of the source.
   KeyMoveReport report(Event event) const {
     KeyMoveReport made{event, move().epoch, move().stage};
-    for (const uint64_t id : {1, 2})
-      made.progress.parts.push_back({.range = RangeId{id}, .generation = 1, .fenced_serial = row(id).serial});
+    for (const auto& span : directory.range_map().spans(move().source)) {
+      made.progress.parts.push_back(
+          {.range = span.range, .generation = span.generation, .fenced_serial = row(span.range.value).serial});
+    }
     return made;
   }
   bool send(const KeyMoveReport& made) {
-    return ask({.kind = Request::Kind::kAdvanceKeyMove, .node = facts.self, .serial = 1, .text = made.encode()});
+    return ask(
+        {.kind = Request::Kind::kAdvanceKeyMove, .node = facts.self, .serial = move().serial, .text = made.encode()});
   }
   void go_to(Stage stage) {
     while (move().stage != stage) {
@@ -68,6 +72,13 @@ struct MovingCluster {
       REQUIRE(directory.apply(range_row_key(id), bytes));
     }
   }
+  void begin_conversion() {
+    go_to(Stage::kCleaning);
+    REQUIRE(send(report(Event::kStageDone)));
+    const KeyspaceRecord wanted{.strategy = {}, .name = "pages", .ranges = 2};
+    REQUIRE(
+        ask({.kind = Request::Kind::kBeginKeyMove, .serial = 2, .text = KeyMoveOrder{true, wanted.encode()}.encode()}));
+  }
   bool has_rule() const { return !directory.keyspace(move().target).rules.empty(); }
 
   Directory directory;
@@ -80,7 +91,8 @@ struct MovingCluster {
 
 }  // namespace
 
-TEST_CASE_METHOD(MovingCluster, "a key move switches only with the last changes from behind the newest fence") {
+TEST_CASE_METHOD(MovingCluster, "a key move switches only with the last changes from behind the newest fence",
+                 "[key-move-skips-check][key-move-trusts-old-fence]") {
   go_to(Stage::kFencing);
   CHECK(row(1).fenced == std::vector<std::string>{"page:"});
   KeyMoveReport of_first_pause = report(Event::kStageDone);
@@ -129,4 +141,55 @@ TEST_CASE_METHOD(MovingCluster, "the target of a key move cannot be deleted befo
   CHECK_FALSE(ask(deletion));
   REQUIRE(send(report(Event::kStageDone)));
   CHECK(ask(deletion));
+}
+
+TEST_CASE_METHOD(MovingCluster, "a conversion deletes its source with the switch", "[key-move-deletes-source-early]") {
+  begin_conversion();
+  const KeyspaceId source = move().source, target = move().target;
+  go_to(Stage::kFencing);
+  CHECK(directory.keyspace_named("pages") == source);
+  go_to(Stage::kOpening);
+  CHECK_FALSE(directory.keyspaces().contains(source));
+  CHECK(directory.keyspace_named("pages") == target);
+}
+
+TEST_CASE_METHOD(MovingCluster, "a key move refuses to switch while a range of the source has no fence") {
+  go_to(Stage::kFencing);
+  std::string bytes;
+  sharding::encode(bytes, sharding::order_fences(row(2), {}));
+  REQUIRE(directory.apply(range_row_key(RangeId{2}), bytes));
+  CHECK_FALSE(send(report(Event::kStageDone)));
+  CHECK_FALSE(has_rule());
+}
+
+// The planner asserts its invariants at every step, so this also shows that no report can stop a node.
+TEST_CASE("after any sequence of reports, the keys of a move are in exactly one keyspace") {
+  using Event = KeyMoveReport::Event;
+  std::set<KeyMove::Outcome> outcomes;
+  for (uint64_t seed = 1; seed <= 300; ++seed) {
+    CAPTURE(seed);
+    SeededRandom random(seed);
+    MovingCluster cluster;
+    if (seed % 2 == 0) cluster.begin_conversion();
+    const KeyMove begun = cluster.move();
+    while (cluster.directory.key_moves().running) {
+      if (random.chance(0.7)) cluster.carry_out_orders();
+      if (random.chance(0.02)) {
+        cluster.ask({.kind = Request::Kind::kCancelKeyMove, .serial = begun.serial});
+        continue;
+      }
+      const auto any = static_cast<Event>(random.below(static_cast<uint64_t>(Event::kFailed) + 1));
+      KeyMoveReport report = cluster.report(random.chance(0.6) ? Event::kStageDone : any);
+      if (random.chance(0.1)) --report.epoch;
+      if (!report.progress.parts.empty() && random.chance(0.1)) --report.progress.parts.back().fenced_serial;
+      if (!report.progress.parts.empty() && random.chance(0.1)) report.progress.parts.pop_back();
+      cluster.send(report);
+    }
+    const KeyMove::Outcome outcome = cluster.directory.key_moves().ended.back().outcome;
+    outcomes.insert(outcome);
+    const bool has_moved = outcome == KeyMove::Outcome::kDone;
+    CHECK(cluster.directory.keyspaces().contains(begun.target) == has_moved);
+    CHECK(cluster.directory.keyspaces().contains(begun.source) == !(has_moved && begun.is_conversion()));
+  }
+  CHECK(outcomes.size() == 3);
 }
