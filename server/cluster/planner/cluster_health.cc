@@ -33,7 +33,7 @@ Needed quorum_sizes_of(const Replication& chosen, size_t replica_count) {
 }
 
 using ViewedNode = HealthView::Node;
-using ReplicaReport = HealthReport::Replica;
+using ReportedReplica = HealthReport::Replica;
 
 // A leader's report that it reaches a node is trusted if it came this long after this node lost contact.
 constexpr Duration kHeardElsewhere = 2 * kSecond;
@@ -104,7 +104,7 @@ class Summary {
   const ViewedNode* witness_of(NodeId id) const {
     const ViewedNode* silent = find(id);
     if (silent == nullptr || reachable(id) || silent->stands_still) return nullptr;
-    const auto heard = [&](const ReplicaReport& copy) {
+    const auto heard = [&](const ReportedReplica& copy) {
       return copy.node == id && copy.state != ReplicaCondition::kUnreachable;
     };
     for (const ViewedNode& node : view_.nodes) {
@@ -151,7 +151,7 @@ class Summary {
     }
   }
 
-  Fitness fitness(RangeId range, const ReplicaReport& copy, const Claim& claim) const {
+  Fitness fitness(RangeId range, const ReportedReplica& copy, const Claim& claim) const {
     const ViewedNode* node = find(copy.node);
     if (node == nullptr) return Fitness::kAway;
     if (!reachable(copy.node)) {
@@ -174,9 +174,9 @@ class Summary {
 
   // Whether the leader has stayed in office long after replicas became unreachable. A leader without a majority steps
   // down quickly, so a recovery must have declared those replicas lost, perhaps only on the leader's node.
-  bool leads_without_lost_replicas(const std::vector<ReplicaReport>& copies, const Claim& claim) const {
+  bool leads_without_lost_replicas(const std::vector<ReportedReplica>& copies, const Claim& claim) const {
     if (claim.leader == nullptr || !reachable(claim.leader->id)) return false;
-    return std::ranges::all_of(copies, [&](const ReplicaReport& copy) {
+    return std::ranges::all_of(copies, [&](const ReportedReplica& copy) {
       const ViewedNode* node = find(copy.node);
       if (node == nullptr || reachable(copy.node)) return copy.state != ReplicaCondition::kUnreachable;
       return node->given_up || claim.leader->reported_at >= node->changed_at + kReportGood;
@@ -196,7 +196,7 @@ class Summary {
   }
 
   void judge(const HealthView::Range& range, const Claim& claim) {
-    std::vector<ReplicaReport> copies;
+    std::vector<ReportedReplica> copies;
     if (claim.group != nullptr) {
       copies = claim.group->copies;
     } else {
@@ -204,7 +204,7 @@ class Summary {
     }
     std::vector<NodeId> whole;
     size_t weak = 0, heard = 0;
-    for (const ReplicaReport& copy : copies) {
+    for (const ReportedReplica& copy : copies) {
       const Fitness fit = fitness(range.id, copy, claim);
       if (fit == Fitness::kWhole) whole.push_back(copy.node);
       weak += fit == Fitness::kWeak ? 1 : 0;

@@ -144,7 +144,7 @@ TEST_CASE("a secret with typographic quotes, a trailing line end or invalid UTF-
   CHECK(refusal_of(d + "my\aword\n").starts_with("2: `requirepass` has an invisible character (U+0007)"));
   CHECK(refusal_of(d + "|\n  hush\n").starts_with("2: `requirepass` ends in a line end because of the | or >"));
   CHECK(loaded(d + "|-\n  hush\n")->node.requirepass == "hush");
-  CHECK(refusal_of(d + "caf\xE9\n") == "2: `requirepass` is not UTF-8 text: save the file in that encoding");
+  CHECK(refusal_of(d + "caf\xE9\n") == " is not UTF-8 text in line 2; save it as UTF-8");
 }
 
 TEST_CASE("a secret that begins with a sign of YAML needs quotes") {

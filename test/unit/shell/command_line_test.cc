@@ -1,11 +1,13 @@
 // The parts of the command line that need no node.
 #include <catch2/catch.hpp>
 
+#include "config/text.h"
 #include "server/cli/cli.h"
 #include "server/cli/command_words.h"
 #include "server/cli/operator/admin_client.h"
 #include "server/cli/operator/views.h"
 #include "server/cli/parts/terminal_text.h"
+#include "test/unit/shell/temp_file.h"
 
 using namespace cairn::server;
 
@@ -94,4 +96,20 @@ TEST_CASE("the events of all replicas are merged by their time") {
         "1970-01-01T00:00:00.001Z  1     vote  asks\n"
         "1970-01-01T00:00:00.002Z  2     vote  grants\n"
         "1970-01-01T00:00:01.003Z  1     role  leads\n");
+}
+
+TEST_CASE("a password file is read by the rules of all text files") {
+  const TempFile file(0);
+  const auto password_in = [&](const std::string& content) {
+    std::ofstream(file.path, std::ios::binary) << content;
+    return read_password_file(file.path);
+  };
+  for (const char* content : {"hush", "hush\n", "hush\rmore", "\xEF\xBB\xBFhush\r\nmore"})
+    CHECK(password_in(content) == cairn::Result<std::string>("hush"));
+  for (const std::string& content : {std::string("\xFF\xFEh\0u\0", 6), std::string("caf\xE9")}) {
+    const cairn::Result<std::string> password = password_in(content);
+    REQUIRE_FALSE(password);
+    CHECK(password.error().message == file.path + ": " + cairn::config::read_text(file.path).error().message);
+  }
+  CHECK(password_in("\nhush").error().message.ends_with("its first line is empty"));
 }

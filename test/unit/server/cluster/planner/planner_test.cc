@@ -32,6 +32,7 @@ struct PlannedCluster {
     cluster.uuid = std::string(16, 'c');
     cluster.initial_nodes = nodes;
     cluster.ranges = ranges;
+    cluster.level = kOldestLevel;
     facts.bootstrap_check = {cluster, record(1)};
   }
   static NodeRecord record(uint64_t id) { return {NodeId{id}, std::string(16, static_cast<char>('0' + id)), {}}; }
@@ -219,9 +220,9 @@ TEST_CASE("the level rises when all members have been able to read it for the de
     return c.directory.level();
   };
   c.facts.nodes[NodeId{1}].level = c.facts.nodes[NodeId{2}].level = kBuildLevel;
-  CHECK(level_after(60 * kSecond) == kFirstLevel);
+  CHECK(level_after(60 * kSecond) == kOldestLevel);
   c.facts.nodes[NodeId{3}].level = kBuildLevel;
-  CHECK(level_after(9 * kSecond) == kFirstLevel);
+  CHECK(level_after(9 * kSecond) == kOldestLevel);
   CHECK(level_after(kSecond) == kBuildLevel);
 }
 

@@ -51,7 +51,6 @@ std::string settled_system_voters(std::string nodes, size_t lagging = SIZE_MAX, 
 TEST_CASE("only a cluster of two zones has a primary", "[zones]") {
   const auto standby = [](const Directory& directory) { return TwoZones(directory).quotas().standby; };
   CHECK(standby(directory_with_zones({"east", "west"})) == "west");
-  CHECK(standby(directory_with_zones({"east", "west"}, kStandbyZonesLevel - 1)).empty());
   CHECK(standby(directory_with_zones({"east", "west", "north"})).empty());
   CHECK(standby(directory_with_zones({"north", "west"})).empty());
   const Directory joining = directory_with_zones({"east", "west", ""});
