@@ -11,11 +11,13 @@
 #include "base/clock.h"
 #include "base/text.h"
 #include "config/backup_stores.h"
+#include "config/text.h"
 #include "server/backup/bucket_connection.h"
 #include "server/backup/cipher.h"
 #include "server/backup/credentials.h"
 #include "server/backup/object_store.h"
 #include "server/http/admin_message.h"
+#include "server/http/base64.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -31,8 +33,9 @@ constexpr const char *kHeaderTime = "%a, %d %b %Y %H:%M:%S", *kListingTime = "%Y
 
 Result<BucketLogin> read_s3_credentials_file(const std::string& path, const std::string& store) {
   if (path.empty()) return Error{ErrorCode::kInvalidArgument, "S3 needs backup.credentials_file"};
-  CAIRN_TRY(const std::string text, read_small_text_file(path));
-  Result<BucketLogin> login = parse_bucket_login(store, text);
+  const Result<std::string> text = config::read_text(path);
+  if (!text) return with_context(text.error(), path);
+  Result<BucketLogin> login = parse_bucket_login(store, *text);
   return login ? std::move(login) : with_context(login.error(), path);
 }
 
@@ -262,7 +265,7 @@ class BucketObjects final : public ObjectStore {
     if (question.method != "PUT") return headers;
     headers["content-type"] = "application/octet-stream";
     const std::optional<std::string> sum = md5(question.body);
-    headers[sum ? "content-md5" : "x-amz-checksum-sha256"] = base64_of(sum.value_or(hash));
+    headers[sum ? "content-md5" : "x-amz-checksum-sha256"] = to_base64(sum.value_or(hash));
     return headers;
   }
 

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "storage/io/link_or_copy.h"
-#include "storage/tablet/install.h"
+#include "storage/tablet/snapshots/install.h"
 #include "storage/tablet/tablet_impl.h"
 #include "storage/version/cursors.h"
 
@@ -228,16 +228,6 @@ std::optional<Error> StoreImpl::unfit_to_reshape(const Reshape& what) const {
     }
   }
   return std::nullopt;
-}
-
-void StoreImpl::split(RangeId parent, std::string_view key, RangeId left, RangeId right,
-                      std::move_only_function<void(Result<void>)> done) {
-  reshape({{parent}, std::string(key), {{left, {}}, {right, {}}}, {}}, std::move(done));
-}
-
-void StoreImpl::merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
-                      std::move_only_function<void(Result<void>)> done) {
-  reshape({{left, right}, std::string(key), {{merged, {}}}, {}}, std::move(done));
 }
 
 // Until `done` is called nobody else has a say in these ranges.

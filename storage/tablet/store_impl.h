@@ -18,14 +18,14 @@
 #include "storage/compaction/output_job.h"
 #include "storage/io/io_tokens.h"
 #include "storage/memtable/slab_pool.h"
-#include "storage/tablet/background_jobs.h"
-#include "storage/tablet/block_reads.h"
-#include "storage/tablet/checkpoint.h"
-#include "storage/tablet/filter_keeper.h"
-#include "storage/tablet/installations.h"
-#include "storage/tablet/missing_tables.h"
+#include "storage/tablet/maintenance/background_jobs.h"
+#include "storage/tablet/maintenance/filter_keeper.h"
+#include "storage/tablet/maintenance/missing_tables.h"
+#include "storage/tablet/maintenance/scrub.h"
+#include "storage/tablet/reads/block_reads.h"
 #include "storage/tablet/recent_rates.h"
-#include "storage/tablet/scrub.h"
+#include "storage/tablet/snapshots/checkpoint.h"
+#include "storage/tablet/snapshots/installations.h"
 #include "storage/tablet/store_census.h"
 #include "storage/tablet/store_opener.h"
 #include "storage/tablet/store_space.h"
@@ -100,15 +100,11 @@ class StoreImpl final : public TabletStore {
     return {};
   }
   void look_for_missing_tables() override { missing_tables_.look(); }
-  void split(RangeId parent, std::string_view key, RangeId left, RangeId right,
-             std::move_only_function<void(Result<void>)> done) override;
-  void merge(RangeId left, RangeId right, std::string_view key, RangeId merged,
-             std::move_only_function<void(Result<void>)> done) override;
   void reshape(Reshape what, std::move_only_function<void(Result<void>)> done) override;
   void remove_snapshot(const std::string& dir) override { shared_->deleter->add_dir(dir); }
   bool has_room() const override { return out_of_space_ == 0; }
-  StoreSpace* space() override { return &space_; }
-  BackgroundJobs* background_jobs() override { return &jobs_; }
+  StoreSpace& space() override { return space_; }
+  BackgroundJobs& background_jobs() override { return jobs_; }
   bool has_memory() const override {
     return sealed_bytes_ == 0 || memtable_bytes_ < kMemtableLimit * options_.memtable_budget_bytes;
   }

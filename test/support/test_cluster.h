@@ -14,7 +14,7 @@
 #include "server/replica/replica.h"
 #include "server/resp/reply_parser.h"
 #include "sharding/slot.h"
-#include "storage/io/faulty_file_system.h"
+#include "test/support/faulty_file_system.h"
 #include "test/support/node_harness.h"
 
 namespace cairn::test {
@@ -217,7 +217,7 @@ class TestCluster {
   }
   // The key is in the keyspace `default`.
   RangeId range_of(const std::string& key) const {
-    return first_running().directory().range_map().find({{}, sharding::key_slot(key)});
+    return first_running().directory().range_map().locate({{}, sharding::key_slot(key)}).value();
   }
   // Returns null if no running node leads the range.
   HarnessNode* find_leader(RangeId range) const {

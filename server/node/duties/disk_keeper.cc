@@ -6,6 +6,7 @@
 #include <bit>
 #include <utility>
 
+#include "base/units.h"
 #include "server/node/data_plane/data_plane.h"
 #include "storage/log/shared_log.h"
 #include "storage/tablet/store_space.h"
@@ -106,7 +107,7 @@ void DiskKeeper::tick(Instant now) {
 }
 
 void DiskKeeper::refresh_sstable_sizes() {
-  const storage::StoreSpace::Needs needs = data_plane_.store().space()->compaction_and_manifest_headroom();
+  const storage::StoreSpace::Needs needs = data_plane_.store().space().compaction_and_manifest_headroom();
   table_bytes_ = data_plane_.store().table_bytes();
   merge_bytes_ = needs.merge_bytes;
   manifest_bytes_ = needs.manifest_bytes;
@@ -161,9 +162,9 @@ void DiskKeeper::infer_quota_from_refused_write() {
   probe_at_ = loop_.now() + kProbeQuotaEvery;
   if (knew_quota || !account_.assumes_quota()) return;
   loop_.note(LogLevel::kWarn, fmt::format("the file system refuses writes although it reports free space, so the node "
-                                          "assumes a quota of {} MiB; set disk.budget below the real quota, or "
+                                          "assumes a quota of {}; set disk.budget below the real quota, or "
                                           "check whether inodes are left",
-                                          account_.effective_capacity_bytes() >> 20));
+                                          size_text(account_.effective_capacity_bytes())));
 }
 
 // A large write that was refused says little about the space below it, and an estimate that is too low would keep
@@ -269,7 +270,7 @@ void DiskKeeper::report_space_to_storage() {
                     : "there is space on the disk again: writes resume");
   }
   reclaims_ =
-      data_plane_.store().space()->update_status_and_reclaim_space({account_.room(), full, account_.overdrawn()});
+      data_plane_.store().space().update_status_and_reclaim_space({account_.room(), full, account_.overdrawn()});
   if (full || account_.room() < log_bytes_) data_plane_.log().give_back();
   publish_disk_full_state();
 }

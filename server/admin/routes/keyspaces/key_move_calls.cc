@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "server/admin/local_jobs.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/planner/grants.h"
@@ -139,14 +140,12 @@ class KeyMoveConsequences {
   }
 
   void add_space() {
-    constexpr double kMebibyte = 1U << 20U;
     uint64_t bytes = 0;
     for (const auto& span : directory_.range_map().spans(move_.source)) {
       if (const RangeFacts* facts = node_.range_facts(span.range)) bytes += facts->bytes;
     }
-    lines_.push_back(
-        fmt::format("Until the job ends, each replica of the new keyspace needs {} {:.1f} MiB, the size of {}.",
-                    move_.is_conversion() ? "about" : "at most", static_cast<double>(bytes) / kMebibyte, source_name_));
+    lines_.push_back(fmt::format("Until the job ends, each replica of the new keyspace needs {} {}, the size of {}.",
+                                 move_.is_conversion() ? "about" : "at most", size_text(bytes), source_name_));
   }
 
   void add_backups() {
@@ -176,7 +175,7 @@ void begin_key_move(const AdminSources& sources, const KeyspaceRecord& wanted, b
   const Request request{.kind = Request::Kind::kBeginKeyMove,
                         .serial = node.directory().key_moves().last_serial + 1,
                         .text = order.encode()};
-  // A leader of an older build would not know the request, so this node's refusal counts too.
+  // The answer describes the move, so this node plans it too.
   const Result<DirectoryChange> plan = node.plan_request_without_applying(request);
   if (!plan) return done(grant_of(plan_result_to_resp_reply(plan), "/v1/keyspaces"));
   const KeyMove move = KeyMoves::decode(plan->key_moves.value_or("")).value_or(KeyMoves()).running.value_or(KeyMove());

@@ -5,10 +5,10 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "base/units.h"
 #include "base/wait_group.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/local_jobs.h"
-#include "server/admin/long_durations.h"
 #include "server/admin/replica_calls.h"
 #include "server/admin/routes/keyspaces/feed_choice.h"
 #include "server/admin/routes/keyspaces/key_move_calls.h"
@@ -22,7 +22,6 @@
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/status/write_blocks.h"
 #include "server/cluster/wire/requests.h"
-#include "server/commands/rows/level_message.h"
 #include "server/coordination/clients/flush_guard.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
@@ -52,7 +51,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
   const auto chosen = [](uint64_t number) { return number != 0 ? json(number) : json(nullptr); };
   const Duration limit = gate.ack_timeout(gate.mode);
   json compaction = {{"strategy", storage::to_string(facts.strategy)}, {"origin", origin(facts.chosen.strategy)}};
-  if (facts.window_ms != 0) compaction["window"] = long_duration_text(facts.window_ms);
+  if (facts.window_ms != 0) compaction["window"] = format_duration_ms(facts.window_ms);
   const uint64_t retention_ms = facts.chosen.retention_ms;
   return {{"name", name},
           {"number", facts.chosen.number != 0 || name == "default" ? json(facts.chosen.number) : json(nullptr)},
@@ -72,7 +71,7 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
           {"write_quorum", chosen(replication.write_quorum)},
           {"sloppy_quorum", replication.sloppy},
           {"siblings", replication.siblings},
-          {"retention", retention_ms != 0 ? json(long_duration_text(retention_ms)) : json(nullptr)},
+          {"retention", retention_ms != 0 ? json(format_duration_ms(retention_ms)) : json(nullptr)},
           {"max_bytes", chosen(facts.chosen.limit.max_bytes)},
           {"eviction", to_string(facts.chosen.limit.policy)},
           {"used_bytes", facts.used_bytes ? json(*facts.used_bytes) : json(nullptr)},
@@ -134,8 +133,8 @@ void apply_replication_json(const json& body, Replication& chosen) {
 // Parses a retention or window into ms. JSON null gives 0, and an invalid or out-of-range duration gives nothing.
 std::optional<uint64_t> parse_retention_or_window_ms(const json& text) {
   if (text.is_null()) return 0;
-  const auto ms = parse_duration_with_unit_ms(text.get_ref<const std::string&>());
-  return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? ms : std::nullopt;
+  const auto ms = parse_duration_ms(text.get_ref<const std::string&>());
+  return ms && *ms >= kKeptMsMin && *ms <= kKeptMsMax ? std::optional(*ms) : std::nullopt;
 }
 
 std::optional<AdminReply> invalid_duration_reply(const json& body) {
@@ -202,7 +201,7 @@ json data_loss_warning_for(const Directory& directory, KeyspaceId id, const json
   if (const size_t copies = directory.replication_factor(id); body.value("replication_factor", copies) < copies)
     losses.push_back(fmt::format("keeps only {} of its {} replicas", after.replication_factor, copies));
   if (after.retention_ms < before.retention_ms) {
-    const std::string time = long_duration_text(after.retention_ms);
+    const std::string time = format_duration_ms(after.retention_ms);
     losses.push_back(fmt::format("drops all that is older than {}{}", time, time.ends_with('m') ? " (minutes)" : ""));
   }
   const auto mode = [](const KeyspaceRecord& record) { return record.replication.gate.value_or(AckGate()).mode; };
@@ -240,21 +239,6 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
         done_(std::move(done)) {}
 
   void start() {
-    // A leader of an older version would not read these choices.
-    if (record_.replication != Replication() && s_.node->directory().level() < kProtocolsLevel)
-      return done_(conflict_reply(check_keyspace_replication(record_, s_.node->directory()), "consensus"));
-    if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kRetentionLevel) {
-      const bool retained = record_.retention_ms != 0;
-      return done_(conflict_reply(check_retention_setting(record_, retained, s_.node->directory().level()),
-                                  retained ? "retention" : "compaction.window"));
-    }
-    if (record_.ranges_min != 0 && s_.node->directory().level() < kRangesMinLevel)
-      return done_(
-          conflict_reply(check_ranges_min_setting(record_, false, s_.node->directory().level()), "ranges_min"));
-    if (const std::string why = check_leader_zones_setting(record_, s_.node->directory().level()); !why.empty())
-      return done_(conflict_reply(why, "leader_zones"));
-    if (const std::string why = check_size_limit_setting(record_, s_.node->directory().level()); !why.empty())
-      return done_(conflict_reply(why, "max_bytes"));
     // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
     if (const Result<DirectoryChange> change = s_.node->plan_request_without_applying(request_)) {
@@ -348,19 +332,18 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
 
-// The record of `default` is written directly, without a Request to the planner, as the oldest builds do too.
+// The record of `default` is written directly, without a Request to the planner.
 void change_default_keyspace(const AdminSources& s, const json& body, bool dry_run, const AdminDone& done) {
   const Directory& directory = s.node->directory();
-  for (const char* field : {"rebalancing", "replication_factor"}) {
-    if (!body.contains(field) || directory.level() >= kKeyspacesLevel) continue;
-    return done(conflict_reply(level_too_low(field, kKeyspacesLevel), field, "Finish the upgrade first."));
+  if (!directory.cluster()) {  // The present settings are unknown, and the new record would reset them.
+    return done(Problem{.status = 503, .detail = "this node has not loaded the cluster's metadata yet"}.reply());
   }
   KeyspaceRecord record = directory.keyspace();
   apply_keyspace_settings_json(body, record);
   if (!record.rules.empty()) return done(conflict_reply("default has the keys that no rule takes", "prefixes"));
   if (directory.whole() && body.value("rebalancing", "fixed") != "fixed")
     return done(conflict_reply("a keyspace with the sharding whole has one range", "rebalancing"));
-  if (const std::string why = directory.cluster() ? check_keyspace_replication(record, directory) : ""; !why.empty())
+  if (const std::string why = check_keyspace_replication(record, directory); !why.empty())
     return done(conflict_reply(why, "durability"));
   if (const std::string why = check_ranges_min_setting(record, directory.whole(), directory.level()); !why.empty())
     return done(conflict_reply(why, "ranges_min"));
