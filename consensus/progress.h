@@ -70,8 +70,8 @@ struct Progress {
   bool uncertain = false;  // It has kept its state, except perhaps for its last writes.
   Incarnation life;        // that was found suspect; what earlier ones said is void
   LogIndex wanted;         // what it must hold before it is readmitted
-  // It says so: every other voter must have answered this round before it is readmitted; 0: not begun. Else: what it
-  // answers to this round it says after it was told. Once it is sound again: what it answers to earlier ones is late.
+  // It says so: every other voter must have answered this round before it is readmitted; 0: not begun. Once it is sound
+  // again: what it answers to earlier ones is late.
   uint64_t settled_round = 0;
   uint64_t readmitted_from = 0;  // the round in which its first readmission was sent; 0: none was
   Instant readmit_at = kNever;   // it is sent again then
@@ -82,6 +82,7 @@ struct Progress {
   SupportEpoch epoch;
 
   bool unanswered() const {
+    if (suspect && !says_so) return true;  // It is told of its loss until it admits it, also in an idle range.
     return state == State::kSnapshot ? round_acked < round_wanted
                                      : probing || !inflight.empty() || round_acked < round_wanted;
   }

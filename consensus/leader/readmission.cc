@@ -50,8 +50,6 @@ void LeaderLog::distrust(Progress& peer, Incarnation incarnation, bool self_repo
   }
   if (!self_reported) peer.wanted = std::max({peer.wanted, peer.match, commit_});
   peer.distrust(incarnation, self_reported);
-  // Start a new heartbeat round, to recognize the replies sent after the follower was told of its loss.
-  if (!self_reported) peer.settled_round = peer.round_wanted = ++as_leader()->round;
   if (peer.state != Progress::State::kSnapshot) peer.to_probe(peer.next);
 }
 

@@ -199,9 +199,6 @@ void LeaderLog::on_append_reply(NodeId from, const AppendReply& reply, const Sus
       peer->state = Progress::State::kReplicate;
     }
     if (advanced) maybe_commit();
-    // Its build does not know that it can be suspect: it has been filled like any follower, and that has to do.
-    const bool told = peer->suspect && !peer->says_so && reply.read_seq >= peer->settled_round;
-    if (told && peer->match >= peer->wanted) trust(*peer);
   } else {
     // A log that has what it acknowledged agrees with ours at least up to there.
     const bool lost = reply.hint_index < peer->match && reply.incarnation > peer->match_life;

@@ -61,7 +61,7 @@ void MultiPaxos::lags(NodeId candidate) {
 }
 
 // A leadership transfer overrides only the lease of the leader that started it, whose ballot is `last_term`. A leader
-// with a later ballot still holds its lease. Older builds send that ballot or an earlier one.
+// with a later ballot still holds its lease.
 void MultiPaxos::on_prepare(NodeId from, const Prepare& prepare) {
   VoteRequest claim = prepare.claim;
   claim.transfer = claim.transfer && promise_.term <= claim.last_term;

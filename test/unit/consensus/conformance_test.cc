@@ -351,6 +351,28 @@ TEST_CASE_METHOD(Conformance, "a follower behind the log gets a snapshot, and th
   CHECK(g.data(3) == Group::Texts{"a", "b"});
 }
 
+TEST_CASE_METHOD(Conformance, "a follower that has lost entries unawares counts again only after it has been told") {
+  const LogImage before = g.node({3}).durable;
+  const LogIndex applied = g.node({3}).applied;
+  g.propose(1, "a");
+  g.settle();
+  g.stop({3});
+  Node& forgetful = g.node({3});
+  forgetful.durable = before;
+  forgetful.handed = forgetful.logged = forgetful.applied = applied;
+  std::erase_if(forgetful.machine, [&](const Entry& entry) { return entry.index > applied; });
+  g.restart(3);
+  const auto is_counted = [&] { return std::ranges::none_of(g.core(1).status().peers, &PeerStatus::suspect); };
+
+  g.propose(1, "b");
+  g.settle(is<LostEntries>);
+  CHECK(g.data(3) == Group::Texts{"a", "b"});
+  CHECK_FALSE(is_counted());
+  for (int i = 0; i < 4; ++i) g.retry();
+  CHECK(is_counted());
+  CHECK_FALSE(g.core(3).suspect());
+}
+
 TEST_CASE_METHOD(Conformance, "a replica that has lost its log counts for a quorum only after it has caught up") {
   g.stop({3});
   g.node({3}).damage_log();
