@@ -212,7 +212,7 @@ class Life {
   }
 
   SimMachine& add_machine(const std::string& address, server::NodeOptions options) {
-    if (mixed_promises_ && world_.setup.chance(0.5)) options.link.short_promise = 0;
+    if (mixed_promises_ && world_.setup.chance(0.5)) options.link.short_promise = options.link.promise;
     if (choice_ && choice_->sites != 0) options.zone = fmt::format("site{}", machines_.size() % choice_->sites);
     SimMachine& machine =
         *machines_.emplace_back(std::make_unique<SimMachine>(world_, network_, address, std::move(options)));
@@ -611,7 +611,7 @@ class Life {
   std::optional<ProtocolChoice> choice_;
   std::unique_ptr<ProtocolWorkload> protocol_;  // null: the history is linearizable
   server::NodeOptions node_options_;            // of those that join later
-  bool mixed_promises_ = false;                 // some nodes name no lengths, like the first version
+  bool mixed_promises_ = false;                 // some nodes ask for the longest promises
   Emphasis emphasis_ = Emphasis::kUsual;
   bool cold_ = false;
   bool flusher_aims_ = false;

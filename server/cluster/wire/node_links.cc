@@ -38,7 +38,7 @@ NodeLinks::NodeLinks(NodeId self, Incarnation incarnation, const LinkOptions& op
       silent_until_(first_life ? now : now + options.promise),
       tick_at_(now),
       round_(self.value) {
-  CAIRN_ASSERT(options.suspicion >= options.promise);
+  CAIRN_ASSERT(options.suspicion >= options.promise && options.short_promise != 0 && options.calm_promise != 0);
 }
 
 PeerReport::Contact NodeLinks::Peer::contact() const {
@@ -86,7 +86,6 @@ void NodeLinks::notice_incarnation(Peer& peer, Incarnation incarnation) {
   peer.incarnation = incarnation;
   peer.held = {};
   peer.held_until = 0;
-  peer.names_lengths = false;
   peer.last_heard = peer.excused_until = peer.unhealthy_since = 0;
   peer.stands_still = peer.confirmed = peer.unanswered = peer.no_data = peer.heard = false;
   peer.asked_since = peer.shunned_until = 0;
@@ -119,13 +118,10 @@ void NodeLinks::on_frame(Instant now, const PeerIdentity& from, std::string_view
     peer.findings = std::move(findings);
     peer.findings_at = now;
   }
-  const auto heartbeat = HeartbeatFrame::decode(frame);
-  const auto reply = heartbeat ? std::nullopt : HeartbeatReplyFrame::decode(frame);
-  const bool timed = heartbeat ? heartbeat->promise != 0 : reply && reply->promise != 0;
-  if (!timed || options_.short_promise != 0) {
-    peer.names_lengths = peer.names_lengths || timed;
-    if (heartbeat && timed == peer.names_lengths) on_heartbeat(now, peer, from, *heartbeat);
-    if (reply) on_reply(now, peer, *reply);
+  if (const auto heartbeat = HeartbeatFrame::decode(frame)) {
+    on_heartbeat(now, peer, from, *heartbeat);
+  } else if (const auto reply = HeartbeatReplyFrame::decode(frame)) {
+    on_reply(now, peer, *reply);
   }
   if (told(peer) != before) report(from.node, peer);
 }
@@ -166,7 +162,7 @@ void NodeLinks::on_heartbeat(Instant now, Peer& peer, const PeerIdentity& from, 
       peer.last_epoch = peer.last_epoch.next();
       peer.granted = peer.last_epoch;
     }
-    peer.promised_until = std::max(peer.promised_until, now + (reply.promise != 0 ? reply.promise : options_.promise));
+    peer.promised_until = std::max(peer.promised_until, now + reply.promise);
     reply.epoch = peer.granted;
   }
   transport_.send(from.node, Channel::kLink, reply.encode());
@@ -195,8 +191,8 @@ void NodeLinks::on_reply(Instant now, Peer& peer, const HeartbeatReplyFrame& fra
   if (frame.epoch.value == 0) return;
   if (frame.epoch < peer.held) return;  // an old answer
   // Counted from when the heartbeat left, shortened by the drift: it ends here before it ends there.
-  const bool named = frame.promise != 0 && !CAIRN_PLANTED("promise-length-ignored");
-  const Duration promise = named ? std::min(frame.promise, options_.promise) : options_.promise;
+  const Duration promise =
+      CAIRN_PLANTED("promise-length-ignored") ? options_.promise : std::min(frame.promise, options_.promise);
   const Instant until = frame.sent_at + promise - promise * options_.drift_ppm / 1'000'000;
   if (now < frame.sent_at + options_.promise) {
     peer.last_round_trip = now - std::min(now, frame.sent_at);
@@ -253,7 +249,6 @@ void NodeLinks::RecentGaps::note(Instant now, Duration gap) {
 
 // A machine that has stalled lately will stall again.
 Duration NodeLinks::patience(const Peer& peer) const {
-  if (!peer.names_lengths) return options_.suspicion;
   const Duration gap = std::max({peer.gaps.longest, peer.gaps.before, own_pauses_.longest, own_pauses_.before});
   return std::min(std::max(kGapsTolerated * gap, options_.short_suspicion), options_.suspicion);
 }
@@ -311,7 +306,7 @@ Instant NodeLinks::judge(Instant now, NodeId id, Peer& peer, bool healthy) {
 }
 
 Instant NodeLinks::tick(Instant now, bool healthy, uint64_t write_delay_ps, bool calm) {
-  const Duration heartbeat = calm && options_.short_promise != 0 ? options_.calm_heartbeat : options_.heartbeat;
+  const Duration heartbeat = calm ? options_.calm_heartbeat : options_.heartbeat;
   // If this loop stood still, peers' heartbeats wait unread in our sockets: that time does not count against them.
   const Duration late = now > tick_at_ + options_.pause_tolerance ? now - tick_at_ : 0;
   if (late < options_.suspicion) own_pauses_.note(now, late);
@@ -375,13 +370,9 @@ void NodeLinks::send_heartbeats(Instant now, bool healthy, uint64_t write_delay_
       transport_.send(id, Channel::kLink, findings.encode());
     heartbeat.sequence = ++sequence_;
     heartbeat.to_incarnation = peer.incarnation;
-    if (options_.short_promise != 0) {
-      heartbeat.promise =
-          std::max(calm ? options_.calm_promise : options_.short_promise, kRoundTripsPromised * peer.round_trip);
-      transport_.send(id, Channel::kLink, heartbeat.encode());
-    }
-    heartbeat.promise = 0;
-    if (!peer.names_lengths || !peer.heard) transport_.send(id, Channel::kLink, heartbeat.encode());
+    heartbeat.promise =
+        std::max(calm ? options_.calm_promise : options_.short_promise, kRoundTripsPromised * peer.round_trip);
+    transport_.send(id, Channel::kLink, heartbeat.encode());
   }
   transport_.flush();
 }

@@ -34,10 +34,10 @@ namespace cairn::server {
 
 struct LinkOptions {
   Duration heartbeat = 25 * kMillisecond;  // between heartbeats to one peer
-  // How long one grant of support lasts from its receipt: at most, and with a peer that names no lengths.
+  // How long one grant of support lasts from its receipt, at most.
   Duration promise = 400 * kMillisecond;
   Duration suspicion = 800 * kMillisecond;  // silence after which support is withdrawn, likewise; >= promise
-  // The least of both, between nodes that name lengths. 0: this node names none, like the first version.
+  // The least of both.
   Duration short_promise = 100 * kMillisecond;
   Duration short_suspicion = 250 * kMillisecond;
   // For a node that has written nothing for some seconds: fewer heartbeats, and longer promises to span them.
@@ -68,7 +68,7 @@ struct PeerReport {
   uint64_t write_delay_ps = 0;  // see HeartbeatFrame
   bool stands_still = false;    // its heartbeats come, but it counts as unreachable: see LinkOptions::standstill
   Contact contact = Contact::kSilent;
-  std::optional<Findings> findings = {};  // None: the peer's build tells none, and has no probes.
+  std::optional<Findings> findings = {};  // None: the peer has not told any in this life.
   bool slow = false;                      // The peer's answers keep coming late.
   Duration distance = 0;                  // The shortest round trip to the peer.
 
@@ -131,8 +131,7 @@ class NodeLinks {
     SupportEpoch held;
     Instant held_until = 0;
     Instant last_heard = 0;
-    bool names_lengths = false;  // in this life
-    Duration round_trip = 0;     // smoothed
+    Duration round_trip = 0;  // smoothed
     RecentGaps gaps;
     bool heard = false;
     Instant asked_since = 0;  // When the first heartbeat after the peer's last answer has left. 0: none has.

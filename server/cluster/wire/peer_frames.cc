@@ -5,14 +5,6 @@
 
 namespace cairn::server {
 namespace {
-// Heartbeats and their replies have a second kind, which ends with a promise. Returns whether the frame is of that one.
-bool kind_has_promise(auto& io, FrameKind plain, FrameKind timed, Duration promise) {
-  FrameKind kind = promise == 0 ? plain : timed;
-  io(as_fixed(kind));
-  io.require(kind == plain || kind == timed);
-  return kind == timed;
-}
-
 void nonzero_field(auto& io, uint64_t& number) {
   io(number);
   io.require(number != 0);
@@ -20,11 +12,11 @@ void nonzero_field(auto& io, uint64_t& number) {
 }  // namespace
 
 void fields(auto& io, HeartbeatFrame& f) {
-  const bool timed = kind_has_promise(io, FrameKind::kHeartbeat, FrameKind::kTimedHeartbeat, f.promise);
+  io.constant(FrameKind::kHeartbeat);
   io(f.sequence, as_fixed(f.sent_at), f.to_incarnation, as_fixed(f.healthy));
   io.at_most(kListMax, f.reachable);
   io(f.write_delay_ps);
-  if (timed) nonzero_field(io, f.promise);
+  nonzero_field(io, f.promise);
 }
 std::string HeartbeatFrame::encode() const { return to_bytes(*this); }
 std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
@@ -32,9 +24,9 @@ std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
 }
 
 void fields(auto& io, HeartbeatReplyFrame& f) {
-  const bool timed = kind_has_promise(io, FrameKind::kHeartbeatReply, FrameKind::kTimedHeartbeatReply, f.promise);
+  io.constant(FrameKind::kHeartbeatReply);
   io(f.sequence, as_fixed(f.sent_at), f.epoch, f.to_incarnation);
-  if (timed) nonzero_field(io, f.promise);
+  nonzero_field(io, f.promise);
 }
 std::string HeartbeatReplyFrame::encode() const { return to_bytes(*this); }
 std::optional<HeartbeatReplyFrame> HeartbeatReplyFrame::decode(std::string_view frame) {

@@ -17,10 +17,8 @@
 namespace cairn::server {
 
 enum class FrameKind : uint8_t {
-  kHeartbeat = 1,
-  kHeartbeatReply = 2,
-  kTimedHeartbeat = 3,
-  kTimedHeartbeatReply = 4,
+  kHeartbeat = 3,
+  kHeartbeatReply = 4,
   kFindings = 5,  // probe_frames.h
   kConsensus = 16,
   kForward = 17,
@@ -74,7 +72,7 @@ struct HeartbeatFrame {
   std::vector<NodeId> reachable;  // whom the sender reaches: see PeerReport::Contact
   uint64_t write_delay_ps =
       0;                 // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
-  Duration promise = 0;  // that the sender asks for; 0: the frame is of the first kind, and names none
+  Duration promise = 0;  // that the sender asks for; never 0
   std::string encode() const;
   static std::optional<HeartbeatFrame> decode(std::string_view frame);
 };

@@ -89,8 +89,6 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
     // These kinds travel on the link channel or in calls, and never on the data transport.
     case FrameKind::kHeartbeat:
     case FrameKind::kHeartbeatReply:
-    case FrameKind::kTimedHeartbeat:
-    case FrameKind::kTimedHeartbeatReply:
     case FrameKind::kFindings:
     case FrameKind::kJoin:
     case FrameKind::kJoinReply:

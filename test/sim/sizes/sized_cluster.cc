@@ -70,7 +70,7 @@ void SizedCluster::count(std::string_view frame) {
   const auto kind = static_cast<FrameKind>(server::frame_kind(frame));
   ++totals_.frames;
   totals_.bytes += frame.size();
-  totals_.heartbeats += kind <= FrameKind::kTimedHeartbeatReply ? 1 : 0;
+  totals_.heartbeats += kind <= FrameKind::kHeartbeatReply ? 1 : 0;
   totals_.reports += kind == FrameKind::kHealth || kind == FrameKind::kRangeFacts ? 1 : 0;
   if (kind == FrameKind::kConsensus && Decoder(frame.substr(1)).varint() == server::kSystemRange.value)
     totals_.system_bytes += frame.size();

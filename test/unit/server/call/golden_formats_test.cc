@@ -27,9 +27,7 @@ namespace {
 using cairn::test::GoldenFormats;
 
 void add_link_frames(GoldenFormats& golden) {
-  golden.add("heartbeat", HeartbeatFrame{301, 302, {3}, false, {{4}, {305}}, 6});
   golden.add("heartbeat/timed", HeartbeatFrame{301, 302, {3}, true, {{4}, {305}}, 6, 307});
-  golden.add("heartbeat-reply", HeartbeatReplyFrame{301, 302, {3}, {4}});
   golden.add("heartbeat-reply/timed", HeartbeatReplyFrame{301, 302, {3}, {4}, 305});
   golden.add("findings", Findings{true, false, {true, false, true, false, true}, {{1}, {2}}, {{3}}, {{4}}, {{305}}});
   golden.add("findings/delay", Findings{true, true, {false, true, true, false, false}, {}, {}, {}, {}, 301});

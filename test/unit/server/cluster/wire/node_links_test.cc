@@ -80,10 +80,8 @@ TEST_CASE("idle nodes keep their leases with fewer heartbeats, and detect a dead
   CHECK((dead >= 125 && dead <= 203));
 }
 
-TEST_CASE("a peer of the first release gets the long lease promise that it expects") {
-  const LinkOptions first_version{.heartbeat = 50 * kMillisecond, .short_promise = 0};
-  CHECK(LinkPair(first_version).until_withdrawn(true) >= 350);
-  CHECK(LinkPair(first_version).until_withdrawn(false) >= 750);
+TEST_CASE("a peer that asks for a long promise keeps its support for so long") {
+  CHECK(LinkPair({.short_promise = 400 * kMillisecond}).until_withdrawn(true) >= 375);
 }
 
 TEST_CASE("a peer that has stalled recently gets a longer timeout for a while") {
