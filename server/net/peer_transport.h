@@ -53,7 +53,7 @@ class PeerTransport final : public Transport {
 
   // Calls the admin API of a member. The request leaves only after that node has proved who it is, and the answer may
   // take until `limit`. Errors: kUnavailable, the request was not sent; kOutcomeUnknown, it was sent and no answer
-  // came; kUnsupported, the node has refused the call, as one of an older release does.
+  // came; kUnsupported, the node has refused the call.
   void call_admin(NodeId node, const std::string& address, std::string request, Duration limit, CallDone done);
   // `serve` gets the calls that begin with kAdminCallKind. It answers each once, on this loop.
   using AdminCalls = std::function<void(std::string_view request, CallDone done)>;

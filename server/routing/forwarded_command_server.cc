@@ -19,11 +19,6 @@ constexpr Duration kLongReplyLook = kMillisecond;
 constexpr uint64_t kAnsweredBetweenLooks = 256U << 10U;
 constexpr size_t kToldMax = 10'000;
 constexpr size_t kSpareArgumentsMax = 1024;
-// The largest reply for an older peer that cannot read fragments. A longer frame would make it disconnect and retry.
-constexpr size_t kWholeReplyMax = kFrameBytesMax - 1024;
-constexpr std::string_view kReplyTooLongForPeer =
-    "-ERR the command was run, but its reply takes more than 83886080 bytes, which this node, of an older version than "
-    "the one that leads the key's range, cannot take: ask the other node, or for the reply in parts\r\n";
 }  // namespace
 
 void ForwardedCommandServer::drop_connection_state(NodeId peer, Channel channel) {
@@ -48,7 +43,6 @@ void ForwardedCommandServer::dispatch_or_defer_frame(const PeerIdentity& from, c
   bool defers = has_excess_reply_backlog(from.node);
   if (kind == FrameKind::kWithdraw)
     return defers ? queue_frame_for_retry(from, bytes) : cancel_closed_client_commands(from, bytes);
-  relay_.forget_features_if_restarted(from);
   if (kind != FrameKind::kCommandBundle)
     return defers ? queue_frame_for_retry(from, bytes) : run_command_or_cache_script(from, bytes.view());
   uint64_t looked_at = answered_bytes_;
@@ -182,8 +176,7 @@ void ForwardedCommandServer::send_reply_to_origin(const ReplyTarget& target, std
   if (target.trace != 0) [[unlikely]]
     loop_.traces().record_forwarded_reply(target.trace, TraceStepKind::kReplySent, target.node, target.id);
   answered_bytes_ += reply.size();
-  const bool pieces = reply.size() > LargeReplySender::kPieceBytes && relay_.supports_reply_pieces(target.node);
-  if (pieces && reply.size() <= kReplyBytesMax) {
+  if (reply.size() > LargeReplySender::kPieceBytes && reply.size() <= kReplyBytesMax) {
     long_replies_.queue_reply(target.node, target.sequence, target.id, std::string(reply));
     node_.memory->reserve(long_replies_memory_, MemoryConsumer::kConnections, long_replies_.bytes());
     if (!long_replies_armed_) send_large_reply_fragments();
@@ -192,14 +185,13 @@ void ForwardedCommandServer::send_reply_to_origin(const ReplyTarget& target, std
   static const std::string kTooLong = error_reply(kReplyTooLong);
   ForwardReplyFrame frame;
   frame.request = target.id;
-  frame.reply = reply.size() <= kWholeReplyMax ? reply : pieces ? std::string_view(kTooLong) : kReplyTooLongForPeer;
+  frame.reply = reply.size() <= kReplyBytesMax ? reply : std::string_view(kTooLong);
   relay_.send_reply(target.node, frame);
 }
 
-// An empty piece of the reply gives the command more time, also on nodes of earlier versions.
+// An empty piece of the reply gives the command more time.
 void ForwardedCommandServer::send_queued_keepalive(const ReplyTarget& target) {
-  if (relay_.supports_reply_pieces(target.node))
-    send_along_reply_route(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
+  send_along_reply_route(target.node, ForwardPieceFrame{target.id, 1, 0, {}}.encode());
 }
 
 // Sends as many fragments of large replies as the send queues allow, and sets a timer for the rest.

@@ -9,7 +9,7 @@ namespace cairn::server {
 void Routing::update_reachability_and_announce(NodeId peer, bool newly_connected) {
   relay_.set_reachable(peer, node_.peer(peer).reachable);
   if (!newly_connected) return;
-  sender_.send(peer, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
+  sender_.send(peer, GreetingFrame{}.encode());
   router_.invalidate_remote_log_positions();
 }
 
@@ -29,13 +29,13 @@ void Routing::propagate_peer_loss(const PeerLoss& loss) {
     case PeerLoss::Cause::kDisconnected:
       relay_.notify_origins_of_lost_peer(peer);
       for_lost_channels([&](Channel channel) {
-        relay_.reset_feature_announcements(peer, channel);
+        relay_.greet_again(peer, channel);
         router_.peer_commands().drop_connection_state(peer, channel);
       });
       router_.cancel_work_with_lost_peer(peer);
       return;
     case PeerLoss::Cause::kUnsent:
-      for_lost_channels([&](Channel channel) { relay_.reset_feature_announcements(peer, channel); });
+      for_lost_channels([&](Channel channel) { relay_.greet_again(peer, channel); });
       if (loop_.stopped()) return;
       for_lost_channels([&](Channel channel) { router_.forwarding().peer_unsent(peer, channel == Channel::kLarge); });
       return;
@@ -45,8 +45,7 @@ void Routing::propagate_peer_loss(const PeerLoss& loss) {
 bool Routing::must_await_peers_before_exit() {
   return router_.peer_commands().owes_answers() || std::ranges::any_of(node_.liveness, [this](const auto& entry) {
            const auto& [node, report] = entry;
-           return report.liveness.reachable && relay_.supports_feature(node, UnderstandsFrame::kLeaving) &&
-                  !node_.leaving.noted(node);
+           return report.liveness.reachable && relay_.has_connected(node) && !node_.leaving.noted(node);
          });
 }
 

@@ -66,7 +66,7 @@ void decode_all(std::string_view payload) {
   round_trip<KnownLogFrame>(payload, "known log");
   round_trip<ForwardReplyFrame>(payload, "forward reply");
   round_trip<ForwardPieceFrame>(payload, "forward piece");
-  round_trip<UnderstandsFrame>(payload, "understands");
+  round_trip<GreetingFrame>(payload, "understands");
   round_trip<WithdrawFrame>(payload, "withdraw");
   round_trip<RelayLostFrame>(payload, "relay lost");
   round_trip<LeavingFrame>(payload, "leaving");

@@ -63,13 +63,12 @@ void health_flags_field(auto& io, HealthReport& report) {
   report.tls = {static_cast<config::PeerTls>(flags >> kPeerStepShift & kPeerStepMask), (flags & kCertificateEnds) != 0};
 }
 
-// Each optional part is written if it or a later one is there. Only an older build ends where a writer always goes on.
+// Each optional part is written if it or a later one is there.
 void node_statistics_fields(auto& io, NodeFacts& facts, bool& certificate_expired) {
   io(facts.version, facts.uptime_s, facts.commands_per_s, facts.memory_bytes, facts.disk_bytes, facts.disk_free_bytes,
      facts.disk_size_bytes);
   if (io.kReads) facts.version = facts.version.substr(0, kVersionMax);
-  if (io.kReads) facts.level = kFirstLevel;
-  if (io.continues(true)) io(facts.level);
+  io(facts.level);
   const bool has_users = facts.users.version != 0;
   if (!io.continues(facts.transactions || has_users || facts.load)) return;
   io(as_present(facts.transactions));
@@ -84,7 +83,7 @@ void node_statistics_fields(auto& io, NodeFacts& facts, bool& certificate_expire
   if (!io.continues(facts.table_indexes || facts.compactions_lag || certificate_expired)) return;
   io(as_present(facts.table_indexes));
   if (io.kReads && facts.table_indexes == TableIndexFacts()) facts.table_indexes.reset();
-  if (io.continues(true)) io(as_fixed(facts.compactions_lag));
+  io(as_fixed(facts.compactions_lag));
   if (io.marked(kCertificateExpired, certificate_expired) && io.kReads) certificate_expired = true;
 }
 

@@ -88,7 +88,7 @@ struct HealthReport {
   std::vector<Lag> lags;
   std::vector<UnhealthyReplicas> unhealthy;
   std::vector<Feed> feeds = {};       // The change feeds that lag or have an error. Always empty below kFeedsLevel.
-  std::optional<NodeFacts> facts;     // None: the sender runs an earlier version, or does not know its facts yet.
+  std::optional<NodeFacts> facts;     // None: the sender does not know its facts yet.
   std::vector<Wait> waits = {};       // Always empty below kReplacedNodesLevel.
   Standby standby = {};               // Always empty below kStandbyZonesLevel.
   std::optional<DiskRoom> room = {};  // Unset below kReportedRoomLevel.

@@ -74,10 +74,10 @@ struct NodeFacts {
   uint64_t disk_free_bytes = 0;  // The free space on the node's file system.
   uint64_t disk_size_bytes = 0;
   uint32_t level = kBuildLevel;  // The highest format version (cluster level) that the node's build can read.
-  std::optional<TransactionFacts> transactions = {};  // None: the node runs an earlier version.
+  std::optional<TransactionFacts> transactions = {};
   UsersFacts users = {};
-  std::optional<LoadFacts> load = {};  // None: the node runs an earlier version.
-  // Unset if the node runs an earlier version. It is sent only together with `load`.
+  std::optional<LoadFacts> load = {};
+  // It is sent only together with `load`.
   std::optional<DiskFacts> disk = {};
   // Set only if the SSTable indexes exceed their memory. It is sent only together with `disk`.
   std::optional<TableIndexFacts> table_indexes = {};

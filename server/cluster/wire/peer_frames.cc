@@ -169,14 +169,12 @@ std::optional<ForwardPieceFrame> ForwardPieceFrame::decode(std::string_view fram
   return finish(in, f);
 }
 
-void fields(auto& io, UnderstandsFrame& f) {
-  io.constant(FrameKind::kUnderstands);
+void fields(auto& io, GreetingFrame& f) {
+  io.constant(FrameKind::kGreeting);
   io(f.features);
 }
-std::string UnderstandsFrame::encode() const { return to_bytes(*this); }
-std::optional<UnderstandsFrame> UnderstandsFrame::decode(std::string_view frame) {
-  return from_bytes<UnderstandsFrame>(frame);
-}
+std::string GreetingFrame::encode() const { return to_bytes(*this); }
+std::optional<GreetingFrame> GreetingFrame::decode(std::string_view frame) { return from_bytes<GreetingFrame>(frame); }
 
 void fields(auto& io, WithdrawFrame& f) {
   io.constant(FrameKind::kWithdraw);

@@ -24,7 +24,7 @@ enum class FrameKind : uint8_t {
   kForward = 17,
   kForwardReply = 18,
   kForwardPiece = 19,
-  kUnderstands = 20,
+  kGreeting = 20,
   kWithdraw = 21,
   kClusterClient = 22,
   kHealth = 23,
@@ -147,7 +147,7 @@ struct ForwardReplyFrame {
   static std::optional<ForwardReplyFrame> decode(std::string_view frame);
 };
 
-// A reply that is long comes in pieces, in order, to a node that has said it understands them.
+// A reply that is long comes in pieces, in order.
 struct ForwardPieceFrame {
   uint64_t request = 0;
   uint64_t total = 0;     // bytes of the reply
@@ -156,17 +156,11 @@ struct ForwardPieceFrame {
   std::string encode() const;
   static std::optional<ForwardPieceFrame> decode(std::string_view frame);
 };
-// What the sender can read beyond the first frames of version 2. It goes to each node that is reached, and ahead of the
-// commands that are forwarded.
-struct UnderstandsFrame {
-  static constexpr uint64_t kPieces = 1;    // ForwardPieceFrame
-  static constexpr uint64_t kRelays = 2;    // RelayFrame
-  static constexpr uint64_t kLeaving = 4;   // LeavingFrame
-  static constexpr uint64_t kReports = 32;  // ReportRequestFrame
-  static constexpr uint64_t kAll = kPieces | kRelays | kLeaving | kReports;
-  uint64_t features = 0;  // bits
+// It goes to each node that is reached, and ahead of the commands that are forwarded.
+struct GreetingFrame {
+  uint64_t features = 0b100111;  // Only 0.33 reads these bits: see kOldMagic in server/net/peer_wire.cc.
   std::string encode() const;
-  static std::optional<UnderstandsFrame> decode(std::string_view frame);
+  static std::optional<GreetingFrame> decode(std::string_view frame);
 };
 // The client of a connection of the sender has closed its side, or is gone: what the connection has forwarded before
 // this frame and has to wait for memory, or in the second case for anything, is not run any more.

@@ -1,5 +1,4 @@
-// The frames with which nodes probe the connections between them (docs/internals/formats/peer.md). Older builds drop
-// these frames, and are monitored by their heartbeats alone.
+// The frames with which nodes probe the connections between them (docs/internals/formats/peer.md).
 #pragma once
 
 #include <cstddef>

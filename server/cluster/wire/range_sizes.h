@@ -33,7 +33,6 @@ struct NodeRanks {
   friend bool operator==(const NodeRanks&, const NodeRanks&) = default;
 };
 
-// Older builds ignore this frame, and divide the bytes to evict among the nodes by size alone.
 struct EvictionRanksFrame {
   KeyspaceId keyspace;
   uint8_t policy = 0;  // The number of the EvictionPolicy that has given the ranks.

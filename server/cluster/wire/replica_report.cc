@@ -17,7 +17,7 @@ bool needs_report_extension(const ReplicaReport& report) {
   return report.clock != 0 || !report.terms.empty() || std::ranges::any_of(report.events, has_index);
 }
 
-// The details stand behind the events, where older builds stop reading. Bytes behind the details, or in their place,
+// The details stand behind the events. Bytes behind the details, or in their place,
 // are those of a later version.
 void fields_behind_role(auto& io, ReplicaReport& r) {
   io(r.node, r.term, r.leader, r.first, r.last, r.commit, r.applied);

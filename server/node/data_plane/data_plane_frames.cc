@@ -13,7 +13,7 @@ namespace {
 bool is_command_or_pubsub_frame(std::string_view frame) {
   constexpr FrameKind kKinds[] = {FrameKind::kForward,      FrameKind::kForwardWrite, FrameKind::kForwardReply,
                                   FrameKind::kForwardPiece, FrameKind::kWithdraw,     FrameKind::kKnownLog,
-                                  FrameKind::kUnderstands,  FrameKind::kNotices,      FrameKind::kCommandBundle,
+                                  FrameKind::kGreeting,     FrameKind::kNotices,      FrameKind::kCommandBundle,
                                   FrameKind::kReplyBundle,  FrameKind::kScriptText,   FrameKind::kForwardWithoutTexts};
   return std::ranges::find(kKinds, static_cast<FrameKind>(frame_kind(frame))) != std::end(kKinds);
 }
@@ -58,9 +58,7 @@ void DataPlane::dispatch_frame(const PeerIdentity& from, SharedBytes frame) {
     case FrameKind::kKnownLog:
       if (const auto log = KnownLogFrame::decode(bytes)) router.learn_log(*log);
       return;
-    case FrameKind::kUnderstands:
-      if (const auto sent = UnderstandsFrame::decode(bytes)) routing_.relay().heard_features(from, sent->features);
-      return;
+    case FrameKind::kGreeting: return routing_.relay().note_greeting(from);
     case FrameKind::kRelay:
       if (auto arrived = routing_.relay().unwrap_or_forward_frame(from, frame);
           arrived && is_command_or_pubsub_frame(arrived->inner.view()))
@@ -106,11 +104,6 @@ void DataPlane::deliver_consensus_frame(const PeerIdentity& from, const SharedBy
   // Ignore a slow leader that is being deposed. Its appends may trickle in for minutes, and each would postpone the
   // election.
   if (node_.network.of(from.node) == Ailment::kSlow && !node_.reaches(from.node) && !replica->is_elected()) return;
-  // A peer of the first release never learns of a shutdown, and keeps transferring ranges to this node. It would also
-  // forward commands here until the exit, and lose their replies. So its transfer is left to time out.
-  if (node_.draining && std::holds_alternative<consensus::TimeoutNow>(*message) &&
-      !routing_.relay().supports_feature(from.node, UnderstandsFrame::kLeaving))
-    return;
   auto* append = std::get_if<consensus::AppendRequest>(&*message);
   // Drop an append from before the sender's restart. The follower would take the new process for the leader, and start
   // no election.

@@ -143,10 +143,9 @@ void ReplicaReports::gather_acl_log_from_nodes(Done done) {
 
 void ReplicaReports::request_reports(const std::set<NodeId>& nodes, ReportRequestFrame question, Gathering begun) {
   const auto gathering = std::make_shared<Gathering>(std::move(begun));
-  const bool known = !question.of_denials || node_.level() >= kUsersLevel;
   for (const NodeId node : nodes) {
     if (node == node_.identity.node) continue;
-    if (known && node_.peer(node).reachable && relay_.supports_feature(node, UnderstandsFrame::kReports)) {
+    if (node_.peer(node).reachable && relay_.has_connected(node)) {
       ++gathering->awaited;
       question.request = pending_.add(node, loop_.now() + kReportsAwaited, gathering);
       sender_.send(node, question.encode());

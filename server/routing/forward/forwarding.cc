@@ -32,8 +32,7 @@ constexpr Duration kAnswerForByte = kMicrosecond;  // more for long commands, wh
 // Long commands wait for each other where memory or the disk is short: as long as one after another is answered, the
 // rest has more time, up to this.
 constexpr Duration kLargeAnswerMax = 300 * kSecond;
-// Of a read: connections that were lost while it waited for its answer. An answer that is too long for a frame, which
-// leaders of earlier versions send all the same, takes one along every time.
+// Of a read: connections that were lost while it waited for its answer.
 constexpr uint32_t kLostMax = 16;  // the end of a peer is noticed up to five times
 constexpr std::string_view kTooLong =
     "-ERR the command takes more than 83886080 bytes, or has more than 1048576 arguments, and its range is led by "

@@ -31,7 +31,7 @@ bool is_relayable_frame(std::string_view frame) {
     case FrameKind::kForwardPiece:
     case FrameKind::kWithdraw:
     case FrameKind::kNotices:
-    case FrameKind::kUnderstands: return true;
+    case FrameKind::kGreeting: return true;
     default: return false;
   }
 }
@@ -97,7 +97,7 @@ NodeId Relay::first_hop_for_notices(NodeId to) const {
 
 NodeId Relay::choose_relay_node(NodeId to, bool may_be_slow) const {
   for (const auto& [id, report] : node_.liveness) {
-    if (id == to || !report.liveness.reachable || !supports_feature(id, UnderstandsFrame::kRelays)) continue;
+    if (id == to || !report.liveness.reachable || !has_connected(id)) continue;
     if (!may_be_slow && (node_.is_slow(node_.identity.node, id) || node_.is_slow(id, to))) continue;
     if (std::ranges::find(report.reachable, to) != report.reachable.end()) return id;
   }
@@ -116,8 +116,8 @@ void Relay::send(const ForwardWay& route, std::string frame) {
   sender_.send(route.hop, std::move(frame), route.large);
 }
 
-void Relay::announce_features(const ForwardWay& route) {
-  if (told_.insert(route).second) send(route, UnderstandsFrame{UnderstandsFrame::kAll}.encode());
+void Relay::greet(const ForwardWay& route) {
+  if (greeted_.insert(route).second) send(route, GreetingFrame{}.encode());
 }
 
 [[gnu::always_inline]] inline bool Relay::may_bundle(const ForwardWay& route, size_t bytes) const {
@@ -129,17 +129,17 @@ bool Relay::can_omit_script_texts(const ForwardWay& route) const {
   return route.hop == route.to && !route.large && node_.directory.level() >= kScriptNamesLevel;
 }
 
-// An open bundle shows that the features were announced, because it ends with its connection.
+// An open bundle shows that the greeting was sent, because it ends with its connection.
 [[gnu::always_inline]] inline std::string& Relay::find_or_open_command_bundle(const ForwardWay& route) {
   if (std::string* open = sender_.find_bundle(route.to, FrameKind::kCommandBundle)) return *open;
-  announce_features(route);
+  greet(route);
   return sender_.open_bundle(route.to, FrameKind::kCommandBundle);
 }
 
 void Relay::send_command(const ForwardWay& route, std::string frame) {
   if (may_bundle(route, frame.size()))
     return FrameSender::add_to_bundle(find_or_open_command_bundle(route), EncodedFrame{frame}, frame.size());
-  announce_features(route);
+  greet(route);
   send(route, std::move(frame));
 }
 
@@ -157,26 +157,15 @@ void Relay::send_reply(NodeId to, const ForwardReplyFrame& frame) {
   FrameSender::add_to_bundle(open != nullptr ? *open : sender_.open_bundle(to, FrameKind::kReplyBundle), frame, bytes);
 }
 
-void Relay::reset_feature_announcements(NodeId hop, Channel channel) {
+void Relay::greet_again(NodeId hop, Channel channel) {
   if (!carries_forwards(channel)) return;
-  std::erase_if(told_,
+  std::erase_if(greeted_,
                 [&](const ForwardWay& way) { return way.hop == hop && way.large == (channel == Channel::kLarge); });
 }
 
-bool Relay::supports_feature(NodeId node, uint64_t feature) const {
-  const auto known = features_.find(node);
-  return known != features_.end() && known->second.first == node_.peer(node).incarnation &&
-         (known->second.second & feature) != 0;
-}
-
-// A restarted peer may run another version.
-void Relay::forget_features_if_restarted(const PeerIdentity& from) {
-  const auto known = features_.find(from.node);
-  if (known != features_.end() && known->second.first != from.incarnation) features_.erase(known);
-}
-
-bool Relay::supports_reply_pieces(NodeId node) const {
-  return features_.contains(node) && (features_.at(node).second & UnderstandsFrame::kPieces) != 0;
+bool Relay::has_connected(NodeId node) const {
+  const auto known = greeted_by_.find(node);
+  return known != greeted_by_.end() && known->second == node_.peer(node).incarnation;
 }
 
 std::optional<RelayFrame> Relay::unwrap_or_forward_frame(const PeerIdentity& from, const SharedBytes& frame) {

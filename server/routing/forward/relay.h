@@ -51,24 +51,17 @@ class Relay : DataPlanePart {
   NodeId first_hop_for_reply(NodeId to) const;
   // Sends a frame of a command or of its answer.
   void send(const ForwardWay& route, std::string frame);
-  // Sends a command. Before the first command on a route, it tells the receiver which features this node has. Small
+  // Sends a command. The first command on a route follows a GreetingFrame. Small
   // commands on a direct route share a bundle, and so do small replies.
   void send_command(const ForwardWay& route, std::string frame);
   void send_command(const ForwardWay& route, const ForwardFrame& frame);
   void send_reply(NodeId to, const ForwardReplyFrame& frame);
   bool can_omit_script_texts(const ForwardWay& route) const;  // Whether scripts may travel without their texts.
-  void reset_feature_announcements(NodeId hop, Channel channel);
+  void greet_again(NodeId hop, Channel channel);
 
-  // Records which optional kinds of frames a peer has said that it understands (see UnderstandsFrame).
-  void heard_features(const PeerIdentity& from, uint64_t features) {
-    features_[from.node] = {from.incarnation, features};
-  }
-  bool supports_feature(NodeId node, uint64_t feature) const;
-  // Call it for each command that a peer forwards. If the peer has restarted since it announced which kinds of frames
-  // it understands, that announcement is dropped, because the peer may run another version now.
-  void forget_features_if_restarted(const PeerIdentity& from);
-  // Whether the node understands a long reply that is split into several frames.
-  bool supports_reply_pieces(NodeId node) const;
+  // Notes the GreetingFrame of a peer.
+  void note_greeting(const PeerIdentity& from) { greeted_by_[from.node] = from.incarnation; }
+  bool has_connected(NodeId node) const;  // Whether the data connection of the peer's present life has ever worked.
 
   // Returns the frame if it is for this node, and passes it on if it is for another one.
   std::optional<RelayFrame> unwrap_or_forward_frame(const PeerIdentity& from, const SharedBytes& frame);
@@ -83,13 +76,12 @@ class Relay : DataPlanePart {
  private:
   bool may_bundle(const ForwardWay& route, size_t bytes) const;
   std::string& find_or_open_command_bundle(const ForwardWay& route);
-  void announce_features(const ForwardWay& route);
+  void greet(const ForwardWay& route);
   NodeId choose_relay_node(NodeId to, bool may_be_slow) const;  // A peer that reaches `to`. 0: there is none.
   void forward_to_destination(NodeId from, const RelayFrame& relay, const SharedBytes& frame);
 
-  // The optional kinds of frames that each peer understands, with its boot counter at the time when it said so.
-  std::map<NodeId, std::pair<Incarnation, uint64_t>> features_;
-  std::set<ForwardWay> told_;  // The routes over which this node has announced which kinds of frames it understands.
+  std::map<NodeId, Incarnation> greeted_by_;
+  std::set<ForwardWay> greeted_;  // The routes over which this node has sent its GreetingFrame.
   std::map<NodeId, Instant> unreached_since_;
   std::map<NodeId, NodeId> back_through_;  // For each node whose last command was relayed, the node that relayed it.
   // For each node, the senders whose frames were passed on to it since its connection was last lost.

@@ -65,7 +65,7 @@ void add_membership_frames(GoldenFormats& golden) {
   golden.add("life", LifeFrame{uuid, cluster, {1}, {302}, 303, true, "address"});
   golden.add("life-reply", LifeReplyFrame{{1}, uuid, cluster, {302}, 303});
   golden.add("leaving", LeavingFrame{LeavingFrame::Stage::kClosing});
-  golden.add("understands", UnderstandsFrame{301});
+  golden.add("understands", GreetingFrame{301});
 }
 
 void add_health_reports(GoldenFormats& golden) {

@@ -43,7 +43,7 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   CHECK(HealthReport::decode(newest.encode()) == newest);
   const std::string without_load = newest.encode();
   newest.facts->load = LoadFacts{1, 2000, 3, 4, 5, 6, {0, 7}, {}};
-  CHECK(newest.encode().starts_with(without_load));  // So an earlier build finds its fields where they were.
+  CHECK(newest.encode().starts_with(without_load));
   const std::string without_disk = newest.encode();
   CHECK(HealthReport::decode(without_disk) == newest);
   newest.facts->disk = DiskFacts{1000, 1 << 30, DiskFacts::Part::kLog, 5000};
@@ -57,18 +57,15 @@ TEST_CASE("a health report is read as it was written, and with bytes of a later 
   CHECK(HealthReport::decode(newest.encode() + "more") == newest);
   newest.facts->users = {};
   CHECK(HealthReport::decode(newest.encode()) == newest);
-  HealthReport earlier = report;  // of a build that says nothing of itself
+  HealthReport earlier = report;  // of a node that says nothing of itself
   earlier.facts.reset();
   const size_t known = earlier.encode().size();
   CHECK(HealthReport::decode(earlier.encode()) == earlier);
   earlier.facts = NodeFacts{"1.2.3", 60, 1500, 1 << 30, 2 << 20, 3, 4};  // nor of transactions
   const size_t with_level = earlier.encode().size();
   CHECK(HealthReport::decode(bytes.substr(0, with_level)) == earlier);
-  const auto without_level = HealthReport::decode(bytes.substr(0, with_level - 1)).value_or(report);
-  CHECK(without_level.facts.value_or(NodeFacts()).level == kFirstLevel);
   for (size_t i = 0; i < bytes.size(); ++i) {
-    if (i != known && i != with_level - 1 && i != with_level)
-      CHECK_FALSE(HealthReport::decode(std::string_view(bytes).substr(0, i)));
+    if (i != known && i != with_level) CHECK_FALSE(HealthReport::decode(std::string_view(bytes).substr(0, i)));
   }
   CHECK(HealthReport::decode(HealthReport{}.encode()) == HealthReport{});
 }

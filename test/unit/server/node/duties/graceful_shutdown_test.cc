@@ -1,9 +1,7 @@
-// Leadership that reaches a node after its graceful shutdown has begun. A peer may not have heard of the shutdown yet,
-// and the first release does not understand that announcement at all.
+// Leadership that reaches a node after its graceful shutdown has begun. A peer may not have heard of the shutdown yet.
 #include <algorithm>
 #include <catch2/catch.hpp>
 
-#include "server/cluster/wire/peer_frames.h"
 #include "server/replica/replica.h"
 #include "test/support/test_cluster.h"
 
@@ -63,21 +61,6 @@ TEST_CASE_METHOD(ClusterWithDrainedNode, "a stopping node does not exit as a lea
   REQUIRE(h.run_until([&] { return left; }, 100 * kMillisecond));
   CHECK(stopping_node_has_role(consensus::Role::kFollower));
   CHECK(h.run_until([&] { return another_node_leads(); }, 20 * kMillisecond));
-}
-
-TEST_CASE_METHOD(ClusterWithDrainedNode,
-                 "a stopping node does not accept a leadership transfer from a node of the first release",
-                 "[shutdown]") {
-  HarnessNode& leader = leader_of("key");
-  const Identity& identity = leader.node->identity();
-  TransportEvents& receiver = stopping.node->data_plane();
-  receiver.on_frame({identity.node, identity.incarnation}, Channel::kData, SharedBytes{UnderstandsFrame{}.encode()});
-
-  start_transfer_to_stopping_node();
-  leader.session->on_input(request({"INCR", "key"}));
-  CHECK_FALSE(h.run_until([&] { return !stopping_node_has_role(consensus::Role::kFollower); }, 700 * kMillisecond));
-  CHECK(is_leader(leader));
-  CHECK(leader.take() == ":1\r\n");
 }
 
 TEST_CASE("nodes that all stop at once do not wait a second time for a successor", "[shutdown]") {

@@ -41,7 +41,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   Host() {
     for (const NodeId peer : {NodeId{2}, NodeId{3}}) node.liveness[peer].liveness.reachable = true;
     node.liveness[{3}].reachable = {NodeId{2}};
-    relay.heard_features({{3}, {}}, UnderstandsFrame::kAll);
+    relay.heard_features({{3}, {}}, GreetingFrame::kAll);
     relay.set_reachable({2}, false);  // for long enough whenever a test cuts it off
   }
   void reach_node_2_through_3(bool cut_off) { node.liveness[{2}].liveness.reachable = !cut_off; }
@@ -74,7 +74,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
     if (const auto withdraw = WithdrawFrame::decode(frame)) {
       withdrawn.push_back(std::to_string(to.value) + " " + std::to_string(withdraw->session) +
                           (withdraw->gone ? " gone" : " closed"));
-    } else if (!UnderstandsFrame::decode(frame)) {
+    } else if (!GreetingFrame::decode(frame)) {
       frames.push_back(std::move(frame));
       larges.push_back(channel == Channel::kLarge);
     }
