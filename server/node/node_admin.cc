@@ -215,12 +215,7 @@ void NodeAdmin::submit_operator_request(const Request& request, bool dry_run, st
   const bool reuses_id =
       request.kind == Request::Kind::kDecommission && job_history_.find(decommission_job_id(request.node));
   data_plane_.system_rows().submit_to_system_leader(
-      request, [this, request, reuses_id, done = std::move(done)](std::string_view reply) {
-        // An older leader mistakes a cancellation for a move, and refuses it because the range is busy.
-        const bool cancels = request.kind == Request::Kind::kMove && request.serial != 0;
-        if (cancels && parse_request_refusal(reply) == RequestRefusal::kRangeBusy)
-          return done(plan_result_to_resp_reply(
-              Error{ErrorCode::kUnsupported, "the leader of the system range runs a build that cannot cancel"}));
+      request, [this, reuses_id, done = std::move(done)](std::string_view reply) {
         if (!reuses_id || !reply.starts_with('+')) return done(std::string(reply));
         data_plane_.system_rows().await_visible_on_all_nodes(
             [done, granted = std::string(reply)](std::string_view) { done(granted); });

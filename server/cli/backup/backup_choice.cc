@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "server/cli/operator/older_nodes.h"
 #include "server/cli/operator/views.h"
 #include "server/cluster/backups/retention.h"
 
@@ -14,10 +13,7 @@ namespace {
 
 using nlohmann::json;
 
-bool is_skipped_when_choosing_latest(const json& backup) {
-  const json skipped = backup.value("skipped_by_latest", json());
-  return skipped.is_boolean() ? skipped.get<bool>() : is_skipped_by_latest_at_older_node(backup);
-}
+bool is_skipped_when_choosing_latest(const json& backup) { return backup.at("skipped_by_latest").get<bool>(); }
 
 uint64_t moment_of_backup(const json& backup) { return backup.at("at_ms").get<uint64_t>(); }  // 0: it is corrupt.
 

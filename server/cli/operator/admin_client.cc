@@ -13,7 +13,6 @@
 
 #include "base/text.h"
 #include "config/node_config.h"
-#include "server/cli/operator/older_nodes.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cluster/wire/address.h"
 #include "server/http/admin_message.h"
@@ -138,8 +137,7 @@ std::string next_page_path(const HttpAnswer& answer, uint64_t node) {
   return path;
 }
 
-// In these cases the request has run nowhere. A node of an older release does not know the parameter `on`. It would
-// ignore the header Cairn-Node and run the request itself, which is why the command line does not use the header.
+// In these cases the request has run nowhere.
 bool has_forwarding_failed(const HttpAnswer& answer) {
   if (answer.status != 400 && answer.status != 503) return answer.status == 501;
   const json problem = json::parse(answer.body, nullptr, false);
@@ -148,10 +146,7 @@ bool has_forwarding_failed(const HttpAnswer& answer) {
 
 bool is_retryable_problem(const std::string& body) {
   const json problem = json::parse(body, nullptr, false);
-  if (!problem.is_object()) return false;
-  if (const json retryable = problem.value("retryable", json()); retryable.is_boolean()) return retryable.get<bool>();
-  const json detail = problem.value("detail", json());
-  return detail.is_string() && is_retryable_at_older_node(detail.get<std::string>());
+  return problem.is_object() && problem.value("retryable", json()) == true;
 }
 
 }  // namespace

@@ -4,7 +4,6 @@
 #include <charconv>
 #include <set>
 
-#include "server/cli/operator/older_nodes.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 
@@ -27,34 +26,23 @@ Result<void> show_job(const OperatorCall& call) {
   return OperatorCall{call.input, node}.list(job_api_path(call), fields_view);
 }
 
-// A snapshot leaves no result, and a node of an older version keeps none.
+// A snapshot leaves no result.
 bool job_keeps_its_result(const AdminClient& node, const std::string& id) {
   return !id.starts_with("snapshot-") && node.get("/v1/jobs/" + url_text(id)).value_or(json()).contains("reason");
 }
 
-// Waits for a job that leaves no result. A merge continues under other ids, and is done when its range is gone.
 Result<void> await_job_without_result(const OperatorCall& call, const AdminClient& node, const std::string& id) {
-  json first;
-  const auto merges = [&] { return !first.is_null() && first.at("kind") == "merge"; };
-  std::set<std::string> ids{id};
+  bool was_seen = false;
   CAIRN_TRY_VOID(wait_for_jobs(call, node, id, [&](const json& job) {
-    if (job.at("id") == id) {
-      first = job;
-      return true;
-    }
-    const bool continues = merges() && job.at("kind") == "merge" && job.at("range") == first.at("range");
-    if (continues) ids.insert(job.at("id").get<std::string>());
-    return continues;
+    was_seen = was_seen || job.at("id") == id;
+    return job.at("id") == id;
   }));
-  if (id.starts_with("range-")) CAIRN_TRY_VOID(check_not_cancelled_at_older_node(node, ids));
-  if (first.is_null()) {
+  if (!was_seen) {
     return Error{ErrorCode::kUnavailable,
                  fmt::format("no job '{}' is under way: it has ended before, or there was none", id)};
   }
-  if (!merges()) return {};
-  const Result<json> range = node.get("/v1/ranges/" + first.at("range").dump());
-  if (range) return Error{ErrorCode::kUnavailable, "the merge was cancelled. `cairnd range decisions` says why"};
-  return range.error().code == ErrorCode::kNotFound ? Result<void>() : range.error();
+  // The node has learned of the change of a range only after the first look.
+  return id.starts_with("range-") ? wait_for_job_result(call, node, id) : Result<void>();
 }
 
 Result<void> await_job(const OperatorCall& call) {

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "server/cli/operator/older_nodes.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/operator/waiting.h"
 
@@ -63,28 +62,24 @@ Result<json> post_with_retries(const OperatorCall& call, const std::string& path
   return OperatorCall{call.input, call.client.with_retries(kOrderRetries)}.order("POST", path);
 }
 
-Result<void> change_range_and_wait(const OperatorCall& call, RangeChange change, const std::string& path) {
+Result<void> change_range_and_wait(const OperatorCall& call, const std::string& path) {
   CAIRN_TRY(const json granted, post_with_retries(call, path));
   if (granted.is_null() || call.input.has("--no-wait")) return {};
-  CAIRN_TRY_VOID(granted.contains("job")
-                     ? wait_for_job_result(call, call.client, granted.at("job").get<std::string>())
-                     : wait_for_range_change_at_older_node(call, change, granted.at("effect").get<std::string>()));
+  CAIRN_TRY_VOID(wait_for_job_result(call, call.client, granted.at("job").get<std::string>()));
   call.tell("done");
   return {};
 }
 
 Result<void> split_range(const OperatorCall& call) {
-  return change_range_and_wait(call, RangeChange::kSplit,
-                               call.with_query(range_api_path(call, "/split"), {"--slot", "--key"}));
+  return change_range_and_wait(call, call.with_query(range_api_path(call, "/split"), {"--slot", "--key"}));
 }
 
 Result<void> merge_range(const OperatorCall& call) {
-  return change_range_and_wait(call, RangeChange::kMerge, range_api_path(call, "/merge"));
+  return change_range_and_wait(call, range_api_path(call, "/merge"));
 }
 
 Result<void> move_range(const OperatorCall& call) {
-  return change_range_and_wait(call, RangeChange::kMove,
-                               call.with_query(range_api_path(call, "/move"), {"--from", "--to"}));
+  return change_range_and_wait(call, call.with_query(range_api_path(call, "/move"), {"--from", "--to"}));
 }
 
 Result<void> transfer_range_leadership(const OperatorCall& call) {

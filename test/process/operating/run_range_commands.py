@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The command line follows a job by its id and retries by a flag, whatever the texts say. It reads texts only at older nodes."""
+"""The command line follows a job by its id and retries by a flag, whatever the texts say."""
 import contextlib
 import http.server
 import json
@@ -55,14 +55,6 @@ def look(kind, state, text, reason=None):
     return "GET /v1/jobs/range-7-1", 200, job(kind, state, text, reason=reason)
 
 
-def listed(*jobs):
-    return "GET /v1/jobs", 200, jobs
-
-
-def decisions(*texts):
-    return "GET /v1/balancer/decisions", 200, [{"text": text} for text in texts]
-
-
 def follows_the_job(_):
     """Move, split and merge wait for the result of the job that the answer names, although no two texts are equal."""
     for kind, words in COMMANDS.items():
@@ -89,6 +81,8 @@ def retries_by_the_flag(_):
         cairnd(*COMMANDS["split"], node, "--no-wait")
     with scripted_node(order("split", 409, detail="not just now", retryable=False)) as node:
         cairnd(*COMMANDS["split"], node, code=1, says="not just now")
+    with scripted_node(order("split", 409, detail="no leader of range 7 is known just now")) as node:
+        cairnd(*COMMANDS["split"], node, code=1, says="just now")
     early = ("PATCH /v1/config", 400, {"detail": "too early", "retryable": True})
     with scripted_node(ONE_NODE, early, ("PATCH /v1/config", 200, [])) as node:
         cairnd(*CONFIG_SET, node)
@@ -96,44 +90,6 @@ def retries_by_the_flag(_):
         cairnd(*CONFIG_SET, node, code=2, says="too early")
     with scripted_node(ONE_NODE, ("PATCH /v1/config", 400, {"detail": "the cluster is not ready for it", "retryable": False})) as node:
         cairnd(*CONFIG_SET, node, code=2)
-
-
-def older_node_is_retried_by_its_text(_):
-    """Without `retryable`, only the phrases of released builds lead to a retry, and never if the outcome is unknown."""
-    with scripted_node(order("split", 409, detail="no leader of range 7 is known just now"), order("split", 409, detail="never")) as node:
-        cairnd(*COMMANDS["split"], node, code=1, says="never")
-    with scripted_node(order("split", 504, detail="no answer just now")) as node:
-        cairnd(*COMMANDS["split"], node, code=1)
-    with scripted_node(ONE_NODE, ("PATCH /v1/config", 400, {"detail": "not yet, the cluster is not ready for it: why"}),
-                       ("PATCH /v1/config", 200, [])) as node:
-        cairnd(*CONFIG_SET, node)
-
-
-def older_node_is_followed_by_its_text(_):
-    """Without `job`, a command waits for the job that its effect describes, and learns the result from the decisions and the range."""
-    def held_by(node):
-        return "GET /v1/ranges/7", 200, {"replicas": [{"node": node, "role": "follower"}]}
-    changed = {"split": [], "move": [held_by(4)], "merge": [("GET /v1/ranges/7", 404, {"detail": "no range 7"})]}
-    for kind, words in COMMANDS.items():
-        unrelated = job(kind, "running", "something else", range_id=8)
-        waiting = (granted(kind), listed(job(kind, "running", "it changes"), unrelated), listed(unrelated))
-        with scripted_node(*waiting, decisions("it stays (range-8-1 is taken back)"), *changed[kind]) as node:
-            cairnd(*words, node, says="done")
-        with scripted_node(*waiting, decisions("it stays (range-7-1 is taken back)")) as node:
-            cairnd(*words, node, code=1, says="it was not carried out")
-        if kind != "split":
-            with scripted_node(granted(kind), listed(), decisions(), held_by(1)) as node:
-                cairnd(*words, node, code=1, says="was cancelled")
-
-
-def older_merge_is_followed_by_its_range(_):
-    """`job wait` follows the steps of a merge at a node that keeps no results, although their ids and texts differ."""
-    first, second = job("merge", "running", "first"), job("merge", "running", "second", number=2)
-    waiting = (("GET /v1/jobs/range-7-1", 200, first), listed(first), listed(second), listed(job("merge", "running", "first", range_id=9)))
-    with scripted_node(*waiting, decisions(), ("GET /v1/ranges/7", 404, {"detail": "no range 7"})) as node:
-        cairnd("job", "wait", "range-7-1", node, says="done")
-    with scripted_node(*waiting, decisions("it stays (range-7-2 is taken back)")) as node:
-        cairnd("job", "wait", "range-7-1", node, code=1, says="it was not carried out")
 
 
 def node_says_what_is_retryable(workspace):
@@ -158,8 +114,7 @@ def node_says_what_is_retryable(workspace):
 
 def main():
     runner = Runner(__doc__)
-    for check in (follows_the_job, stops_waiting_on_request, retries_by_the_flag, older_node_is_retried_by_its_text,
-                  older_node_is_followed_by_its_text, older_merge_is_followed_by_its_range, node_says_what_is_retryable):
+    for check in (follows_the_job, stops_waiting_on_request, retries_by_the_flag, node_says_what_is_retryable):
         runner.check("range_commands_" + check.__name__, check)
     runner.finish()
 
