@@ -208,7 +208,7 @@ void NodeAdmin::store_default_keyspace_settings(const KeyspaceRecord& record, st
 }
 
 void NodeAdmin::submit_operator_request(const Request& request, bool dry_run, std::function<void(std::string)> done) {
-  if (dry_run || directory().level() < kOrdersLevel)
+  if (dry_run || !directory().is_loaded())
     return done(plan_result_to_resp_reply(plan_operator_request(request, planner_.build_planner_input())));
   // A repeated decommission reuses the job id of the cancelled one. So before the answer, all nodes must have dropped
   // the old result.

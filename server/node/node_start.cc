@@ -156,7 +156,7 @@ void Node::directory_changed() {
   joining_.update_peers();
   const Directory& directory = state_.directory;
   if (open_cluster_port && !state_.cluster_address && state_.directory_loaded && !state_.draining &&
-      directory.level() >= kClusterPortsLevel && !directory.foreign() && directory.range_map().covers({}))
+      directory.is_loaded() && !directory.foreign() && directory.range_map().covers({}))
     state_.cluster_address = open_cluster_port(directory, state_.identity.node);
   data_plane_.directory_changed();
   leaderships_.hand_back();

@@ -142,8 +142,7 @@ void ForwardedCommandServer::run_forwarded_command(const PeerIdentity& from, con
   }
   const bool leads = replica != nullptr && replica->leads();
   if (leads && frame.terms) send_term_and_commit_index(*replica, from.node, &*frame.terms);
-  if (leads && call.spec == &kAttemptCommand && node_.directory.level() >= kWriteReceiptsLevel)
-    send_term_and_commit_index(*replica, from.node);
+  if (leads && call.spec == &kAttemptCommand) send_term_and_commit_index(*replica, from.node);
   const bool barred = leads && frame.terms && !replica->admits(target, frame.terms->term, frame.terms->floor);
   range_router_.run_or_refuse_forwarded(
       frame.range, replica, call,

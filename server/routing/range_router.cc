@@ -170,7 +170,7 @@ void RangeRouter::hold_behind(const ReplyTarget& script, RangeId range) {
 }
 
 std::optional<KnownLog> RangeRouter::known_log(RangeId range) {
-  if (node_.directory.level() < kWriteReceiptsLevel || range == kSystemRange) return std::nullopt;
+  if (!node_.directory.is_loaded() || range == kSystemRange) return std::nullopt;
   const Replica* replica = ranges_.find(range);
   if (replica != nullptr ? replica->convergent() : is_convergent(range)) return std::nullopt;
   KnownLog log = known_logs_[range];

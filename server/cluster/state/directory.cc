@@ -66,9 +66,8 @@ std::string ClusterRecord::encode() const {
   put_varint(out, replication_factor);
   put_varint(out, level);
   put_u8(out, static_cast<uint8_t>(rebalancing));
-  const bool has_level_29_fields = !gathered.empty() || !minority_writes.empty();
-  const bool has_later_fields =
-      ranges_min != 0 || !crossing.empty() || sentinel_master.value != 0 || has_level_29_fields;
+  const bool has_last_fields = !gathered.empty() || !minority_writes.empty();
+  const bool has_later_fields = ranges_min != 0 || !crossing.empty() || sentinel_master.value != 0 || has_last_fields;
   if (last_keyspace == 0 && given_up.empty() && !cluster_ports && !has_later_fields) return out;
   put_varint(out, last_keyspace);
   put_varint(out, last_number);
@@ -82,8 +81,8 @@ std::string ClusterRecord::encode() const {
   put_varint(out, ranges_min);
   put_varint(out, crossing.size());
   for (const KeyspaceId keyspace : crossing) put_varint(out, keyspace.value);
-  if (sentinel_master.value != 0 || has_level_29_fields) put_varint(out, sentinel_master.value);
-  if (has_level_29_fields) put_varint(out, gathered.size());
+  if (sentinel_master.value != 0 || has_last_fields) put_varint(out, sentinel_master.value);
+  if (has_last_fields) put_varint(out, gathered.size());
   for (const auto& [keyspace, node] : gathered) {
     put_varint(out, keyspace.value);
     put_varint(out, node.value);
@@ -158,7 +157,7 @@ std::string NodeRecord::encode() const {
   put_u8(out, static_cast<uint8_t>(membership));
   put_bytes(out, zone);
   put_varint(out, leaves_with);
-  // Later levels have added these fields. The empty ones at the end are left out, as older builds do.
+  // The empty fields at the end are left out.
   std::vector<std::string_view> added{
       cluster_address, addresses.tls, machine, name, internal.client, internal.cluster, is_written_off ? "1" : ""};
   while (!added.empty() && added.back().empty()) added.pop_back();
@@ -424,15 +423,12 @@ const NodeRecord* Directory::node_by_uuid(std::string_view uuid) const {
 }
 
 std::string Directory::granted_name(NodeId node, const std::string& wanted) const {
-  const std::string with_number = numbered_name(wanted, node);
   const auto own = nodes_.find(node);
-  if (own != nodes_.end() &&
-      (own->second.name == wanted || (own->second.name == with_number && level() < kReplacedNodesLevel)))
-    return own->second.name;
+  if (own != nodes_.end() && own->second.name == wanted) return wanted;
   const auto has_it = [&](const auto& member) {
     return member.second.name == wanted && member.second.membership != Membership::kLost;
   };
-  return std::ranges::any_of(nodes_, has_it) ? with_number : wanted;
+  return std::ranges::any_of(nodes_, has_it) ? numbered_name(wanted, node) : wanted;
 }
 
 NodeId Directory::owner(RangeId range) const {

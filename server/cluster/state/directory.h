@@ -42,16 +42,14 @@ struct ClusterRecord {
   // By recoveries (quorum_loss_planner.h): the nodes, and the ranges whose replicas were of no use any more.
   std::set<NodeId> given_up = {};
   std::set<RangeId> dropped = {};
-  bool cluster_ports = false;  // It was founded with them, so its nodes open one without being told.
-  // These two exist from kRangesMinLevel and kCrossingMergesLevel on.
+  bool cluster_ports = false;          // It was founded with them, so its nodes open one without being told.
   uint32_t ranges_min = 0;             // of the default keyspace at creation; 0: `ranges`
   std::set<KeyspaceId> crossing = {};  // The keyspaces whose commands have crossed slots within the settle time.
-  NodeId sentinel_master = {};         // The node that all sentinels name, from kSentinelMasterLevel on. 0: none yet.
+  NodeId sentinel_master = {};         // The node that all sentinels name. 0: none yet.
   // The keyspaces whose commands often span slots, each with the node that should lead its ranges. The node is 0 for a
-  // keyspace with a single range. This exists from kNodeTransactionsLevel on.
+  // keyspace with a single range.
   std::map<KeyspaceId, NodeId> gathered = {};
-  // The eventually consistent keyspaces in which a client has asked for fewer copies of a write than a majority. This
-  // exists from kNodeTransactionsLevel on.
+  // The eventually consistent keyspaces in which a client has asked for fewer copies of a write than a majority.
   std::set<KeyspaceId> minority_writes = {};
   std::string encode() const;
   static std::optional<ClusterRecord> decode(std::string_view bytes);
@@ -74,11 +72,10 @@ struct NodeRecord {
   std::string zone = {};
   uint64_t leaves_with = 0;          // replicas that it had when it began to leave
   std::string cluster_address = {};  // of its cluster port; empty: it has none
-  std::string machine = {};          // It is recorded from kMachinesLevel on. Empty: the node names none.
-  std::string name = {};             // It is recorded from kNodeNamesLevel on. Empty: the node has reported none.
-  InternalAddresses internal = {};   // They are recorded from kNodeNamesLevel on.
-  // The node was unreachable when the operator decommissioned it, so nothing waits for writes that only it has. It is
-  // recorded from kReplacedNodesLevel on.
+  std::string machine = {};          // Empty: the node names none.
+  std::string name = {};             // Empty: the node has reported none.
+  InternalAddresses internal = {};
+  // The node was unreachable when the operator decommissioned it, so nothing waits for writes that only it has.
   bool is_written_off = false;
   // Where a plain client of that kind reaches the node. Empty, here and below: the node has no port for it.
   const std::string& client_address(ListenerKind kind) const;
@@ -119,6 +116,7 @@ class Directory {
   void set_own_cluster(const std::string& uuid);
   bool foreign() const { return cluster_ && !own_cluster_.empty() && cluster_->uuid != own_cluster_; }
 
+  bool is_loaded() const { return cluster_.has_value(); }  // Whether the cluster's row has been applied.
   const std::optional<ClusterRecord>& cluster() const { return cluster_; }
   const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }  // without those that are gone
   const std::map<NodeId, NodeRecord>& all_nodes() const { return recorded_; }
@@ -161,8 +159,7 @@ class Directory {
   const KeyMoves& key_moves() const;  // The reference is valid until the next row is applied.
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // The name that is recorded for a node that asks for `wanted`. If another member has that name, it is
-  // numbered_name(). Below kReplacedNodesLevel the node then keeps that name. From that level on, it keeps it by asking
-  // for it.
+  // numbered_name(), which the node then keeps by asking for it.
   std::string granted_name(NodeId node, const std::string& wanted) const;
   // Of ranges(). Valid until the next row is applied.
   const sharding::RangeMap& range_map() const;

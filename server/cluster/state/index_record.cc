@@ -6,7 +6,7 @@
 
 namespace cairn::server {
 namespace {
-// A record has the first version whenever that can express it, so that older builds read it.
+// A record has the first version whenever that can express it.
 constexpr uint8_t kIndexRowVersion = 1, kIndexRowVersionWithAliases = 2, kIndexRowVersionWithUndoneChanges = 3;
 
 uint8_t row_version_for(const IndexRecord::Index& index) {

@@ -74,12 +74,12 @@ struct KeyspaceRecord {
   uint64_t window_ms = 0;
   uint64_t retention_ms = 0;  // For how long the samples of time series stay. 0: for ever.
 
-  // The least number of ranges that merges leave. 0: as many as at creation. It is stored from kRangesMinLevel on.
+  // The least number of ranges that merges leave. 0: as many as at creation.
   uint32_t ranges_min = 0;
 
-  SizeLimit limit = {};  // It is stored from kEvictionLevel on.
+  SizeLimit limit = {};
 
-  // The zones in which its leaders belong, in the order of preference. They are stored from kLeaderZonesLevel on.
+  // The zones in which its leaders belong, in the order of preference.
   std::vector<std::string> leader_zones = {};
 
   std::string encode() const;

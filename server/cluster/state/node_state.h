@@ -78,13 +78,15 @@ struct NodeState final : consensus::LivenessView {
   std::map<NodeId, std::set<RangeId>> damaged_copies;
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
 
-  uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
+  bool is_member() const { return identity.node.value != 0; }
+  // The level in force. It is 0 until the node is a member.
+  uint32_t level() const { return is_member() ? std::max(identity.level, directory.level()) : 0; }
   // An idle node of a large cluster sends each periodic frame to a peer only in one of this many rounds, so that it
   // sends about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.
   uint32_t rest_rounds() const {
     constexpr size_t kRoundsMax = 16;  // With more, a broken link would stay unnoticed for too long.
     const size_t peers = std::max<size_t>(directory.nodes().size(), 1) - 1, full_rate = options.link.full_rate_peers;
-    if (peers <= full_rate || level() < kRestingLinksLevel) return 1;
+    if (peers <= full_rate) return 1;
     return static_cast<uint32_t>(full_rate == 0 ? kRoundsMax
                                                 : std::min((peers + full_rate - 1) / full_rate, kRoundsMax));
   }

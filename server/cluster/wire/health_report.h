@@ -87,10 +87,10 @@ struct HealthReport {
   std::vector<Group> led;
   std::vector<Lag> lags;
   std::vector<UnhealthyReplicas> unhealthy;
-  std::vector<Feed> feeds = {};       // The change feeds that lag or have an error. Always empty below kFeedsLevel.
-  std::optional<NodeFacts> facts;     // None: the sender does not know its facts yet.
-  std::vector<Wait> waits = {};       // Always empty below kReplacedNodesLevel.
-  Standby standby = {};               // Always empty below kStandbyZonesLevel.
+  std::vector<Feed> feeds = {};    // The change feeds that lag or have an error.
+  std::optional<NodeFacts> facts;  // None: the sender does not know its facts yet.
+  std::vector<Wait> waits = {};
+  Standby standby = {};
   std::optional<DiskRoom> room = {};  // Unset below kReportedRoomLevel.
 
   // Requires: all lists of ranges are ascending.

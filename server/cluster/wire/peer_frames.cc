@@ -205,18 +205,17 @@ void fields(auto& io, JoinFrame& f) {
   io.constant(FrameKind::kJoin);
   io(f.uuid, f.cluster, f.addresses.peer, f.addresses.client, f.addresses.admin);
   io.require(f.uuid.size() == 16 && (f.cluster.empty() || f.cluster.size() == 16));
-  if (!io.continues(f.level > kFirstLevel)) return;
+  if (!io.continues(f.level != 0)) return;
   io(f.level);
-  io.require(f.level > kFirstLevel);
-  const bool has_name = f.level >= kNodeNamesLevel && !f.name.empty();
-  const bool names_tls = has_name || (f.level >= kTlsPortsLevel && !f.addresses.tls.empty());
+  io.require(f.level != 0);
+  const bool has_name = !f.name.empty(), names_tls = has_name || !f.addresses.tls.empty();
   bool has_cluster_address = f.cluster_address.has_value();
-  if (f.level < kClusterPortsLevel || !io.continues(names_tls || has_cluster_address)) return;
+  if (!io.continues(names_tls || has_cluster_address)) return;
   io(as_present(f.cluster_address));
-  if (f.level < kTlsPortsLevel || !io.continues(names_tls)) return;
+  if (!io.continues(names_tls)) return;
   io(as_fixed(has_cluster_address), f.addresses.tls);
   if (io.kReads && !has_cluster_address) f.cluster_address.reset();
-  if (f.level < kNodeNamesLevel || !io.continues(has_name)) return io.require(!f.addresses.tls.empty());
+  if (!io.continues(has_name)) return io.require(!f.addresses.tls.empty());
   io(f.name, f.internal.client, f.internal.cluster);
   io.require(!f.name.empty());
 }

@@ -115,8 +115,8 @@ struct ForwardFrame {
   };
   std::optional<Terms> terms;
   bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
-  bool no_touch = false;        // It is the next bit of the slot, from kEvictionLevel on. See ReplyTarget.
-  TraceId trace = 0;            // It is sent only if it is not 0, which needs kTraceLevel.
+  bool no_touch = false;        // It is the next bit of the slot. See ReplyTarget.
+  TraceId trace = 0;            // It is sent only if it is not 0.
   // A sender that has the words encoded already, each behind its length, gives them here and leaves `argv` empty.
   std::string_view packed_words = {};
   size_t packed_count = 0;
@@ -195,10 +195,10 @@ struct JoinFrame {
   std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it
   std::string cluster;  // 16 bytes; empty: any
   NodeAddresses addresses;
-  uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
-  // It is sent only to a cluster of kClusterPortsLevel, and with `level`. Empty: the node has no cluster port.
+  uint32_t level = 0;  // That of the sender's build. 0: the frame ends before it, as the first attempt of 0.33 may.
+  // It is sent once the cluster has asked for it. Empty: the node has no cluster port.
   std::optional<std::string> cluster_address = {};
-  // Only builds of kNodeNamesLevel can read these two. Without a name neither is sent, and the record keeps its own.
+  // Without a name neither of these two is sent, and the record keeps its own.
   std::string name = {};
   InternalAddresses internal = {};
   std::string encode() const;

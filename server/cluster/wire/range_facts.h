@@ -13,7 +13,7 @@ namespace cairn::server {
 
 inline constexpr size_t kSplitKeyMax = 1024;  // The most bytes of a key at which a range of an ordered keyspace splits.
 
-// What kinds of commands a range serves. Leaders report this only from the cluster level kCrossingMergesLevel on.
+// What kinds of commands a range serves.
 struct CommandMix {
   uint64_t writes = 0;    // The writes in a second, without transactions.
   uint64_t crossing = 0;  // The commands in a second that use several slots or list keys.
@@ -23,7 +23,7 @@ struct CommandMix {
   friend bool operator==(const CommandMix&, const CommandMix&) = default;
 };
 
-// Where most commands of a range come from. Leaders report this only from the cluster level kLoadOriginsLevel on.
+// Where most commands of a range come from.
 struct ClientPlace {
   NodeId node = {};       // The node that receives most of the commands, or 0 if none does.
   std::string zone = {};  // The zone that receives most of the commands, or empty if none does.
@@ -54,11 +54,10 @@ using TransactionTallies = std::map<RangeId, TransactionTally>;
 struct RangeFactsFrame {
   std::string zone;     // The sender's zone.
   FactsByRange ranges;  // The ranges whose facts have changed, and now and then all that the sender leads.
-  // The sender's counts of transactions, which the leader of each range adds to the range's load. They are sent from
-  // the cluster level kCrossingMergesLevel on.
+  // The sender's counts of transactions, which the leader of each range adds to the range's load.
   TransactionTallies transactions = {};
-  std::string machine = {};   // The sender's machine. It is sent from the cluster level kMachinesLevel on.
-  bool loop_is_full = false;  // See LoopRelief. It is sent from the cluster level kLoadOriginsLevel on.
+  std::string machine = {};   // The sender's machine.
+  bool loop_is_full = false;  // See LoopRelief.
   std::string encode() const;
   static std::optional<RangeFactsFrame> decode(std::string_view frame);
 };

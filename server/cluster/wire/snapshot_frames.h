@@ -22,7 +22,7 @@ struct SnapshotBeginFrame {
   std::string configuration;  // The group's configuration at position.index.
   std::string manifest;
   std::vector<storage::SnapshotFile> files;
-  // Totals of the rows, so that the receiver need not scan them. Sent from level 23 on.
+  // Totals of the rows, so that the receiver need not scan them.
   std::optional<storage::RowSum> rows;
   std::string encode() const;
   static std::optional<SnapshotBeginFrame> decode(std::string_view frame);

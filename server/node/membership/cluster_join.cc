@@ -34,16 +34,15 @@ std::string encode_join_refusal(std::string cluster, std::string why) {
   return reply.encode();
 }
 
-// Returns the node's record, updated with the announced fields that the cluster's format level can store. The node gets
+// Returns the node's record, updated with the announced fields. The node gets
 // the name that it asks for, unless it has to keep that name with its number appended.
 NodeRecord node_record_after_join(const JoinFrame& frame, const Directory& directory) {
   const NodeRecord* known = directory.node_by_uuid(frame.uuid);
   NodeRecord record =
       known != nullptr ? *known : NodeRecord{directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
   record.addresses = frame.addresses;
-  if (directory.level() < kTlsPortsLevel) record.addresses.tls.clear();
   if (frame.cluster_address) record.cluster_address = *frame.cluster_address;
-  if (directory.level() >= kNodeNamesLevel && !frame.name.empty()) {
+  if (!frame.name.empty()) {
     const bool is_numbered = record.name == numbered_name(frame.name, record.id);
     record.name = is_numbered ? directory.granted_name(record.id, frame.name) : frame.name;
     record.internal = frame.internal;
@@ -82,12 +81,9 @@ void ClusterJoin::ask(size_t attempt) {
   JoinFrame join;
   join.uuid = state_.identity.uuid;
   join.addresses = state_.options.addresses;
-  if (!names_tls_port_) join.addresses.tls.clear();
-  if (sends_name_) {
-    join.name = state_.options.name;
-    join.internal = state_.options.internal;
-  }
-  if (names_level_ || !join.addresses.tls.empty() || !join.name.empty()) join.level = kBuildLevel;
+  join.level = kBuildLevel;
+  join.name = state_.options.name;
+  join.internal = state_.options.internal;
   if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
@@ -106,11 +102,6 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
-    // An older build cannot read the newer fields. They are left out one after the other, and announced later.
-    if (parse_join_refusal(reply.error().message) == JoinRefusal::kUnknownRequest) {
-      const bool had_name = std::exchange(sends_name_, false) && !state_.options.name.empty();
-      if (!had_name) names_tls_port_ = false;
-    }
     warn_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
@@ -125,7 +116,6 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   }
   if (answer->status == JoinReplyFrame::Status::kRefused) {
     const JoinRefusal refusal = parse_join_refusal(answer->detail);
-    if (refusal == JoinRefusal::kNeedsLevel && !std::exchange(names_level_, true)) return ask(attempt);
     if (refusal == JoinRefusal::kNeedsClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
     refused_as_removed_ = refusal == JoinRefusal::kRemoved;
     env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
@@ -252,22 +242,11 @@ void ClusterJoin::persist_level_and_redis_version() {
   state_.identity.redis_version = version;
 }
 
-NodeAddresses ClusterJoin::own_addresses() const {
-  NodeAddresses addresses = state_.options.addresses;
-  if (state_.level() < kTlsPortsLevel) addresses.tls.clear();
-  return addresses;
-}
-
-bool ClusterJoin::should_announce_name() const {
-  return state_.level() >= kNodeNamesLevel && !state_.options.name.empty();
-}
-
 // A node whose name was taken has its number appended. It drops that number only if it restarts after the node with
 // that name has left. If it did so at once, a repeated `cairnd node decommission NAME` would hit the replacement.
 std::string ClusterJoin::name_to_announce() const {
   const Directory& directory = state_.directory;
   const std::string &name = state_.options.name, numbered = numbered_name(name, state_.identity.node);
-  if (state_.level() < kReplacedNodesLevel) return name;
   const auto self = directory.nodes().find(state_.identity.node);
   if (self == directory.nodes().end()) return {};  // The node does not know its present name, so it changes nothing.
   if (self->second.name != numbered) return name;
@@ -284,9 +263,9 @@ void ClusterJoin::announce_addresses() {
   const bool known = self != state_.directory.nodes().end();
   const auto is_right = [&](const NodeRecord& own) {
     const bool has_name =
-        !should_announce_name() || (own.name == state_.directory.granted_name(own.id, name_to_announce()) &&
-                                    own.internal == state_.options.internal);
-    return has_name && own.addresses == own_addresses() &&
+        state_.options.name.empty() || (own.name == state_.directory.granted_name(own.id, name_to_announce()) &&
+                                        own.internal == state_.options.internal);
+    return has_name && own.addresses == state_.options.addresses &&
            (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
   };
   const bool recorded = known ? is_right(self->second) : addresses_accepted_;
@@ -299,13 +278,13 @@ void ClusterJoin::announce_addresses() {
   JoinFrame frame;
   frame.uuid = state_.identity.uuid;
   frame.cluster = state_.identity.cluster;
-  frame.addresses = own_addresses();
+  frame.addresses = state_.options.addresses;
   frame.cluster_address = state_.cluster_address;
-  if (should_announce_name()) {
+  if (!state_.options.name.empty()) {
     frame.name = name_to_announce();
     frame.internal = state_.options.internal;
   }
-  if (frame.cluster_address || !frame.addresses.tls.empty() || !frame.name.empty()) frame.level = kBuildLevel;
+  frame.level = kBuildLevel;
   if (data_plane_.leads_system()) return accept_or_redirect_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
@@ -362,7 +341,7 @@ void ClusterJoin::record_restored_cluster() {
   for (auto [id, record] : state_.directory.nodes()) {
     const auto announced = announced_.find(id);
     if (id == state_.identity.node) {
-      record.addresses = own_addresses();
+      record.addresses = state_.options.addresses;
     } else if (announced != announced_.end()) {
       record.addresses = announced->second.addresses;
     }  // others announce themselves when they come
@@ -427,10 +406,7 @@ void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallD
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   query_identity_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *there));
-    // The first release does not answer this identity check. It can join only at the first format level, where it
-    // replaces no member.
-    if (there || state_.directory.level() < kRejoinLevel)
-      return accept_or_redirect_join(frame, std::move(*answer), true);
+    if (there) return accept_or_redirect_join(frame, std::move(*answer), true);
     record_unanswered_address(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
                                                          frame.addresses.peer, kAdvertiseAdvice)});
@@ -496,7 +472,7 @@ void ClusterJoin::accept_or_redirect_join(const JoinFrame& frame, Transport::Cal
 void ClusterJoin::add_update_or_replace_member(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
   SystemRows step;
-  const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
+  const bool replaces = !directory.nodes().contains(record.id);
   bool inherits_name = false;
   for (auto [id, other] : directory.nodes()) {
     const bool is_replaced =

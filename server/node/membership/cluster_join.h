@@ -50,8 +50,7 @@ class ClusterJoin : NodePart {
   void announce();      // Tells the other nodes what they have to know about this one. Call it in every tick.
   void update_peers();  // Gives the present addresses of the peers to the links and the transport.
   void serve(std::string_view request, Transport::CallDone done);
-  // query_identity_at() asks which node listens at an address. It gives nullopt if nobody answers in time, or nobody
-  // who understands the question.
+  // query_identity_at() asks which node listens at an address. It gives nullopt if nobody answers in time.
   static constexpr Duration kAnswerLimit = kSecond;  // The usual time to wait for that answer.
   void query_identity_at(const std::string& address, std::function<void(std::optional<LifeReplyFrame>)> done,
                          Duration timeout = kAnswerLimit);
@@ -73,8 +72,6 @@ class ClusterJoin : NodePart {
   void warn_of_wrong_address(const Error& answer);
   enum class Arrival : uint8_t { kNewMember, kRestart };
   Result<void> start_as_member(Arrival arrival);
-  NodeAddresses own_addresses() const;  // The addresses of this node that the present cluster level can record.
-  bool should_announce_name() const;    // Whether the present cluster level can record its name and internal addresses.
   std::string name_to_announce() const;
   void announce_addresses();
   bool leads_or_reaches_all_members() const;
@@ -137,11 +134,7 @@ class ClusterJoin : NodePart {
   std::string announce_to_;          // The address to which the last answer has referred this node, or empty.
   std::set<NodeId> told_;            // The peers that have been told of this run of the process and of its address.
   Instant tell_at_ = 0;
-  // Whether the cluster has asked that requests to join include this build's format level, and this node's port for
-  // cluster clients.
-  bool names_level_ = false, names_cluster_port_ = false;
-  bool names_tls_port_ = true;  // A request to join includes the TLS port, until an older build has rejected that.
-  bool sends_name_ = true;      // The same for the name and the internal addresses.
+  bool names_cluster_port_ = false;                // The cluster has asked for this node's port for cluster clients.
   std::map<size_t, Instant> log_join_failure_at_;  // For each address of --join, when it may be logged again.
   Instant takes_name_until_ = 0;                   // See name_to_announce().
   Instant record_level_at_ = 0;

@@ -120,10 +120,8 @@ void ClusterJoin::update_peers() {
     if (!record.addresses.peer.empty()) addresses[id] = record.addresses.peer;
   }
   for (const auto& [id, change] : announced_) addresses[id] = change.addresses.peer;
-  // The first release does not answer identity probes. While a peer may run it, addresses are used without a probe.
-  const bool checks = state_.level() > kFirstLevel;
   for (const PeerHint& peer : peers_) {
-    if (!peer.address.empty() && (checks || !addresses.contains(peer.node))) addresses[peer.node] = peer.address;
+    if (!peer.address.empty()) addresses[peer.node] = peer.address;
   }
   addresses.erase(state_.identity.node);
   std::erase_if(addresses, [](const auto& entry) { return entry.second.empty(); });

@@ -52,8 +52,8 @@ Result<void> ClusterJoin::come_back() {
       ask_peers_before_rejoin(addresses);
     };
     if (!state_.identity.address.empty()) return begin(state_.identity.address);
-    // Older builds did not store the node's last address in IDENTITY, so read it from the system range. In a restored
-    // cluster, that has the address of the original node.
+    // The oldest directories, and restored ones, have no address in IDENTITY, so read it from the system range. In a
+    // restored cluster, that has the address of the original node.
     Replica* system = data_plane_.system_replica();
     if (system == nullptr) return begin({});
     storage::FetchRequest request;
@@ -156,7 +156,7 @@ void ClusterJoin::announce_incarnation() {
   if (loop_.now() < tell_at_) return;
   tell_at_ = loop_.now() + kTellPause;
   // A silent peer may have abandoned this node in a recovery. Only its answer to an announcement tells that.
-  if (state_.level() >= kStandbyZonesLevel) std::erase_if(told_, [this](NodeId node) { return !state_.reaches(node); });
+  std::erase_if(told_, [this](NodeId node) { return !state_.reaches(node); });
   for (const PeerHint& peer : peers_) {
     if (peer.address.empty() || told_.contains(peer.node)) continue;
     const auto answered = [this, id = peer.node](const Result<std::string>& answer) {
@@ -171,7 +171,7 @@ void ClusterJoin::announce_incarnation() {
   }
 }
 
-// Records the incarnations seen in heartbeats, for older builds that do not announce theirs.
+// Records the incarnations seen in heartbeats, because the announcement of a peer may not get through.
 void ClusterJoin::record_heartbeat_incarnations() {
   if (loop_.now() < tell_at_) return;
   bool changed = false;

@@ -1,5 +1,5 @@
 // Why a member has refused a request to join, or an announcement of new addresses. The frames carry only a text, and
-// released builds search it for the phrases below, so these must not change. Only parse_join_refusal() reads them.
+// 0.33 searches it for the phrases below, so these must not change. Only parse_join_refusal() reads them.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +16,6 @@ inline constexpr std::string_view kAdvertiseAdvice = "peer.advertise must name w
 
 enum class JoinRefusal : uint8_t {
   kOther,
-  kUnknownRequest,     // The member runs an older build, which cannot decode the request.
-  kNeedsLevel,         // The request states no format level, or one below the cluster's.
   kNeedsClusterPort,   // The request does not state the node's Redis Cluster port.
   kRemoved,            // The node was removed from the cluster.
   kStillAtOldAddress,  // The node answers at its recorded peer address, and nobody at the announced one.
@@ -25,9 +23,7 @@ enum class JoinRefusal : uint8_t {
 };
 
 inline JoinRefusal parse_join_refusal(std::string_view text) {
-  if (text == kLevelTooLow) return JoinRefusal::kNeedsLevel;
   if (text == kNameClusterPort) return JoinRefusal::kNeedsClusterPort;
-  if (text.contains(kNotServed)) return JoinRefusal::kUnknownRequest;
   if (text.contains(kWasRemoved)) return JoinRefusal::kRemoved;
   if (text.contains(kNobodyAnswers)) return JoinRefusal::kStillAtOldAddress;  // This text has kAdvertiseAdvice too.
   return text.contains(kAdvertiseAdvice) ? JoinRefusal::kWrongAddress : JoinRefusal::kOther;

@@ -18,7 +18,7 @@ namespace cairn::server {
 namespace {
 constexpr Duration kTellSurvivorsEvery = 200 * kMillisecond;
 
-SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self, uint32_t level) {
+SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self) {
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
   SurvivingReplica survivor{State::kUseless, replica.shape()};
@@ -27,7 +27,7 @@ SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self,
   if (!replica.applier().sound() || has_lost_log) return survivor;
   if (!configuration.is_voter(self)) {
     // The lost leader may have made it a voter already, and the other nodes may have dropped their copies for that.
-    if (level >= kRetainedCopiesLevel) survivor.state = State::kLearns;
+    survivor.state = State::kLearns;
     return survivor;
   }
   const bool has_all = replica.core().may_propose() && replica.applied() == replica.core().last_index();
@@ -111,8 +111,7 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
     const bool has_replica = is_listed && replica != nullptr;
     if (!has_replica) loss.outdated_copy_ms = data_plane_.ranges().retained_copies().complete_until_ms(*row);
     // The rows of a learner, or of a replica that has yet to be removed, serve as such a copy.
-    if (!is_listed && replica != nullptr && facts.directory->level() >= kRetainedCopiesLevel)
-      loss.outdated_copy_ms = replica->tablet().applied().time_ms;
+    if (!is_listed && replica != nullptr) loss.outdated_copy_ms = replica->tablet().applied().time_ms;
     if (has_replica || loss.outdated_copy_ms)
       loss.survivors.insert(std::ranges::upper_bound(loss.survivors, self), self);
   }
@@ -155,8 +154,7 @@ void QuorumLossRecovery::tick(Instant now) {
       const bool newer = row != nullptr && row->serial >= replica->shape().serial;
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
     } else if (id != kSystemRange) {
-      replicas.push_back(describe_surviving_replica(*replica, state_.identity.node, state_.level()));
-      if (state_.level() < kRetainedCopiesLevel) continue;
+      replicas.push_back(describe_surviving_replica(*replica, state_.identity.node));
       replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.
       // A removed replica stays only until its copy is made, so its range must not continue with it.
       if (row != nullptr && row->has_removed(state_.identity.node, replica->id()) && replica->applier().sound())

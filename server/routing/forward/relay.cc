@@ -121,13 +121,10 @@ void Relay::greet(const ForwardWay& route) {
 }
 
 [[gnu::always_inline]] inline bool Relay::may_bundle(const ForwardWay& route, size_t bytes) const {
-  return bytes <= kBundledFrameBytesMax && route.hop == route.to && !route.large &&
-         node_.directory.level() >= kForwardBatchesLevel;
+  return bytes <= kBundledFrameBytesMax && route.hop == route.to && !route.large;
 }
 
-bool Relay::can_omit_script_texts(const ForwardWay& route) const {
-  return route.hop == route.to && !route.large && node_.directory.level() >= kScriptNamesLevel;
-}
+bool Relay::can_omit_script_texts(const ForwardWay& route) const { return route.hop == route.to && !route.large; }
 
 // An open bundle shows that the greeting was sent, because it ends with its connection.
 [[gnu::always_inline]] inline std::string& Relay::find_or_open_command_bundle(const ForwardWay& route) {

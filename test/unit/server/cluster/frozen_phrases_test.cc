@@ -185,8 +185,8 @@ TEST_CASE("frozen phrases: a step of peer.tls that comes too early says that the
 }
 
 TEST_CASE("frozen phrases: each refusal of a join has its own phrase") {
-  CHECK(parse_join_refusal("not a request this node serves") == JoinRefusal::kUnknownRequest);
-  CHECK(parse_join_refusal("the cluster needs a newer version of Cairn") == JoinRefusal::kNeedsLevel);
+  CHECK(kNotServed == "not a request this node serves");
+  CHECK(kLevelTooLow == "the cluster needs a newer version of Cairn");
   CHECK(parse_join_refusal("the cluster asks for a cluster port") == JoinRefusal::kNeedsClusterPort);
   CHECK(parse_join_refusal("has been removed from the cluster") == JoinRefusal::kRemoved);
   CHECK(parse_join_refusal("and nobody answers at its new address") == JoinRefusal::kStillAtOldAddress);

@@ -141,9 +141,9 @@ TEST_CASE("nodes whose peer.tls settings are two steps apart report the mismatch
   CHECK(peers.there.lines.contains("it comes without TLS"));
 }
 
-TEST_CASE("the TLS port and the peer.tls step are encoded so that older builds can read the frames") {
+TEST_CASE("the TLS port and the peer.tls step travel in records and frames") {
   NodeRecord record{{1}, std::string(16, 'u'), {"a:1", "a:2", "a:3"}};
-  JoinFrame join{record.uuid, "", record.addresses, kTlsPortsLevel};
+  JoinFrame join{record.uuid, "", record.addresses, kBuildLevel};
   const std::string old_row = record.encode(), old_join = join.encode();
   record.addresses.tls = join.addresses.tls = "a:4";
   CHECK((record.encode().starts_with(old_row) && join.encode().starts_with(old_join)));
@@ -155,8 +155,6 @@ TEST_CASE("the TLS port and the peer.tls step are encoded so that older builds c
     CHECK((frame.addresses == join.addresses && frame.cluster_address == port));
     CHECK((row.addresses == record.addresses && row.cluster_address == record.cluster_address));
   }
-  join.level = kTlsPortsLevel - 1;
-  CHECK(JoinFrame::decode(join.encode()).value().addresses.tls.empty());
 
   HealthReport report;
   const size_t size = report.encode().size();

@@ -43,8 +43,8 @@ TEST_CASE("internal clients get internal addresses, if the node takes their kind
   CHECK(record.map_address({.tls = true, .internal = true}) == "db:9379");
 }
 
-TEST_CASE("a request to join carries the name only at the level that can read it") {
-  JoinFrame join{std::string(16, 'u'), "", {"p:1", "c:2", "a:3"}, kNodeNamesLevel};
+TEST_CASE("a request to join carries the name and the internal addresses") {
+  JoinFrame join{std::string(16, 'u'), "", {"p:1", "c:2", "a:3"}, kBuildLevel};
   join.name = "db";
   join.internal = {"db:6379", "db:9379"};
   const JoinFrame read = JoinFrame::decode(join.encode()).value();
@@ -52,8 +52,6 @@ TEST_CASE("a request to join carries the name only at the level that can read it
   CHECK(read.internal == join.internal);
   CHECK(read.addresses == join.addresses);
   CHECK_FALSE(read.cluster_address);
-  join.level = kNodeNamesLevel - 1;
-  CHECK(JoinFrame::decode(join.encode()).value().name.empty());
 }
 
 }  // namespace
