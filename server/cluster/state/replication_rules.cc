@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "server/cluster/state/directory.h"
-#include "server/commands/rows/level_message.h"
 
 namespace cairn::server {
 namespace {
@@ -50,23 +49,18 @@ size_t count_sites(const Directory& directory) {
   return sites.size();
 }
 
-std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole, uint32_t level) {
+std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole) {
   if (record.ranges_min == 0) return {};
-  if (level < kRangesMinLevel) return level_too_low("ranges_min", kRangesMinLevel);
   if (whole) return "a keyspace with the sharding whole has one range";
   const Protocol protocol = record.replication.protocol;
-  if (protocol == Protocol::kRaft) return {};
-  if (!is_convergent(protocol))
-    return level < kProtocolPoliciesLevel ? level_too_low("ranges_min with this consensus", kProtocolPoliciesLevel)
-                                          : "";
+  if (!is_convergent(protocol)) return {};
   return fmt::format("the ranges of {} keep their bounds, so it has no ranges_min", to_string(protocol));
 }
 
-std::string check_leader_zones_setting(const KeyspaceRecord& record, uint32_t level) {
+std::string check_leader_zones_setting(const KeyspaceRecord& record) {
   constexpr size_t kZonesMax = 7, kZoneBytesMax = 255;  // A range has at most seven replicas.
   const std::vector<std::string>& zones = record.leader_zones;
   if (zones.empty()) return {};
-  if (level < kLeaderZonesLevel) return level_too_low("leader_zones", kLeaderZonesLevel);
   const Protocol protocol = record.replication.protocol;
   if (is_convergent(protocol))
     return fmt::format("the ranges of {} have no leader, so it has no leader_zones", to_string(protocol));
@@ -104,7 +98,7 @@ std::string check_protocol_suits_placement(const KeyspaceRecord& record) {
 std::string check_keyspace_replication(const KeyspaceRecord& record, const Directory& directory) {
   const Replication& chosen = record.replication;
   if (chosen == Replication()) return {};
-  if (directory.level() < kProtocolsLevel) return level_too_low("this kind of replication", kProtocolsLevel);
+  if (!directory.is_loaded()) return "this node does not have the cluster's metadata yet";
   if (std::string why = check_protocol_suits_placement(record); !why.empty()) return why;
   const uint32_t copies =
       record.replication_factor != 0 ? record.replication_factor : directory.cluster()->replication_factor;

@@ -24,9 +24,9 @@ std::string check_keyspace_replication(const KeyspaceRecord& record, const Direc
 
 // Why the keyspace's minimum number of ranges is not allowed, or empty if it is. `whole` says that the keyspace has the
 // setting `sharding: whole`.
-std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole, uint32_t level);
+std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole);
 
 // Why the keyspace cannot have its leader_zones, or empty if it can. A zone that no node has yet is allowed.
-std::string check_leader_zones_setting(const KeyspaceRecord& record, uint32_t level);
+std::string check_leader_zones_setting(const KeyspaceRecord& record);
 
 }  // namespace cairn::server

@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 
 #include "base/key_place.h"
-#include "server/commands/rows/level.h"
-#include "server/commands/rows/level_message.h"
 #include "server/commands/rows/retention.h"
 
 namespace cairn::server {
@@ -13,11 +11,10 @@ namespace {
 constexpr uint64_t kWindowsMax = 1000;
 }  // namespace
 
-std::string check_retention_setting(const KeyspaceRecord& record, bool created_with_retention, uint32_t level) {
+std::string check_retention_setting(const KeyspaceRecord& record, bool created_with_retention) {
   if (created_with_retention && record.retention_ms == 0) return "a retention can be changed, but not removed";
   if (!created_with_retention && record.retention_ms != 0) return "a keyspace gets its retention when it is created";
   if (!created_with_retention && record.window_ms == 0) return {};
-  if (level < kRetentionLevel) return level_too_low("a retention or a time window", kRetentionLevel);
   if (created_with_retention && is_convergent(record.replication.protocol))
     return "a retention needs one leader: the consensus quorum and sites keep no time series";
   if (record.strategy != storage::StrategyKind::kTwcs)
@@ -32,9 +29,8 @@ std::string check_retention_setting(const KeyspaceRecord& record, bool created_w
   return {};
 }
 
-std::string check_size_limit_setting(const KeyspaceRecord& record, uint32_t level) {
+std::string check_size_limit_setting(const KeyspaceRecord& record) {
   if (record.limit == SizeLimit()) return {};
-  if (level < kEvictionLevel) return level_too_low("a size limit", kEvictionLevel);
   if (is_convergent(record.replication.protocol))
     return "a size limit needs one leader: the consensus quorum and sites evict no keys";
   return record.retention_ms != 0 ? "a keyspace with a retention has no size limit" : "";
