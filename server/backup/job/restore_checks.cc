@@ -127,7 +127,7 @@ class RestoreChecks : Restoration {
     for (const auto& [id, name] : names_) {
       // The record of `default` is written directly and not through the planner, so check the format level here.
       if (is_default(id) && is_whole_backup() && !order_.replace && live_.keyspace() == KeyspaceRecord()) {
-        if (const std::string why = check_leader_zones_setting(saved_.keyspace(), live_.level()); !why.empty())
+        if (const std::string why = check_leader_zones_setting(saved_.keyspace()); !why.empty())
           return restore_rejected_error("the keyspace default cannot be made as it was: {}", why);
       }
       const auto live = live_.keyspace_named(name);

@@ -270,19 +270,19 @@ class KeyspaceGrant {
       return keyspace_request_error("{}", why);
     record.ranges_min = wanted_.ranges_min;
     const bool whole = record.sharding == Sharding::kWhole;
-    if (const std::string why = check_ranges_min_setting(record, whole, directory_.level()); !why.empty())
+    if (const std::string why = check_ranges_min_setting(record, whole); !why.empty())
       return keyspace_request_error("{}", why);
     record.leader_zones = wanted_.leader_zones;
-    if (const std::string why = check_leader_zones_setting(record, directory_.level()); !why.empty())
+    if (const std::string why = check_leader_zones_setting(record); !why.empty())
       return keyspace_request_error("{}", why);
     record.window_ms = wanted_.window_ms;
     record.retention_ms = wanted_.retention_ms;
-    if (const std::string why = check_retention_setting(record, has_retention(id), directory_.level()); !why.empty())
+    if (const std::string why = check_retention_setting(record, has_retention(id)); !why.empty())
       return keyspace_request_error("{}", why);
     record.limit = wanted_.limit;
     if (id == kCursorKeyspace && record.limit != SizeLimit())
       return keyspace_request_error("the keyspace {} holds no keys of clients", kCursorsName);
-    if (const std::string why = check_size_limit_setting(record, directory_.level()); !why.empty())
+    if (const std::string why = check_size_limit_setting(record); !why.empty())
       return keyspace_request_error("{}", why);
     if (const std::string why = check_feeds_allow_size_limit(directory_, id, record.limit); !why.empty())
       return keyspace_request_error("{}", why);
@@ -424,8 +424,7 @@ Result<DirectoryChange> plan_size_limit_change(const Request& request, const Dir
     return Error{ErrorCode::kNotFound, "the keyspace was deleted"};
   KeyspaceRecord record = directory.keyspace(id);
   record.limit = wanted->applied_to(record.limit);
-  if (const std::string why = check_size_limit_setting(record, directory.level()); !why.empty())
-    return keyspace_request_error("{}", why);
+  if (const std::string why = check_size_limit_setting(record); !why.empty()) return keyspace_request_error("{}", why);
   if (const std::string why = check_feeds_allow_size_limit(directory, id, record.limit); !why.empty())
     return keyspace_request_error("{}", why);
   DirectoryChange change;

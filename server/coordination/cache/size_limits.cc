@@ -135,7 +135,7 @@ std::optional<uint64_t> SizeLimits::size_of(KeyspaceId keyspace) const {
 std::string SizeLimits::objection_to(KeyspaceId keyspace, const SizeLimit& limit) const {
   KeyspaceRecord record = node_.directory.keyspace(resolve_placeholder_keyspace(keyspace));
   record.limit = limit;
-  return check_size_limit_setting(record, node_.level());
+  return check_size_limit_setting(record);
 }
 
 void SizeLimits::change_limit(KeyspaceId keyspace, const SizeLimitChange& change, ReplyDone done) {

@@ -54,7 +54,7 @@ std::optional<Problem> check_prefixes_and_leader_zones(const KeyspaceRecord& wan
     if (const Result<void> good = check_prefix_length(rule.prefix); !good)
       return field_problem_if_error("prefixes", good.error().message);
   }
-  return field_problem_if_error("leader_zones", check_leader_zones_setting(wanted, kBuildLevel));
+  return field_problem_if_error("leader_zones", check_leader_zones_setting(wanted));
 }
 
 // The checks assume the newest format level. A setting that only needs a cluster upgrade gets 409 later, not 400.
@@ -64,11 +64,9 @@ std::optional<Problem> check_new_keyspace_settings(const KeyspaceRecord& wanted,
   const bool retains = wanted.retention_ms != 0;
   for (const auto& mistake :
        {check_prefixes_and_leader_zones(wanted),
-        field_problem_if_error("ranges_min",
-                               check_ranges_min_setting(wanted, wanted.sharding == Sharding::kWhole, kBuildLevel)),
-        field_problem_if_error(retains ? "retention" : "compaction.window",
-                               check_retention_setting(wanted, retains, kBuildLevel)),
-        field_problem_if_error("max_bytes", check_size_limit_setting(wanted, kBuildLevel))}) {
+        field_problem_if_error("ranges_min", check_ranges_min_setting(wanted, wanted.sharding == Sharding::kWhole)),
+        field_problem_if_error(retains ? "retention" : "compaction.window", check_retention_setting(wanted, retains)),
+        field_problem_if_error("max_bytes", check_size_limit_setting(wanted))}) {
     if (mistake) return mistake;
   }
   return directory.level() >= kProtocolsLevel ? check_replication_settings(wanted, directory) : std::nullopt;

@@ -245,15 +245,14 @@ class KeyspaceCall : public std::enable_shared_from_this<KeyspaceCall> {
       return done_(conflict_reply(check_keyspace_replication(record_, s_.node->directory()), "consensus"));
     if ((record_.retention_ms != 0 || record_.window_ms != 0) && s_.node->directory().level() < kRetentionLevel) {
       const bool retained = record_.retention_ms != 0;
-      return done_(conflict_reply(check_retention_setting(record_, retained, s_.node->directory().level()),
-                                  retained ? "retention" : "compaction.window"));
+      return done_(
+          conflict_reply(check_retention_setting(record_, retained), retained ? "retention" : "compaction.window"));
     }
     if (record_.ranges_min != 0 && s_.node->directory().level() < kRangesMinLevel)
-      return done_(
-          conflict_reply(check_ranges_min_setting(record_, false, s_.node->directory().level()), "ranges_min"));
-    if (const std::string why = check_leader_zones_setting(record_, s_.node->directory().level()); !why.empty())
+      return done_(conflict_reply(check_ranges_min_setting(record_, false), "ranges_min"));
+    if (const std::string why = check_leader_zones_setting(record_); !why.empty())
       return done_(conflict_reply(why, "leader_zones"));
-    if (const std::string why = check_size_limit_setting(record_, s_.node->directory().level()); !why.empty())
+    if (const std::string why = check_size_limit_setting(record_); !why.empty())
       return done_(conflict_reply(why, "max_bytes"));
     // If the local preview fails or the search times out, the request is sent anyway, and the leader decides.
     const auto searches = std::make_shared<WaitGroup>([self = shared_from_this()](bool /*ok*/) { self->send(); });
@@ -362,13 +361,13 @@ void change_default_keyspace(const AdminSources& s, const json& body, bool dry_r
     return done(conflict_reply("a keyspace with the sharding whole has one range", "rebalancing"));
   if (const std::string why = directory.cluster() ? check_keyspace_replication(record, directory) : ""; !why.empty())
     return done(conflict_reply(why, "durability"));
-  if (const std::string why = check_ranges_min_setting(record, directory.whole(), directory.level()); !why.empty())
+  if (const std::string why = check_ranges_min_setting(record, directory.whole()); !why.empty())
     return done(conflict_reply(why, "ranges_min"));
-  if (const std::string why = check_leader_zones_setting(record, directory.level()); !why.empty())
+  if (const std::string why = check_leader_zones_setting(record); !why.empty())
     return done(conflict_reply(why, "leader_zones"));
-  if (const std::string why = check_retention_setting(record, false, directory.level()); !why.empty())
+  if (const std::string why = check_retention_setting(record, false); !why.empty())
     return done(conflict_reply(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
-  if (const std::string why = check_size_limit_setting(record, directory.level()); !why.empty())
+  if (const std::string why = check_size_limit_setting(record); !why.empty())
     return done(conflict_reply(why, "max_bytes"));
   if (const std::string why = check_feeds_allow_size_limit(directory, {}, record.limit); !why.empty())
     return done(conflict_reply(why, "eviction"));

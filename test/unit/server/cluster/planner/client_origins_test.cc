@@ -140,13 +140,12 @@ TEST_CASE("the clients' location is appended to the range facts, so that older b
   CHECK_FALSE(RangeFactsFrame::decode(frame.encode().substr(0, frame.encode().size() - 1)));
 }
 
-TEST_CASE("leader zones are stored, and refused below their level or in a leaderless keyspace", "[origins]") {
+TEST_CASE("leader zones are stored, and refused in a leaderless keyspace", "[origins]") {
   KeyspaceRecord record;
-  CHECK(check_leader_zones_setting(record, kFirstLevel).empty());
+  CHECK(check_leader_zones_setting(record).empty());
   record.leader_zones = {"east", "west"};
   CHECK(KeyspaceRecord::decode(record.encode()) == record);
-  CHECK(check_leader_zones_setting(record, kLeaderZonesLevel).empty());
-  CHECK(check_leader_zones_setting(record, kLeaderZonesLevel - 1).starts_with("leader_zones needs level 23"));
+  CHECK(check_leader_zones_setting(record).empty());
   record.replication.protocol = consensus::Protocol::kSites;
-  CHECK(check_leader_zones_setting(record, kLeaderZonesLevel).contains("have no leader"));
+  CHECK(check_leader_zones_setting(record).contains("have no leader"));
 }
