@@ -8,7 +8,7 @@ file(GLOB cuts CONFIGURE_DEPENDS coordination/cut/*.cc)
 list(FILTER cuts EXCLUDE REGEX "key_pages")  # Every key of a backup runs through this file.
 cairn_library(cairn_server_core
   DIRS ${core_folders}
-  COLD commands/info coordination/feed coordination/moves session/answers cluster/backups cluster/zones cluster/planner cluster/status node/duties node/membership
+  COLD commands/info coordination/feed coordination/moves session/answers cluster/backups cluster/zones cluster/planner cluster/status node/duties node/membership node/migration
     ${cuts} ${node_admin}
   UNITS "commands/json commands/bloom commands/search commands/series" "commands resp lua prometheus" "session call replica"
     coordination

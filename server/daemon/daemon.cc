@@ -20,6 +20,7 @@
 #include "server/daemon/live_config.h"
 #include "server/daemon/load_progress.h"
 #include "server/daemon/memory_trimmer.h"
+#include "server/daemon/migration_check.h"
 #include "server/daemon/node_locks.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
@@ -32,6 +33,7 @@
 #include "server/net/peer_transport.h"
 #include "server/node/membership/cluster_join.h"
 #include "server/node/membership/startup_responder.h"
+#include "server/node/migration/migration.h"
 #include "server/node/node.h"
 #include "server/observe/logging.h"
 #include "server/observe/process_facts.h"
@@ -186,6 +188,7 @@ class Daemon {
       loop_.post([this, hello] { node_.bootstrap_check().claimed(hello.cluster, hello.from.node, hello.to); });
     };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
+    node_.on_level = [this](uint32_t level) { set_peer_level(level); };
     node_.open_cluster_port = [this](const Directory& directory, NodeId self) {
       const auto listen = [this](const std::string& address) -> Result<void> {
         if (is_bound_before_listening(config_, address)) return Error{ErrorCode::kInUse, address};
@@ -310,9 +313,23 @@ class Daemon {
     CAIRN_TRY(std::vector<PeerHint> peers, load_peers(*fs_, config_.data_dir));
     records_.audit_log.set_node(identity.node);
     redis_version = identity.last_known_redis_version();
+    const uint32_t level = migrated(identity).level;  // Old builds are refused from the first moment.
+    data_net_.set_level(level);
+    link_net_.set_level(level);
+    listener_.set_level(level);
     early_calls_.emplace(std::move(identity), std::move(peers), random_.next() | 1);
     link_net_.set_events(&*early_calls_);
     return {};
+  }
+
+  Result<void> check_migration() {
+    if (!early_calls_ || !needs_migration(early_calls_->identity())) return {};
+    const Identity& identity = early_calls_->identity();
+    const NodeOptions& options = node_.options();
+    return ask_peers_before_migration(
+        identity,
+        addresses_to_ask_before_migration(identity, early_calls_->peers(), options.join, options.addresses.peer),
+        link_loop_, link_net_);
   }
 
   // Opens log and tables, which can take minutes. Meanwhile clients and the admin API are told so.
@@ -344,7 +361,8 @@ class Daemon {
     options.new_session_id = [this] { return data_plane_.router().new_session_id(); };
     LoadingServer server(clock_, std::move(options));
     CAIRN_TRY_VOID(server.start(clients_.listening()));
-    const Result<void> started = node_.start();
+    Result<void> started = check_migration();
+    if (started) started = node_.start();
     clients = server.stop();
     loading_ = false;
     if (!started) {
@@ -447,11 +465,20 @@ class Daemon {
   void named(const Identity& identity) {
     const PeerIdentity self{identity.node, identity.incarnation};
     records_.audit_log.set_node(identity.node);
+    set_peer_level(identity.level);
     data_net_.set_identity(identity.cluster, self);
     link_loop_.post([this, cluster = identity.cluster, self, links = node_.links()] {
       link_net_.set_events(links);
       link_net_.set_identity(cluster, self);
       listener_.set_identity(cluster, self);
+    });
+  }
+
+  void set_peer_level(uint32_t level) {
+    data_net_.set_level(level);
+    link_loop_.post([this, level] {
+      link_net_.set_level(level);
+      listener_.set_level(level);
     });
   }
 

@@ -5,6 +5,7 @@
 
 #include "base/codec.h"
 #include "server/net/peer_transport.h"
+#include "server/node/migration/migration.h"
 #include "server/tls/node_tls.h"
 
 namespace cairn::server {
@@ -18,8 +19,11 @@ struct PeerTransport::Call {
   PeerSocket socket;
   asio::steady_timer deadline;
   Endpoints endpoints;
-  size_t attempt = 0;  // The index of the peer secret that is being tried.
-  std::string address, secret, nonce, request, buffer;
+  size_t attempt = 0;  // The index of `hello` in attempts_of().
+  HelloAttempt hello;
+  bool asks_any_build = false;  // Set only by call_any_build().
+  PeerBuild build = PeerBuild::kNobody;
+  std::string address, nonce, request, buffer;
   CallDone done;
   std::shared_ptr<const TlsContext> on_trial;  // Set only by try_tls().
   bool peer_expired = false;                   // See TlsTrial.
@@ -89,6 +93,23 @@ void PeerTransport::try_tls(const std::string& address, std::function<void(const
   call->on_trial ? begin(call) : call->finish(Error{ErrorCode::kUnavailable, "peer.tls is off here"});
 }
 
+void PeerTransport::call_any_build(const std::string& address, std::string request,
+                                   std::function<void(PeerBuild, Result<std::string>)> done) {
+  auto call = std::make_shared<Call>(loop_.context());
+  call->address = address;
+  call->request = std::move(request);
+  call->asks_any_build = true;
+  // Only Call::finish() runs this callback, so the call is still alive then.
+  call->done = [asked = call.get(), done = std::move(done)](Result<std::string> answer) {
+    done(asked->build, std::move(answer));
+  };
+  begin(call);
+}
+
+std::vector<HelloAttempt> PeerTransport::attempts_of(const Call& call) const {
+  return hello_attempts(secrets_.all(), call.asks_any_build ? 0 : level_);
+}
+
 void PeerTransport::begin(const std::shared_ptr<Call>& call) {
   Call::limit(call, kHandshakeLimit);
   names_.find(call->address, [this, call](const Result<Endpoints>& endpoints) {
@@ -100,8 +121,8 @@ void PeerTransport::begin(const std::shared_ptr<Call>& call) {
 }
 
 void PeerTransport::connect(const std::shared_ptr<Call>& call) {
-  const auto secrets = secrets_.all();
-  call->secret = secrets[std::min(call->attempt, secrets.size() - 1)];
+  const auto attempts = attempts_of(*call);
+  call->hello = attempts[std::min(call->attempt, attempts.size() - 1)];
   call->nonce.clear();
   call->socket = PeerSocket(tcp::socket(loop_.context()));
   connect_to_any(call->socket.next(), call->endpoints, kHandshakeLimit, [this, call](const ErrorCodeT& error) {
@@ -111,8 +132,8 @@ void PeerTransport::connect(const std::shared_ptr<Call>& call) {
 
 void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
   if (!call->done) return;  // The call has timed out.
-  if (++call->attempt < secrets_.all().size()) return connect(call);
-  call->finish(Error{ErrorCode::kUnavailable, call->address + ": hung up: another peer.secret?"});
+  if (++call->attempt < attempts_of(*call).size()) return connect(call);
+  call->finish(Error{ErrorCode::kUnavailable, call->address + ": hung up: another peer.secret or version?"});
 }
 
 void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT& connected) {
@@ -122,6 +143,7 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT
   asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
     call->awaits_greeting = false;
     if (call->failed(error)) return;
+    call->build = PeerBuild::kUnknown;
     const bool is_plain = call->socket.tls() == nullptr;
     // The peer sends its second nonce only after it has accepted the certificate of this side.
     if (call->on_trial && !is_plain) return call->finish(std::string());
@@ -129,12 +151,12 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT
       return call->socket.start_tls(TlsStream::connect(std::move(context)), nullptr,
                                     [this, call](const ErrorCodeT& error) { converse(call, error); });
     }
-    PeerHello hello;
+    PeerHello hello = call->hello.begin_hello(level_);
     hello.cluster = cluster_;
     hello.from = self_;
     hello.channel = kCallChannel;
     hello.nonce = call->nonce = random_nonce();
-    call->buffer = with_length(hello.encode(bound_nonce(call->buffer, call->socket), call->secret));
+    call->buffer = with_length(hello.encode(bound_nonce(call->buffer, call->socket), call->hello.secret));
     if (call->member.value == 0) append_frame(call->buffer, call->request);
     asio::async_write(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
       if (hung_up(error)) return hello_refused(call);
@@ -152,9 +174,12 @@ void PeerTransport::read_welcome(const std::shared_ptr<Call>& call) {
     if (length > kHelloBytesMax)
       return call->finish(Error{ErrorCode::kCorruption, call->address + ": malformed welcome"});
     call->buffer.assign(length, '\0');
-    asio::async_read(call->socket, asio::buffer(call->buffer), [call](const ErrorCodeT& error, size_t) {
+    asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
       if (call->failed(error)) return;
-      const auto welcome = PeerWelcome::decode(call->buffer, bound_nonce(call->nonce, call->socket), call->secret);
+      const auto welcome =
+          PeerWelcome::decode(call->buffer, bound_nonce(call->nonce, call->socket), call->hello.secret);
+      if (welcome && welcome->is_old && is_level_refusal(*welcome)) return hello_refused(call);
+      if (welcome) call->build = welcome->is_old ? PeerBuild::kOld : PeerBuild::kCurrent;
       if (welcome && welcome->accepted)
         return call->member.value == 0 ? read_answer(call) : send_admin_request(call, *welcome);
       call->finish(Error{ErrorCode::kUnavailable,

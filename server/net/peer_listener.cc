@@ -147,18 +147,21 @@ void PeerListener::check(const std::shared_ptr<Pending>& pending) {
   if (!hello) return refused(*pending, hello_fault(pending->buffer));
   PeerWelcome welcome;
   welcome.from = self_;
+  welcome.is_old = hello->is_old;
+  const bool is_call = hello->channel == kCallChannel;
   if (pending->socket.tls() == nullptr && tls_ != nullptr && tls_->settings().peer_step == config::PeerTls::kRequire) {
     welcome.reason = "it takes only TLS: peer.tls must be dial or require";
     refused(*pending, "it comes without TLS, and peer.tls is require here");
-  } else if (hello->channel == kCallChannel) {
-    welcome.accepted = true;
-  } else if (self_.node.value == 0) {
+  } else if (!is_call && self_.node.value == 0) {
     welcome.reason = kNotYetMember;
-  } else if (hello->cluster != cluster_) {
+  } else if (!is_call && hello->cluster != cluster_) {
     welcome.reason = "another cluster";
     refused(*pending, "it is of another cluster");
     if (on_other_cluster) on_other_cluster(*hello);
-  } else if (hello->to != self_.node) {
+  } else if (std::string why = level_refusal(*hello, level_); !why.empty()) {
+    refused(*pending, fmt::format("it is node {}, and {}", hello->from.node.value, why));
+    welcome.reason = std::move(why);
+  } else if (!is_call && hello->to != self_.node) {
     welcome.reason = fmt::format("this is node {}, not {}", self_.node.value, hello->to.value);
     refused(*pending, fmt::format("node {} looks for node {} here, but this is node {}", hello->from.node.value,
                                   hello->to.value, self_.node.value));

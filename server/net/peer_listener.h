@@ -29,6 +29,7 @@ class PeerListener {
   Result<void> listen(const std::string& address);  // kInUse
   // Until it is set only calls are accepted.
   void set_identity(const std::string& cluster, PeerIdentity self);
+  void set_level(uint32_t level) { level_ = level; }  // See hello_attempts().
   void close();
   // A node of another cluster, with the right secret, has looked for one of its members here. May be empty.
   std::function<void(const PeerHello&)> on_other_cluster;
@@ -54,6 +55,7 @@ class PeerListener {
   boost::asio::ip::tcp::acceptor acceptor_;
   std::string cluster_;
   PeerIdentity self_;
+  uint32_t level_ = 0;
   Refusals refusals_;
   size_t pending_ = 0;
   static constexpr size_t kPendingMax = 256;

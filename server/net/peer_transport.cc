@@ -8,6 +8,7 @@
 #include <boost/asio/write.hpp>
 
 #include "base/codec.h"
+#include "server/commands/rows/level.h"
 #include "server/net/endpoints.h"
 #include "server/net/send_pieces.h"
 #include "server/tls/node_tls.h"
@@ -54,8 +55,8 @@ struct PeerTransport::Outgoing {
   Key key;
   Endpoints endpoints;
   PeerSocket socket;
-  size_t attempt = 0;  // counts the secrets that were tried
-  std::string secret;  // of this attempt
+  size_t attempt = 0;  // the index of `hello` in hello_attempts()
+  HelloAttempt hello;
   enum class State : uint8_t { kIdle, kConnecting, kGreeting, kReady } state = State::kIdle;
   std::string nonce;        // ours
   std::string scratch;      // handshake bytes
@@ -147,8 +148,8 @@ void PeerTransport::dial(const Key& key) {
 
 void PeerTransport::connect(const std::shared_ptr<Outgoing>& out) {
   out->state = Outgoing::State::kConnecting;
-  const auto secrets = secrets_.all();
-  out->secret = secrets[std::min(out->attempt, secrets.size() - 1)];
+  const auto attempts = hello_attempts(secrets_.all(), level_);
+  out->hello = attempts[std::min(out->attempt, attempts.size() - 1)];
   limit(out, kConnectLimit);
   out->socket = PeerSocket(tcp::socket(loop_.context()));
   connect_to_any(out->socket.next(), out->endpoints, kConnectLimit, [this, out](const ErrorCodeT& error) {
@@ -176,9 +177,11 @@ bool PeerTransport::hung_up(const ErrorCodeT& error) {
 }
 
 void PeerTransport::hello_refused(const std::shared_ptr<Outgoing>& out) {
-  if (++out->attempt < secrets_.all().size()) return connect(out);
+  // The level may have risen since an old hello was sent, which leaves fewer attempts.
+  if (out->hello.is_old && level_ > kOldestLevel) return lost(out, false);
+  if (++out->attempt < hello_attempts(secrets_.all(), level_).size()) return connect(out);
   metrics_.refused_handshakes.add_owned();
-  refused(*out, "it hung up, so it has another peer.secret, or is shutting down");
+  refused(*out, "it hung up, so it has another peer.secret, runs an older version, or is shutting down");
   lost(out, false);
 }
 
@@ -223,14 +226,14 @@ void PeerTransport::dialled(const std::shared_ptr<Outgoing>& out) {
 }
 
 void PeerTransport::greet(const std::shared_ptr<Outgoing>& out) {
-  PeerHello hello;
+  PeerHello hello = out->hello.begin_hello(level_);
   hello.cluster = cluster_;
   hello.from = self_;
   hello.to = out->key.first;
   hello.channel = static_cast<uint8_t>(out->key.second);
   hello.nonce = out->nonce = random_nonce();
   hello.continues = out->role == Outgoing::Role::kCandidate;
-  out->scratch = with_length(hello.encode(bound_nonce(out->scratch, out->socket), out->secret));
+  out->scratch = with_length(hello.encode(bound_nonce(out->scratch, out->socket), out->hello.secret));
   asio::async_write(out->socket, asio::buffer(out->scratch), [this, out](const ErrorCodeT& error, size_t) {
     if (out->dead) return;
     if (error) return lost(out, false);
@@ -252,7 +255,8 @@ void PeerTransport::greet(const std::shared_ptr<Outgoing>& out) {
 }
 
 void PeerTransport::welcomed(const std::shared_ptr<Outgoing>& out) {
-  const auto welcome = PeerWelcome::decode(out->scratch, bound_nonce(out->nonce, out->socket), out->secret);
+  const auto welcome = PeerWelcome::decode(out->scratch, bound_nonce(out->nonce, out->socket), out->hello.secret);
+  if (welcome && welcome->is_old && is_level_refusal(*welcome)) return hello_refused(out);
   if (!welcome || !welcome->accepted || welcome->from.node != out->key.first) {
     metrics_.refused_handshakes.add_owned();
     out->rejected = true;

@@ -21,6 +21,7 @@ namespace cairn::server {
 
 class NodeTls;
 class TlsContext;
+enum class PeerBuild : uint8_t;
 
 // The result of a trial handshake with a peer.
 struct TlsTrial {
@@ -42,6 +43,7 @@ class PeerTransport final : public Transport {
 
   void set_events(TransportEvents* events) { events_ = events; }
   void set_identity(const std::string& cluster, PeerIdentity self);
+  void set_level(uint32_t level) { level_ = level; }  // See hello_attempts(). Open connections stay.
   const PeerNetMetrics& metrics() const { return metrics_; }
 
   void set_address(NodeId node, const std::string& address) override;
@@ -62,6 +64,10 @@ class PeerTransport final : public Transport {
   // Makes a handshake of TLS with the present certificates, and hangs up. An error means that there is no verdict: the
   // peer does not answer, or one side has no TLS.
   void try_tls(const std::string& address, std::function<void(const Result<TlsTrial>&)> done);
+
+  // Like call(), but it tries both hellos at any level, and tells which of them the other side has understood.
+  void call_any_build(const std::string& address, std::string request,
+                      std::function<void(PeerBuild, Result<std::string>)> done);
 
   // Takes over a connection that PeerListener has accepted and checked.
   void adopt(PeerSocket socket, const PeerHello& hello);
@@ -88,9 +94,10 @@ class PeerTransport final : public Transport {
   static void abandon(Outgoing& out);
   // The other side did, as it does when it does not know the secret.
   static bool hung_up(const boost::system::error_code& error);
-  // The peer hung up on the hello: the next secret is tried on a new connection, if there is one.
+  // The peer hung up on the hello: the next HelloAttempt is made on a new connection, if there is one.
   void hello_refused(const std::shared_ptr<Outgoing>& out);
   void hello_refused(const std::shared_ptr<Call>& call);
+  std::vector<HelloAttempt> attempts_of(const Call& call) const;
   void refused(const Outgoing& out, const std::string& reason);  // logs it, once a minute
   void lost(const std::shared_ptr<Outgoing>& out, bool refused);
   void write(const std::shared_ptr<Outgoing>& out);
@@ -125,6 +132,7 @@ class PeerTransport final : public Transport {
   AdminCalls admin_calls_;
   std::string cluster_;
   PeerIdentity self_;
+  uint32_t level_ = 0;
   std::map<NodeId, std::string> addresses_;
   std::map<Key, std::shared_ptr<Outgoing>> outgoing_;
   std::set<std::shared_ptr<Incoming>> incoming_;

@@ -11,17 +11,27 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "server/commands/rows/level.h"
 
 namespace cairn::server {
 namespace {
 
-constexpr uint32_t kMagic = 0x324E5243;  // "CRN2"
+constexpr uint32_t kMagic = 0x334E5243;  // "CRN3"
+// All releases up to 0.33 send this. With it go the other things that only 0.33 needs:
+// - the bits of GreetingFrame, and sending that frame ahead of commands;
+// - a JoinFrame without a level, and the check for an old cluster in ClusterJoin::on_join_reply();
+// - the exact wording of the phrases in join_refusal.h, grants.h and export_gaps.h.
+// The migration still needs it to recognize an old node.
+constexpr uint32_t kOldMagic = 0x324E5243;  // "CRN2"
+constexpr std::string_view kNeedsCairn = "the cluster needs Cairn ";
 constexpr size_t kProofBytes = 32;
 constexpr size_t kSmallFrameBytes = 256;
 constexpr uint8_t kContinues = 0x80;  // in the byte of the channel
 // Far above what is sent there: a heartbeat names nodes.
 constexpr uint64_t kLinkFrameBytesMax = 64u << 10;
 constexpr uint64_t kCallFrameBytesMax = 16u << 20;  // The answers of the admin API need the most.
+
+bool is_known_magic(uint32_t magic) { return magic == kMagic || magic == kOldMagic; }
 
 std::string proof(std::string_view role, std::string_view nonce, std::string_view body, std::string_view secret) {
   std::string text(role);
@@ -49,13 +59,17 @@ std::optional<std::string_view> checked_body(std::string_view bytes, std::string
 
 std::string PeerHello::encode(std::string_view acceptor_nonce, std::string_view secret) const {
   std::string out;
-  put_u32(out, kMagic);
+  put_u32(out, is_old ? kOldMagic : kMagic);
   put_bytes(out, cluster);
   put_varint(out, from.node.value);
   put_varint(out, from.incarnation.value);
   put_varint(out, to.value);
   put_u8(out, continues ? channel | kContinues : channel);
   put_bytes(out, nonce);
+  if (!is_old) {
+    put_varint(out, lowest_level);
+    put_varint(out, highest_level);
+  }
   out += proof("connector", acceptor_nonce, out, secret);
   return out;
 }
@@ -65,8 +79,10 @@ std::optional<PeerHello> PeerHello::decode(std::string_view bytes, std::string_v
   const auto body = checked_body(bytes, "connector", acceptor_nonce, secret);
   if (!body) return std::nullopt;
   Decoder in(*body);
-  if (in.u32() != kMagic) return std::nullopt;
+  const uint32_t magic = in.u32();
+  if (!is_known_magic(magic)) return std::nullopt;
   PeerHello hello;
+  hello.is_old = magic == kOldMagic;
   hello.cluster = in.bytes();
   hello.from.node = in.number<NodeIdTag>();
   hello.from.incarnation = in.number<IncarnationTag>();
@@ -75,6 +91,8 @@ std::optional<PeerHello> PeerHello::decode(std::string_view bytes, std::string_v
   hello.channel = channel & static_cast<uint8_t>(~kContinues);
   hello.continues = (channel & kContinues) != 0;
   hello.nonce = in.bytes();
+  hello.lowest_level = hello.is_old ? 0 : static_cast<uint32_t>(in.varint());
+  hello.highest_level = hello.is_old ? kOldestLevel : static_cast<uint32_t>(in.varint());
   if (!in.ok() || !in.at_end() || hello.channel > static_cast<uint8_t>(Channel::kLarge) ||
       hello.nonce.size() != kNonceBytes)
     return std::nullopt;
@@ -83,7 +101,7 @@ std::optional<PeerHello> PeerHello::decode(std::string_view bytes, std::string_v
 
 std::string PeerWelcome::encode(std::string_view connector_nonce, std::string_view secret) const {
   std::string out;
-  put_u32(out, kMagic);
+  put_u32(out, is_old ? kOldMagic : kMagic);
   put_u8(out, accepted ? 1 : 0);
   put_varint(out, from.node.value);
   put_varint(out, from.incarnation.value);
@@ -97,8 +115,10 @@ std::optional<PeerWelcome> PeerWelcome::decode(std::string_view bytes, std::stri
   const auto body = checked_body(bytes, "acceptor", connector_nonce, secret);
   if (!body) return std::nullopt;
   Decoder in(*body);
-  if (in.u32() != kMagic) return std::nullopt;
+  const uint32_t magic = in.u32();
+  if (!is_known_magic(magic)) return std::nullopt;
   PeerWelcome welcome;
+  welcome.is_old = magic == kOldMagic;
   welcome.accepted = in.u8() != 0;
   welcome.from.node = in.number<NodeIdTag>();
   welcome.from.incarnation = in.number<IncarnationTag>();
@@ -107,11 +127,39 @@ std::optional<PeerWelcome> PeerWelcome::decode(std::string_view bytes, std::stri
   return welcome;
 }
 
+PeerHello HelloAttempt::begin_hello(uint32_t level) const {
+  PeerHello hello;
+  hello.is_old = is_old;
+  hello.lowest_level = std::max(level, kOldestLevel);
+  hello.highest_level = kBuildLevel;
+  return hello;
+}
+
+// During a rolling upgrade the old hello comes first, because 0.33 logs a warning for the new one.
+std::vector<HelloAttempt> hello_attempts(const std::vector<std::string>& secrets, uint32_t level) {
+  std::vector<HelloAttempt> attempts;
+  for (const bool is_old : {level == kOldestLevel, level != kOldestLevel}) {
+    if (is_old && level > kOldestLevel) continue;
+    for (const std::string& secret : secrets) attempts.push_back({secret, is_old});
+  }
+  return attempts;
+}
+
+std::string level_refusal(const PeerHello& hello, uint32_t level) {
+  const auto needs = [](uint32_t lowest, std::string_view node) {
+    return fmt::format("{}0.{} or later: stop the {} node, and start it with that version", kNeedsCairn, lowest, node);
+  };
+  if (hello.highest_level < level) return needs(level, "refused");
+  return hello.lowest_level > kBuildLevel ? needs(hello.lowest_level, "refusing") : std::string();
+}
+
+bool is_level_refusal(const PeerWelcome& welcome) { return welcome.reason.starts_with(kNeedsCairn); }
+
 std::string_view hello_fault(std::string_view bytes) {
   constexpr uint32_t kVersion = 0xFF000000;  // the last character of the magic
   const uint32_t magic = bytes.size() < 4 ? 0 : get_fixed<uint32_t>(bytes.data());
   if ((magic & ~kVersion) != (kMagic & ~kVersion)) return "not a Cairn node";
-  return magic == kMagic ? "another peer.secret" : "another version of the peer protocol";
+  return is_known_magic(magic) ? "another peer.secret" : "another version of the peer protocol";
 }
 
 bool begins_tls(std::string_view bytes) { return bytes.starts_with("\x16\x03") && bytes.size() > 2 && bytes[2] != 0; }

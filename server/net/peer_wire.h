@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "base/types.h"
@@ -34,6 +35,9 @@ struct PeerHello {
   uint8_t channel = 0;
   std::string nonce;       // for the acceptor's proof
   bool continues = false;  // Its frames follow those of a plain connection, which ends with an empty frame.
+  bool is_old = false;     // It is the hello of 0.33 and earlier, which names no levels.
+  // The sender works only with builds of the first level or a higher one, and its own build has the second.
+  uint32_t lowest_level = 0, highest_level = 0;
   // HMAC-SHA256 over the acceptor's nonce and everything above, keyed with peer.secret.
   std::string encode(std::string_view acceptor_nonce, std::string_view secret) const;
   // nullopt: malformed, another version, or the wrong secret.
@@ -47,11 +51,25 @@ inline constexpr std::string_view kNotYetMember = "not a member yet";
 struct PeerWelcome {
   bool accepted = false;
   PeerIdentity from;
-  std::string reason;  // if not accepted
+  std::string reason;   // if not accepted
+  bool is_old = false;  // It answers an old hello.
   std::string encode(std::string_view connector_nonce, std::string_view secret) const;
   static std::optional<PeerWelcome> decode(std::string_view bytes, std::string_view connector_nonce,
                                            std::string_view secret);
 };
+
+// In these two functions, `level` is that of the node's IDENTITY, or 0 if the node has not joined a cluster.
+
+// A connector tries these in turn, each on a new connection, because an acceptor hangs up on what it cannot decode.
+struct HelloAttempt {
+  std::string secret;
+  bool is_old = false;
+  PeerHello begin_hello(uint32_t level) const;  // Returns a hello with only its version and levels.
+};
+std::vector<HelloAttempt> hello_attempts(const std::vector<std::string>& secrets, uint32_t level);
+// Why an acceptor cannot work with the sender of the hello, with the remedy. Empty: it can.
+std::string level_refusal(const PeerHello& hello, uint32_t level);
+bool is_level_refusal(const PeerWelcome& welcome);
 
 // Why a hello that no secret decodes is refused, for people. `bytes` may be only the first of its connection.
 std::string_view hello_fault(std::string_view bytes);

@@ -57,7 +57,9 @@ void Node::tick() {
   outcomes_.tick(now);
   prober_.tick(now);
   network_.tick(now);
+  const uint32_t level = state_.identity.level;
   joining_.announce();
+  if (state_.identity.level != level && on_level) on_level(state_.identity.level);
   reports_.tick(now);
   recovery_.tick(now);
   sentinel_.tick(now);  // A failover must not wait behind the planner's writes.

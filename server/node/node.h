@@ -45,6 +45,7 @@ class Node final : private DataPlaneHost {
   }
 
   // Reads IDENTITY, logs and manifests. Joins or bootstraps if the directory is new. The loops may run before or after.
+  // Requires: for a directory that needs_migration(), check_peers_before_migration() has agreed.
   // Errors: kInUse (directory), kCorruption, kInvalidArgument (neither data nor bootstrap nor join).
   Result<void> start();
 
@@ -63,6 +64,8 @@ class Node final : private DataPlaneHost {
   LinkDriver* links() { return links_.get(); }
   // Called once the node id is known: `identity` for handshakes.
   std::function<void(const Identity& identity)> on_identity;
+  // Called when the level in IDENTITY has risen after that.
+  std::function<void(uint32_t level)> on_level;
   // Called once if the node has been decommissioned: the shell stops it in order. Unset: that is fatal.
   std::function<void()> on_removed;
   // Called once, when the cluster has all its initial nodes and can name cluster ports: the shell opens one, and

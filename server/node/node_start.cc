@@ -1,7 +1,10 @@
 // Opening a data directory: identity, log, manifest, replicas; then joining or bootstrapping if it is new.
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "base/paranoid_checks.h"
+#include "server/node/migration/migration.h"
 #include "server/node/node.h"
 #include "server/replica/replica.h"
 #include "sharding/range_map_invariants.h"
@@ -47,7 +50,11 @@ Result<void> Node::start() {
   }
   if (state_.identity.node.value != 0 && !missing.empty())
     loop_.note(LogLevel::kInfo, "these files are missing or empty, and are written when they are needed: " + missing);
-  // Durable before the first message of this life.
+  if (needs_migration(state_.identity)) {
+    loop_.note(LogLevel::kInfo, fmt::format("upgrading the data directory to level {}", kBuildLevel));
+    state_.identity = migrated(std::move(state_.identity));
+  }
+  // Durable before the log is opened, and before the first message of this life.
   state_.identity.incarnation = state_.identity.incarnation.next();
   data_plane_.range_router().forwarding().begin_life(state_.identity.incarnation);
   disk_.begin_start();

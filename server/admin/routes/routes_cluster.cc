@@ -161,7 +161,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
                                                  : "degraded"},
                    {"messages", messages},
                    {"notes", notes},
-                   {"level", std::max(node.identity().level, node.directory().level())},
+                   {"level", std::max(node.identity().level_in_force(), node.directory().level())},
                    {"epoch", node.directory().slot_map().version},
                    {"nodes", {{"total", peers.size()}, {"reachable", reachable}}},
                    {"ranges",

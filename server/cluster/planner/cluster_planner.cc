@@ -256,6 +256,12 @@ PlannedStep plan_initial_ranges(const PlannerFacts& facts) {
   return step;
 }
 
+SystemRows plan_level(const Directory& directory, uint32_t level) {
+  ClusterRecord cluster = *directory.cluster();
+  cluster.level = level;
+  return {{{cluster_row_key(), cluster.encode()}}, {fmt::format("the cluster is upgraded to level {}", level)}};
+}
+
 // Counts, for each node, how many observers reach it. The observers are this node and its reachable peers, and `alive`
 // is set to their number.
 std::map<NodeId, size_t> count_peers_reaching_each_node(const PlannerFacts& facts, size_t& alive) {
@@ -283,6 +289,8 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
       first.rows.emplace_back(redis_version_row_key(), setting_name(kRedisVersionOfNewCluster));
     return first;
   }
+  // This waits for no other node. A dead one could not even be removed, and an old one is refused by the handshake.
+  if (directory.has_old_level()) return plan_level(directory, kBuildLevel);
   if (facts.given_up != nullptr && has_unrecorded_lost_nodes(*facts.given_up, directory)) {
     DirectoryChange change = recovery_.plan_recovery_step(facts);
     return change.empty() ? PlannedStep{} : encode_change_with_slot_maps(std::move(change), facts);
@@ -343,16 +351,13 @@ std::optional<PlannedStep> Planner::plan_format_level_upgrade(const PlannerFacts
   uint32_t level = kBuildLevel;
   for (const auto& [id, record] : facts.directory->nodes()) {
     const auto found = facts.nodes.find(id);
-    level = std::min(level, found != facts.nodes.end() ? found->second.level : kFirstLevel);
+    level = std::min(level, found != facts.nodes.end() ? found->second.level : kOldestLevel);
   }
   const std::pair readable(facts.group0->term, level);
   if (std::exchange(readable_, readable) != readable) readable_since_ = facts.now;
   if (level <= facts.directory->level() || facts.now - readable_since_ < facts.settings->upgrade_delay)
     return std::nullopt;
-  ClusterRecord cluster = *facts.directory->cluster();
-  cluster.level = level;
-  return SystemRows{{{cluster_row_key(), cluster.encode()}},
-                    {fmt::format("the cluster is upgraded to level {}", level)}};
+  return plan_level(*facts.directory, level);
 }
 
 // Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk, is on probation or is

@@ -100,7 +100,7 @@ std::optional<ClusterRecord> ClusterRecord::decode(std::string_view bytes) {
   r.whole = in.u8() != 0;
   r.ranges = static_cast<uint32_t>(in.varint());
   r.replication_factor = static_cast<uint32_t>(in.varint());
-  if (!in.at_end()) r.level = static_cast<uint32_t>(in.varint());
+  r.level = in.at_end() ? 0 : static_cast<uint32_t>(in.varint());
   if (!in.at_end()) r.rebalancing = static_cast<sharding::Rebalancing>(in.u8());
   if (!in.at_end()) {
     r.last_keyspace = static_cast<uint32_t>(in.varint());

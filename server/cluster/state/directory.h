@@ -2,6 +2,7 @@
 // a replica of it and keeps this picture of what it has applied.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -34,7 +35,7 @@ struct ClusterRecord {
   bool whole = false;          // `sharding: whole` for the default keyspace
   uint32_t ranges = 16;        // of the default keyspace at creation
   uint32_t replication_factor = 3;
-  uint32_t level = kFirstLevel;
+  uint32_t level = kOldestLevel;  // It is lower in old backups, and until a migration has ended.
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
   // The highest ones that were given out, also to keyspaces that are deleted.
   uint32_t last_keyspace = 0, last_number = 0;
@@ -134,7 +135,9 @@ class Directory {
   // Clients are told that of `default`. In an ordered keyspace the slot of a range is its place among the others.
   const sharding::SlotMap& slot_map(KeyspaceId id = {}) const;
   bool whole() const { return cluster_ && cluster_->whole; }
-  uint32_t level() const { return cluster_ ? cluster_->level : kFirstLevel; }
+  // It is never below kOldestLevel, because no member is.
+  uint32_t level() const { return cluster_ ? std::max(cluster_->level, kOldestLevel) : kOldestLevel; }
+  bool has_old_level() const { return cluster_ && cluster_->level < kOldestLevel; }     // See server/node/migration.
   const std::map<KeyspaceId, KeyspaceRecord>& keyspaces() const { return keyspaces_; }  // `default` among them
   const KeyspaceRecord& keyspace(KeyspaceId id = {}) const;                             // empty if there is none
   std::optional<KeyspaceId> keyspace_named(std::string_view name) const;

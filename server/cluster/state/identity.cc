@@ -83,17 +83,18 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
   identity.node = {*node};
   identity.incarnation = {*incarnation};
   identity.shards = static_cast<uint32_t>(*shards);
-  // Earlier versions write none of these.
+  // These are optional.
   identity.address = fields["address"];
   identity.copy = fields["copy"];
   identity.outlived = {number(fields, "outlived").value_or(0)};
-  const uint64_t level = number(fields, "level").value_or(kFirstLevel);
+  const uint64_t level = number(fields, "level").value_or(0);
   if (level > kBuildLevel) {
     return Error{ErrorCode::kInvalidArgument,
                  fmt::format("{} has level {}, and this version reads up to level {}: start a newer one", data_dir,
                              level, kBuildLevel)};
   }
   identity.level = static_cast<uint32_t>(level);
+  identity.is_migrating = fields.contains("migrating");
   identity.redis_version = parse_redis_version(fields["redis_version"]);
   std::istringstream given_up(fields["given_up"]);
   for (uint64_t id = 0; given_up >> id;) identity.given_up.insert({id});
@@ -102,13 +103,14 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
 
 Result<void> save_identity(storage::FileSystem& fs, const std::string& data_dir, const Identity& identity) {
   std::string text = fmt::format("{}\nuuid {}\ncluster {}\nnode {}\nincarnation {}\nshards {}\n",
-                                 identity.level > kFirstLevel ? kMagicWithLevel : kMagic, to_hex(identity.uuid),
+                                 identity.level != 0 ? kMagicWithLevel : kMagic, to_hex(identity.uuid),
                                  identity.cluster.empty() ? "-" : to_hex(identity.cluster), identity.node.value,
                                  identity.incarnation.value, identity.shards);
   if (!identity.address.empty()) text += fmt::format("address {}\n", identity.address);
   if (!identity.copy.empty()) text += fmt::format("copy {}\n", identity.copy);
   if (identity.outlived.value != 0) text += fmt::format("outlived {}\n", identity.outlived.value);
-  if (identity.level > kFirstLevel) text += fmt::format("level {}\n", identity.level);
+  if (identity.level != 0) text += fmt::format("level {}\n", identity.level);
+  if (identity.is_migrating) text += "migrating 1\n";
   if (identity.redis_version) text += fmt::format("redis_version {}\n", setting_name(*identity.redis_version));
   if (!identity.given_up.empty()) {
     text += "given_up";

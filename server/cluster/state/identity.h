@@ -25,10 +25,14 @@ struct Identity {
   std::string copy;         // name that `cairnd restore` was given last; empty: never
   Incarnation outlived;     // peers have seen this life of the node, which the directory does not know: it is an older
                             // copy and refused for good; 0: no
-  uint32_t level = kFirstLevel;  // of the cluster; a build below it does not start
-  std::set<NodeId> given_up;     // see quorum_loss_planner.h
+  uint32_t level = 0;       // of the cluster; a build below it neither starts nor is a peer; 0: none was recorded
+  std::set<NodeId> given_up;  // see quorum_loss_planner.h
+  // The migration has raised `level` to keep old builds out, and the cluster has yet to record that level.
+  bool is_migrating = false;
   // The cluster's setting as this node saw it last, from kRedisVersionLevel on.
   std::optional<RedisVersion> redis_version = std::nullopt;
+
+  uint32_t level_in_force() const { return is_migrating ? kOldestLevel : level; }
 
   // The version that holds until the node has read the system range. None: the node has never learned it.
   std::optional<RedisVersion> last_known_redis_version() const {

@@ -80,7 +80,7 @@ struct NodeState final : consensus::LivenessView {
 
   bool is_member() const { return identity.node.value != 0; }
   // The level in force. It is 0 until the node is a member.
-  uint32_t level() const { return is_member() ? std::max(identity.level, directory.level()) : 0; }
+  uint32_t level() const { return is_member() ? std::max(identity.level_in_force(), directory.level()) : 0; }
   // An idle node of a large cluster sends each periodic frame to a peer only in one of this many rounds, so that it
   // sends about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.
   uint32_t rest_rounds() const {

@@ -27,6 +27,13 @@ constexpr Duration kUnansweredTold = 3 * kSecond;
 constexpr size_t kUnansweredMax = 8;
 constexpr Duration kNameTakenWithin = 30 * kSecond;  // A restarted node needs some time to learn that a name is free.
 
+Error old_cluster_error() {
+  return {ErrorCode::kInvalidArgument,
+          fmt::format("the cluster is below level {}, so this version cannot join it. Start this node with the version "
+                      "of the other nodes, or upgrade those first",
+                      kOldestLevel)};
+}
+
 std::string encode_join_refusal(std::string cluster, std::string why) {
   JoinReplyFrame reply;
   reply.cluster = std::move(cluster);
@@ -67,6 +74,7 @@ Result<void> ClusterJoin::load() {
 
 Result<void> ClusterJoin::bootstrap_new_cluster() {
   state_.identity.node = {1};
+  state_.identity.level = kBuildLevel;
   state_.identity.cluster.clear();
   for (int i = 0; i < 2; ++i) {
     const uint64_t word = env_.random->next();
@@ -102,6 +110,7 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
+    if (reply.error().message.contains(kNotServed)) return env_.fatal(old_cluster_error());
     warn_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
@@ -128,6 +137,7 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   // loaded, and do not see the earlier versions in its log.
   const std::string_view detail = answer->detail;
   (void)std::from_chars(detail.data(), detail.data() + detail.size(), state_.identity.level);
+  if (state_.identity.level < kOldestLevel) return env_.fatal(old_cluster_error());
   if (const size_t space = detail.find(' '); space != std::string_view::npos)
     state_.identity.redis_version = parse_redis_version(detail.substr(space + 1));
   if (const auto version = state_.identity.last_known_redis_version())
@@ -229,17 +239,18 @@ void ClusterJoin::persist_level_and_redis_version() {
   const ServerFacts& server = data_plane_.router().hub().server;
   const bool has_version = level >= kRedisVersionLevel && server.knows_redis_version();
   const std::optional<RedisVersion> version = has_version ? server.redis_version() : state_.identity.redis_version;
-  if ((level == state_.identity.level && version == state_.identity.redis_version) || loop_.now() < record_level_at_)
-    return;
+  const bool is_migrating = state_.identity.is_migrating && state_.directory.level() < level;
+  const bool has_same_level = level == state_.identity.level && is_migrating == state_.identity.is_migrating;
+  if ((has_same_level && version == state_.identity.redis_version) || loop_.now() < record_level_at_) return;
   Identity raised = state_.identity;
   raised.level = level;
+  raised.is_migrating = is_migrating;
   raised.redis_version = version;
   if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, raised); !saved) {
     record_level_at_ = loop_.now() + kRecordLevelPause;
     return loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
   }
-  state_.identity.level = level;
-  state_.identity.redis_version = version;
+  state_.identity = std::move(raised);
 }
 
 // A node whose name was taken has its number appended. It drops that number only if it restarts after the node with
@@ -449,8 +460,9 @@ void ClusterJoin::accept_or_redirect_join(const JoinFrame& frame, Transport::Cal
     announced_[known->id] = {known->addresses.peer, frame.addresses};
     update_peers();
   }
+  // A node that joined before a migration has ended would get a level at which it talks to old builds.
   if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
-      state_.directory.foreign())
+      state_.directory.foreign() || state_.directory.has_old_level())
     return done(redirect_to_system_leader_reply());
   if (known == nullptr && state_.options.standalone) return done(encode_join_refusal({}, std::string(kStandsAlone)));
   if (known == nullptr && frame.level < state_.directory.level())

@@ -21,6 +21,9 @@ class StartupResponder final : public TransportEvents {
   StartupResponder(Identity identity, std::vector<PeerHint> peers, uint64_t life)
       : identity_(std::move(identity)), peers_(std::move(peers)), life_(life) {}
 
+  const Identity& identity() const { return identity_; }
+  const std::vector<PeerHint>& peers() const { return peers_; }
+
   void on_frame(const PeerIdentity&, Channel, SharedBytes) override {}
   void on_disconnected(NodeId, Channel, bool) override {}
   void on_call(std::string request, Transport::CallDone done) override;

@@ -3,8 +3,10 @@
 #include <catch2/catch.hpp>
 #include <functional>
 
+#include "server/commands/rows/level.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
+#include "server/node/migration/migration.h"
 #include "test/unit/shell/reserved_port.h"
 
 using namespace cairn;
@@ -31,6 +33,10 @@ struct Peer {
     transport.set_events(&events);
     transport.set_identity(kCluster, {id, {1}});
     listener.set_identity(kCluster, {id, {1}});
+  }
+  void set_level(uint32_t level) {
+    transport.set_level(level);
+    listener.set_level(level);
   }
   std::function<void(LogLevel, std::string_view)> log() {
     return [this](LogLevel, std::string_view line) { lines.emplace_back(line); };
@@ -94,11 +100,42 @@ TEST_CASE("a change of the secret holds for connections from then on") {
   pair.first.transport.call(pair.second.address, "hello",
                             [&](const auto& answer) { refused = answer.error().message; });
   pair.run_until([&] { return !refused.empty(); });
-  CHECK(refused == pair.second.address + ": hung up: another peer.secret?");
+  CHECK(refused == pair.second.address + ": hung up: another peer.secret or version?");
   CHECK(pair.second.lines ==
         std::vector<std::string>{"a peer connection from 127.0.0.1 was refused: another peer.secret"});
   pair.first.secrets.set("new", "");
   pair.talk(Channel::kData);
+}
+
+TEST_CASE("nodes of this build talk whatever levels they have recorded", "[migration]") {
+  PeerPair pair({"old", "new"}, {"new", "old"});
+  pair.first.set_level(GENERATE(0U, kOldestLevel, kBuildLevel));
+  pair.second.set_level(GENERATE(0U, kOldestLevel, kBuildLevel));
+  pair.talk(Channel::kData);
+}
+
+TEST_CASE("a node tells a current build from a stranger, also while that still accepts the old hello", "[migration]") {
+  const bool shares_secret = GENERATE(false, true);
+  PeerPair pair("one", shares_secret ? "one" : "other");
+  pair.second.set_level(GENERATE(kOldestLevel, kBuildLevel));
+  std::optional<PeerBuild> seen;
+  pair.first.transport.call_any_build(pair.second.address, "hello",
+                                      [&](PeerBuild build, const Result<std::string>&) { seen = build; });
+  pair.run_until([&] { return seen.has_value(); });
+  CHECK(seen == (shares_secret ? PeerBuild::kCurrent : PeerBuild::kUnknown));
+}
+
+TEST_CASE("a hello is refused if the levels of the two nodes do not overlap", "[migration]") {
+  const auto received = [](bool is_old, uint32_t level) {
+    PeerHello hello = HelloAttempt{"secret", is_old}.begin_hello(level);
+    hello.nonce = random_nonce();
+    return PeerHello::decode(hello.encode("nonce", "secret"), "nonce", "secret").value();
+  };
+  CHECK(level_refusal(received(true, kOldestLevel), kOldestLevel).empty());
+  CHECK(level_refusal(received(true, kOldestLevel), kBuildLevel).contains("stop the refused node"));
+  CHECK(level_refusal(received(false, kOldestLevel), kBuildLevel).empty());
+  CHECK(level_refusal(received(false, kBuildLevel + 1), kBuildLevel).contains("stop the refusing node"));
+  CHECK(std::ranges::none_of(hello_attempts({"a", "b"}, kBuildLevel), &HelloAttempt::is_old));
 }
 
 TEST_CASE("a refusal is told once a minute for each address and reason") {

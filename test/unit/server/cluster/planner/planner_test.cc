@@ -219,10 +219,22 @@ TEST_CASE("the level rises when all members have been able to read it for the de
     return c.directory.level();
   };
   c.facts.nodes[NodeId{1}].level = c.facts.nodes[NodeId{2}].level = kBuildLevel;
-  CHECK(level_after(60 * kSecond) == kFirstLevel);
+  CHECK(level_after(60 * kSecond) == kOldestLevel);
   c.facts.nodes[NodeId{3}].level = kBuildLevel;
-  CHECK(level_after(9 * kSecond) == kFirstLevel);
+  CHECK(level_after(9 * kSecond) == kOldestLevel);
   CHECK(level_after(kSecond) == kBuildLevel);
+}
+
+TEST_CASE("a level below the oldest one rises at once, although a member is dead", "[migration]") {
+  PlannedCluster c;
+  c.complete();
+  ClusterRecord old = c.directory.cluster().value();
+  old.level = GENERATE(2, 27, 32);
+  REQUIRE(c.directory.apply(cluster_row_key(), old.encode()));
+  c.facts.nodes[NodeId{3}].reachable = false;
+  CHECK(c.directory.level() == kOldestLevel);
+  (void)c.next();
+  CHECK(c.directory.cluster().value().level == kBuildLevel);
 }
 
 TEST_CASE("in a large cluster the planner records finished moves in batches", "[resting]") {

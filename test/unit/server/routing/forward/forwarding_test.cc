@@ -41,7 +41,7 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   Host() {
     for (const NodeId peer : {NodeId{2}, NodeId{3}}) node.liveness[peer].liveness.reachable = true;
     node.liveness[{3}].reachable = {NodeId{2}};
-    relay.heard_features({{3}, {}}, GreetingFrame::kAll);
+    relay.note_greeting({{3}, {}});
     relay.set_reachable({2}, false);  // for long enough whenever a test cuts it off
   }
   void reach_node_2_through_3(bool cut_off) { node.liveness[{2}].liveness.reachable = !cut_off; }
