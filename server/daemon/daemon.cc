@@ -188,7 +188,6 @@ class Daemon {
       loop_.post([this, hello] { node_.bootstrap_check().claimed(hello.cluster, hello.from.node, hello.to); });
     };
     node_.on_identity = [this](const Identity& identity) { named(identity); };
-    node_.on_level = [this](uint32_t level) { set_peer_level(level); };
     node_.open_cluster_port = [this](const Directory& directory, NodeId self) {
       const auto listen = [this](const std::string& address) -> Result<void> {
         if (is_bound_before_listening(config_, address)) return Error{ErrorCode::kInUse, address};
@@ -465,20 +464,14 @@ class Daemon {
   void named(const Identity& identity) {
     const PeerIdentity self{identity.node, identity.incarnation};
     records_.audit_log.set_node(identity.node);
-    set_peer_level(identity.level);
+    data_net_.set_level(identity.level);
     data_net_.set_identity(identity.cluster, self);
-    link_loop_.post([this, cluster = identity.cluster, self, links = node_.links()] {
+    link_loop_.post([this, cluster = identity.cluster, self, level = identity.level, links = node_.links()] {
+      link_net_.set_level(level);
+      listener_.set_level(level);
       link_net_.set_events(links);
       link_net_.set_identity(cluster, self);
       listener_.set_identity(cluster, self);
-    });
-  }
-
-  void set_peer_level(uint32_t level) {
-    data_net_.set_level(level);
-    link_loop_.post([this, level] {
-      link_net_.set_level(level);
-      listener_.set_level(level);
     });
   }
 

@@ -59,7 +59,7 @@ void Node::tick() {
   network_.tick(now);
   const uint32_t level = state_.identity.level;
   joining_.announce();
-  if (state_.identity.level != level && on_level) on_level(state_.identity.level);
+  if (state_.identity.level != level && on_identity) on_identity(state_.identity);
   reports_.tick(now);
   recovery_.tick(now);
   sentinel_.tick(now);  // A failover must not wait behind the planner's writes.

@@ -62,10 +62,8 @@ class Node final : private DataPlaneHost {
 
   // The link's side; null until the node has an identity.
   LinkDriver* links() { return links_.get(); }
-  // Called once the node id is known: `identity` for handshakes.
+  // Called once the node id is known, and again when its level has risen: `identity` for handshakes.
   std::function<void(const Identity& identity)> on_identity;
-  // Called when the level in IDENTITY has risen after that.
-  std::function<void(uint32_t level)> on_level;
   // Called once if the node has been decommissioned: the shell stops it in order. Unset: that is fatal.
   std::function<void()> on_removed;
   // Called once, when the cluster has all its initial nodes and can name cluster ports: the shell opens one, and
