@@ -272,6 +272,13 @@ cairn_process_test(trace USUAL 3)
 cairn_process_test(tutorial SMOKE 22)
 cairn_process_test(upgrade USUAL 1)
 
+# A rolling upgrade from the previous release, which is built from the git history.
+set(upgrade_from ${CMAKE_SOURCE_DIR}/test/support/upgrade_from 2b1779f)
+cairn_add_build(build_previous_release previous_release_built ${upgrade_from} build)
+cairn_add_test(run_upgrade_from_previous_release upgrade 1 DEEP CLOCKS AFTER previous_release_built
+  COMMAND env CAIRND=$<TARGET_FILE:cairnd> ${upgrade_from} test)
+set_tests_properties(build_previous_release PROPERTIES COST 1)  # It takes as long as cairnd, so all other tests go first.
+
 # resources
 cairn_process_test(bench_suite CI 1)
 cairn_process_test(engine_bench DEEP 150 NEEDS cairn-bench)

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
 """Admin requests that one node forwards to others: they have the permissions of local ones, the audit log names their caller,
-and the command line needs no admin address but one. CAIRND_RELEASED may name a cairnd that cannot forward.
+and the command line needs no admin address but one.
 """
 import http.client
 import json
-import os
 import signal
 import socket
 import urllib.parse
@@ -12,8 +11,8 @@ import urllib.parse
 import jsonschema
 
 from harness.admin_api import TOKEN, Answer, ask, request_body, resolve
-from harness.cluster import BINARY, Cluster, Skipped, expect, wait_for
-from harness.command_line import cairnd, cairnd_at
+from harness.cluster import Cluster, expect, wait_for
+from harness.command_line import cairnd_at
 from harness.logins import ROOT_LOGIN, SECRET, basic, call, read, set_user
 from harness.runner import Runner
 from harness.tls import Certs, context_for
@@ -207,27 +206,9 @@ def sessions(workspace):
     expect(status(many[-1]) == 401, "a session outlives its password")
 
 
-def beside_an_older_release(workspace):
-    """`config set` reaches all nodes of a mixed cluster, also if the older ones cannot take forwarded requests."""
-    released = os.environ.get("CAIRND_RELEASED")
-    if not released:
-        raise Skipped("CAIRND_RELEASED is not set")
-    cluster = Cluster(workspace.path, 3, QUIET, binary=released)
-    old, new, _ = cluster.start().nodes
-    new.terminate()
-    new.start(binary=BINARY).wait_ready()
-    wait_for(lambda: call(new, {}, "GET", "/v1/cluster").json()["nodes"]["reachable"] == 3, "all nodes")
-    if call(old, {}, "GET", "/v1/version?on=1").status == 400:
-        expect(call(new, {}, "PATCH", "/v1/config?on=1", {"client.max": 300}).status == 501, "a request for the older release")
-    for asked, value in ((old, 400), (new, 500)):
-        wait_for(lambda: call(asked, {}, "GET", "/v1/cluster").json()["nodes"]["reachable"] == 3, "all nodes")
-        cairnd("config", "set", "client.max=%d" % value, "--address", "127.0.0.1:%d" % asked.admin)
-        expect([call(node, {}, "GET", "/v1/config/client.max").json()["value"] for node in cluster.nodes] == [value] * 3, "config set")
-
-
 def main():
     runner = Runner(__doc__)
-    for check in (same_permissions, own_token_tls_and_audit, reaches_one_or_all, without_the_peer_port, sessions, beside_an_older_release):
+    for check in (same_permissions, own_token_tls_and_audit, reaches_one_or_all, without_the_peer_port, sessions):
         runner.check("admin_forwarding_" + check.__name__, check)
     runner.finish()
 

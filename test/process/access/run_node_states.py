@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """In a cluster with roles and no admin.token, no listener lets a stranger in and no route gives a viewer more, whatever state the
 node is in. The routes come from the OpenAPI description, the commands from COMMAND, and the listeners from the configuration keys,
-so new ones join by themselves. CAIRND_RELEASED may name an older cairnd.
+so new ones join by themselves.
 """
 import concurrent.futures
 import contextlib
@@ -16,7 +16,7 @@ import types
 import urllib.parse
 
 from harness.admin_api import TOKEN, ask
-from harness.cluster import BINARY, Cluster, Node, Skipped, expect, free_base, wait_for
+from harness.cluster import BINARY, Cluster, Node, expect, free_base, wait_for
 from harness.logins import ROOT_LOGIN, SECRET, basic, call, set_user
 from harness.network import Network
 from harness.resp import Client, Error
@@ -319,20 +319,6 @@ def during_joins(workspace):
     ask_during_joins(first, BINARY, 3)
 
 
-def beside_an_older_release(workspace, released):
-    """The older release forwards to this build, and then this build forwards to the older release."""
-    first = Cluster(workspace.path, 1, QUIET, binary=released).start().nodes[0]
-    if call(first, {}, "GET", "/v1/whoami?on=1").status != 200:
-        raise Skipped("that release does not forward requests")
-    add_roles(first)
-    ask_during_joins(first, BINARY, 2)
-    other = Cluster(workspace.sub("other"), 1, {**QUIET, "cluster.upgrade_delay": "1h"}, binary=released).start().nodes[0]
-    add_roles(other)
-    other.terminate()
-    other.start(binary=BINARY).wait_ready()
-    ask_during_joins(other, released, 3)
-
-
 def forwarded_role_is_a_limit(workspace):
     """The token of a viewer is the admin.token of the second node."""
     first, second = Cluster(workspace.path, 2, QUIET).start().nodes
@@ -477,7 +463,6 @@ def main():
     for check in (every_listener_and_route, during_joins, forwarded_role_is_a_limit, without_users, revoked_during_a_partition,
                   first_users_missed, first_users_missed_in_isolation, limit_lifted_in_isolation):
         runner.check("node_states_" + check.__name__, check)
-    runner.check_with("CAIRND_RELEASED", "node_states_beside_an_older_release", beside_an_older_release)
     runner.finish()
 
 

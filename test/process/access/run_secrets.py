@@ -1,8 +1,5 @@
 #!/usr/bin/env python3
-"""Passwords and the peer secret are changed while the cluster serves; who has neither is refused, and that is logged.
-
-CAIRND_OLDER names a released cairnd that node 3 runs: it knows one secret at a time and reads it when it starts.
-"""
+"""Passwords and the peer secret are changed while the cluster serves; who has neither is refused, and that is logged."""
 import os
 import signal
 import socket
@@ -13,7 +10,6 @@ from harness.cluster import BINARY, Cluster, Node, expect, free_base, http_get, 
 from harness.resp import Client
 from harness.runner import Runner
 
-OLDER = os.environ.get("CAIRND_OLDER")
 WORDS = ["first-peer-word", "second-peer-word", "first-client-word", "second-client-word"]
 OLD_PEER, NEW_PEER, OLD_CLIENT, NEW_CLIENT = WORDS
 
@@ -45,14 +41,8 @@ def secrets(peer, client, second_peer=None, second_client=None):
 
 def rotation(workspace):
     """The peer secret and the client password are rotated under load without an error, and no output shows them."""
-    cluster = Cluster(workspace.path, settings=secrets(OLD_PEER, OLD_CLIENT), binary=OLDER).start()
+    cluster = Cluster(workspace.path, settings=secrets(OLD_PEER, OLD_CLIENT)).start()
     steady, single = cluster.nodes[:2], cluster.nodes[2]
-    for node in steady if OLDER else []:  # A cluster that this build had founded would not let the release join.
-        cluster.wait_caught_up()
-        node.terminate(20)
-        node.binary = BINARY
-        node.start()
-        cluster.wait_ready()
     visitors = [Visitor(node.client, OLD_CLIENT) for node in steady * 2]
 
     def visited():
@@ -89,8 +79,6 @@ def rotation(workspace):
     reload(NEW_PEER, NEW_CLIENT)                        # the old one goes
     restart()
     errors = stop_all(visitors)
-    if OLDER:  # released nodes may lead again while they stop, and take the answers of some writes along
-        errors = [e for e in errors if "INDETERMINATE" not in e]
     print("  %d visits" % sum(v.done for v in visitors))
     expect(not errors, "%d errors: %s" % (len(errors), errors[:3]))
     for node in steady:

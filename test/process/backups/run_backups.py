@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Backups and restores: the recipes of the manual, every kind of data, damage, keys, S3, and backups under kills and splits.
 
-With --full, MINIO may name the program `minio`. CAIRND_RELEASED may name the program of a release that has backups."""
+With --full, MINIO may name the program `minio`. CAIRND_RELEASED may name the program of the previous release."""
 import contextlib
 import datetime
 import hashlib
@@ -380,11 +380,8 @@ def a_released_backup(workspace, program):
     for number, protocol in enumerate(("multipaxos", "zab", "quorum", "sites", "raft"), 1):
         old.run("keyspace create %s --number %d --ranges 2 --consensus %s" % (protocol, number, protocol))
         old.send([("SELECT", number), *strings(20), ("INCRBY", "n", 5), ("HSET", "h", "f", "v"), ("SADD", "s", "x"), ("PEXPIREAT", "s", LATER)])
-    reads = [("GET", "n")]
-    for write, read in ((("JSON.SET", "json", "$", '{"a":[1]}'), ("JSON.GET", "json")), (("BF.ADD", "bloom", "x"), ("BF.EXISTS", "bloom", "x")),
-                        (("SETBIT", "bits", 320_000_000, 1), ("BITPOS", "bits", 1))):
-        if not isinstance(old.call(*write, database=5), Error):  # Earlier releases cannot hold these values.
-            reads.append(read)
+    old.send([("SELECT", 5), ("JSON.SET", "json", "$", '{"a":[1]}'), ("BF.ADD", "bloom", "x"), ("SETBIT", "bits", 320_000_000, 1)])
+    reads = [("GET", "n"), ("JSON.GET", "json"), ("BF.EXISTS", "bloom", "x"), ("BITPOS", "bits", 1)]
     old.send([("SAVE",)])
     new = Place(workspace, "new", "main=" + store, 2)
     new.run("backup verify --deep")

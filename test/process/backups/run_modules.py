@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """JSON documents, Bloom filters, time series and indexes on their way in and out: RESTORE, imports, exports and backups.
 
-No Redis with modules takes part. Their records come from module_records.py. CAIRND_RELEASED may name the program of a release."""
+No Redis with modules takes part. Their records come from module_records.py."""
 import contextlib
 import json
 import math
@@ -13,7 +13,7 @@ from pathlib import Path
 from exported_files import loaded, redis_cli, source
 from harness import module_records as records
 from harness.backup_place import Place
-from harness.cluster import BINARY, Cluster, expect, free_base
+from harness.cluster import Cluster, expect, free_base
 from harness.command_line import cairnd
 from harness.module_records import Typed, cbor, document, field, index, indexes, payload, rdb_file, record, series
 from harness.resp import Error, encode
@@ -294,32 +294,6 @@ def backups(workspace, largest):
     expect(new.call("BF.MEXISTS", "wide", *items[:2000]) == [1] * 2000, "the filter has its items")
 
 
-def below_the_level(workspace, released):
-    """Below cluster level 20, imports, restores and commands that need that level are refused and say so."""
-    store = workspace.sub("store")
-    Place(workspace, "later", "main=" + store).send([("JSON.SET", "doc", "$", "1"), ("SAVE",)])
-    site = Place(workspace, "site", "main=" + store, 3, {"cluster.upgrade_delay": "1h"}, released)
-    site.send([("TS.ADD", "s%d" % i, 1, i, "LABELS", "kind", "old") for i in range(9)])
-    file = written(workspace, module_file([(1, 1.0)]))
-    for upgraded in site.nodes:
-        upgraded.terminate()
-        upgraded.start(binary=BINARY).wait_ready()
-        site.wait_ready()
-        for node in site.nodes:
-            with node.client_connection(30) as client:
-                found = client("TS.MRANGE", "-", "+", "WITHLABELS", "AGGREGATION", "sum", 10, "FILTER", "kind=old")
-                expect(len(found) == 9, "a search between old and new nodes: %s" % found)
-        cairnd("import", to(upgraded), file, code=1, says="for a cluster below level 20")
-    site.run("backup restore --keyspace default --as again", 1, "needs level 20")
-    cairnd("import", to(site.asked), file, "--skip-unsupported", says="imported 1 key; 9 keys left out")
-    site.send([("TS.CREATE", "labelled", "LABELS", "a", "b", "DUPLICATE_POLICY", "SUM")])
-    expect(len(pairs(site.call("TS.INFO", "labelled"))[b"labels"]) == 2, "all leaders make the same labels")
-    for words in (("RESTORE", "k", 0, payload(document("1"))), ("TS.RANGE", "s1", "-", "+", "AGGREGATION", "min,max", 1),
-                  ("TS.MRANGE", "-", "+", "AGGREGATION", "min,max", 1, "FILTER", "kind=old")):
-        expect("cluster.upgrade_delay" in site.call(*words), "%s waits for the level" % words[0])
-    cairnd("export", source(site.asked), "--for", "redis-8", "--lossy", Path(workspace.path, "out.rdb"), says="exported 1 key")
-
-
 def main():
     runner = Runner(__doc__)
     for check in (payloads, import_of_a_file, what_is_left_out, commands_that_fail_or_are_left_out, emptied_documents, exports, scan_of_another_cairn):
@@ -329,7 +303,6 @@ def main():
     runner.check("modules_backups", lambda workspace: backups(workspace, False))
     if runner.arguments.full:
         runner.check("modules_largest_backup", lambda workspace: backups(workspace, True))
-    runner.check_with("CAIRND_RELEASED", "modules_below_the_level", below_the_level)
     runner.finish()
 
 

@@ -70,23 +70,10 @@ def a_later_backup_in_the_minute_is_named(workspace):
     expect("that minute" not in site.run("backup restore --at " + taken.isoformat(timespec="milliseconds"), says="with 1 key"), "a hint for an exact time")
 
 
-def with_an_older_node(workspace, released):
-    """`backup schedule` changes single settings on a released node too, and refuses --at there."""
-    site = Place(workspace, "site", "main=" + workspace.sub("store"), binary=released)
-    steps = [("--every 6h --keep-last 4", {"every": "6h", "keep_last": 4}), ("--keep-last 7 --at off", {"keep_last": 7}), ("--every off", {"every": None})]
-    expected = {}
-    for options, changes in steps:
-        site.run("backup schedule " + options)
-        expected.update(changes)
-        expect(expected.items() <= settings(site).items(), "after %s: %s" % (options, settings(site)))
-    site.run("backup schedule --at 02:30Z", 1, "older version")
-
-
 def main():
     runner = Runner(__doc__)
     for check in omitted_flags_keep_their_values, a_time_of_day_outlasts_a_manual_backup, a_later_backup_in_the_minute_is_named:
         runner.check("schedule_" + check.__name__, check)
-    runner.check_with("CAIRND_RELEASED", "schedule_with_an_older_node", with_an_older_node)
     runner.finish()
 
 

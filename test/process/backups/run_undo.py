@@ -13,7 +13,7 @@ from pathlib import Path
 from harness import s3_mock
 from harness.admin_api import ask, check_against
 from harness.backup_place import SECRET, Place, Writer, credentials, expect_equal, strings
-from harness.cluster import BINARY, expect, wait_for
+from harness.cluster import expect, wait_for
 from harness.recipes import RECIPES
 from harness.resp import Error, encode
 from harness.runner import Runner
@@ -674,26 +674,6 @@ def a_removed_replica_stops_no_replacement(workspace):
     expect(site.call("DBSIZE", database=carts) == 20, "the restored keys")
 
 
-def during_an_upgrade(workspace, released):
-    """--before-flush and --replace wait for cluster level 21, and then restore a backup of the released build."""
-    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3, {"cluster.upgrade_delay": "1s"}, released)
-    site.send([*strings(100), ("SAVE",)])
-    before = site.contents(0)
-    site.run("backup schedule --keep-last 5")
-    for node in site.nodes:
-        if node is not site.asked:
-            site.run("backup schedule --before-flush", 1, "needs level 21")
-            site.run("backup restore --replace --yes", 1, "needs level 21")
-        node.terminate()
-        node.start(binary=BINARY).wait_ready()
-        site.wait_ready()
-        site.run("backup create")
-    wait_for(lambda: "needs level" not in site.run("backup schedule --before-flush", None), "level 21", 60, 0.2)
-    site.send([("FLUSHALL",), ("SET", "since", 1)])
-    site.run("backup restore %s --replace --yes" % site.ids()[-1])
-    expect_equal(before, site.contents(0), "the backup of the release")
-
-
 def main():
     global RUNNER
     RUNNER = Runner(__doc__)
@@ -707,7 +687,6 @@ def main():
               a_removed_replica_stops_no_replacement]
     for check in checks + [a_flush_without_a_majority, a_full_node_and_a_restore] * RUNNER.arguments.full:
         RUNNER.check("undo_" + check.__name__, check)
-    RUNNER.check_with("CAIRND_RELEASED", "undo_during_an_upgrade", during_an_upgrade)
     RUNNER.finish()
 
 

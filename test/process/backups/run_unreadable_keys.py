@@ -8,7 +8,7 @@ import tarfile
 from pathlib import Path
 
 from exported_files import loaded, redis_cli, source
-from harness.backup_place import Place, expect_equal
+from harness.backup_place import Place
 from harness.cluster import ROOT, Cluster, expect, wait_for
 from harness.runner import Runner
 from harness.sample_data import every_type, run_all
@@ -40,12 +40,12 @@ def names_both(text):
     expect(all('"%s" in database 0' % name in text for name in DAMAGED), "the keys are not named: " + text)
 
 
-def old_site(workspace, level=14):
+def old_site(workspace):
     with tarfile.open(GOLDEN) as archive:
         archive.extractall(workspace.sub("site"))
     stores = "main=%s/site/store" % workspace.path
-    site = Place(workspace, "site", stores, settings={"cluster.ranges": 16, "cluster.upgrade_delay": "0s" if level > 13 else "1h"})
-    wait_for(lambda: site.get("cluster")["level"] >= level, "the level")
+    site = Place(workspace, "site", stores, settings={"cluster.ranges": 16})
+    wait_for(lambda: site.get("cluster")["level"] > 33, "the level")
     return site
 
 
@@ -82,23 +82,11 @@ def backups(workspace):
     expect("lacks" not in site.run("status", None), "the warning stays")
 
 
-def backups_at_the_old_level(workspace):
-    """Until the level rises, a restore has no fence, and brings the groups of a large stream first."""
-    site = old_site(workspace, 13)
-    site.send([*(("XADD", "wide stream", "*", "f", b"e" * 90_000) for _ in range(30)), ("XGROUP", "CREATE", "wide stream", "g", 0),
-               ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "wide stream", ">")])
-    names_both(site.run("backup create", 1, "all other keys"))
-    names_both(site.run("backup restore --keyspace default --as copy", 1, "is restored"))
-    site.send([("DEL", *DAMAGED)])
-    expect_equal(site.contents(0), site.contents(site.number("copy")), "at level 13")
-    expect(site.get("cluster")["level"] == 13, "the level has risen")
-
-
 def main():
     runner = Runner(__doc__)
     if program := os.environ.get("CAIRN_REWRITE"):
         runner.check("rewrite", lambda workspace: make_golden(workspace, program))
-    for check in exports, backups, backups_at_the_old_level:
+    for check in exports, backups:
         runner.check("unreadable_keys_" + check.__name__, check)
     runner.finish()
 

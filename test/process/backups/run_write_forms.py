@@ -10,7 +10,7 @@ from pathlib import Path
 
 import write_forms
 from following_import import caught_up, following, of, redis, said
-from harness.cluster import BINARY, Cluster, expect, free_base, info, slot_of, wait_for
+from harness.cluster import Cluster, expect, free_base, slot_of, wait_for
 from harness.command_line import cairnd
 from harness.resp import Client, Error
 from harness.runner import Runner
@@ -158,24 +158,6 @@ def refused_at_unknown_level(workspace):
         expect(new("GETRANGE", "long", 0, 3) == b"kept", "the key of the refused write")
 
 
-def refused_before_upgrade(workspace, released):
-    """A release refuses a bitmap of this size, with an error that does not mention levels. Its key must not be left out."""
-    node = Cluster(workspace.path, 1, {**FEW_RANGES, "cluster.upgrade_delay": 0}, released).start().nodes[0]
-    level = info(node.client, "consensus")["cluster_level"]
-    with redis(workspace) as old, following(workspace, old, to(node), "--skip-unsupported") as importer:
-        try:
-            caught_up(workspace, old)
-            run_all(old, [("SETBIT", "bits", 320_000_000, 1)])
-            expect(importer.wait(60) == 1 and "Finish the upgrade" in said(workspace), said(workspace))
-        finally:
-            importer.kill()
-        node.kill()
-        node.start((), BINARY).wait_ready()
-        wait_for(lambda: info(node.client, "consensus")["cluster_level"] != level, "the new level")
-        with importing(workspace, old, to(node), "--skip-unsupported"), node.client_connection() as new:
-            wait_for(lambda: new("GETBIT", "bits", 320_000_000) == 1, "the write that was refused")
-
-
 @contextlib.contextmanager
 def relay(port, at_pause):
     """Passes connections on to `port`, and calls `at_pause` before it passes CLIENT PAUSE on."""
@@ -256,7 +238,6 @@ def main():
                       lambda w, program: key_stays_absent(w, program, [("CLUSTER", "FLUSHSLOT", slot_of("k"))], "switched"))
     runner.check("left_out_after_refusal", refused_write)
     runner.check("refused_at_unknown_level", refused_at_unknown_level)
-    runner.check_with("CAIRND_RELEASED", "refused_before_upgrade", refused_before_upgrade)
     runner.check("failed_switch", failed_switch)
     runner.check("pause_outlasts_switch", pause_outlasts_switch)
     runner.check("scan_without_functions", scan_without_functions)

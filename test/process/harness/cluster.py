@@ -358,7 +358,7 @@ class Cluster:
         end = time.monotonic() + limit
         for node in self.nodes:
             node.wait_ready(end - time.monotonic())
-            # The plain probe fails during an import, and released builds know only the plain one.
+            # The plain probe fails during an import, and the oldest releases, whose data is recorded, know only that.
             wait_for(lambda: any(http_request(node.admin, "POST", "/v1/probe" + query)[0] == 200 for query in ("", "?only_ranges")),
                      "a probe through node %d" % node.number,
                      end - time.monotonic())

@@ -8,7 +8,6 @@ import http.client
 import json
 import os
 import pathlib
-import re
 import shutil
 import signal
 import subprocess
@@ -195,9 +194,8 @@ FAULTS = [DEAD, Fault(Ward.deaf), Fault(Ward.unheard), Fault(Ward.one_way_cut), 
 
 
 def names(status: Status, node: int) -> bool:
-    """Whether a message blames the node. Older builds name it only in their texts."""
-    return any(node in message["nodes"] if "nodes" in message else re.search(r"\bnode %d\b" % node, message["text"])
-               for message in status["messages"])
+    """Whether a message blames the node."""
+    return any(node in message["nodes"] for message in status["messages"])
 
 
 def untruths(ward: Ward, fault: Fault, status: Status) -> Iterator[str]:

@@ -71,11 +71,10 @@ class SizedValues:
 
     One more key is `early`: it alone is changed in a mixed cluster, and the others stay as the release has written them."""
 
-    def __init__(self, redis, has_collections):
+    def __init__(self, redis):
         self.redis, self.chance = redis, random.Random(1)
-        sizes = {string: zip(STRING_BYTES), bitmap: zip(STRING_BYTES), hash_value: HASH_SIZES}
-        if has_collections:
-            sizes |= {hyperloglog: zip((10, 1500, 5000)), list_value: LIST_SIZES, set_value: SET_SIZES, sorted_set: SORTED_SET_SIZES}
+        sizes = {string: zip(STRING_BYTES), bitmap: zip(STRING_BYTES), hash_value: HASH_SIZES,
+                 hyperloglog: zip((10, 1500, 5000)), list_value: LIST_SIZES, set_value: SET_SIZES, sorted_set: SORTED_SET_SIZES}
         self.keys = {"%s %s %d" % (kind.__name__, size, number): (kind, size, number)
                      for kind in sizes for size in sizes[kind] for number in range(CHANGES + 1)}
 
@@ -107,7 +106,6 @@ class SizedValues:
 
 
 @contextlib.contextmanager
-def sized_values(has_collections=True):
-    """Without `has_collections` there are only strings, bitmaps and hashes, as in the first release."""
+def sized_values():
     with redis_port() as port, Client(port, 60) as redis:
-        yield SizedValues(redis, has_collections)
+        yield SizedValues(redis)

@@ -510,49 +510,6 @@ def old_expiries(workspace):
     expect(commands < 250, "the next leader has run %d commands; 100,000 old keys take 500" % commands)
 
 
-def upgrade_with_queues(workspace, released):
-    """Changes wait in the queues of a release that has feeds. Each is published once, while the nodes are replaced."""
-    cluster = with_feed(Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start())
-    keys, first = ["k%d" % i for i in range(500)], cluster.nodes[0]
-    write_each(first, keys)
-    await_events(first, {"(gap)": ["start"], **{key: ["set"] for key in keys}})
-    hide = "redis.call('RENAME', KEYS[1], KEYS[2]) return redis.call('SET', KEYS[1], 'away')"
-    for node in cluster.nodes:
-        expect(ask(first, "EVAL", hide, 2, STREAM, "feed:hidden") == b"OK", "the stream is not hidden")
-        write_each(first, keys)
-        order(cluster, "/v1/ranges/%d/split" % get(cluster, "/v1/ranges?keyspace=default")[0]["id"])
-        if get(cluster, "/v1/cluster")["level"] < 24:  # From that level on, a feed can report a flush.
-            expect(isinstance(ask(first, "FLUSHDB"), Error), "a flush is allowed beside an older build")
-        node.terminate()
-        node.binary = BINARY
-        node.start()
-        cluster.wait_ready()
-        expect(ask(first, "RENAME", "feed:hidden", STREAM) == b"OK", "the stream is not back")
-    await_events(first, {"(gap)": ["start"], **{key: 4 * ["set"] for key in keys}})
-    wait_for(lambda: ask(first, "FLUSHDB") == b"OK", "a flush at the new level", 30, 0.2)
-    expect(patch(first, "default", feed=None)[0] == 200, "the end of the feed")
-    wait_for(lambda: entries(first)[-1] == ("gap", "off"), "the last entry")
-
-
-def upgrade(workspace, released):
-    """A feed is refused until cluster level 23, and then reports changes to keys of the released build."""
-    cluster = Cluster(workspace.path, 3, {**SETTINGS, "cluster.upgrade_delay": "1s"}, released).start()
-    create_keyspace(cluster, name="feeds", prefixes=["feed:"], ranges=1)
-    keys, first = ["k%d" % i for i in range(500)], cluster.nodes[0]
-    write_each(first, keys)
-    for node in cluster.nodes:
-        if node is not first:
-            refused(patch(first, "default", feed={"stream": STREAM}), 409, "a feed needs level 23")
-            expect(patch(first, "default", feed=None)[0] == 200, "no feed is ended")
-        node.terminate()
-        node.binary = BINARY
-        node.start()
-        cluster.wait_ready()
-    wait_for(lambda: patch(first, "default", feed={"stream": STREAM})[0] == 200, "the feed at its level", 30, 0.2)
-    expect(ask(first, "DEL", *keys) == len(keys), "keys were lost")
-    await_events(first, {"(gap)": ["start"], **{key: ["del"] for key in keys}})
-
-
 def main():
     runner = Runner(__doc__)
     for check in (option, takeover, flushes, paths, databases, transactions_under_load, wrong_type, stream_away, recovery, backups, imported_file,
@@ -562,8 +519,6 @@ def main():
     runner.check("copy", lambda workspace: copy(workspace, runner.rounds(3, 9)))
     if runner.arguments.full:
         runner.check("old_expiries", old_expiries)
-    runner.check_with("CAIRND_RELEASED", "upgrade", upgrade)
-    runner.check_with("CAIRND_WITH_FEEDS", "released_queues", upgrade_with_queues)
     runner.finish()
 
 

@@ -34,7 +34,7 @@ from harness.tls import TlsClient, context_for
 
 NODES = ("node1", "node2", "node3")
 KEYS = 500
-RELEASED = "4442ccb8"
+RELEASED = "2b1779f0"
 MANUAL = "docs/operating/docker.md"
 PAUSE_MAX_S = 3
 # The manual's commands say `docker`. Every image is built from the package, because compiling would need the network.
