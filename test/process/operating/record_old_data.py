@@ -15,7 +15,7 @@ import tarfile
 import threading
 from pathlib import Path
 
-from harness.cluster import expect, http_request, wait_for
+from harness.cluster import expect, http_request, metrics, wait_for
 from harness.command_line import run_cairnd
 from harness.old_data import FOLDER, HIDDEN_STREAM, MOVE_STREAM, RELEASES, STREAM, OldCluster, database, replies
 from harness.operations import call, get, order, post
@@ -172,6 +172,13 @@ class Recorder:
         wanted = {"move", "merge", "backup"} if self.age >= 2 else {"move", "merge"}  # A restore has the kind `backup`.
         expect(wanted <= set(self.facts["jobs"]), "only these jobs run: %s" % self.facts["jobs"])
 
+    def check_prepared_transaction(self):
+        """The moment of the kill decides whether a transaction was prepared. A restart of the release shows it."""
+        def settled():
+            return sum(metrics(node.admin)["cairn_transaction_intents_settled_total"] for node in self.cluster.nodes)
+        self.cluster.start(60)
+        wait_for(settled, "a transaction that was left prepared; if there is none, record again")
+
     def record(self):
         if self.age >= 1:
             self.create_keyspaces()
@@ -213,9 +220,10 @@ def main():
                 wait_for(lambda: len(get(cluster, "/v1/nodes")) == node.number, "the id of the node")
             recorder = Recorder(cluster.wait_ready(), program)
             recorder.record()
-        FOLDER.mkdir(exist_ok=True)
-        pack(release)
-        (FOLDER / (release + ".json")).write_text(json.dumps(recorder.facts, indent=0, sort_keys=True) + "\n")
+            pack(release)
+            (FOLDER / (release + ".json")).write_text(json.dumps(recorder.facts, indent=0, sort_keys=True) + "\n")
+            if age >= 2:
+                recorder.check_prepared_transaction()
     finally:
         shutil.rmtree(PLACE)
 

@@ -126,7 +126,7 @@ def upgrade(workspace):
     replace(second, BINARY)
     wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
     expect(ask(third, "GET", "old") == b"value", "the released build's key")
-    wait_for(lambda: 10_000_000 < get(cluster, "/v1/keyspaces/default")["used_bytes"] < 15_000_000, "the weight of the released build's hash")
+    expect(ask(third, "HGET", "old hash", 199) == b"x" * 50_000, "the released build's hash")
     join(cluster)
     wait_for(lambda: all(abs(node["ranges_held"] - 15) <= 3 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
     order(cluster, "/v1/ranges/1/split")
