@@ -45,6 +45,7 @@ class Node final : private DataPlaneHost {
   }
 
   // Reads IDENTITY, logs and manifests. Joins or bootstraps if the directory is new. The loops may run before or after.
+  // Requires: for a directory that needs_migration(), check_peers_before_migration() has agreed.
   // Errors: kInUse (directory), kCorruption, kInvalidArgument (neither data nor bootstrap nor join).
   Result<void> start();
 
@@ -61,7 +62,7 @@ class Node final : private DataPlaneHost {
 
   // The link's side; null until the node has an identity.
   LinkDriver* links() { return links_.get(); }
-  // Called once the node id is known: `identity` for handshakes.
+  // Called once the node id is known, and again when its level has risen: `identity` for handshakes.
   std::function<void(const Identity& identity)> on_identity;
   // Called once if the node has been decommissioned: the shell stops it in order. Unset: that is fatal.
   std::function<void()> on_removed;

@@ -261,6 +261,9 @@ cairn_process_test(operator CI 60)
 cairn_process_test(package DEEP 200 ONLY debian_13 KIND platform)
 cairn_process_test(package CI 200 KIND package)
 cairn_process_test(platforms CI 10 ONLY configure KIND platform)
+cairn_process_test(old_data DEEP 40 ONLY with_all_nodes)
+cairn_process_test(old_data CI 15 ONLY migration)
+cairn_process_test(old_data USUAL 25)
 cairn_process_test(platforms DEEP 1 ONLY readme KIND platform ALONE)  # It builds everything again, so all other tests go first.
 set_tests_properties(run_platforms.readme PROPERTIES TIMEOUT 10800)
 cairn_add_build(build_arm64 arm64_built ${CMAKE_SOURCE_DIR}/scripts/build arm64 cairnd)
@@ -271,6 +274,13 @@ cairn_process_test(service DEEP 100 KIND package)
 cairn_process_test(trace USUAL 3)
 cairn_process_test(tutorial SMOKE 22)
 cairn_process_test(upgrade USUAL 1)
+
+# A rolling upgrade from the previous release, which is built from the git history.
+set(upgrade_from ${CMAKE_SOURCE_DIR}/test/support/upgrade_from 2b1779f)
+cairn_add_build(build_previous_release previous_release_built ${upgrade_from} build)
+cairn_add_test(run_upgrade_from_previous_release upgrade 1 DEEP CLOCKS AFTER previous_release_built
+  COMMAND env CAIRND=$<TARGET_FILE:cairnd> ${upgrade_from} test)
+set_tests_properties(build_previous_release PROPERTIES COST 1)  # It takes as long as cairnd, so all other tests go first.
 
 # resources
 cairn_process_test(bench_suite CI 1)

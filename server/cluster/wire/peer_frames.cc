@@ -5,14 +5,6 @@
 
 namespace cairn::server {
 namespace {
-// Heartbeats and their replies have a second kind, which ends with a promise. Returns whether the frame is of that one.
-bool kind_has_promise(auto& io, FrameKind plain, FrameKind timed, Duration promise) {
-  FrameKind kind = promise == 0 ? plain : timed;
-  io(as_fixed(kind));
-  io.require(kind == plain || kind == timed);
-  return kind == timed;
-}
-
 void nonzero_field(auto& io, uint64_t& number) {
   io(number);
   io.require(number != 0);
@@ -20,11 +12,11 @@ void nonzero_field(auto& io, uint64_t& number) {
 }  // namespace
 
 void fields(auto& io, HeartbeatFrame& f) {
-  const bool timed = kind_has_promise(io, FrameKind::kHeartbeat, FrameKind::kTimedHeartbeat, f.promise);
+  io.constant(FrameKind::kHeartbeat);
   io(f.sequence, as_fixed(f.sent_at), f.to_incarnation, as_fixed(f.healthy));
   io.at_most(kListMax, f.reachable);
   io(f.write_delay_ps);
-  if (timed) nonzero_field(io, f.promise);
+  nonzero_field(io, f.promise);
 }
 std::string HeartbeatFrame::encode() const { return to_bytes(*this); }
 std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
@@ -32,9 +24,9 @@ std::optional<HeartbeatFrame> HeartbeatFrame::decode(std::string_view frame) {
 }
 
 void fields(auto& io, HeartbeatReplyFrame& f) {
-  const bool timed = kind_has_promise(io, FrameKind::kHeartbeatReply, FrameKind::kTimedHeartbeatReply, f.promise);
+  io.constant(FrameKind::kHeartbeatReply);
   io(f.sequence, as_fixed(f.sent_at), f.epoch, f.to_incarnation);
-  if (timed) nonzero_field(io, f.promise);
+  nonzero_field(io, f.promise);
 }
 std::string HeartbeatReplyFrame::encode() const { return to_bytes(*this); }
 std::optional<HeartbeatReplyFrame> HeartbeatReplyFrame::decode(std::string_view frame) {
@@ -177,14 +169,12 @@ std::optional<ForwardPieceFrame> ForwardPieceFrame::decode(std::string_view fram
   return finish(in, f);
 }
 
-void fields(auto& io, UnderstandsFrame& f) {
-  io.constant(FrameKind::kUnderstands);
+void fields(auto& io, GreetingFrame& f) {
+  io.constant(FrameKind::kGreeting);
   io(f.features);
 }
-std::string UnderstandsFrame::encode() const { return to_bytes(*this); }
-std::optional<UnderstandsFrame> UnderstandsFrame::decode(std::string_view frame) {
-  return from_bytes<UnderstandsFrame>(frame);
-}
+std::string GreetingFrame::encode() const { return to_bytes(*this); }
+std::optional<GreetingFrame> GreetingFrame::decode(std::string_view frame) { return from_bytes<GreetingFrame>(frame); }
 
 void fields(auto& io, WithdrawFrame& f) {
   io.constant(FrameKind::kWithdraw);
@@ -215,18 +205,17 @@ void fields(auto& io, JoinFrame& f) {
   io.constant(FrameKind::kJoin);
   io(f.uuid, f.cluster, f.addresses.peer, f.addresses.client, f.addresses.admin);
   io.require(f.uuid.size() == 16 && (f.cluster.empty() || f.cluster.size() == 16));
-  if (!io.continues(f.level > kFirstLevel)) return;
+  if (!io.continues(f.level != 0)) return;
   io(f.level);
-  io.require(f.level > kFirstLevel);
-  const bool has_name = f.level >= kNodeNamesLevel && !f.name.empty();
-  const bool names_tls = has_name || (f.level >= kTlsPortsLevel && !f.addresses.tls.empty());
+  io.require(f.level != 0);
+  const bool has_name = !f.name.empty(), names_tls = has_name || !f.addresses.tls.empty();
   bool has_cluster_address = f.cluster_address.has_value();
-  if (f.level < kClusterPortsLevel || !io.continues(names_tls || has_cluster_address)) return;
+  if (!io.continues(names_tls || has_cluster_address)) return;
   io(as_present(f.cluster_address));
-  if (f.level < kTlsPortsLevel || !io.continues(names_tls)) return;
+  if (!io.continues(names_tls)) return;
   io(as_fixed(has_cluster_address), f.addresses.tls);
   if (io.kReads && !has_cluster_address) f.cluster_address.reset();
-  if (f.level < kNodeNamesLevel || !io.continues(has_name)) return io.require(!f.addresses.tls.empty());
+  if (!io.continues(has_name)) return io.require(!f.addresses.tls.empty());
   io(f.name, f.internal.client, f.internal.cluster);
   io.require(!f.name.empty());
 }

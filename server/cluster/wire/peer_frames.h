@@ -17,16 +17,14 @@
 namespace cairn::server {
 
 enum class FrameKind : uint8_t {
-  kHeartbeat = 1,
-  kHeartbeatReply = 2,
-  kTimedHeartbeat = 3,
-  kTimedHeartbeatReply = 4,
+  kHeartbeat = 3,
+  kHeartbeatReply = 4,
   kFindings = 5,  // probe_frames.h
   kConsensus = 16,
   kForward = 17,
   kForwardReply = 18,
   kForwardPiece = 19,
-  kUnderstands = 20,
+  kGreeting = 20,
   kWithdraw = 21,
   kClusterClient = 22,
   kHealth = 23,
@@ -74,7 +72,7 @@ struct HeartbeatFrame {
   std::vector<NodeId> reachable;  // whom the sender reaches: see PeerReport::Contact
   uint64_t write_delay_ps =
       0;                 // picoseconds for every byte of a write, so that the sender's flushes keep up; 0: they do
-  Duration promise = 0;  // that the sender asks for; 0: the frame is of the first kind, and names none
+  Duration promise = 0;  // that the sender asks for; never 0
   std::string encode() const;
   static std::optional<HeartbeatFrame> decode(std::string_view frame);
 };
@@ -117,8 +115,8 @@ struct ForwardFrame {
   };
   std::optional<Terms> terms;
   bool needs_all_keys = false;  // It is the highest bit of the slot. See KeyPlace.
-  bool no_touch = false;        // It is the next bit of the slot, from kEvictionLevel on. See ReplyTarget.
-  TraceId trace = 0;            // It is sent only if it is not 0, which needs kTraceLevel.
+  bool no_touch = false;        // It is the next bit of the slot. See ReplyTarget.
+  TraceId trace = 0;            // It is sent only if it is not 0.
   // A sender that has the words encoded already, each behind its length, gives them here and leaves `argv` empty.
   std::string_view packed_words = {};
   size_t packed_count = 0;
@@ -149,7 +147,7 @@ struct ForwardReplyFrame {
   static std::optional<ForwardReplyFrame> decode(std::string_view frame);
 };
 
-// A reply that is long comes in pieces, in order, to a node that has said it understands them.
+// A reply that is long comes in pieces, in order.
 struct ForwardPieceFrame {
   uint64_t request = 0;
   uint64_t total = 0;     // bytes of the reply
@@ -158,17 +156,11 @@ struct ForwardPieceFrame {
   std::string encode() const;
   static std::optional<ForwardPieceFrame> decode(std::string_view frame);
 };
-// What the sender can read beyond the first frames of version 2. It goes to each node that is reached, and ahead of the
-// commands that are forwarded.
-struct UnderstandsFrame {
-  static constexpr uint64_t kPieces = 1;    // ForwardPieceFrame
-  static constexpr uint64_t kRelays = 2;    // RelayFrame
-  static constexpr uint64_t kLeaving = 4;   // LeavingFrame
-  static constexpr uint64_t kReports = 32;  // ReportRequestFrame
-  static constexpr uint64_t kAll = kPieces | kRelays | kLeaving | kReports;
-  uint64_t features = 0;  // bits
+// It goes to each node that is reached, and ahead of the commands that are forwarded.
+struct GreetingFrame {
+  uint64_t features = 0b100111;  // Only 0.33 reads these bits: see kOldMagic in server/net/peer_wire.cc.
   std::string encode() const;
-  static std::optional<UnderstandsFrame> decode(std::string_view frame);
+  static std::optional<GreetingFrame> decode(std::string_view frame);
 };
 // The client of a connection of the sender has closed its side, or is gone: what the connection has forwarded before
 // this frame and has to wait for memory, or in the second case for anything, is not run any more.
@@ -203,10 +195,10 @@ struct JoinFrame {
   std::string uuid;     // 16 random bytes of the joining node's IDENTITY; group 0 deduplicates by it
   std::string cluster;  // 16 bytes; empty: any
   NodeAddresses addresses;
-  uint32_t level = kFirstLevel;  // a higher one is sent only to a cluster that has one: older builds cannot read it
-  // It is sent only to a cluster of kClusterPortsLevel, and with `level`. Empty: the node has no cluster port.
+  uint32_t level = 0;  // That of the sender's build. 0: the frame ends before it, as the first attempt of 0.33 may.
+  // It is sent once the cluster has asked for it. Empty: the node has no cluster port.
   std::optional<std::string> cluster_address = {};
-  // Only builds of kNodeNamesLevel can read these two. Without a name neither is sent, and the record keeps its own.
+  // Without a name neither of these two is sent, and the record keeps its own.
   std::string name = {};
   InternalAddresses internal = {};
   std::string encode() const;

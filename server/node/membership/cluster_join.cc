@@ -27,6 +27,13 @@ constexpr Duration kUnansweredTold = 3 * kSecond;
 constexpr size_t kUnansweredMax = 8;
 constexpr Duration kNameTakenWithin = 30 * kSecond;  // A restarted node needs some time to learn that a name is free.
 
+Error old_cluster_error() {
+  return {ErrorCode::kInvalidArgument,
+          fmt::format("the cluster is below level {}, so this version cannot join it. Start this node with the version "
+                      "of the other nodes, or upgrade those first",
+                      kOldestLevel)};
+}
+
 std::string encode_join_refusal(std::string cluster, std::string why) {
   JoinReplyFrame reply;
   reply.cluster = std::move(cluster);
@@ -34,16 +41,15 @@ std::string encode_join_refusal(std::string cluster, std::string why) {
   return reply.encode();
 }
 
-// Returns the node's record, updated with the announced fields that the cluster's format level can store. The node gets
+// Returns the node's record, updated with the announced fields. The node gets
 // the name that it asks for, unless it has to keep that name with its number appended.
 NodeRecord node_record_after_join(const JoinFrame& frame, const Directory& directory) {
   const NodeRecord* known = directory.node_by_uuid(frame.uuid);
   NodeRecord record =
       known != nullptr ? *known : NodeRecord{directory.all_nodes().rbegin()->first.next(), frame.uuid, {}};
   record.addresses = frame.addresses;
-  if (directory.level() < kTlsPortsLevel) record.addresses.tls.clear();
   if (frame.cluster_address) record.cluster_address = *frame.cluster_address;
-  if (directory.level() >= kNodeNamesLevel && !frame.name.empty()) {
+  if (!frame.name.empty()) {
     const bool is_numbered = record.name == numbered_name(frame.name, record.id);
     record.name = is_numbered ? directory.granted_name(record.id, frame.name) : frame.name;
     record.internal = frame.internal;
@@ -68,6 +74,7 @@ Result<void> ClusterJoin::load() {
 
 Result<void> ClusterJoin::bootstrap_new_cluster() {
   state_.identity.node = {1};
+  state_.identity.level = kBuildLevel;
   state_.identity.cluster.clear();
   for (int i = 0; i < 2; ++i) {
     const uint64_t word = env_.random->next();
@@ -82,12 +89,9 @@ void ClusterJoin::ask(size_t attempt) {
   JoinFrame join;
   join.uuid = state_.identity.uuid;
   join.addresses = state_.options.addresses;
-  if (!names_tls_port_) join.addresses.tls.clear();
-  if (sends_name_) {
-    join.name = state_.options.name;
-    join.internal = state_.options.internal;
-  }
-  if (names_level_ || !join.addresses.tls.empty() || !join.name.empty()) join.level = kBuildLevel;
+  join.level = kBuildLevel;
+  join.name = state_.options.name;
+  join.internal = state_.options.internal;
   if (names_cluster_port_) join.cluster_address = state_.options.cluster_address;
   const std::string& address = state_.options.join[attempt % state_.options.join.size()];
   env_.data->call(address, join.encode(), loop_.unless_stopped([this, attempt](Result<std::string> reply) {
@@ -106,11 +110,7 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
     loop_.run_after(50 * kMillisecond, [this, attempt] { ask(attempt + 1); });
   };
   if (!reply) {
-    // An older build cannot read the newer fields. They are left out one after the other, and announced later.
-    if (parse_join_refusal(reply.error().message) == JoinRefusal::kUnknownRequest) {
-      const bool had_name = std::exchange(sends_name_, false) && !state_.options.name.empty();
-      if (!had_name) names_tls_port_ = false;
-    }
+    if (reply.error().message.contains(kNotServed)) return env_.fatal(old_cluster_error());
     warn_of_wrong_address(reply.error());
     return again(to_string(reply.error()));
   }
@@ -125,7 +125,6 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   }
   if (answer->status == JoinReplyFrame::Status::kRefused) {
     const JoinRefusal refusal = parse_join_refusal(answer->detail);
-    if (refusal == JoinRefusal::kNeedsLevel && !std::exchange(names_level_, true)) return ask(attempt);
     if (refusal == JoinRefusal::kNeedsClusterPort && !std::exchange(names_cluster_port_, true)) return ask(attempt);
     refused_as_removed_ = refusal == JoinRefusal::kRemoved;
     env_.fatal(Error{ErrorCode::kInvalidArgument, "joining was refused: " + answer->detail});
@@ -138,6 +137,7 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   // loaded, and do not see the earlier versions in its log.
   const std::string_view detail = answer->detail;
   (void)std::from_chars(detail.data(), detail.data() + detail.size(), state_.identity.level);
+  if (state_.identity.level < kOldestLevel) return env_.fatal(old_cluster_error());
   if (const size_t space = detail.find(' '); space != std::string_view::npos)
     state_.identity.redis_version = parse_redis_version(detail.substr(space + 1));
   if (const auto version = state_.identity.last_known_redis_version())
@@ -239,27 +239,18 @@ void ClusterJoin::persist_level_and_redis_version() {
   const ServerFacts& server = data_plane_.router().hub().server;
   const bool has_version = level >= kRedisVersionLevel && server.knows_redis_version();
   const std::optional<RedisVersion> version = has_version ? server.redis_version() : state_.identity.redis_version;
-  if ((level == state_.identity.level && version == state_.identity.redis_version) || loop_.now() < record_level_at_)
-    return;
+  const bool is_migrating = state_.identity.is_migrating && state_.directory.level() < level;
+  const bool has_same_level = level == state_.identity.level && is_migrating == state_.identity.is_migrating;
+  if ((has_same_level && version == state_.identity.redis_version) || loop_.now() < record_level_at_) return;
   Identity raised = state_.identity;
   raised.level = level;
+  raised.is_migrating = is_migrating;
   raised.redis_version = version;
   if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, raised); !saved) {
     record_level_at_ = loop_.now() + kRecordLevelPause;
     return loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
   }
-  state_.identity.level = level;
-  state_.identity.redis_version = version;
-}
-
-NodeAddresses ClusterJoin::own_addresses() const {
-  NodeAddresses addresses = state_.options.addresses;
-  if (state_.level() < kTlsPortsLevel) addresses.tls.clear();
-  return addresses;
-}
-
-bool ClusterJoin::should_announce_name() const {
-  return state_.level() >= kNodeNamesLevel && !state_.options.name.empty();
+  state_.identity = std::move(raised);
 }
 
 // A node whose name was taken has its number appended. It drops that number only if it restarts after the node with
@@ -267,7 +258,6 @@ bool ClusterJoin::should_announce_name() const {
 std::string ClusterJoin::name_to_announce() const {
   const Directory& directory = state_.directory;
   const std::string &name = state_.options.name, numbered = numbered_name(name, state_.identity.node);
-  if (state_.level() < kReplacedNodesLevel) return name;
   const auto self = directory.nodes().find(state_.identity.node);
   if (self == directory.nodes().end()) return {};  // The node does not know its present name, so it changes nothing.
   if (self->second.name != numbered) return name;
@@ -284,9 +274,9 @@ void ClusterJoin::announce_addresses() {
   const bool known = self != state_.directory.nodes().end();
   const auto is_right = [&](const NodeRecord& own) {
     const bool has_name =
-        !should_announce_name() || (own.name == state_.directory.granted_name(own.id, name_to_announce()) &&
-                                    own.internal == state_.options.internal);
-    return has_name && own.addresses == own_addresses() &&
+        state_.options.name.empty() || (own.name == state_.directory.granted_name(own.id, name_to_announce()) &&
+                                        own.internal == state_.options.internal);
+    return has_name && own.addresses == state_.options.addresses &&
            (!state_.cluster_address || own.cluster_address == *state_.cluster_address);
   };
   const bool recorded = known ? is_right(self->second) : addresses_accepted_;
@@ -299,13 +289,13 @@ void ClusterJoin::announce_addresses() {
   JoinFrame frame;
   frame.uuid = state_.identity.uuid;
   frame.cluster = state_.identity.cluster;
-  frame.addresses = own_addresses();
+  frame.addresses = state_.options.addresses;
   frame.cluster_address = state_.cluster_address;
-  if (should_announce_name()) {
+  if (!state_.options.name.empty()) {
     frame.name = name_to_announce();
     frame.internal = state_.options.internal;
   }
-  if (frame.cluster_address || !frame.addresses.tls.empty() || !frame.name.empty()) frame.level = kBuildLevel;
+  frame.level = kBuildLevel;
   if (data_plane_.leads_system()) return accept_or_redirect_join(frame, [](const Result<std::string>&) {});
   std::vector<std::string> members = state_.options.join;
   for (const PeerHint& peer : peers_) {
@@ -362,7 +352,7 @@ void ClusterJoin::record_restored_cluster() {
   for (auto [id, record] : state_.directory.nodes()) {
     const auto announced = announced_.find(id);
     if (id == state_.identity.node) {
-      record.addresses = own_addresses();
+      record.addresses = state_.options.addresses;
     } else if (announced != announced_.end()) {
       record.addresses = announced->second.addresses;
     }  // others announce themselves when they come
@@ -427,10 +417,7 @@ void ClusterJoin::verify_joiner_address(const JoinFrame& frame, Transport::CallD
   const auto answer = std::make_shared<Transport::CallDone>(std::move(done));
   query_identity_at(frame.addresses.peer, [this, frame, answer](const std::optional<LifeReplyFrame>& there) {
     if (there && there->uuid != frame.uuid) return (*answer)(address_conflict_reply(frame, *there));
-    // The first release does not answer this identity check. It can join only at the first format level, where it
-    // replaces no member.
-    if (there || state_.directory.level() < kRejoinLevel)
-      return accept_or_redirect_join(frame, std::move(*answer), true);
+    if (there) return accept_or_redirect_join(frame, std::move(*answer), true);
     record_unanswered_address(frame.addresses.peer);
     (*answer)(Error{ErrorCode::kUnavailable, fmt::format("node {} gets no answer at {}: {}", state_.identity.node.value,
                                                          frame.addresses.peer, kAdvertiseAdvice)});
@@ -473,8 +460,9 @@ void ClusterJoin::accept_or_redirect_join(const JoinFrame& frame, Transport::Cal
     announced_[known->id] = {known->addresses.peer, frame.addresses};
     update_peers();
   }
+  // A node that joined before a migration has ended would get a level at which it talks to old builds.
   if (!data_plane_.leads_system() || !state_.directory_loaded || !state_.directory.cluster() ||
-      state_.directory.foreign())
+      state_.directory.foreign() || state_.directory.has_old_level())
     return done(redirect_to_system_leader_reply());
   if (known == nullptr && state_.options.standalone) return done(encode_join_refusal({}, std::string(kStandsAlone)));
   if (known == nullptr && frame.level < state_.directory.level())
@@ -496,7 +484,7 @@ void ClusterJoin::accept_or_redirect_join(const JoinFrame& frame, Transport::Cal
 void ClusterJoin::add_update_or_replace_member(NodeRecord record, Transport::CallDone done) {
   const Directory& directory = state_.directory;
   SystemRows step;
-  const bool replaces = !directory.nodes().contains(record.id) && directory.level() >= kOrdersLevel;
+  const bool replaces = !directory.nodes().contains(record.id);
   bool inherits_name = false;
   for (auto [id, other] : directory.nodes()) {
     const bool is_replaced =

@@ -32,8 +32,7 @@ constexpr Duration kAnswerForByte = kMicrosecond;  // more for long commands, wh
 // Long commands wait for each other where memory or the disk is short: as long as one after another is answered, the
 // rest has more time, up to this.
 constexpr Duration kLargeAnswerMax = 300 * kSecond;
-// Of a read: connections that were lost while it waited for its answer. An answer that is too long for a frame, which
-// leaders of earlier versions send all the same, takes one along every time.
+// Of a read: connections that were lost while it waited for its answer.
 constexpr uint32_t kLostMax = 16;  // the end of a peer is noticed up to five times
 constexpr std::string_view kTooLong =
     "-ERR the command takes more than 83886080 bytes, or has more than 1048576 arguments, and its range is led by "
@@ -76,7 +75,9 @@ std::string_view refusal_for(const auto& item, std::string_view refusal) {
 Duration longest_work(const CommandSpec& spec) {
   if ((spec.flags & kRunsScripts) != 0) return kScriptTimeMax;
   if ((spec.flags & kWrite) == 0) return 0;
-  const bool on_collections = spec.level >= kCollectionsLevel && (spec.flags & kFast) == 0;
+  constexpr std::string_view kQuickGroups[] = {"", "string", "bitmap", "server"};  // Internal commands have no group.
+  const bool on_collections =
+      (spec.flags & kFast) == 0 && std::ranges::count(kQuickGroups, spec.group) == 0 && spec.name != "DEL";
   return on_collections || (spec.flags & kWorksLong) != 0 ? kLargeAnswerMax : 0;
 }
 }  // namespace

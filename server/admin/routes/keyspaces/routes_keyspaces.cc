@@ -345,13 +345,13 @@ void change_default_keyspace(const AdminSources& s, const json& body, bool dry_r
     return done(conflict_reply("a keyspace with the sharding whole has one range", "rebalancing"));
   if (const std::string why = check_keyspace_replication(record, directory); !why.empty())
     return done(conflict_reply(why, "durability"));
-  if (const std::string why = check_ranges_min_setting(record, directory.whole(), directory.level()); !why.empty())
+  if (const std::string why = check_ranges_min_setting(record, directory.whole()); !why.empty())
     return done(conflict_reply(why, "ranges_min"));
-  if (const std::string why = check_leader_zones_setting(record, directory.level()); !why.empty())
+  if (const std::string why = check_leader_zones_setting(record); !why.empty())
     return done(conflict_reply(why, "leader_zones"));
-  if (const std::string why = check_retention_setting(record, false, directory.level()); !why.empty())
+  if (const std::string why = check_retention_setting(record, false); !why.empty())
     return done(conflict_reply(why, record.retention_ms != 0 ? "retention" : "compaction.window"));
-  if (const std::string why = check_size_limit_setting(record, directory.level()); !why.empty())
+  if (const std::string why = check_size_limit_setting(record); !why.empty())
     return done(conflict_reply(why, "max_bytes"));
   if (const std::string why = check_feeds_allow_size_limit(directory, {}, record.limit); !why.empty())
     return done(conflict_reply(why, "eviction"));

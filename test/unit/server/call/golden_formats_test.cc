@@ -27,9 +27,7 @@ namespace {
 using cairn::test::GoldenFormats;
 
 void add_link_frames(GoldenFormats& golden) {
-  golden.add("heartbeat", HeartbeatFrame{301, 302, {3}, false, {{4}, {305}}, 6});
   golden.add("heartbeat/timed", HeartbeatFrame{301, 302, {3}, true, {{4}, {305}}, 6, 307});
-  golden.add("heartbeat-reply", HeartbeatReplyFrame{301, 302, {3}, {4}});
   golden.add("heartbeat-reply/timed", HeartbeatReplyFrame{301, 302, {3}, {4}, 305});
   golden.add("findings", Findings{true, false, {true, false, true, false, true}, {{1}, {2}}, {{3}}, {{4}}, {{305}}});
   golden.add("findings/delay", Findings{true, true, {false, true, true, false, false}, {}, {}, {}, {}, 301});
@@ -45,20 +43,16 @@ void add_membership_frames(GoldenFormats& golden) {
   JoinFrame join{uuid, "", {"peer", "client", "admin"}};
   golden.add("join", join);
   join.cluster = cluster;
-  join.level = kClusterPortsLevel - 1;
+  join.level = 33;
   golden.add("join/level", join);
-  join.level = kClusterPortsLevel;
   join.cluster_address = "port";
   golden.add("join/cluster-port", join);
-  join.level = kTlsPortsLevel;
   join.addresses.tls = "tls";
   golden.add("join/tls", join);
   join.cluster_address.reset();
   golden.add("join/tls-without-cluster-port", join);
   join.name = "name";
   join.internal = {"inner-client", "inner-cluster"};
-  golden.add("join/name-below-its-level", join);
-  join.level = kNodeNamesLevel;
   join.addresses.tls.clear();
   golden.add("join/name", join);
   using enum JoinReplyFrame::Status;
@@ -67,7 +61,7 @@ void add_membership_frames(GoldenFormats& golden) {
   golden.add("life", LifeFrame{uuid, cluster, {1}, {302}, 303, true, "address"});
   golden.add("life-reply", LifeReplyFrame{{1}, uuid, cluster, {302}, 303});
   golden.add("leaving", LeavingFrame{LeavingFrame::Stage::kClosing});
-  golden.add("understands", UnderstandsFrame{301});
+  golden.add("understands", GreetingFrame{301});
 }
 
 void add_health_reports(GoldenFormats& golden) {

@@ -142,10 +142,10 @@ TEST_CASE("the clients' location is appended to the range facts, so that older b
 
 TEST_CASE("leader zones are stored, and refused in a leaderless keyspace", "[origins]") {
   KeyspaceRecord record;
-  CHECK(check_leader_zones_setting(record, kOldestLevel).empty());
+  CHECK(check_leader_zones_setting(record).empty());
   record.leader_zones = {"east", "west"};
   CHECK(KeyspaceRecord::decode(record.encode()) == record);
-  CHECK(check_leader_zones_setting(record, kOldestLevel).empty());
+  CHECK(check_leader_zones_setting(record).empty());
   record.replication.protocol = consensus::Protocol::kSites;
-  CHECK(check_leader_zones_setting(record, kOldestLevel).contains("have no leader"));
+  CHECK(check_leader_zones_setting(record).contains("have no leader"));
 }
