@@ -5,6 +5,7 @@
 
 #include "server/commands/rows/row_class.h"
 #include "test/support/command_lines.h"
+#include "test/support/old_rows.h"
 
 namespace cairn::server {
 namespace {
@@ -105,17 +106,19 @@ TEST_CASE("a sorted set with one member left in each leaf counts less than twice
   CHECK(h.ratio_to_fresh_copy() < 2);
 }
 
-TEST_CASE("a string whose patches were counted twice at a lower level is rewritten by its next change") {
+TEST_CASE("a string whose patches are no overlay rows counts twice, and is rewritten by its next change") {
   LimitedKeyspace h;
-  h.sink.rows.level = kOverlayPatchesLevel - 1;
-  h({"SET", "k", std::string(100'000, 'U')});
-  h.repeat("SETRANGE k {0} a", 100'000, 2'000);
-  CHECK(h.counted_bytes() > 190'000);
-  const std::string before = test::run_line(h, "GETRANGE k 2 -1");
-  h.sink.rows.level = kOverlayPatchesLevel;
+  h.sink.rows.whole_max = 4096;
+  h.sink.rows.chunk_bytes = 1024;
+  test::load_old_rows(h, "string-counted-twice");
+  std::string text(6000, 'U');
+  for (size_t at = 1; at < text.size(); at += 500) text[at] = 'a';
+  CHECK(h({"GET", "k"}) == test::bulk(text));
+  CHECK(h.counted_bytes() > 11'000);
   h.repeat("SETRANGE k {0} b", 1);
-  CHECK(h.counted_bytes() < 101'000);
-  CHECK(test::run_line(h, "GETRANGE k 2 -1") == before);
+  text[1] = 'b';
+  CHECK(h.counted_bytes() < 6500);
+  CHECK(h({"GET", "k"}) == test::bulk(text));
 }
 
 }  // namespace

@@ -107,7 +107,6 @@ TEST_CASE("the bits of a string in chunks behave as those of a string in one row
   chunked.sink.rows.whole_max = 40;
   chunked.sink.rows.chunk_bytes = GENERATE(3U, 16U);
   chunked.sink.rows.cold = true;
-  chunked.sink.rows.level = GENERATE(kSparseStringsLevel - 1, kSparseStringsLevel);
   SeededRandom random(5);
   for (uint64_t step = 0; step < 1500; ++step) {
     const std::string line = drawn_bit_command(random, 100 + step % 300 * 10);

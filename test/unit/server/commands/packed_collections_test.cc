@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 #include <set>
 
+#include "test/support/old_rows.h"
 #include "test/support/session_harness.h"
 
 namespace cairn::server::packed_collections_test {
@@ -51,14 +52,19 @@ Words draw_command(Random& random) {
   return {"ZADD", sorted(), "CH", number(), member(), number(), member(), number(), member()};
 }
 
-TEST_CASE("packed sets and sorted sets answer as rows do, across the size limit and a rising cluster level") {
+// The file has {k}s0 and {k}z0 with the numbers below 200 and a TTL of 100, {k}s1 and {k}z1 with a few members, and the
+// hash {k}h with a value of 65 bytes.
+const std::string kUnpackedFile = "small-collections-as-rows";
+
+TEST_CASE("packed sets and sorted sets answer as rows do, across the size limit and from an older form") {
   SessionHarness packed, rows;
   packed.sink.rows.packed_bytes_max = GENERATE(40U, 200U, 4096U);
-  packed.sink.rows.level = rows.sink.rows.level = kPackedCollectionsLevel - 1;
+  rows.sink.rows.packed_bytes_max = 0;
+  test::load_old_rows(packed, kUnpackedFile);
+  test::load_old_rows(rows, kUnpackedFile);
   packed.sink.rows.cold = true;
   SeededRandom random(packed.sink.rows.packed_bytes_max);
   for (int step = 0; step < 4000; ++step) {
-    if (step == 500) packed.sink.rows.level = kPackedCollectionsLevel;
     packed.sink.rows.cool();
     const Words command = draw_command(random);
     const std::string ours = packed(command), theirs = rows(command);
@@ -69,26 +75,23 @@ TEST_CASE("packed sets and sorted sets answer as rows do, across the size limit 
       REQUIRE(ours == theirs);
     }
   }
-  packed({"DEL", "{k}s0", "{k}s1", "{k}s2", "{k}z0", "{k}z1", "{k}z2"});
+  packed({"DEL", "{k}s0", "{k}s1", "{k}s2", "{k}z0", "{k}z1", "{k}z2", "{k}h"});
   CHECK(rows_of(packed) == 0);
 }
 
-TEST_CASE("a set of an earlier cluster level is packed by its next change, and keeps its expiry") {
-  const std::string type = GENERATE("S", "Z");
+TEST_CASE("a small set that is stored as rows is packed by its next change, and keeps its expiry") {
+  const std::string type = GENERATE("S", "Z"), key = type == "S" ? "{k}s0" : "{k}z0";
   SessionHarness h;
-  h.sink.rows.level = kPackedCollectionsLevel - 1;
-  for (int i = 0; i < 200; ++i)
-    h(type == "S" ? Words{"SADD", "k", to_string(i)} : Words{"ZADD", "k", "1", to_string(i)});
-  h({"EXPIRE", "k", "100"});
-  h.sink.rows.level = kPackedCollectionsLevel;
-  CHECK(h({type + "CARD", "k"}) == ":200\r\n");
+  test::load_old_rows(h, kUnpackedFile);
+  h({"DEL", type == "S" ? "{k}z0" : "{k}s0", "{k}s1", "{k}z1", "{k}h"});
+  CHECK(h({type + "CARD", key}) == ":200\r\n");
   CHECK(rows_of(h) > 200);
   h.sink.rows.cold = true;
-  CHECK(h({type + "REM", "k", "7"}) == ":1\r\n");
+  CHECK(h({type + "REM", key, "7"}) == ":1\r\n");
   CHECK(rows_of(h) == 1);
-  CHECK(h({type + "REM", "k", "7", "8"}) == ":1\r\n");
-  CHECK(h({type + "CARD", "k"}) == ":198\r\n");
-  CHECK(h({"TTL", "k"}) == ":100\r\n");
+  CHECK(h({type + "REM", key, "7", "8"}) == ":1\r\n");
+  CHECK(h({type + "CARD", key}) == ":198\r\n");
+  CHECK(h({"TTL", key}) == ":100\r\n");
 }
 
 TEST_CASE("a packed set holds 512 members or 4096 bytes") {
@@ -137,7 +140,7 @@ TEST_CASE("a queue with one large job is one row, and a capped list keeps no tri
 
 TEST_CASE("DUMP, on which the digests of backups rest, gives the same bytes for packed members as for rows") {
   SessionHarness packed, rows;
-  rows.sink.rows.level = kPackedCollectionsLevel - 1;
+  rows.sink.rows.packed_bytes_max = 0;
   for (int i = 0; i < 100; ++i) {
     for (const Words& add : {Words{"SADD", "s", to_string(i)}, Words{"ZADD", "z", to_string(i % 7), to_string(i)}}) {
       REQUIRE(packed(add) == rows(add));
@@ -145,17 +148,16 @@ TEST_CASE("DUMP, on which the digests of backups rest, gives the same bytes for 
     }
   }
   CHECK(rows_of(packed) == 2);
+  CHECK(rows_of(rows) > 200);
 }
 
-TEST_CASE("a hash is split into rows at the limits of older nodes until the cluster level has risen") {
-  const bool is_old = GENERATE(true, false);
-  SessionHarness h;
-  h.sink.rows.level = is_old ? kPackedCollectionsLevel - 1 : kPackedCollectionsLevel;
-  h({"HSET", "item", "f", std::string(64, 'x')});
-  CHECK(rows_of(h) == 1);
-  h({"HSET", "item", "f", std::string(65, 'x')});
-  for (int i = 0; i < 40; ++i) h({"HSET", "bytes", to_string(i), std::string(64, 'x')});
-  CHECK(rows_of(h) == (is_old ? 43U : 2U));
+TEST_CASE("a small hash with a long value is one row, and is also read from the rows of an older form") {
+  SessionHarness older, present;
+  test::load_old_rows(older, kUnpackedFile);
+  present({"HSET", "{k}h", "f", std::string(65, 'x')});
+  for (int i = 0; i < 40; ++i) present({"HSET", "bytes", to_string(i), std::string(64, 'x')});
+  CHECK(rows_of(present) == 2);
+  CHECK(older({"HGETALL", "{k}h"}) == present({"HGETALL", "{k}h"}));
 }
 
 }  // namespace

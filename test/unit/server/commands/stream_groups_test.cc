@@ -5,6 +5,7 @@
 
 #include "server/commands/dump/rdb.h"
 #include "test/support/command_lines.h"
+#include "test/support/old_rows.h"
 
 namespace cairn::server {
 namespace {
@@ -40,81 +41,74 @@ std::string drawn_group_command(SeededRandom& random, uint64_t& ids, uint64_t co
   }
 }
 
-TEST_CASE("a consumer group from a lower level gives the same replies before, while and after its indexes are built") {
-  const uint64_t pending = GENERATE(0U, 5U, 1500U);
-  SessionHarness older, upgraded;
-  older.sink.rows.level = upgraded.sink.rows.level = kPendingIndexesLevel - 1;
-  uint64_t ids = pending + 100;
-  for (SessionHarness* h : {&older, &upgraded}) {
-    add_entries(*h, 1, ids);
-    run_line(*h, "XGROUP CREATE s g 0");
-    for (uint64_t i = 0; i < pending / 5; ++i)
-      run_line(*h, fmt::format("XREADGROUP GROUP g c{} COUNT 5 STREAMS s >", i % 4));
-  }
-  CHECK(rows_of(older) == 2 + ids + pending + std::min<uint64_t>(4, pending / 5));  // It has no row of an index.
-  upgraded.sink.rows.cold = true;
-  SeededRandom random(pending);
-  for (int step = 0; step < 600; ++step) {
-    // The second drops the counts of indexes.
-    const uint32_t level = step < 300 ? kPendingIndexesLevel : kPlainIndexesLevel;
-    upgraded.sink.rows.level = random.chance(0.2) ? level - 1 : level;  // as under a leader that lags
-    upgraded.sink.rows.cool();
-    upgraded.sink.rows.now = ++older.sink.rows.now;
-    const std::string line = drawn_group_command(random, ids);
+// Runs the commands that have made the files group-*.txt.
+void make_group_of_old_rows(SessionHarness& h, uint64_t pending) {
+  add_entries(h, 1, pending + 20);
+  run_line(h, "XGROUP CREATE s g 0");
+  run_line(h, "XREADGROUP GROUP g me COUNT 1 STREAMS s >");
+  for (uint64_t i = 0; i < pending / 5; ++i)
+    run_line(h, fmt::format("XREADGROUP GROUP g c{} COUNT 5 STREAMS s >", i % 4));
+  run_line(h, "XREADGROUP GROUP g me COUNT 1 STREAMS s >");
+}
+
+// Compares the replies to random commands, of which the first `alone` come from one consumer.
+void expect_same_group(SessionHarness& tested, SessionHarness& reference, uint64_t ids, uint64_t alone) {
+  tested.sink.rows.cold = true;
+  SeededRandom random(ids + alone);
+  for (uint64_t step = 0; step < alone + 400; ++step) {
+    tested.sink.rows.cool();
+    tested.sink.rows.now = ++reference.sink.rows.now;
+    const std::string line = drawn_group_command(random, ids, step < alone ? 1 : 4);
     INFO(line);
-    REQUIRE(run_line(upgraded, line) == run_line(older, line));
+    REQUIRE(run_line(tested, line) == run_line(reference, line));
   }
-  CHECK(run_line(upgraded, "DUMP s") == run_line(older, "DUMP s"));
-  CHECK(rows_of(upgraded) > rows_of(older));
-  for (SessionHarness* h : {&older, &upgraded}) {
-    for (int who = 0; who < 4; ++who) run_line(*h, fmt::format("XGROUP DELCONSUMER s g c{}", who));
+  CHECK(run_line(tested, "DUMP s") == run_line(reference, "DUMP s"));
+  for (SessionHarness* h : {&tested, &reference}) {
+    for (const char* who : {"me", "c0", "c1", "c2", "c3"}) run_line(*h, fmt::format("XGROUP DELCONSUMER s g {}", who));
   }
-  CHECK(rows_of(upgraded) == rows_of(older));
+  CHECK(rows_of(tested) == rows_of(reference));
+}
+
+TEST_CASE("a consumer group in an older form gives the same replies before, while and after its indexes are built") {
+  const uint64_t pending = GENERATE(5U, 900U);
+  SessionHarness older, present;
+  test::load_old_rows(older, fmt::format("group-{}-{}", GENERATE("unindexed", "counted"), pending));
+  make_group_of_old_rows(present, pending);
+  for (const char* line : {"XPENDING s g", "XPENDING s g - + 5000", "XPENDING s g - + 9 me", "DUMP s"})
+    CHECK(run_line(older, line) == run_line(present, line));
+  expect_same_group(older, present, pending + 20, 0);
 }
 
 TEST_CASE("a consumer group gives the same replies before, while and after its first consumer gets its own index") {
-  const uint64_t pending = GENERATE(0U, 5U, 6000U), alone = GENERATE(0U, 150U);
-  SessionHarness scanning, indexed;
-  scanning.sink.rows.level = kPendingIndexesLevel - 1;
-  uint64_t ids = pending + 100;
-  for (SessionHarness* h : {&scanning, &indexed}) {
-    add_entries(*h, 1, ids);
+  const uint64_t pending = GENERATE(0U, 5U, 6000U);
+  SessionHarness sharing, separate;
+  for (SessionHarness* h : {&sharing, &separate}) {
+    add_entries(*h, 1, pending + 100);
     run_line(*h, "XGROUP CREATE s g 0");
+  }
+  // Once a group has had two consumers, each new one has its own index from the start.
+  for (const char* verb : {"CREATECONSUMER", "DELCONSUMER"}) {
+    for (const char* who : {"one", "two"}) run_line(separate, fmt::format("XGROUP {} s g {}", verb, who));
+  }
+  for (SessionHarness* h : {&sharing, &separate}) {
     for (uint64_t i = 0; i < pending / 5; ++i) run_line(*h, "XREADGROUP GROUP g c0 COUNT 5 STREAMS s >");
   }
-  indexed.sink.rows.cold = true;
-  SeededRandom random(pending + alone);
-  for (uint64_t step = 0; step < alone + 300; ++step) {
-    indexed.sink.rows.level = random.chance(0.2) ? kPlainIndexesLevel - 1 : kPlainIndexesLevel;  // A leader may lag.
-    indexed.sink.rows.cool();
-    indexed.sink.rows.now = ++scanning.sink.rows.now;
-    const std::string line = drawn_group_command(random, ids, step < alone ? 1 : 4);
-    INFO(line);
-    REQUIRE(run_line(indexed, line) == run_line(scanning, line));
-  }
-  CHECK(run_line(indexed, "DUMP s") == run_line(scanning, "DUMP s"));
-  for (SessionHarness* h : {&scanning, &indexed}) {
-    for (int who = 0; who < 4; ++who) run_line(*h, fmt::format("XGROUP DELCONSUMER s g c{}", who));
-  }
-  CHECK(rows_of(indexed) == rows_of(scanning));
+  if (pending > 5) REQUIRE(rows_of(sharing) < rows_of(separate));
+  expect_same_group(sharing, separate, pending + 100, GENERATE(0U, 150U));
 }
 
-TEST_CASE("a consumer's commands do not read the pending entries of others, also in a group from a lower level") {
-  const uint32_t level = GENERATE(kPendingIndexesLevel - 1, kPendingIndexesLevel, kPlainIndexesLevel);
+TEST_CASE("a consumer's commands do not read the pending entries of others, also in a group of an older form") {
+  const std::string file = GENERATE("", "group-unindexed-900", "group-counted-900");
   SessionHarness h;
-  h.sink.rows.level = level;
-  add_entries(h, 1, 5002);
-  for (const char* line : {"XGROUP CREATE s g 0", "XREADGROUP GROUP g me COUNT 1 STREAMS s >",
-                           "XREADGROUP GROUP g other COUNT 5000 STREAMS s >", "XREADGROUP GROUP g me STREAMS s >"})
-    run_line(h, line);
-  h.sink.rows.level = kPendingIndexesLevel;
+  file.empty() ? make_group_of_old_rows(h, 900) : test::load_old_rows(h, file);
+  if (file.contains("unindexed")) CHECK(test::work_of(h, "XPENDING s g - + 10 me") >= 400);
   for (int step = 0; step < 20; ++step) run_line(h, "XREADGROUP GROUP g me STREAMS s 0");
   for (const char* line : {"XREADGROUP GROUP g me STREAMS s 0", "XPENDING s g - + 10 me", "XINFO STREAM s FULL COUNT 2",
                            "XGROUP DELCONSUMER s g me"})
     CHECK(test::work_of(h, line) < 400);
-  CHECK(run_line(h, "XPENDING s g").starts_with("*4\r\n:5000\r\n"));
+  CHECK(run_line(h, "XPENDING s g").starts_with("*4\r\n:900\r\n"));
   run_line(h, "XGROUP DESTROY s g");
-  CHECK(rows_of(h) == 1 + 5002);
+  CHECK(rows_of(h) == 1 + 920);
 }
 
 TEST_CASE("consumers that join one with a large backlog do not read that backlog") {

@@ -8,6 +8,7 @@
 #include "server/commands/dump/rdb.h"
 #include "server/commands/string/string_editor.h"
 #include "test/support/command_lines.h"
+#include "test/support/old_rows.h"
 
 namespace cairn::server {
 namespace {
@@ -68,26 +69,48 @@ std::vector<std::string> drawn_string_command(SeededRandom& random) {
   return choices[random.below(choices.size())];
 }
 
-TEST_CASE("strings answer alike in every form, before and after the level of patches") {
+void expect_same_reply(SessionHarness& split, SessionHarness& whole, const std::vector<std::string>& words) {
+  INFO(words[0]);
+  split.sink.rows.cool();
+  REQUIRE(split(words) == whole(words));
+  REQUIRE(run_line(split, "MGET k0 k1 k2") == run_line(whole, "MGET k0 k1 k2"));
+}
+
+TEST_CASE("strings in an older form answer as strings in one row do, and change alike") {
+  const std::string file = GENERATE("strings-without-patches", "strings-without-overlays");
+  SeededRandom random(1);
+  for (int history = 0; history < 60; ++history) {
+    SessionHarness whole, split;
+    whole.sink.is_whole = split.sink.is_whole = split.sink.rows.cold = true;
+    split.sink.rows.whole_max = 128;
+    split.sink.rows.chunk_bytes = 32;
+    test::load_old_rows(split, file);
+    whole({"MSET", "k0", std::string(100, 'a'), "k1", std::string(300, 'b')});
+    for (const char* line :
+         {"SETRANGE k1 60 changed", "APPEND k1 more", "SETBIT k2 1000 1", "SETBIT k2 1500 1", "SETBIT k2 3 1"})
+      run_line(whole, line);
+    REQUIRE(std::ranges::none_of(audited_layouts(split), &StringLayout::has_overlays));
+    for (int step = 0; step < 15; ++step) {
+      expect_same_reply(split, whole, drawn_string_command(random));
+      audited_layouts(split);
+    }
+  }
+}
+
+TEST_CASE("strings answer alike in every form") {
   SessionHarness whole, split;
   whole.sink.is_whole = split.sink.is_whole = split.sink.rows.cold = true;
   split.sink.rows.whole_max = GENERATE(20U, 128U);
   split.sink.rows.chunk_bytes = GENERATE(7U, 32U);
   SeededRandom random(split.sink.rows.whole_max + split.sink.rows.chunk_bytes);
   size_t patched = 0, apart = 0;
-  for (int step = 0; step < 4000; ++step) {
-    const bool is_old = step < 800;
-    split.sink.rows.level = is_old ? kSparseStringsLevel - 1 : step < 2400 ? kSparseStringsLevel : kOverlayPatchesLevel;
-    const std::vector<std::string> words = drawn_string_command(random);
-    INFO(step << " " << words[0]);
-    split.sink.rows.cool();
-    REQUIRE(split(words) == whole(words));
-    REQUIRE(run_line(split, "MGET k0 k1 k2") == run_line(whole, "MGET k0 k1 k2"));
+  for (int step = 0; step < 3000; ++step) {
+    INFO(step);
+    expect_same_reply(split, whole, drawn_string_command(random));
     for (const StringLayout& layout : audited_layouts(split)) {
       patched += layout.patched();
       apart += !layout.patched() && layout.length <= split.sink.rows.whole_max;
     }
-    if (is_old) REQUIRE(patched + apart == 0);
   }
   CHECK(patched > 100);
   CHECK(apart > 100);
@@ -154,9 +177,6 @@ TEST_CASE("a medium string moves out of its meta row once, and its deletion writ
 TEST_CASE("a bitmap of 512 MiB stays sparse, and commands that need all of it change nothing") {
   SessionHarness h;
   use_product_sizes(h);
-  h.sink.rows.level = kSparseStringsLevel - 1;
-  CHECK(run_line(h, "SETBIT k 268435456 1").starts_with("-ERR bit offset"));
-  h.sink.rows.level = kSparseStringsLevel;
   for (const char* line : {"SETBIT k 4294967295 1", "COPY k l", "SETBIT l 9 1", "BITOP XOR m k l", "RENAME m n"})
     run_line(h, line);
   CHECK(run_line(h, "BITCOUNT n") == ":1\r\n");
@@ -198,7 +218,6 @@ TEST_CASE("BITOP of long bitmaps sets the bits that it sets in short ones") {
   constexpr uint64_t kSpread = 40'009;  // Bit N of a short bitmap is bit N times this of its long twin.
   SessionHarness h;
   use_product_sizes(h);
-  h.sink.rows.level = GENERATE(kPackedPatchesLevel - 1, kPackedPatchesLevel);
   SeededRandom random(4);
   std::string long_fields, short_fields;
   for (uint64_t bit = 0; bit < 8000; bit += 20) {
@@ -221,6 +240,24 @@ TEST_CASE("BITOP of long bitmaps sets the bits that it sets in short ones") {
     }
   }
   audited_layouts(h);
+}
+
+TEST_CASE("long bitmaps whose patches are not packed answer and change as those with packed patches do") {
+  SessionHarness older, present;
+  use_product_sizes(older);
+  use_product_sizes(present);
+  test::load_old_rows(older, "bitmaps-with-plain-patches");
+  for (const char* line : {"SETBIT longa 320072000 1", "SETBIT longa 800180 1", "SETBIT longb 320072000 1",
+                           "SETBIT longb 1600360 1", "BITOP OR longc longa longb"})
+    run_line(present, line);
+  CHECK(audited_layouts(older).at(0).tail_bytes > 10 * audited_layouts(present).at(0).tail_bytes);
+  CHECK(run_line(older, "BITCOUNT longc") == ":3\r\n");
+  for (const char* line : {"DUMP longc", "BITPOS longb 1", "BITOP XOR x longa longb", "DUMP x", "SETBIT longa 800181 1",
+                           "SETBIT longa 800180 0", "SETBIT longc 1600360 0", "DUMP longa", "DUMP longc"}) {
+    INFO(line);
+    CHECK((run_line(older, line) == run_line(present, line)));
+  }
+  audited_layouts(older);
 }
 
 TEST_CASE("scattered bits take a few bytes each, and none when they are cleared") {
@@ -296,10 +333,9 @@ TEST_CASE("PFCOUNT of a dense sketch reads only the meta row, which follows ever
     h.sink.rows.cool();
     h(words);
   };
-  h.sink.rows.level = kSparseStringsLevel - 1;
-  add("k", 0, 3000);
+  test::load_old_rows(h, "sketch-without-histogram");  // It has the numbers below 3000.
+  CHECK(run_line(h, "PFCOUNT k") == ":3004\r\n");
   CHECK(audited_layouts(h).at(0).histogram.empty());
-  h.sink.rows.level = kSparseStringsLevel;
   add("other", 50'000, 4000);
   int next = 3000;
   for (const char* line :

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "base/random.h"
+#include "base/text.h"
 #include "server/commands/search/index_info.h"
 #include "server/commands/search/text.h"
 #include "server/resp/reply_parser.h"
@@ -131,7 +132,7 @@ TEST_CASE("FT.INFO has the shapes that clients read") {
             .contains("attributes [[identifier a attribute b type TAG SEPARATOR , SORTABLE]]"));
 }
 
-TEST_CASE("an index field from before kIndexOptionsLevel keeps its old JSONPath comparison of several values") {
+TEST_CASE("an index field in the second format keeps its old JSONPath comparison of several values") {
   Definition index = created(R"(ON JSON SCHEMA $[?(@.t[*]=="x")].n AS n TAG $[?(@.t[0]=="x")].n AS m TAG)").value();
   TestHash document = TestHash::of_json("a", R"([{"n":"one","t":["x"]},{"n":"two","t":["y","x"]}])");
   CHECK(extract_document_terms(*Definition::decode(index.encode()), document).terms ==
@@ -161,15 +162,15 @@ TEST_CASE_METHOD(Shop, "the index terms of a document have fixed bytes") {
 }
 
 TEST_CASE_METHOD(Shop, "an index keeps the way to fold case with which it was made") {
-  const Definition old = created("STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT").value();
+  // Level 19 has stored these bytes for the same command.
+  const Definition old =
+      Definition::decode(from_hex("010000000001690000010104c68f6c69020174017400580001770177032c00").value()).value();
   const Definition present =
       parse_definition(split_at("FT.CREATE i STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT", ' '),
                        CaseFolding::kUnicode)
           .value();
-  CHECK(
-      (!old.needs_documents_feature_level() && Definition::decode(old.encode())->folding == CaseFolding::kFixedTable));
-  CHECK((present.needs_documents_feature_level() &&
-         Definition::decode(present.encode())->folding == CaseFolding::kUnicode));
+  CHECK(old.folding == CaseFolding::kFixedTable);
+  CHECK(Definition::decode(present.encode())->folding == CaseFolding::kUnicode);
   hashes = {{"a", {{"t", "ȺẞXἈς\xFF"}, {"w", "əli ƘASA"}}}};
   CHECK(extract_document_terms(old, hashes[0]).terms == std::vector{"\0\1Ⱥẞ"s, "\0\1Ἀσ\xFF"s, "\1\1Ƙasa"s, "\1\1əli"s});
   CHECK(extract_document_terms(present, hashes[0]).terms == std::vector{"\0\1ἀσ\xFF"s, "\0\1ⱥß"s, "\1\1ƙasa"s});

@@ -8,7 +8,7 @@
 #include "base/random.h"
 #include "server/ranges/convergent/values/key_commands.h"
 #include "server/ranges/convergent/values/versioned_row.h"
-#include "test/support/session_harness.h"
+#include "test/support/old_rows.h"
 
 namespace cairn::server {
 namespace {
@@ -19,6 +19,12 @@ std::string merged_row(const std::string& own, const std::string& other) {
   return merged.changed ? merged.row : own;
 }
 
+// Each file has 40 random histories by their numbers, of which the odd ones keep siblings, and a few named ones.
+test::MemoryRows::Rows old_rows(bool is_first_format) {
+  return test::read_old_rows(is_first_format ? "convergent-first-format" : "convergent-untyped-expiries");
+}
+constexpr int kOldHistories = 40;
+
 // One key.
 struct KeyReplicas {
   std::array<std::string, 3> rows = {};
@@ -26,13 +32,15 @@ struct KeyReplicas {
   uint64_t now_ms = 1'000'000;
   uint64_t purged = 0;
   bool siblings = false;
-  uint32_t level = kBuildLevel;
 
+  void load(const test::MemoryRows::Rows& file, const std::string& name) {
+    for (size_t i = 0; i < rows.size(); ++i) rows.at(i) = file.at(name + "/" + std::to_string(i));
+  }
   std::string run(size_t at, const std::vector<std::string>& words) {
     const std::vector<std::string_view> argv(words.begin(), words.end());
     std::string text;
     RespWriter reply(text, 2);
-    const KeyContext context{purged, 2 * at + 1, now_ms + ahead_ms.at(at), siblings, 1, level};
+    const KeyContext context{purged, 2 * at + 1, now_ms + ahead_ms.at(at), siblings, 1, kBuildLevel};
     std::string next = run_command_on_versioned_row(*find_command(argv.front()), argv, rows.at(at), context, reply);
     if (!next.empty()) rows.at(at) = std::move(next);
     return text;
@@ -72,15 +80,16 @@ std::vector<std::string> draw_key_command(SeededRandom& random) {
   return commands[random.below(commands.size())];
 }
 
-TEST_CASE("merging rows is commutative, associative and idempotent, also with expiries, purges and level changes") {
+TEST_CASE("merging rows is commutative, associative and idempotent, also with expiries, purges and older forms") {
   SeededRandom random(13);
+  const std::array files{old_rows(true), old_rows(false)};
   for (int history = 0; history < 300; ++history) {
     KeyReplicas key{.ahead_ms = {0, random.below(8), random.below(2) * 1000}, .siblings = history % 2 == 1};
-    std::vector<std::string> rows;
+    if (history < 6 * kOldHistories)
+      key.load(files.at(history / kOldHistories % 2), std::to_string(history % kOldHistories));
+    std::vector<std::string> rows(key.rows.begin(), key.rows.end());
     for (int step = 0; step < 50; ++step) {
       key.now_ms += random.below(3);
-      key.level = step < history % 25 ? kProtocolsLevel : kValueExpiryLevel;
-      if (step > 2 * (history % 25)) key.level = kTypedExpiryLevel;
       const size_t at = random.below(3);
       const uint64_t dice = random.below(10);
       if (dice < 6) key.run(at, draw_key_command(random));
@@ -184,10 +193,11 @@ TEST_CASE("an expired member never returns, and an expiry removes no write made 
 }
 
 TEST_CASE("of two SETs in one millisecond, one wins with its value and its expiry") {
-  KeyReplicas key{.level = GENERATE(kProtocolsLevel, kValueExpiryLevel)};
+  KeyReplicas key;
   const size_t temporary = GENERATE(0U, 2U);
   key.run(temporary, {"SET", "k", "temp", "PX", "1000"});
   key.run(1, {"SET", "k", "kept"});
+  if (GENERATE(false, true)) key.load(old_rows(true), "tie-" + std::to_string(temporary));  // It has the same writes.
   key.meet();
   CHECK(key.run(0, {"GET", "k"}) == test::bulk(temporary == 2 ? "temp" : "kept"));
   CHECK(key.run(0, {"PTTL", "k"}) == (temporary == 2 ? ":1000\r\n" : ":-1\r\n"));
@@ -225,13 +235,11 @@ TEST_CASE("an expiry is not replaced by one that was set for another type") {
   CHECK(key.run(2, {"PTTL", "k"}) == ":99\r\n");
 }
 
-TEST_CASE("below level 14 an expiry has no type, because older builds would read the state otherwise") {
-  KeyReplicas key{.level = kCutsLevel};
-  key.run(0, {"PSETEX", "k", "100", "v"});
+TEST_CASE("a stored expiry without a type covers a concurrent value of another type") {
+  KeyReplicas key;
+  key.load(old_rows(GENERATE(false, true)), "two-types");  // PSETEX k 100 v, and 10 ms later SADD k m.
   key.now_ms += 10;
-  key.run(1, {"SADD", "k", "m"});
   key.meet();
-  key.level = kTypedExpiryLevel;
   CHECK(key.run(2, {"PTTL", "k"}) == ":90\r\n");
 }
 
@@ -248,9 +256,10 @@ TEST_CASE("each sibling has the expiry of its own SET") {
 }
 
 TEST_CASE("CAIRN.RESOLVE keeps the increments behind its context, and the expiry") {
-  KeyReplicas key{.siblings = true, .level = GENERATE(kProtocolsLevel, kValueExpiryLevel)};
+  KeyReplicas key{.siblings = true};
   key.run(0, {"SET", "k", "1", "PX", "1000"});
   key.run(0, {"INCR", "k"});
+  if (GENERATE(false, true)) key.load(old_rows(true), "counter");  // It has the same writes.
   key.meet();
   const std::string shown = key.run(0, {"CAIRN.SIBLINGS", "k"});
   const size_t start = shown.find('\n', shown.find('$')) + 1;
@@ -276,20 +285,15 @@ TEST_CASE("a write stamped a day ahead is still removed by an expiry, but its ro
   CHECK(key.purged == 0);
 }
 
-TEST_CASE("below level 6, rows are stored only in the first format") {
-  SeededRandom random(17);
-  KeyReplicas key{.siblings = GENERATE(false, true), .level = kProtocolsLevel};
-  for (int step = 0; step < 2000; ++step) {
-    key.now_ms += random.below(3);
-    const size_t at = random.below(3);
-    random.chance(0.7) ? void(key.run(at, draw_key_command(random))) : key.tell(random.below(3), at);
-    const consensus::Versioned state = decode_row(key.rows.at(at)).value_or(consensus::Versioned());
-    REQUIRE(state.expired == consensus::Stamp());
-    REQUIRE(std::ranges::none_of(state.parts, &consensus::Part::written_ms));
-    // An older build takes the newest expiry for that of the key.
-    uint64_t deadline = 0;
-    for (const consensus::Part& part : state.parts) deadline = part.is_value() ? deadline : part.number;
-    if (redis_value_type_of(state)) REQUIRE(deletion_or_expiry_time_ms(key.rows.at(at)) == deadline);
+TEST_CASE("rows in an older form merge and expire as they did in version 0.33") {
+  const test::MemoryRows::Rows file = old_rows(GENERATE(false, true));
+  for (int history = 0; history < kOldHistories; ++history) {
+    KeyReplicas key{.siblings = history % 2 == 1};
+    key.load(file, std::to_string(history));
+    key.meet();
+    std::string shown;
+    for (int look = 0; look < 3; ++look, key.now_ms += 6) shown += key.shown(0);
+    CHECK(shown == file.at(std::to_string(history) + "/shown"));
   }
 }
 
