@@ -7,7 +7,7 @@
 
 #include "base/result.h"
 #include "server/runtime/config_change.h"
-#include "server/session/parts/slow_log.h"
+#include "server/session/stats/slow_log.h"
 
 namespace cairn::server {
 

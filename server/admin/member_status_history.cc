@@ -5,7 +5,7 @@
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
-#include "server/session/parts/command_stats.h"
+#include "server/session/stats/command_stats.h"
 
 namespace cairn::server {
 namespace {

@@ -57,6 +57,9 @@ bool has_load(const Imports& imports);
 inline constexpr std::string_view kRestoreIdPrefix = "restore:";  // No import of `cairnd import` has such an id.
 inline constexpr std::string_view kLoadIdPrefix = "load:";
 inline constexpr std::string_view kUndoIdPrefix = "load:undo:";  // The load has failed, and its keys are being removed.
+// An import of commands closes a keyspace under such an id before it takes it (docs/design/backups.md#loads). The
+// keyspace is read-only then, and an abort leaves its keys alone. So the importer can count them without a race.
+inline constexpr std::string_view kClaimIdPrefix = "claim-";
 // The import of an RDB file has a name with one of these prefixes. It cannot be resumed, so the cluster aborts it when
 // its importer has gone. The second one writes beside existing keys, and so has an undo log.
 inline constexpr std::string_view kFileImportPrefix = "rdb-", kMergingImportPrefix = "rdb-merge-";

@@ -8,7 +8,7 @@
 #include <cstdint>
 
 #include "server/net/tls/tls_socket.h"
-#include "server/session/parts/output_buffer.h"
+#include "server/session/buffers/output_buffer.h"
 
 namespace cairn::server {
 

@@ -1,6 +1,6 @@
 // Runs the commands of a range's leader. A command is evaluated at once if it can be. Otherwise it waits in the
 // CommandQueues for rows from disk, memory, room in the log, a lock, or an earlier command with one of its keys.
-// To follow a command, begin at execute() in replica_evaluate.cc, which lists the checks in their order.
+// To follow a command, begin at execute() in command_runner_evaluation.cc, which lists the checks in their order.
 #pragma once
 
 #include "server/replica/active_expiry.h"
@@ -61,8 +61,8 @@ class CommandRunner {
   // space for deletions.
   bool log_is_full() const;
 
-  // The functions from here to send_back() are in replica_evaluate.cc. Their `waiting` is null for a command that has
-  // not had to wait.
+  // The functions from here to send_back() are in command_runner_evaluation.cc. Their `waiting` is null for a command
+  // that has not had to wait.
   void begin_turn();
   // Returns the batch for the next log entry. No command sees the rows that are added to it directly.
   storage::WriteBatch& open_batch();

@@ -2,10 +2,10 @@
 #pragma once
 
 #include "server/call/command_sink.h"
+#include "server/session/buffers/reply_queue.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/hub.h"
-#include "server/session/parts/client_state.h"
-#include "server/session/parts/reply_latencies.h"
-#include "server/session/parts/reply_queue.h"
+#include "server/session/stats/reply_latencies.h"
 
 namespace cairn::server {
 

@@ -5,8 +5,8 @@
 #include <charconv>
 
 #include "server/call/command_sink.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/hub.h"
-#include "server/session/parts/client_state.h"
 
 namespace cairn::server {
 namespace {

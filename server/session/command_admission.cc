@@ -8,7 +8,7 @@
 #include "server/commands/info/refusals.h"
 #include "server/commands/trace.h"
 #include "server/resp/error_texts.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 #include "server/session/users/access_guard.h"
 
 namespace cairn::server {

@@ -6,10 +6,10 @@
 #include <string_view>
 #include <utility>
 
+#include "server/session/buffers/input_buffer.h"
+#include "server/session/connection/moving_key_gate.h"
 #include "server/session/lazy_keyspaces.h"
 #include "server/session/login_check.h"
-#include "server/session/parts/input_buffer.h"
-#include "server/session/parts/moving_key_gate.h"
 #include "server/session/session_transaction.h"
 
 namespace cairn::server {

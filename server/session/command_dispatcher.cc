@@ -4,7 +4,7 @@
 #include "server/commands/fence.h"
 #include "server/commands/import.h"
 #include "server/commands/info/command_info.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

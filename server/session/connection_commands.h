@@ -6,8 +6,8 @@
 
 #include "server/call/command_sink.h"
 #include "server/commands/command.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/hub.h"
-#include "server/session/parts/client_state.h"
 
 namespace cairn::server {
 

@@ -9,7 +9,7 @@
 
 #include "server/call/command_sink.h"
 #include "server/resp/parser.h"
-#include "server/session/parts/input_buffer.h"
+#include "server/session/buffers/input_buffer.h"
 
 namespace cairn::server {
 

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "server/call/peers.h"
-#include "server/session/parts/client_state.h"
+#include "server/session/connection/client_state.h"
 
 namespace cairn::server {
 

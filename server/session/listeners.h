@@ -11,7 +11,7 @@
 #include "base/listener_kind.h"
 #include "server/commands/command.h"
 #include "server/session/client_tracking.h"
-#include "server/session/parts/subscriptions.h"
+#include "server/session/shared/subscriptions.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

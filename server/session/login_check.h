@@ -4,8 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "server/session/connection/client_state.h"
 #include "server/session/hub.h"
-#include "server/session/parts/client_state.h"
 
 namespace cairn::server {
 

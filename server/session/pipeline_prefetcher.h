@@ -4,8 +4,8 @@
 
 #include <array>
 
-#include "server/session/parts/input_buffer.h"
-#include "server/session/parts/key_locator.h"
+#include "server/session/buffers/input_buffer.h"
+#include "server/session/connection/key_locator.h"
 
 namespace cairn::server {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/session/parts/output_buffer.h"
+#include "server/session/buffers/output_buffer.h"
 #include "server/session/sender.h"
 
 namespace cairn::server {

@@ -4,7 +4,7 @@
 #include <set>
 
 #include "server/session/accounting.h"
-#include "server/session/parts/key_locator.h"
+#include "server/session/connection/key_locator.h"
 #include "server/session/traced_command.h"
 
 namespace cairn::server {

@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "server/session/buffers/output_buffer.h"
 #include "server/session/command_dispatcher.h"
 #include "server/session/large_commands.h"
 #include "server/session/login_check.h"
-#include "server/session/parts/output_buffer.h"
 #include "server/session/pipeline_prefetcher.h"
 #include "server/session/push_sender.h"
 #include "server/session/scatter_gather.h"

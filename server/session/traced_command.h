@@ -5,8 +5,8 @@
 
 #include "base/trace_id.h"
 #include "server/call/command_sink.h"
-#include "server/session/parts/client_state.h"
-#include "server/session/parts/reply_queue.h"
+#include "server/session/buffers/reply_queue.h"
+#include "server/session/connection/client_state.h"
 
 namespace cairn::server {
 

@@ -8,7 +8,7 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/config_json.h"
 #include "server/admin/keyspace_figures.h"
-#include "server/session/parts/command_stats.h"
+#include "server/session/stats/command_stats.h"
 
 namespace cairn::server {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "server/commands/databases.h"
 #include "server/coordination/blocking/blocked_across.h"
-#include "server/session/parts/key_locator.h"
+#include "server/session/connection/key_locator.h"
 
 namespace cairn::server {
 

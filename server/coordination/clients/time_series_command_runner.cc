@@ -18,7 +18,7 @@
 #include "server/routing/range_broadcast.h"
 #include "server/routing/range_walk.h"
 #include "server/session/hub.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -8,7 +8,7 @@
 #include "base/listener_kind.h"
 #include "server/cluster/state/site_isolation.h"
 #include "server/node/duties/node_part.h"
-#include "server/session/parts/sentinel_view.h"
+#include "server/session/shared/sentinel_view.h"
 
 namespace cairn::server {
 

@@ -6,7 +6,7 @@
 #include "server/commands/events.h"
 #include "server/commands/rows/glob.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

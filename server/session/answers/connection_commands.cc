@@ -8,8 +8,8 @@
 #include "server/resp/number.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
 #include "server/session/session.h"
+#include "server/session/shared/wording.h"
 #include "server/session/traced_command.h"
 #include "server/session/users/access_guard.h"
 

@@ -7,7 +7,6 @@
 #include "server/commands/rows/level_message.h"
 #include "server/resp/messages.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/import_claim.h"
 
 namespace cairn::server {
 namespace {

@@ -7,7 +7,7 @@
 #include "server/call/command_sink.h"
 #include "server/call/peers.h"
 #include "server/commands/command.h"
-#include "server/session/parts/command_stats.h"
+#include "server/session/stats/command_stats.h"
 
 namespace cairn::server {
 

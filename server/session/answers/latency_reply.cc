@@ -3,7 +3,7 @@
 
 #include "server/commands/info/command_info.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

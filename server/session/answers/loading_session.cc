@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

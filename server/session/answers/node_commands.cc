@@ -7,7 +7,7 @@
 #include "server/commands/info/command_info.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

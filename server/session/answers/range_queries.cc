@@ -3,8 +3,8 @@
 #include "server/commands/keys.h"
 #include "server/commands/scripting/keyless_commands.h"
 #include "server/resp/number.h"
-#include "server/session/parts/wording.h"
 #include "server/session/sender.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 

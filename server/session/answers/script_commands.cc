@@ -7,8 +7,8 @@
 #include "server/commands/scripting/function_libraries.h"
 #include "server/resp/error_texts.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
 #include "server/session/session.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

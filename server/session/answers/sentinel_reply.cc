@@ -7,8 +7,8 @@
 #include "server/resp/number.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/sentinel_view.h"
 #include "server/session/session.h"
+#include "server/session/shared/sentinel_view.h"
 
 namespace cairn::server {
 namespace {

@@ -3,8 +3,8 @@
 #include "server/resp/messages.h"
 #include "server/resp/number.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
 #include "server/session/session.h"
+#include "server/session/shared/wording.h"
 
 namespace cairn::server {
 namespace {

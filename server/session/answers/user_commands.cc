@@ -12,7 +12,7 @@
 #include "server/resp/double_text.h"
 #include "server/resp/number.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
+#include "server/session/shared/wording.h"
 #include "server/session/users/access_guard.h"
 
 namespace cairn::server {

@@ -7,7 +7,7 @@
 
 #include "server/call/keyspace_choices.h"
 #include "server/commands/acl/authorize.h"
-#include "server/session/parts/client_state.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/users/users.h"
 
 namespace cairn::server {

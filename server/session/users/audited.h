@@ -3,7 +3,7 @@
 
 #include <string_view>
 
-#include "server/session/parts/client_state.h"
+#include "server/session/connection/client_state.h"
 #include "server/session/users/users.h"
 
 namespace cairn::server {

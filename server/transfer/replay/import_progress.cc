@@ -9,7 +9,6 @@
 
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
-#include "server/session/parts/import_claim.h"
 #include "sharding/slot.h"
 
 namespace cairn::server::transfer {

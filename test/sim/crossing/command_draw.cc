@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/keys.h"
-#include "server/session/parts/script_cache.h"
+#include "server/session/shared/script_cache.h"
 
 namespace cairn::sim::crossing {
 

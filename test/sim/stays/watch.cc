@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/replica/replica.h"
-#include "server/session/parts/sentinel_view.h"
+#include "server/session/shared/sentinel_view.h"
 
 namespace cairn::sim::stays {
 namespace {

@@ -4,7 +4,7 @@
 #include "server/admin/data_routes.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/node_admin.h"
-#include "server/session/parts/key_sample.h"
+#include "server/session/stats/key_sample.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

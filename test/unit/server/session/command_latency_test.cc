@@ -1,5 +1,5 @@
 // Times of commands by family, as the session counts them.
-#include "server/session/parts/command_latency.h"
+#include "server/session/stats/command_latency.h"
 
 #include <catch2/catch.hpp>
 #include <set>

@@ -3,7 +3,7 @@
 
 #include "base/random.h"
 #include "server/call/outcome.h"
-#include "server/session/parts/key_sample.h"
+#include "server/session/stats/key_sample.h"
 #include "test/support/test_cluster.h"
 
 namespace cairn::test {

@@ -1,10 +1,10 @@
-#include "server/session/parts/output_buffer.h"
+#include "server/session/buffers/output_buffer.h"
 
 #include <array>
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "server/session/parts/input_buffer.h"
+#include "server/session/buffers/input_buffer.h"
 
 using namespace cairn;
 using namespace cairn::server;

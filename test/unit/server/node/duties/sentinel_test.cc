@@ -3,7 +3,7 @@
 #include <set>
 
 #include "server/commands/acl/command_rules.h"
-#include "server/session/parts/sentinel_view.h"
+#include "server/session/shared/sentinel_view.h"
 #include "test/support/test_cluster.h"
 
 using namespace cairn;

@@ -1,4 +1,4 @@
-#include "server/session/parts/command_latency.h"
+#include "server/session/stats/command_latency.h"
 
 #include <algorithm>
 

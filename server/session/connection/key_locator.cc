@@ -1,4 +1,4 @@
-#include "server/session/parts/key_locator.h"
+#include "server/session/connection/key_locator.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "server/session/parts/reply_queue.h"
+#include "server/session/buffers/reply_queue.h"
 
 #include <algorithm>
 #include <utility>

@@ -9,7 +9,7 @@
 #include "base/listener_kind.h"
 #include "base/types.h"
 #include "server/commands/consistency.h"
-#include "server/session/parts/transaction.h"
+#include "server/session/connection/transaction.h"
 
 namespace cairn::server {
 namespace acl {

@@ -1,4 +1,4 @@
-#include "server/session/parts/sentinel_view.h"
+#include "server/session/shared/sentinel_view.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/session/parts/subscriptions.h"
+#include "server/session/shared/subscriptions.h"
 
 namespace cairn::server {
 namespace {

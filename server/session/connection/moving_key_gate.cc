@@ -1,4 +1,4 @@
-#include "server/session/parts/moving_key_gate.h"
+#include "server/session/connection/moving_key_gate.h"
 
 #include <algorithm>
 

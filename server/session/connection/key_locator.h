@@ -2,7 +2,7 @@
 #pragma once
 
 #include "server/call/command_sink.h"
-#include "server/session/parts/client_state.h"
+#include "server/session/connection/client_state.h"
 
 namespace cairn::server {
 

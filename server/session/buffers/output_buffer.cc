@@ -1,4 +1,4 @@
-#include "server/session/parts/output_buffer.h"
+#include "server/session/buffers/output_buffer.h"
 
 #include <algorithm>
 #include <utility>

@@ -4,8 +4,8 @@
 
 #include <functional>
 
-#include "server/session/parts/client_state.h"
-#include "server/session/parts/reply_queue.h"
+#include "server/session/buffers/reply_queue.h"
+#include "server/session/connection/client_state.h"
 
 namespace cairn::server {
 

@@ -1,4 +1,4 @@
-#include "server/session/parts/latency.h"
+#include "server/session/stats/latency.h"
 
 #include <algorithm>
 #include <cmath>

@@ -1,4 +1,4 @@
-#include "server/session/parts/key_sample.h"
+#include "server/session/stats/key_sample.h"
 
 #include <algorithm>
 #include <map>

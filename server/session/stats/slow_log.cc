@@ -1,4 +1,4 @@
-#include "server/session/parts/slow_log.h"
+#include "server/session/stats/slow_log.h"
 
 #include <fmt/format.h>
 

@@ -1,4 +1,4 @@
-#include "server/session/parts/script_cache.h"
+#include "server/session/shared/script_cache.h"
 
 #include <utility>
 

@@ -11,8 +11,8 @@
 #include "base/metrics.h"
 #include "server/commands/command.h"
 #include "server/commands/scripting/script_command_stats.h"
-#include "server/session/parts/command_latency.h"
-#include "server/session/parts/latency.h"
+#include "server/session/stats/command_latency.h"
+#include "server/session/stats/latency.h"
 
 namespace cairn::server {
 
