@@ -126,7 +126,8 @@ class CommandSink {
 
   // The keys of a multi-key command may be in any slots and run as one command (`sharding: whole`).
   virtual bool whole() const = 0;
-  virtual uint32_t level() const = 0;                        // Returns the format level of the cluster.
+  virtual uint32_t level() const = 0;  // The cluster level in force. It is 0 until the node has joined a cluster.
+  bool is_member() const { return level() != 0; }
   virtual bool runs_across_ranges() const { return false; }  // execute() takes kAcrossRanges
   // As far as this node knows, one range has all keys of the keyspace. So execute() takes KeyPlace::needs_all_keys.
   virtual bool has_sole_range(KeyspaceId /*keyspace*/) const { return false; }

@@ -23,7 +23,7 @@ std::string cut_step_id(NodeId origin, uint64_t cut);
 // What a snapshot tells a range about the restore or import that has closed its keyspace to clients.
 struct CutFence {
   LogIndex index = {};  // The keyspace had a fence when the system range was at this index. 0: it had none.
-  // The replicas keep the index in RangeDescriptor::fence_index. This needs kStoredFencesLevel.
+  // The replicas keep the index in RangeDescriptor::fence_index. False only in old log entries.
   bool is_stored = false;
 
   void append_to(std::string& out) const;

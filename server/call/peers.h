@@ -10,7 +10,6 @@
 #include "base/executor.h"
 #include "base/result.h"
 #include "server/commands/messages/subscriber_counts.h"
-#include "server/commands/rows/level.h"
 #include "server/commands/rows/size_limit.h"
 
 namespace cairn::server {
@@ -59,8 +58,6 @@ class Peers {
  public:
   virtual ~Peers() = default;
   virtual NodeId self() const = 0;
-  // Returns the cluster's format level, which says what formats and features may be used.
-  virtual uint32_t cluster_level() const = 0;
   virtual const SubscriberCounts& audience() const = 0;
   // Tells the other nodes that this node now has this many listeners to a name.
   virtual void announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) = 0;

@@ -51,11 +51,9 @@ struct RowRequest {
   std::string marks = {};     // The state of each watched key at its WATCH (WatchMark), encoded as in EXEC.
   std::vector<std::string> rows = {};
   std::vector<storage::RowPage> pages = {};
-  // The next two fields may be used only from kScriptTimeLevel and kScriptListingsLevel on.
   bool wants_script_time = false;
   std::optional<KeysRequest> keys = {};
   // The keys are going to be overwritten unread. So a meta row may be reported as absent if its key has no other rows.
-  // Older leaders ignore this.
   bool overwrites = false;
 
   std::string encode() const;
@@ -111,7 +109,7 @@ struct PrepareRequest {
   std::string_view others = {};
   std::string_view effects = {};
   std::string_view notices = {};
-  std::string_view receipts = {};  // Encoded TransactionReceipts. They need kNodeTransactionsLevel.
+  std::string_view receipts = {};  // Encoded TransactionReceipts.
 
   std::string encode() const;
   static std::optional<PrepareRequest> decode(std::string_view bytes);
@@ -125,7 +123,7 @@ enum class StepWord : uint8_t {
   kCatalogVersion = 0,  // The version of the catalog of indexes that the coordinator knows.
   kScriptTime = 1,      // The last TIME that a script has seen, in microseconds.
   kFeedVersion = 2,     // The version of the keyspace's feed that the coordinator knows.
-  kFence = 3,           // The fence under which the coordinator has evaluated, from kLiveUndoLevel on.
+  kFence = 3,           // The fence under which the coordinator has evaluated.
 };
 uint64_t numeric_step_argument(const TransactionStep& step,
                                StepWord word);  // Returns 0 if the step does not have this word.

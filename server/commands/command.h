@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include "base/metrics.h"
-#include "server/commands/rows/level.h"
 #include "server/commands/rows/row_view.h"
 #include "server/resp/writer.h"
 
@@ -293,12 +292,6 @@ struct CommandSpec {
   Deprecation deprecated = {};
   std::string_view differs =
       {};  // where it answers otherwise than Redis, in Markdown; limits are in docs/using/clients.md
-  uint32_t level = kFirstLevel;  // that the cluster needs for it
-  // With more words it needs kLaterCommandsLevel, because an older leader would ignore them; 0: that leader refuses
-  // them.
-  uint32_t older_words_max = 0;
-  // The command runs at any level, but an older build could not read a user whose rules name it below this one.
-  uint32_t rule_level = kFirstLevel;
 };
 
 // Commands that only nodes send to each other, through the same path as those of clients. Their names begin with \x01,

@@ -40,7 +40,7 @@ EvalStatus evaluate_and_log_feed_events(EvalContext& ctx, const CommandSpec& spe
 // Evaluates a command that an import's write fence (fence.h) may affect. A read may delete expired keys so that it sees
 // them as absent. In a fenced keyspace those deletions are rolled back.
 EvalStatus evaluate_under_import_fence(EvalContext& ctx, const CommandSpec& spec, Argv argv) {
-  const FencedWriter writer = FencedWriter::classify_command(spec, argv, ctx.rows.level);
+  const FencedWriter writer = FencedWriter::classify_command(spec, argv);
   if (const std::string_view refusal = import_fence_error(ctx.rows.import, writer); !refusal.empty())
     return fail(ctx, refusal);
   ctx.rows.importing = ctx.rows.import != 0 && writer.kind != FencedWriter::Kind::kReader &&
@@ -186,8 +186,7 @@ Answered enter_numbered(EvalContext& ctx, int64_t number, std::string_view comma
   if (number == selected_database_number(ctx)) return std::nullopt;
   if (!has_databases(ctx) && number >= 0 && number < kDatabases)
     return fail(ctx, "ERR " + std::string(command) + " cannot reach another keyspace");
-  if (!has_databases(ctx) || ctx.rows.level < kDatabasesLevel || number < 0 || number >= kDatabases)
-    return fail(ctx, kNoSuchDatabase);
+  if (!has_databases(ctx) || number < 0 || number >= kDatabases) return fail(ctx, kNoSuchDatabase);
   return enter_database(ctx, static_cast<uint8_t>(number));
 }
 

@@ -25,7 +25,7 @@ bool reads_for_node(const CommandSpec& spec) {
 }
 }  // namespace
 
-FencedWriter FencedWriter::classify_command(const CommandSpec& spec, Argv argv, uint32_t level) {
+FencedWriter FencedWriter::classify_command(const CommandSpec& spec, Argv argv) {
   if (const auto step = is_exec(spec) && argv.size() >= 4 ? ImportStep::decode(argv[2]) : std::nullopt)
     return {CAIRN_PLANTED("restore-without-fence") ? Kind::kExempt : Kind::kWriter, step->import};
   if ((spec.flags & kWrite) == 0 || is_exec(spec) || (spec.flags & kRunsScripts) != 0)
@@ -37,9 +37,6 @@ FencedWriter FencedWriter::classify_command(const CommandSpec& spec, Argv argv, 
   const bool flushes_range = spec.evaluate == &evaluate_flush_of_range;
   if (const uint64_t import = flushes_range ? import_of_range_flush(argv) : 0; import != 0)
     return {CAIRN_PLANTED("flush-without-epoch") ? Kind::kExempt : Kind::kWriter, import};
-  // Below kNumberedFlushesLevel the flush of an import brings no number, so only the session can judge it.
-  if (flushes_range || spec.place == CommandPlace::kEverywhere)
-    return {level < kNumberedFlushesLevel ? Kind::kExempt : Kind::kWriter};
   // The coordinator of a transaction across ranges checks its commands against the fence before it sends the steps.
   const bool is_exempt = spec.step_kind != StepKind::kNone || std::ranges::count(kExemptCommands, spec.name) != 0;
   return {is_exempt ? Kind::kExempt : Kind::kWriter};

@@ -25,8 +25,7 @@ struct FencedWriter {
   Kind kind = Kind::kReader;
   uint64_t import = 0;  // The import or restore that has sent the write. 0: a client has.
 
-  // `level` is the format level of the cluster.
-  static FencedWriter classify_command(const CommandSpec& spec, Argv argv, uint32_t level);
+  static FencedWriter classify_command(const CommandSpec& spec, Argv argv);
 };
 
 // Returns the error with which the fence refuses the command, or an empty text.

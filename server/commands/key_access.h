@@ -10,7 +10,6 @@
 #include "server/commands/command.h"
 #include "server/commands/events.h"
 #include "server/commands/rows/key_state.h"
-#include "server/commands/rows/level_message.h"
 #include "server/commands/rows/row_format.h"
 #include "server/commands/rows/string_layout.h"
 
@@ -150,12 +149,6 @@ void release_large_scratch();
 inline EvalStatus fail(EvalContext& ctx, std::string_view error) {
   ctx.reply.error(error);
   return EvalStatus::kDone;
-}
-// An older leader refuses an option that it does not know. A newer one does so too while the cluster is below `level`,
-// so that success does not depend on who leads. False: the error was answered.
-inline bool allows_option(EvalContext& ctx, uint32_t level, std::string_view option) {
-  if (ctx.rows.level < level) ctx.reply.error(needs_level(option, level));
-  return ctx.rows.level >= level;
 }
 // The reply would become longer than one may be. What was written of it since `start` goes.
 inline EvalStatus refuse_long_reply(EvalContext& ctx, size_t start) {

@@ -83,7 +83,7 @@ std::string Token::encode() const {
   put_u64(details, fingerprint);
   put_u8(details, bare ? 1 : 0);
   put_u8(details, kept ? 1 : 0);
-  put_u64(details, owner);  // Older builds do not read so far.
+  put_u64(details, owner);
   put_u8(details, reads_any ? 1 : 0);
   append_words(command, std::array<std::string_view, 4>{kTokenCommand.name, key, name, details});
   return command;
@@ -149,8 +149,7 @@ EvalStatus remember(EvalContext ctx, const Token& token, size_t reply_start) {
     return EvalStatus::kRefused;
   }
   TokenRow stored{ctx.rows.now_ms() + kTokenLifeMs, token.fingerprint, static_cast<uint8_t>(ctx.reply.proto()),
-                  std::string_view(ctx.reply.buffer()).substr(reply_start),
-                  ctx.rows.level >= kTokenOwnersLevel ? token.owner : 0};
+                  std::string_view(ctx.reply.buffer()).substr(reply_start), token.owner};
   std::string large_reply;
   if (stored.reply.size() > kLargeReplyBytes && ctx.rows.level >= kLastingTokensLevel) {
     const std::string_view reply = std::exchange(stored.reply, kReplyDropped);

@@ -21,8 +21,7 @@ inline constexpr uint64_t kTokenLifeMs = sharding::Downtime::kRememberedMs;
 // CAIRN.SETTLE key token: answers the stored reply. If there is none, it stores a refusal, which every later try gets.
 EvalStatus evaluate_settle(EvalContext& ctx, Argv argv);
 
-// The internal form of CAIRN.SETTLE, used from the cluster feature level kTokenOwnersLevel on. Its last argument is the
-// token_owner() of a restricted user, or empty.
+// The internal form of CAIRN.SETTLE. Its last argument is the token_owner() of a restricted user, or empty.
 extern const CommandSpec kSettleForUserCommand;
 uint64_t token_owner(std::string_view user);  // A number for the user's name, which is never 0.
 

@@ -139,7 +139,7 @@ bool RetainedCopies::prepare_to_discard(Replica& replica, std::string_view from_
   const sharding::RangeDescriptor& shape = replica.shape();
   if (from_key >= shape.end_key || replica.convergent() || !replica.applier().sound()) return true;
   if (!node_.directory_loaded) return node_.options.zone.empty();
-  if (node_.level() < kRetainedCopiesLevel || !is_needed(shape, from_key, &replica)) return true;
+  if (!is_needed(shape, from_key, &replica)) return true;
   std::vector<consensus::Entry> unapplied = unapplied_entries_of(replica);
   const LogIndex last = unapplied.empty() ? replica.applied() : unapplied.back().index;
   const auto is_complete_copy = [&](const auto& copy) {

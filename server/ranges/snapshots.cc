@@ -85,8 +85,6 @@ void Snapshots::forget_refused_bytes(RangeId range, NodeId peer) {
     failure->second.bytes = UINT64_MAX;
 }
 
-bool Snapshots::resumes() const { return node_.level() >= kResumedSnapshotsLevel; }
-
 // ---- sending ----
 
 bool Snapshots::sends(RangeId range, NodeId peer) const {
@@ -168,7 +166,7 @@ void Snapshots::start_queued() {
           begin.configuration = replica->core().configuration_at(index).encode();
           begin.manifest = out.checkpoint.manifest;
           begin.files = out.checkpoint.files;
-          if (node_.level() >= kSnapshotCountsLevel) begin.rows = out.checkpoint.rows;
+          begin.rows = out.checkpoint.rows;
           sender_.send_bulk(out.peer, begin.encode());
           send_more(id);
         }));
@@ -379,19 +377,13 @@ void Snapshots::peer_lost(NodeId peer) {
     const auto out = outgoing_.find(id);
     if (out == outgoing_.end() || !out->second.sending()) {
       drop_outgoing(id);
-    } else if (resumes()) {
-      out->second.broken = true;
     } else {
-      end_outgoing(id, "the connection was lost");
+      out->second.broken = true;
     }
   }
-  ids.clear();
   for (auto& [key, incoming] : incoming_) {
-    if (incoming.from != peer || incoming.installing) continue;
-    incoming.broken = true;
-    if (!resumes()) ids.push_back(key);
+    if (incoming.from == peer && !incoming.installing) incoming.broken = true;
   }
-  for (uint64_t key : ids) end_incoming(key, "the connection was lost");
 }
 
 // ---- time ----
@@ -413,7 +405,7 @@ void Snapshots::tick(Instant now) {
     if (out.sending() && !taken_back && (wanted || !out.broken)) {
       if (now > out.progress + patience(out)) late.push_back(id);
       // The question also keeps a receiver waiting while the disk here is slow, or the rate is low.
-      const bool slow = out.reading && now > out.progress + kSecond && resumes();
+      const bool slow = out.reading && now > out.progress + kSecond;
       if ((!out.broken && !slow) || now < out.ask_at || !node_.peer(out.peer).reachable) continue;
       out.ask_at = now + kResumePause;
       sender_.send_bulk(out.peer, SnapshotResumeFrame{id}.encode());

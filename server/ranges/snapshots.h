@@ -134,7 +134,6 @@ class Snapshots : DataPlanePart {
   // No other life of the node gives this id.
   uint64_t new_id();
   bool may_begin(RangeId range, NodeId peer) const;  // False: it waits for its receiver.
-  bool resumes() const;                              // every node can
   void asked(NodeId from, const SnapshotRequestFrame& request);
   size_t running() const;
   void start_queued();
@@ -165,7 +164,7 @@ class Snapshots : DataPlanePart {
 
   static constexpr Duration kStandstill = 10 * kSecond;  // without a sign of progress from the other side
   static constexpr Duration kResumeWithin = 60 * kSecond;
-  // A receiver that checks files tells nothing meanwhile in older builds.
+  // The further time that a receiver gets to check and install the files.
   static constexpr Duration kNanosecondsAByte = 100;
 
   NodeStorage& storage_;

@@ -14,7 +14,6 @@ namespace cairn::server {
 // Whether the replica reaches no quorum, and belongs to the system range or to a moving range with a standby zone. That
 // ends when a recovery begins on this node.
 inline bool is_stranded(const Replica& replica, const NodeState& node) {
-  if (node.level() < kStandbyZonesLevel) return false;
   const auto lacks_quorum = [&](const std::vector<consensus::Member>& voters) {
     const auto counts = [&](NodeId id) { return node.reaches(id) || node.given_up(id); };
     const auto present = static_cast<size_t>(std::ranges::count_if(voters, counts, &consensus::Member::node));

@@ -59,7 +59,7 @@ bool ActiveExpiry::has_window_backlog() {
 // Sets back a range clock that has stayed far ahead of the wall clock. All expired keys must be deleted first, or they
 // would reappear. A write carries the new time to the followers.
 void ActiveExpiry::reset_clock_to_wall_time() {
-  if (has_undeleted_keys(batches_.turn_ms()) || replica_.host.level() < kRangeTimeLevel || !runner_.can_store()) return;
+  if (has_undeleted_keys(batches_.turn_ms()) || !runner_.can_store()) return;
   batches_.go_back();
   runner_.write([](RowView& rows) { rows.remove(kProbeRow); }, {{ReplyTarget::Kind::kCallback, {}, 0, 0}});
 }

@@ -64,7 +64,7 @@ void CommandRunner::begin_turn() {
   if (overdrawn_token_bytes_ != 0 && replica_.admission.deletion_room() == DeletionRoom::kLeft)
     overdrawn_token_bytes_ = 0;
   evaluator_.set_retention(replica_.retention);
-  if (replica_.shape.whole || !begun_ || evaluator_.is_below_build_level()) evaluator_.set_level(replica_.host.level());
+  if (evaluator_.is_below_build_level()) evaluator_.set_level(replica_.host.level());
   if (!std::exchange(begun_, true)) {
     // The own-term no-op is applied, so the tablet holds every earlier counter.
     evaluator_.reserve_versions(replica_.tablet.applied().version_counter);
@@ -82,8 +82,7 @@ void CommandRunner::begin_turn() {
   if (!replica_.shape.feed.empty()) [[unlikely]]
     batches_.feed().follow();
   // No key has more rows yet, and no command is about to make some: from now on each such key gets a mark.
-  if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing() &&
-      replica_.host.level() >= kMarkRowsLevel)
+  if (evaluator_.version_counter() == 0 && queues_.all().empty() && participant_.holds_nothing())
     evaluator_.reserve_versions(kMarkedVersions);
 }
 

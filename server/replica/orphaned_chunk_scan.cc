@@ -21,9 +21,7 @@ void OrphanedChunkScan::start_if_needed() {
     finder_.emplace(last_version);
 }
 
-// The scan waits for kListedChunksLevel. Until then, a later leader could leave new orphans in the part already
-// scanned.
-bool OrphanedChunkScan::has_work() const { return finder_ && replica_.host.level() >= kListedChunksLevel; }
+bool OrphanedChunkScan::has_work() const { return finder_.has_value(); }
 
 void OrphanedChunkScan::scan_next_page_if_due() {
   if (!has_work() || reading_) return;

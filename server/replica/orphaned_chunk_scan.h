@@ -1,5 +1,5 @@
-// Deletes the chunks that interrupted writes have left in a range before the cluster had kListedChunksLevel. Those
-// chunks are in no list, so the leader reads through the range once, in the background.
+// Deletes the chunks that interrupted writes have left in old data, which has no list of unfinished writes. The leader
+// reads through the range once, in the background.
 #pragma once
 
 #include <optional>

@@ -445,10 +445,8 @@ ReplyDelivery TransactionParticipant::write_intent_or_commit(const CommandCall& 
   if (const Feed& feed = runner_.batches().feed().feed();
       feed.is_on() && numeric_step_argument(step, StepWord::kFeedVersion) < feed.version)
     return write_step_reply(reply, kLocksLost);
-  // Refuse effects that were evaluated before an import began or ended. Below this level, coordinators do not send the
-  // import fence, so the check would mistake an import's writes for a client's.
-  if (replica_.host.level() >= kLiveUndoLevel &&
-      !runner_.batches().is_import_fence_unchanged(numeric_step_argument(step, StepWord::kFence)))
+  // Refuse effects that were evaluated before an import began or ended.
+  if (!runner_.batches().is_import_fence_unchanged(numeric_step_argument(step, StepWord::kFence)))
     return write_step_reply(reply, kLocksLost);
   if (!admits_receipts(request->receipts) && !CAIRN_PLANTED("forwarded-transaction-unfenced"))
     return write_step_reply(reply, kLocksLost);
@@ -605,10 +603,8 @@ void TransactionParticipant::release_locks(const Holder& holder) {
 
 // Even a key with a shared lock can change: a read does not wait for such locks, and deletes the key if it has expired.
 void TransactionParticipant::note_effects(const CommandCall& call, std::string_view operations) {
-  // Reserve keys only if all nodes support that. An older coordinator would never return an unused reservation.
   if (!change_waiters_.empty())
-    change_waiters_.wake_waiters_of_written_keys(
-        operations, replica_.host.level() >= kKeyReservationsLevel ? replica_.loop.now() + kReservationTime : 0);
+    change_waiters_.wake_waiters_of_written_keys(operations, replica_.loop.now() + kReservationTime);
   if (snapshot_ && !is_read_or_shared_lock(call) && !is_transaction_step(*call.spec)) end_snapshot_lock();
   if (locks_.has_shared()) for_each_key(*call.spec, call.argv, [&](std::string_view key) { break_shared_locks(key); });
 }

@@ -33,4 +33,6 @@ constexpr bool is_error(std::string_view reply, std::string_view text) {
   return reply.starts_with('-') && reply.substr(1).starts_with(text);
 }
 
+inline constexpr std::string_view kNotMemberYet = "CLUSTERDOWN this node is not a member of its cluster yet";
+
 }  // namespace cairn::server

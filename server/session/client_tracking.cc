@@ -307,16 +307,14 @@ void ClientTracking::send_invalidation(Session& session, Keys keys, bool behind_
   }
   Notice notice{.kind = Notice::Kind::kRedirectedAll, .sender = session.id(), .number = target};
   if (keys.empty()) return apply_invalidation_or_redirect(notice);
-  if (keys.size() > 1 && (!is_session_on_other_node(target) || hub_.peers->cluster_level() >= kJoinedNoticesLevel)) {
+  if (keys.size() > 1) {
     notice.kind = Notice::Kind::kRedirectedKeys;
     append_words(notice.data, keys);
-    return apply_invalidation_or_redirect(notice);
+  } else {
+    notice.kind = Notice::Kind::kRedirectedKey;
+    notice.name = keys.front();
   }
-  notice.kind = Notice::Kind::kRedirectedKey;
-  for (const std::string_view key : keys) {
-    notice.name = key;
-    apply_invalidation_or_redirect(notice);
-  }
+  apply_invalidation_or_redirect(notice);
 }
 
 bool ClientTracking::send_to_redirect_target(uint64_t target, Keys keys) {

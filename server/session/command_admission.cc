@@ -18,8 +18,8 @@ namespace {
 constexpr size_t kScansAtOnce = 16;
 
 // Returns the consistency level that a CAIRN.WITH asks for, or nothing if the prefix is invalid or misplaced.
-std::optional<Consistency> parse_cairn_with_consistency(const ClientState& client, const CommandSink& sink, Argv argv) {
-  if (argv.size() < 3 || sink.level() < kConsistencyLevel) return std::nullopt;
+std::optional<Consistency> parse_cairn_with_consistency(const ClientState& client, Argv argv) {
+  if (argv.size() < 3) return std::nullopt;
   const Invocation next = look_up(argv.subspan(2));
   const CommandSpec* inner = behind_token(next).value_or(next).spec;
   const SessionCommand kind = inner != nullptr ? inner->session : SessionCommand::kNone;
@@ -37,8 +37,7 @@ std::optional<Consistency> parse_cairn_with_consistency(const ClientState& clien
     prefixes = {.traces = true, .words = 1};
     command = behind_prefix(command);
   }
-  if (is_prefix(command) && !is_once(*command.spec))
-    prefixes.with = parse_cairn_with_consistency(client, sink, command.argv);
+  if (is_prefix(command) && !is_once(*command.spec)) prefixes.with = parse_cairn_with_consistency(client, command.argv);
   if (prefixes.with) prefixes.words += 2;
   return prefixes;
 }
@@ -97,9 +96,8 @@ bool needs_current_cluster_metadata(const ClientState& client, CommandSink& sink
   const CommandSpec& spec = *command.spec;
   const Argv argv = command.argv;
   if (spec.form == CommandForm::kFunction) return true;
-  if (spec.session == SessionCommand::kSelect)
-    return argv.size() == 2 && sink.level() >= kKeyspacesLevel && !find_selection(sink, argv[1]);
-  if (hub.keyspaces.known || sink.level() < kKeyspacesLevel) return false;
+  if (spec.session == SessionCommand::kSelect) return argv.size() == 2 && !find_selection(sink, argv[1]);
+  if (hub.keyspaces.known) return false;
   if (reports_redis_version(spec)) return !hub.server.knows_redis_version();
   if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
   return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
@@ -136,7 +134,7 @@ auto CommandAdmission::check(IncomingCommand& incoming) -> Verdict {
   if (verdict == kRun) verdict = check_authenticated(incoming.command);
   if (verdict == kRun) verdict = check_sentinel_port(incoming.command);
   if (verdict == kRun) verdict = check_acl(incoming.received);
-  if (verdict == kRun) verdict = check_cluster_level(incoming);
+  if (verdict == kRun) verdict = check_membership(incoming.command);
   if (verdict == kRun) verdict = check_subscriber_mode(incoming.command);
   if (verdict == kRun) verdict = check_once_and_trace_usage(incoming);
   return verdict;
@@ -210,15 +208,13 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 }
 
 // The metadata are the cluster's function libraries and its list of keyspaces. A node that still loads its data has no
-// `shared` to ask.
+// `shared` to ask, and one that has not joined yet is left to check_membership().
 [[gnu::always_inline]] inline auto CommandAdmission::check_metadata_is_current(const IncomingCommand& incoming)
     -> Verdict {
   const Invocation& command = incoming.command;
   const bool needed = needs_current_cluster_metadata(client_, sink_, hub_, command, sender_.prefixes()) ||
                       (incoming.has_token && !hub_.keyspaces.known);
-  if (!needed || command.spec->level > sink_.level() || !passes_arity_auth_port_checks(command) ||
-      hub_.shared == nullptr)
-    return kRun;
+  if (!needed || !sink_.is_member() || !passes_arity_auth_port_checks(command) || hub_.shared == nullptr) return kRun;
   const ClusterWideValues::Currency currency = hub_.shared->check_freshness_and_renew_lease();
   if (currency == ClusterWideValues::Currency::kCurrent) return kRun;
   if (currency == ClusterWideValues::Currency::kAsking) return postpone();
@@ -270,18 +266,10 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   return error.empty() ? kRun : record_refusal(kNotAllowed, error);
 }
 
-// During a rolling upgrade, a command or option is refused until every node knows it.
-[[gnu::always_inline]] inline auto CommandAdmission::check_cluster_level(const IncomingCommand& incoming) -> Verdict {
-  const CommandSpec& spec = *incoming.command.spec;
-  const CommandSpec& newest = incoming.has_token && kTokensLevel > spec.level ? *incoming.with_token().spec : spec;
-  if (newest.level > kFirstLevel && newest.level > sink_.level()) {
-    return record_refusal(kNotAllowed, sink_.level() == 0 ? "CLUSTERDOWN this node is not a member of its cluster yet"
-                                                          : needs_level(newest.name, newest.level));
-  }
-  if (spec.older_words_max != 0 && incoming.command.argv.size() > spec.older_words_max &&
-      sink_.level() < kLaterCommandsLevel)
-    return record_refusal(kNotAllowed, needs_level(std::string(spec.name) + " with an option", kLaterCommandsLevel));
-  return kRun;
+// A node that has not joined knows nothing of the cluster, and would answer as if that were empty.
+[[gnu::always_inline]] inline auto CommandAdmission::check_membership(const Invocation& command) -> Verdict {
+  if (hub_.keyspaces.known || sink_.is_member() || is_answered_before_joining(command)) return kRun;
+  return record_refusal(kUnavailable, kNotMemberYet);
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_subscriber_mode(const Invocation& command) -> Verdict {

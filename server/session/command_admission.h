@@ -101,7 +101,7 @@ class CommandAdmission {
   Verdict check_authenticated(const Invocation& command);
   Verdict check_sentinel_port(const Invocation& command);
   Verdict check_acl(const Invocation& received);
-  Verdict check_cluster_level(const IncomingCommand& incoming);
+  Verdict check_membership(const Invocation& command);
   Verdict check_subscriber_mode(const Invocation& command);
   Verdict check_once_and_trace_usage(const IncomingCommand& incoming);
 

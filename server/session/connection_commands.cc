@@ -55,7 +55,7 @@ void ConnectionCall::answer_after_peers_acknowledge(std::string text, bool block
 }
 
 bool ConnectionCall::sees_all_nodes() const {
-  return hub.peers != nullptr && sink.level() >= kOneServerLevel && !session.of_cluster_client();
+  return hub.peers != nullptr && sink.is_member() && !session.of_cluster_client();
 }
 
 AnswerFn find_command_handler(const CommandSpec& spec, const SubcommandSpec* subcommand) {

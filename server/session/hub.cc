@@ -10,7 +10,7 @@
 
 namespace cairn::server {
 
-bool has_databases(const CommandSink& sink) { return sink.whole() && sink.level() >= kDatabasesLevel; }
+bool has_databases(const CommandSink& sink) { return sink.whole(); }
 
 acl::NodePasswords node_passwords(CommandSink& sink) {
   return {sink.requirepass(), sink.hub().settings.second_password};
@@ -20,9 +20,7 @@ AccessGuard guard_of(ClientState& client, CommandSink& sink) {
   return {client, sink.hub().users, sink.hub().keyspaces, node_passwords(sink)};
 }
 
-bool has_lazy_keyspaces(CommandSink& sink) {
-  return sink.hub().keyspaces.known && !sink.whole() && sink.level() >= kLazyKeyspacesLevel;
-}
+bool has_lazy_keyspaces(CommandSink& sink) { return sink.hub().keyspaces.known && !sink.whole(); }
 
 std::optional<Selection> find_selection(CommandSink& sink, std::string_view text) {
   int64_t number = 0;

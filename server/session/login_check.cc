@@ -5,6 +5,7 @@
 
 #include "base/ascii.h"
 #include "server/commands/acl/user_table.h"
+#include "server/resp/error_texts.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
 
@@ -47,6 +48,10 @@ bool is_non_default_user_login(const Invocation& login) {
 }
 
 }  // namespace
+
+bool is_answered_before_joining(const Invocation& command) {
+  return concerns_only_this_node(command) && is_safe_without_users(command, false);
+}
 
 bool LoginCheck::is_default_user_passwordless() const {
   const acl::User& user = *sink_.hub().users.table()->default_user();
@@ -108,7 +113,7 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
     if (postponed) return {};
     if (standing == UserStore::Standing::kOutdated) {
       return is_member ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"
-                       : "CLUSTERDOWN this node is not a member of its cluster yet";
+                       : kNotMemberYet;
     }
     checked_ = true;
   }

@@ -13,6 +13,9 @@ class CommandSender;
 class CommandSink;
 class Session;
 
+// Whether the command only sets up its connection or asks for the state of this node, so that it needs no cluster.
+bool is_answered_before_joining(const Invocation& command);
+
 // Before a command runs, it makes sure that the node's table of users is current enough, moves the login to the newest
 // table, and checks the user's rights.
 // Thread safety: none; part of its session.

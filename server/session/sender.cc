@@ -109,8 +109,7 @@ ReplySlot CommandSender::reply_slot_with_consistency(const CommandSpec& spec, ui
   if (writes && level == Consistency::kOne) written_.add_early();
   const bool follows_map = client_.cluster_port || client_.cluster_client ||
                            (!hub_.cluster_clients.empty() && is_cluster_client(client_, sink_));
-  return {client_.id, sequence, level, traced_.id(), served_at, client_.no_touch && sink_.level() >= kEvictionLevel,
-          follows_map};
+  return {client_.id, sequence, level, traced_.id(), served_at, client_.no_touch, follows_map};
 }
 
 // A script counts as a read of the keys that it names.
@@ -192,7 +191,7 @@ void CommandSender::send_to_range(const Invocation& command) {
   auto place = places_.of_keys(spec, argv);
   if (!place) return answer_error(places_.apart_error(spec, argv));
   if (redirected(spec, *place)) return;
-  if (spec.evaluate == &evaluate_settle && sink_.level() >= kTokenOwnersLevel) {
+  if (spec.evaluate == &evaluate_settle) {
     const std::string owner = client_.login.restricted ? std::to_string(token_owner(client_.login.user->name)) : "";
     const std::array<std::string_view, 4> words{kSettleForUserCommand.name, argv[1], argv[2], owner};
     return send(kSettleForUserCommand, words, *place, {command});

@@ -222,8 +222,7 @@ std::string CommandSender::queued_script(const QueuedCommand& command, KeyPlace 
   if (!carrier) {
     header = ScriptCall{ScriptCall::kFailed, {}}.header();
     words = {kScriptReadingCommand.name, header, carrier.error().message, "0"};
-  } else if (included_shas != nullptr && sink_.level() >= kQueuedCommandsLevel &&
-             !included_shas->emplace(carrier->sha).second) {
+  } else if (included_shas != nullptr && !included_shas->emplace(carrier->sha).second) {
     words[ScriptCall::kTextAt] = {};
   }
   append_words(out, words);

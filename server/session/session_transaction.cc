@@ -11,7 +11,6 @@
 #include "server/commands/import.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/keys.h"
-#include "server/commands/rows/level_message.h"
 #include "server/commands/scripting/keyless_commands.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/resp/number.h"
@@ -210,8 +209,6 @@ void TransactionCommands::queue(const Invocation& command) {
 
 void TransactionCommands::queue_as_script(const Invocation& command) {
   const auto& [spec, subcommand, argv] = command;
-  if (sink_.level() < kQueuedCommandsLevel)
-    return sender_.refuse(needs_level(std::string(spec->name) + " in a transaction", kQueuedCommandsLevel));
   if (too_much(argv)) return client_.transaction.fail();
   if (lists_keys(*spec)) {
     if (!join_all_keys(*spec)) return client_.transaction.fail();
@@ -284,12 +281,7 @@ void TransactionCommands::exec(const CommandSpec& spec, const Invocation* once) 
   KeyPlace place = client_.transaction.place().value_or(sender_.places().of({}));
   if (!client_.transaction.place() && first_script != queued.end() && !CAIRN_PLANTED("exec-ignores-select"))
     place.keyspace = first_script->selected.keyspace;
-  // The leader of an older build does not hold the keys that a SORT reads by a pattern.
-  const auto needs_locks = [this](const QueuedCommand& one) {
-    return reads_by_pattern(*one.spec) && sink_.level() < kSortInExecLevel;
-  };
-  if ((place.slot == kAcrossRanges || first_script != queued.end()) && std::ranges::none_of(queued, needs_locks))
-    sender_.choose_sole_range(place, {});
+  if (place.slot == kAcrossRanges || first_script != queued.end()) sender_.choose_sole_range(place, {});
   const auto on_any_key = [&](const QueuedCommand& command) {
     return reads_by_pattern(*command.spec) || (command.of_databases && !command.own()) ||
            (command.as_script && lists_keys(*command.spec)) ||
@@ -404,8 +396,7 @@ void TransactionCommands::run_import(const Invocation& command) {
   const auto followed = imports.find(sender_.places().selection().keyspace);
   if (followed == imports.end() || followed->second != argv[2]) return sender_.answer_error(kOtherImport);
   constexpr std::array<std::string_view, 1> kFlush{"FLUSHDB"};
-  const uint64_t import = sink_.level() >= kNumberedFlushesLevel ? import_number(argv[2]) : 0;
-  if (!of_index) return sender_.send_everywhere(*find_command(kFlush[0]), kFlush, import);
+  if (!of_index) return sender_.send_everywhere(*find_command(kFlush[0]), kFlush, import_number(argv[2]));
   const Invocation change = look_up(argv.subspan(3));
   if (!change.known() || !change.has_arity() || (change.flags() & (kOfIndexes | kWrite)) != (kOfIndexes | kWrite))
     return sender_.answer_error("ERR INDEX takes only a command that changes an index");

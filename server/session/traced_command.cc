@@ -12,7 +12,7 @@
 namespace cairn::server {
 
 std::string_view untraceable_command_error(const Invocation& trace, const ClientState& client, CommandSink& sink) {
-  if (sink.hub().tracer == nullptr || sink.level() < kTraceLevel) return "ERR this node cannot trace commands yet";
+  if (sink.hub().tracer == nullptr || !sink.is_member()) return "ERR this node cannot trace commands yet";
   const CommandSpec* next = behind_prefix(trace).spec;
   const Invocation command = without_prefixes(trace);
   const CommandSpec* inner = command.spec;

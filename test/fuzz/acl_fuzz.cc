@@ -28,12 +28,11 @@ void check_input(std::string_view input) {
   const Argv rules(lines.begin(), gap), command(gap == lines.end() ? gap : gap + 1, lines.end());
   UserTable table;
   table.next_version();
-  if (!table.set_user("u", rules, Role::kNone, kBuildLevel))
-    return check(table.find("u") == nullptr, "a refusal makes a user");
+  if (!table.set_user("u", rules, Role::kNone)) return check(table.find("u") == nullptr, "a refusal makes a user");
   const UserTable::Pointer user = table.find("u"), stored = UserTable::decode(table.encode()).find("u");
   const Words words = user->to_rule_strings({});
   const std::vector<std::string_view> printed(words.begin(), words.end());
-  check(table.set_user("again", printed, Role::kNone, kBuildLevel).has_value(), "printed rules are refused");
+  check(table.set_user("again", printed, Role::kNone).has_value(), "printed rules are refused");
   for (const UserTable::Pointer& other : {stored, table.find("again")}) {
     check(other != nullptr && other->to_rule_strings({}) == words, "a user does not come back");
     check(verdict(*other, command) == verdict(*user, command), "a user who has come back has other rights");

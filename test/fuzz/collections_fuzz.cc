@@ -34,8 +34,8 @@ std::vector<Words> commands_of(std::string_view input) {
     const server::CommandSpec* spec = words.empty() ? nullptr : server::find_command(words[0]);
     // These two answer up to a million random members, which takes too long here.
     const bool slow = spec != nullptr && spec->name.ends_with("RANDMEMBER") && words.size() > 2 && words[2].size() > 4;
-    const bool wanted = spec != nullptr && (spec->level > server::kFirstLevel || spec->name == "HSET" ||
-                                            spec->name == "SET" || spec->name == "COPY");
+    const bool wanted = spec != nullptr && spec->evaluate != nullptr && spec->group != "bitmap" &&
+                        (spec->group != "string" || spec->name == "SET");
     if (wanted && !slow) commands.push_back(std::move(words));
   }
   if (!last.empty()) commands.insert(commands.end(), {last, {"DUMP", "{c}a"}});

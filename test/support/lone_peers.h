@@ -13,7 +13,6 @@ class LonePeers final : public server::Peers, public server::ClusterWideValues {
  public:
   Currency metadata = Currency::kCurrent;
 
-  uint32_t cluster_level() const override { return server::kBuildLevel; }
   NodeId self() const override { return {1}; }
   const server::SubscriberCounts& audience() const override { return audience_; }
   void announce_subscriber_count(server::Topic topic, std::string_view name, uint64_t listeners) override {

@@ -104,9 +104,9 @@ Words split_at_blanks(std::string_view text) {
   return words;
 }
 
-Result<void> apply_acl_rules_to_user(UserTable& table, std::string_view name, const Words& rules, uint32_t level) {
+Result<void> apply_acl_rules_to_user(UserTable& table, std::string_view name, const Words& rules) {
   const std::vector<std::string_view> views(rules.begin(), rules.end());
-  if (const Result<void> set = table.set_user(name, views, Role::kAdmin, level); !set)
+  if (const Result<void> set = table.set_user(name, views, Role::kAdmin); !set)
     return rule_error(redacted_rule_error(set.error().message));
   return {};
 }
@@ -150,9 +150,9 @@ Result<AclFile> AclFile::parse(std::string_view text) {
   return rule_error(why);
 }
 
-Result<void> AclFile::apply_to(UserTable& table, uint32_t level) const {
+Result<void> AclFile::apply_to(UserTable& table) const {
   for (const Line& line : lines) {
-    if (const Result<void> applied = apply_acl_rules_to_user(table, line.user, line.rules, level); !applied)
+    if (const Result<void> applied = apply_acl_rules_to_user(table, line.user, line.rules); !applied)
       return line_error(line.number, applied.error().message);
   }
   return {};

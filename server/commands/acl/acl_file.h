@@ -22,11 +22,11 @@ struct AclFile {
   static Result<AclFile> parse(std::string_view text);
   // Gives each user of the file exactly the file's rules. Roles and tokens stay. After an error the table must be
   // dropped.
-  Result<void> apply_to(UserTable& table, uint32_t level) const;
+  Result<void> apply_to(UserTable& table) const;
 };
 
 Words split_at_blanks(std::string_view text);
 // Applies rules as UserTable::set_user() does for an admin, with errors that are worded for people.
-Result<void> apply_acl_rules_to_user(UserTable& table, std::string_view name, const Words& rules, uint32_t level);
+Result<void> apply_acl_rules_to_user(UserTable& table, std::string_view name, const Words& rules);
 
 }  // namespace cairn::server::acl

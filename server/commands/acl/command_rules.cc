@@ -5,18 +5,16 @@
 #include "base/ascii.h"
 #include "server/commands/acl/foreign_names.h"
 #include "server/commands/info/command_info.h"
-#include "server/commands/rows/level_message.h"
 
 namespace cairn::server::acl {
 namespace {
 constexpr std::string_view kUnknownName = "Unknown command or category name in ACL";
 
-// A build below kForeignRulesLevel cannot read a stored rule with a foreign name, and would allow its user nothing.
-Result<void> check_unimplemented_name_in_rule(std::string_view name, uint32_t level) {
-  if (!is_unimplemented_command_name(name, level < kDocumentsLevel || level == kStoredRules))
-    return rule_error(kUnknownName);
-  if (level >= kForeignRulesLevel) return {};
-  return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
+// Before Cairn had JSON documents and Bloom filters, it stored rules with any name of those modules.
+Result<void> check_unimplemented_name_in_rule(std::string_view name, RuleSource source) {
+  if (source == RuleSource::kStored && (name.starts_with("json.") || name.starts_with("bf."))) return {};
+  if (!is_unimplemented_command_name(name)) return rule_error(kUnknownName);
+  return {};
 }
 }  // namespace
 
@@ -29,7 +27,7 @@ size_t command_table_index_of(const Invocation& command) {
 
 Error rule_error(std::string_view reason) { return {ErrorCode::kInvalidArgument, std::string(reason)}; }
 
-Result<void> CommandRules::apply_rule(std::string_view rule, uint32_t level) {
+Result<void> CommandRules::apply_rule(std::string_view rule, RuleSource source) {
   const std::string lower = ascii_lower(rule);
   const std::string_view name = std::string_view(lower).substr(1);
   const bool allowed = rule.front() == '+';
@@ -41,28 +39,23 @@ Result<void> CommandRules::apply_rule(std::string_view rule, uint32_t level) {
   }
   if (name.starts_with('@')) {
     const std::optional<uint32_t> category = find_category(name.substr(1));
-    if (!category) CAIRN_TRY_VOID(check_unimplemented_name_in_rule(name, level));
-    if ((category.value_or(0) & (kAclJson | kAclBloom)) != 0 && level < kForeignRulesLevel)
-      return rule_error(level_too_low("This name in a rule", kForeignRulesLevel));
+    if (!category) CAIRN_TRY_VOID(check_unimplemented_name_in_rule(name, source));
     static const std::vector<Invocation> all = with_subcommands(command_table());
     for (const Invocation& one : all) {
       if (((one.subcommand != nullptr ? one.subcommand->categories : one.spec->categories) & category.value_or(0)) != 0)
         set_command_allowed(one, allowed);
     }
-  } else if (const Result<void> applied = apply_command_name_rule(name, allowed, level); !applied) {
+  } else if (const Result<void> applied = apply_command_name_rule(name, allowed, source); !applied) {
     return applied;
   }
   append_and_simplify_rules(lower);
   return {};
 }
 
-Result<void> CommandRules::apply_command_name_rule(std::string_view name, bool allowed, uint32_t level) {
-  if (const CommandSpec* spec = find_command(name.substr(0, name.find('|')));
-      spec != nullptr && spec->rule_level > level)
-    return rule_error(level_too_low("This command in a rule", spec->rule_level));
-  const auto find = [level](std::string_view full) {
+Result<void> CommandRules::apply_command_name_rule(std::string_view name, bool allowed, RuleSource source) {
+  const auto find = [](std::string_view full) {
     const std::vector<Invocation> found = find_named(Argv(&full, 1));
-    return found.empty() || found.front().spec->level > level ? Invocation() : found.front();
+    return found.empty() ? Invocation() : found.front();
   };
   const size_t bar = allowed ? name.rfind('|') : std::string_view::npos;
   Invocation command = find(name.substr(0, bar));
@@ -75,7 +68,7 @@ Result<void> CommandRules::apply_command_name_rule(std::string_view name, bool a
     }
     command = find(name);
   }
-  if (command.spec == nullptr) return check_unimplemented_name_in_rule(name, level);
+  if (command.spec == nullptr) return check_unimplemented_name_in_rule(name, source);
   set_command_allowed(command, allowed);
   return {};
 }

@@ -7,7 +7,6 @@
 namespace cairn::server::acl {
 
 // `name` is in lower case, and has one of the forms `debug`, `debug|sleep`, `cluster|reset` and `@topk`.
-// `as_before_documents`: every name that begins with `json.` or `bf.` counts, as in builds without those commands.
-bool is_unimplemented_command_name(std::string_view name, bool as_before_documents);
+bool is_unimplemented_command_name(std::string_view name);
 
 }  // namespace cairn::server::acl

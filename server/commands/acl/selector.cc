@@ -28,7 +28,7 @@ Error too_many_patterns_error(std::string_view what) {
 
 std::string join_with_spaces(const Words& words) { return fmt::format("{}", fmt::join(words, " ")); }
 
-Result<void> Selector::apply_rule(std::string_view rule, uint32_t level) {
+Result<void> Selector::apply_rule(std::string_view rule, RuleSource source) {
   const std::string word = ascii_lower(rule);
   if (word == "allkeys" || word == "~*" || word == "resetkeys") {
     all_keys_ = word != "resetkeys";
@@ -41,7 +41,7 @@ Result<void> Selector::apply_rule(std::string_view rule, uint32_t level) {
   } else if (word == "resetdbs") {
     databases_.emplace();
   } else if (word == "allcommands" || word == "nocommands") {
-    return commands_.apply_rule(word == "allcommands" ? "+@all" : "-@all", level);
+    return commands_.apply_rule(word == "allcommands" ? "+@all" : "-@all", source);
   } else if (word.starts_with("db=")) {
     return set_allowed_databases(rule.substr(3));
   } else if (rule.starts_with('~') || rule.starts_with('%')) {
@@ -49,7 +49,7 @@ Result<void> Selector::apply_rule(std::string_view rule, uint32_t level) {
   } else if (rule.starts_with('&')) {
     return add_channel_pattern(rule.substr(1));
   } else if ((rule.starts_with('+') || rule.starts_with('-')) && !has_whitespace_or_nul(rule)) {
-    return commands_.apply_rule(rule, level);
+    return commands_.apply_rule(rule, source);
   } else {
     return rule_error();
   }

@@ -21,7 +21,7 @@ std::string join_with_spaces(const Words& words);  // Joins the words with blank
 
 class Selector {
  public:
-  Result<void> apply_rule(std::string_view rule, uint32_t level);
+  Result<void> apply_rule(std::string_view rule, RuleSource source);
 
   const CommandRules& commands() const { return commands_; }
   bool allows_key(std::string_view key, uint8_t need) const;

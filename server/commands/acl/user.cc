@@ -15,11 +15,11 @@ namespace {
 constexpr auto kRoleNames = std::to_array<std::string_view>({"none", "viewer", "operator", "admin"});
 constexpr size_t kQuotedRuleMax = 1024;
 
-Result<Selector> parse_selector(std::string_view rules, uint32_t level) {
+Result<Selector> parse_selector(std::string_view rules, RuleSource source) {
   Selector selector;
   for (const auto part : std::views::split(rules, ' ')) {
     if (part.empty()) continue;
-    if (const Result<void> applied = selector.apply_rule({part.begin(), part.end()}, level); !applied)
+    if (const Result<void> applied = selector.apply_rule({part.begin(), part.end()}, source); !applied)
       return applied.error();
   }
   return selector;
@@ -46,18 +46,18 @@ std::string encode_selectors(Selectors selectors) {
 std::vector<Selector> decode_selectors(std::string_view bytes) {
   std::vector<Selector> all;
   for (Decoder in(bytes); in.ok() && !in.at_end();)
-    all.push_back(parse_selector(in.bytes(), kStoredRules).value_or(Selector()));
+    all.push_back(parse_selector(in.bytes(), RuleSource::kStored).value_or(Selector()));
   if (all.empty()) all.emplace_back();
   return all;
 }
 
 User User::make_initial_default_user() {
   User user{.name = std::string(kDefaultName), .enabled = true, .no_password = true, .node_passwords = true};
-  user.selectors.front() = *parse_selector("~* &* +@all", kBuildLevel);
+  user.selectors.front() = *parse_selector("~* &* +@all", RuleSource::kClient);
   return user;
 }
 
-Result<void> User::apply_setuser_rules(Argv rules, uint32_t level) {
+Result<void> User::apply_setuser_rules(Argv rules) {
   Words whole;  // a selector may come in several words
   std::optional<std::string_view> opening;
   for (const std::string_view rule : rules) {
@@ -69,17 +69,17 @@ Result<void> User::apply_setuser_rules(Argv rules, uint32_t level) {
     return rule_error(
         fmt::format("ERR Unmatched parenthesis in acl selector starting at '{}'.", truncate_rule_for_error(*opening)));
   for (const std::string& rule : whole) {
-    if (const Result<void> applied = apply_single_rule(rule, level); !applied)
+    if (const Result<void> applied = apply_single_rule(rule); !applied)
       return rule_error(fmt::format("ERR Error in ACL SETUSER modifier '{}': {}", truncate_rule_for_error(rule),
                                     applied.error().message));
   }
   return {};
 }
 
-Result<void> User::apply_single_rule(std::string_view rule, uint32_t level) {
+Result<void> User::apply_single_rule(std::string_view rule) {
   if (rule.empty()) return {};
   if (std::string_view("><#!").contains(rule.front())) return add_or_remove_password(rule);
-  if (rule.starts_with('(')) return add_selector(rule.substr(1, rule.size() - 2), level);
+  if (rule.starts_with('(')) return add_selector(rule.substr(1, rule.size() - 2));
   const std::string word = ascii_lower(rule);
   if (word == "on" || word == "off") {
     enabled = word == "on";
@@ -94,7 +94,7 @@ Result<void> User::apply_single_rule(std::string_view rule, uint32_t level) {
   } else if (word == "reset") {
     *this = {.name = name, .born = born, .payload_flag = "sanitize-payload", .role = role, .tokens = tokens};
   } else {
-    return selectors.front().apply_rule(rule, level);
+    return selectors.front().apply_rule(rule, RuleSource::kClient);
   }
   return {};
 }
@@ -118,9 +118,9 @@ Result<void> User::add_or_remove_password(std::string_view rule) {
   return {};
 }
 
-Result<void> User::add_selector(std::string_view rules, uint32_t level) {
+Result<void> User::add_selector(std::string_view rules) {
   if (selectors.size() > kSelectorsMax) return rule_error(fmt::format("more than {} selectors", kSelectorsMax));
-  CAIRN_TRY(Selector selector, parse_selector(rules, level));
+  CAIRN_TRY(Selector selector, parse_selector(rules, RuleSource::kClient));
   selectors.push_back(std::move(selector));
   return {};
 }

@@ -56,7 +56,7 @@ struct User {
   static User make_initial_default_user();
 
   // The rules of ACL SETUSER. The message of an error is the text of its reply; some rules may have been applied.
-  Result<void> apply_setuser_rules(Argv rules, uint32_t level);
+  Result<void> apply_setuser_rules(Argv rules);
 
   bool accepts_any_password(NodePasswords node) const;  // Whether any password logs the user in.
   bool accepts_password_hash(std::string_view password_hash, NodePasswords node) const;
@@ -69,9 +69,9 @@ struct User {
   Words to_rule_strings(NodePasswords node) const;  // The rules that turn a new user into this one.
 
  private:
-  Result<void> apply_single_rule(std::string_view rule, uint32_t level);
+  Result<void> apply_single_rule(std::string_view rule);
   Result<void> add_or_remove_password(std::string_view rule);
-  Result<void> add_selector(std::string_view rules, uint32_t level);
+  Result<void> add_selector(std::string_view rules);
 };
 
 }  // namespace cairn::server::acl

@@ -83,7 +83,7 @@ void UserTable::put(User user) {
   if (place->name == kDefaultName) default_ = place;
 }
 
-Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor, uint32_t level) {
+Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor) {
   if (name.find_first_of({" \t\n\v\f\r\0", 7}) != std::string_view::npos)
     return rule_error("ERR Usernames can't contain spaces or null characters");
   if (name.size() > kNameBytesMax)
@@ -94,7 +94,7 @@ Result<void> UserTable::set_user(std::string_view name, Argv rules, Role editor,
   const Pointer before = find(name);
   if (const Result<void> allowed = check_role_may_edit_user(before, editor); !allowed) return allowed;
   User user = before != nullptr ? *before : User{std::string(name), version_};
-  if (const Result<void> applied = user.apply_setuser_rules(rules, level); !applied) return applied;
+  if (const Result<void> applied = user.apply_setuser_rules(rules); !applied) return applied;
   if (user.role != Role::kNone && user.no_password) return rule_error("ERR a user with a role cannot be nopass");
   put(std::move(user));
   return {};

@@ -34,7 +34,7 @@ class UserTable {
   void next_version() { ++version_; }
   // `editor` is the role of the caller: only an admin may change a user who has a role. After an error nothing has
   // changed.
-  Result<void> set_user(std::string_view name, Argv rules, Role editor, uint32_t level);
+  Result<void> set_user(std::string_view name, Argv rules, Role editor);
   Result<bool> delete_user(std::string_view name, Role editor);  // False: there was no such user.
   void put(User user);
 

@@ -25,17 +25,13 @@ bool bit_at(std::string_view text, uint64_t offset) {
   return byte < text.size() && (byte_at(text, byte) >> (7 - offset % 8) & 1) != 0;
 }
 
-uint64_t bitmap_bytes_max(const RowView& rows) {
-  return rows.level >= kSparseStringsLevel ? kBitmapBytesMax : kStringBytesMax;
-}
-
 // `unit` 0: a plain offset. Else "#3" is the third field of so many bits; Redis lets the product wrap around.
 bool read_offset(EvalContext& ctx, std::string_view text, int unit, uint64_t& offset) {
   const bool in_units = unit != 0 && text.starts_with('#');
   int64_t value = 0;
   if (!read_integer(ctx, text.substr(in_units ? 1 : 0), value, kBadOffset)) return false;
   if (in_units) value = static_cast<int64_t>(static_cast<uint64_t>(value) * static_cast<uint64_t>(unit));
-  if (value < 0 || static_cast<size_t>(value / 8) >= bitmap_bytes_max(ctx.rows)) {
+  if (value < 0 || static_cast<size_t>(value / 8) >= kBitmapBytesMax) {
     ctx.reply.error(kBadOffset);
     return false;
   }
@@ -339,7 +335,7 @@ EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
   }
   const bool writes = bytes_min != 0;
   if (writes && !may_write) return fail(ctx, "ERR BITFIELD_RO only supports the GET subcommand");
-  if (bytes_min > bitmap_bytes_max(ctx.rows)) return fail(ctx, kBadOffset);
+  if (bytes_min > kBitmapBytesMax) return fail(ctx, kBadOffset);
 
   const Asking asking(ctx, !writes);
   KeyAccess key(ctx, argv[1], ctx.slot);

@@ -13,8 +13,7 @@
 namespace cairn::server {
 namespace {
 
-// kOne and later operators need kLaterCommandsLevel. kDiff and later ones combine the first source with the union of
-// the others.
+// kDiff and later operators combine the first source with the union of the others.
 enum class BitOp : uint8_t { kAnd, kOr, kXor, kNot, kOne, kDiff, kDiff1, kAndOr };
 constexpr auto kBitOpNames =
     std::to_array<std::string_view>({"AND", "OR", "XOR", "NOT", "ONE", "DIFF", "DIFF1", "ANDOR"});
@@ -184,7 +183,6 @@ EvalStatus evaluate_bitop(EvalContext& ctx, Argv argv) {
       std::ranges::find_if(kBitOpNames, [&](std::string_view word) { return equals_ignoring_case(argv[1], word); });
   if (name == kBitOpNames.end()) return fail(ctx, kSyntaxError);
   const auto op = static_cast<BitOp>(name - kBitOpNames.begin());
-  if (op >= BitOp::kOne && !allows_option(ctx, kLaterCommandsLevel, *name)) return EvalStatus::kDone;
   if (op >= BitOp::kDiff && argv.size() < 5)
     return fail(ctx, "ERR BITOP " + std::string(*name) + " must be called with at least two source keys.");
   if (op == BitOp::kNot && argv.size() != 4) {

@@ -131,13 +131,13 @@ void SparseBitmap::store(KeyAccess& key, uint64_t length, uint64_t expire_ms) co
                       .base_length = 0,
                       .patch_bytes = patch_bytes_,
                       .patches = static_cast<uint32_t>(patches_.size()),
-                      .has_overlays = rows.level >= kOverlayPatchesLevel};
+                      .has_overlays = true};
   mark_key(call_->ctx, key.key_prefix());
   StringRows stored(rows, key.key_prefix(), layout);
   std::string plain;
   for (auto patch = patches_.begin(); patch != patches_.end() && call_->ok(); ++patch) {
     std::string_view row = patch->row;
-    if (rows.level < kPackedPatchesLevel || length <= kStringBytesMax) {
+    if (length <= kStringBytesMax) {
       unpack_to_whole_words(*patch, plain);
       row = without_trailing_zeros(plain);
     }

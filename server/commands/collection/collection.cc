@@ -45,8 +45,7 @@ Collection::Collection(Call& call, std::string_view key, Encoding encoding)
 }
 
 bool Collection::can_use_packed_layout() const {
-  return (encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet) &&
-         call_.ctx.rows.level >= kPackedCollectionsLevel;
+  return encoding_ == Encoding::kSet || encoding_ == Encoding::kSortedSet;
 }
 
 PackedItems Collection::take_items_and_unpack() {

@@ -150,7 +150,6 @@ void run_sscan_or_zscan(Call& call, Encoding encoding,
   const std::string_view error =
       rows.exists() ? parse_scan_options(call.argv.subspan(3), false, options, names_only) : "";
   if (!error.empty()) return call.reply.error(error);
-  if (options.names_only && !allows_option(call.ctx, kLaterCommandsLevel, names_only)) return;
   // A small collection comes whole, as in Redis.
   const uint64_t wanted = rows.count <= kInlineFieldsMax ? rows.count : rows_to_look_at(options);
   std::vector<Member> found;

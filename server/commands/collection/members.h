@@ -18,7 +18,7 @@ Interval interval_of_all_member_rows();
 // Returns the index that an item has, or would get, in a packed collection. A sorted set is ordered by score, and a set
 // so that its integers ascend.
 size_t packed_lower_bound(const PackedItems& items, Encoding encoding, std::string_view item);
-// Packs a small collection that an earlier cluster level has stored as rows. Call it before saving a change.
+// Packs a small collection that is stored as rows. Call it before saving a change.
 void pack_if_small(Collection& rows);
 
 // Returns the value of a member, which in a sorted set is its score. It is valid until the collection changes.

@@ -86,7 +86,6 @@ std::optional<rdb::Value> parse_document_from_list_parts(Call& call, std::string
 
 std::optional<rdb::Value> parse_bitmap_as_rdb_value(Call& call, std::string_view body,
                                                     std::optional<rdb::RestoredBitmap>& bitmap) {
-  if (!allows_option(call.ctx, kPackedPatchesLevel, "RESTORE of a string above 32 MiB")) return std::nullopt;
   if (bitmap = rdb::parse_bitmap_payload(call, body); !bitmap) return std::nullopt;
   if (!is_above_limit(call.ctx.rows, bitmap->length)) return rdb::Value();
   call.reject_with_error(kValueAboveLimit);
@@ -279,8 +278,6 @@ void run_restore(Call& call) {
   const auto value = verify_and_parse_restore_payload(call, call.argv[3], bitmap);
   if (!value) return;
   const bool adds = payload_starts_with_byte(call.argv[3], rdb::kAddition);
-  const bool of_documents_level = adds || value->type == ValueType::kJson || value->type == ValueType::kBloom;
-  if (of_documents_level && !allows_option(call.ctx, kRestoreInPartsLevel, "the type of this payload")) return;
   if (payload_starts_with_byte(call.argv[3], rdb::kStreamEnd))
     return restore_metadata_into_existing_stream(call, *value);
   if (adds && value->type != ValueType::kSeries && value->type != ValueType::kBloom)

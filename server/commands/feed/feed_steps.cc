@@ -122,7 +122,7 @@ class StreamKeeper {
   // Records which feed has last written to the stream, and the stream's position after that write.
   struct StreamMark {
     uint64_t feed = 0, added = 0;
-    StreamId last_id = {};  // It is stored from kFeedGapsLevel on.
+    StreamId last_id = {};  // Old rows lack it.
   };
 
   std::string_view read(const std::string& row_key) {
@@ -134,8 +134,7 @@ class StreamKeeper {
   // The mark stays where it is when SWAPDB moves the stream. Otherwise it would come back with an old copy of the
   // stream, and would vouch for it.
   std::string mark_row() const {
-    const KeyspaceId keyspace = rows_.level >= kFeedGapsLevel ? rows_.range->keyspace_id : call_.ctx.keyspace;
-    return feed_row_prefix(keyspace, call_.argv[1], FeedRow::kStreamMark);
+    return feed_row_prefix(rows_.range->keyspace_id, call_.argv[1], FeedRow::kStreamMark);
   }
 
   StreamMark read_mark() {
@@ -149,7 +148,7 @@ class StreamKeeper {
   void write_mark(uint64_t feed) {
     std::string row(1, kRowFormat);
     for (const uint64_t number : {feed, stream_.added}) put_u64(row, number);
-    if (rows_.level >= kFeedGapsLevel) put_id(row, stream_.last_id());
+    put_id(row, stream_.last_id());
     rows_.put(mark_row(), row);
   }
 

@@ -61,7 +61,7 @@ extern const CommandSpec kAppendCommand;
 // replies 1 if there is more to trim.
 extern const CommandSpec kTendCommand;
 // Appends the gap that says that the feed has ended, once. The stream refuses the feed's late pages from then on. The
-// arguments are those of kTendCommand. It exists from kFeedGapsLevel on.
+// arguments are those of kTendCommand.
 extern const CommandSpec kEndCommand;
 
 }  // namespace cairn::server::feeds

@@ -417,7 +417,6 @@ EvalStatus evaluate_hscan(EvalContext& ctx, Argv argv) {
   if (const std::string_view error = parse_scan_options(argv.subspan(3), false, options, "NOVALUES"); !error.empty()) {
     return fail(ctx, error);
   }
-  if (options.names_only && !allows_option(ctx, kLaterCommandsLevel, "NOVALUES")) return EvalStatus::kDone;
   if (key.exploded()) return scan_elements(ctx, key, cursor, options);
   // A small hash comes whole, whatever the cursor and the count, as Redis has it.
   std::vector<HashField> fields;

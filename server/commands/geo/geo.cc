@@ -110,7 +110,6 @@ class GeoSearch {
   bool parse_polygon() {
     constexpr int64_t kVerticesMax = 10'000;
     int64_t count = 0;
-    if (!allows_option(call_.ctx, kPolygonSearchLevel, "BYPOLYGON")) return false;
     if (!call_.parse_integer_argument(at_++, count, "ERR invalid number of vertices")) return false;
     if (count < 3 || count > std::ssize(call_.argv.subspan(at_)) / 2)
       return call_.reject_with_error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");

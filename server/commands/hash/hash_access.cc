@@ -11,22 +11,11 @@ namespace {
 
 using Field = HashField;
 
-// While the cluster may have older nodes, their limits hold. Such a node would explode a larger hash when it restores
-// it. That reorders the fields, and so changes the digest of the backup.
-size_t inline_hash_bytes_max(const RowView& rows, size_t longest_item) {
-  constexpr size_t kEarlierBytesMax = 2048;
-  if (rows.level >= kPackedCollectionsLevel) return rows.packed_bytes_max;
-  return longest_item > kInlineItemBytesMax ? 0 : std::min<size_t>(rows.packed_bytes_max, kEarlierBytesMax);
-}
-
 bool fits_inline(const RowView& rows, const Fields& fields) {
   if (fields.size() > kInlineFieldsMax) return false;
-  size_t bytes = 0, longest = 0;
-  for (const Field& field : fields) {
-    bytes += written_bytes(field.name) + written_bytes(field.value);
-    longest = std::max({longest, field.name.size(), field.value.size()});
-  }
-  return bytes <= inline_hash_bytes_max(rows, longest);
+  size_t bytes = 0;
+  for (const Field& field : fields) bytes += written_bytes(field.name) + written_bytes(field.value);
+  return bytes <= rows.packed_bytes_max;
 }
 
 // Replaces the value of one field of an inline hash, and copies the other fields without decoding them. Returns false,
@@ -38,8 +27,7 @@ bool replace_inline_value(const RowView& rows, KeyAccess& key, std::string_view 
     const size_t head_bytes = payload.size() - in.remaining();
     (void)in.bytes();
     if (!found) continue;
-    if (!in.ok() || head_bytes + written_bytes(value) + in.remaining() > inline_hash_bytes_max(rows, value.size()))
-      return false;
+    if (!in.ok() || head_bytes + written_bytes(value) + in.remaining() > rows.packed_bytes_max) return false;
     std::string& row = value_scratch();
     append_meta_header(row, Encoding::kInlineHash, key.meta().expire_ms);
     put_raw(row, payload.substr(0, head_bytes));

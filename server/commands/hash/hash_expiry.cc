@@ -112,7 +112,6 @@ bool parse_hsetex_options(Call& call, SetExOptions& options) {
     const TimeForm* form = match_expiry_time_keyword(call, at);
     if (call.is(at, "XX") || call.is(at, "NX")) {
       if (options.key_must_exist == call.is(at, "NX")) return call.reject_with_error(kSyntaxError);
-      if (!allows_option(call.ctx, kStreamClaimLevel, "HSETEX with NX or XX")) return false;
       options.key_must_exist = call.is(at, "XX");
       continue;
     }

@@ -65,8 +65,7 @@ class StoredSketch {
       bytes.clear();
       extend(bytes, hll::kDenseBytes);
       histogram_ = stored_histogram();
-      const bool needs_histogram = keeps_histogram() && !histogram_;
-      if (needs_histogram || (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes))) read(0, bytes.size());
+      if (!histogram_ || (read(0, hll::kHeaderBytes) && !hll::is_dense(bytes))) read(0, bytes.size());
     } else {
       bytes.clear();
       if (std::string_view text; key_.text_size() <= kStringBytesMax && call_.record_read_result(key_.read_text(text)))
@@ -120,14 +119,14 @@ class StoredSketch {
         call_.ctx.rows.put(chunk_row(version, number), chunk(number));
     }
     std::string& row = value_scratch();
-    if (keeps_histogram() && !histogram_) histogram_ = hll::Histogram::from_sketch(bytes);
-    const std::string_view histogram = histogram_ ? histogram_->encoded() : "";
-    const StringLayout layout{
-        .version = version, .length = bytes.size(), .chunk_bytes = kSketchChunkBytes, .histogram = histogram};
+    if (!histogram_) histogram_ = hll::Histogram::from_sketch(bytes);
+    const StringLayout layout{.version = version,
+                              .length = bytes.size(),
+                              .chunk_bytes = kSketchChunkBytes,
+                              .histogram = histogram_->encoded()};
     layout.append_meta_row(row, expire_ms);
     key_.put_meta(row);  // Written after the chunks, because the meta row marks them as part of a string.
   }
-  bool keeps_histogram() const { return call_.ctx.rows.level >= kSparseStringsLevel; }
   bool in_chunks() const {
     return layout_.chunk_bytes == kSketchChunkBytes && layout_.length == hll::kDenseBytes && !layout_.patched();
   }

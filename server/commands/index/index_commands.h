@@ -8,39 +8,35 @@
 namespace cairn::server {
 
 constexpr CommandSpec index_command(std::string_view name, int arity, uint64_t access, std::string_view arguments,
-                                    std::string_view summary, uint32_t level = kIndexesLevel) {
+                                    std::string_view summary) {
   const bool writes = (access & kWrite) != 0;
-  CommandSpec spec{.name = name,
-                   .arity = arity,
-                   .flags = access | kNoScript | kOfIndexes,
-                   .cost = Cost::kKeyspace,
-                   .categories = kAclSearch | kAclSlow | (writes ? kAclWrite : kAclRead),
-                   .place = CommandPlace::kEverywhere,
-                   .arguments = arguments,
-                   .summary = summary,
-                   .since = "1.0.0",
-                   .differs = name == "FT.CREATE" || name == "FT.SEARCH" || name == "FT.AGGREGATE"
-                                  ? "Without ranking and stemming. [Search](../using/search.md)"
-                                  : ""};
-  spec.level = level;
-  return spec;
+  return {.name = name,
+          .arity = arity,
+          .flags = access | kNoScript | kOfIndexes,
+          .cost = Cost::kKeyspace,
+          .categories = kAclSearch | kAclSlow | (writes ? kAclWrite : kAclRead),
+          .place = CommandPlace::kEverywhere,
+          .arguments = arguments,
+          .summary = summary,
+          .since = "1.0.0",
+          .differs = name == "FT.CREATE" || name == "FT.SEARCH" || name == "FT.AGGREGATE"
+                         ? "Without ranking and stemming. [Search](../using/search.md)"
+                         : ""};
 }
 
 inline constexpr auto kIndexCommands = std::to_array<CommandSpec>({
     index_command("FT.AGGREGATE", -3, kReadOnly, "index query [step]...",
                   "Groups and reduces the documents that match"),
-    index_command("FT.ALIASADD", 3, kWrite, "alias index", "Gives an index a further name", kDocumentIndexesLevel),
-    index_command("FT.ALIASDEL", 2, kWrite, "alias", "Removes an alias", kDocumentIndexesLevel),
-    index_command("FT.ALIASUPDATE", 3, kWrite, "alias index", "Adds an alias, or moves it to this index",
-                  kDocumentIndexesLevel),
-    index_command("FT.ALTER", -5, kWrite | kDenyOom, "index SCHEMA ADD field...", "Adds fields to an index",
-                  kDocumentIndexesLevel),
+    index_command("FT.ALIASADD", 3, kWrite, "alias index", "Gives an index a further name"),
+    index_command("FT.ALIASDEL", 2, kWrite, "alias", "Removes an alias"),
+    index_command("FT.ALIASUPDATE", 3, kWrite, "alias index", "Adds an alias, or moves it to this index"),
+    index_command("FT.ALTER", -5, kWrite | kDenyOom, "index SCHEMA ADD field...", "Adds fields to an index"),
     index_command("FT.CREATE", -5, kWrite | kDenyOom,
                   "index [ON type=(HASH|JSON)] [PREFIX prefixes={count:int prefix...}] [FILTER expression] "
                   "[SCOPE scope=(LOCAL|GLOBAL)] [ASYNC] SCHEMA field...",
                   "Makes an index of hashes or JSON documents"),
     index_command("FT.CURSOR", -4, kReadOnly, "action=(READ|DEL) index cursor:int [COUNT count:int]",
-                  "Reads the next rows of an aggregation, or ends it", kDocumentIndexesLevel),
+                  "Reads the next rows of an aggregation, or ends it"),
     index_command("FT.DROP", -2, kWrite, "index [KEEPDOCS]", "The older form of FT.DROPINDEX; it deletes the keys"),
     index_command("FT.DROPINDEX", -2, kWrite, "index [DD]", "Removes an index, and with DD its keys"),
     index_command("FT.EXPLAIN", -3, kReadOnly, "index query [option]...", "Tells how a query is understood"),

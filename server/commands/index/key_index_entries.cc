@@ -49,7 +49,7 @@ KeyIndexEntries::KeyIndexEntries(RowView& rows, StoredDocument& document, Indexe
     : rows_(rows), document_(document) {
   for (const search::Definition& index : rows.catalog->indexes) {
     if (!is_index_selected(index, which) || !index.has_prefix_matching(document.key())) continue;
-    const bool digests = rows.level >= kDocumentIndexesLevel && may_have_digest(index, document);
+    const bool digests = may_have_digest(index, document);
     if (digests && unchanged == Unchanged::kSkip && !may_have_changed(index)) continue;
     search::DocumentTerms found = document.compute_index_terms(index);
     entries_.push_back({&index, std::move(found.terms), digests && found.split_bytes >= kSplitBytesForDigest,

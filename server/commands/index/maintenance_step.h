@@ -23,7 +23,7 @@ struct MaintenanceStep {
 extern const CommandSpec kIndexPassCommand;   // Builds new indexes, and removes the rows of dropped ones.
 extern const CommandSpec kIndexDrainCommand;  // Refreshes stale keys, and empties the outbox.
 // With this word before the position, a step of a pass indexes only a few documents, so that clients hardly wait behind
-// it. Older builds ignore the word.
+// it.
 inline constexpr std::string_view kShortStep = "SHORT";
 
 bool is_head_row(std::string_view row_key);  // Whether the row holds the progress of a pass in one segment.

@@ -23,7 +23,7 @@ struct StatusPage {
 // Asks a range for the status of an index. Its arguments are the id of the index, the start and end positions, and
 // count_documents_argument() or, to skip the counting, an empty word. Its reply is a bulk string with a StatusPage.
 extern const CommandSpec kIndexStatusCommand;
-// The word brings the definition, for a range that does not have the index yet. Older builds only see that it is there.
+// The word brings the definition, for a range that does not have the index yet.
 std::string count_documents_argument(const search::Definition& index);
 
 }  // namespace cairn::server::indexing

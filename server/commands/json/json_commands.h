@@ -66,11 +66,6 @@ constexpr CommandSpec command(std::string_view name, int arity, uint64_t flags, 
           .since = "8.0.0"};
 }
 
-constexpr CommandSpec from_level(uint32_t level, CommandSpec spec) {
-  spec.level = level;
-  return spec;
-}
-
 // clang-format off
 inline constexpr auto kCommands = std::to_array<CommandSpec>({
     command("JSON.ARRAPPEND", -4, kWrite | kDenyOom, &evaluate<run_arrappend>, "RW access insert",
@@ -108,9 +103,8 @@ inline constexpr auto kCommands = std::to_array<CommandSpec>({
             "key:key path json-number", "Adds to the numbers at a path"),
     command("JSON.NUMMULTBY", 4, kWrite | kDenyOom, &evaluate<run_nummultby>, "RW access update",
             "key:key path json-number", "Multiplies the numbers at a path"),
-    from_level(kNumpowbyLevel,
-               command("JSON.NUMPOWBY", 4, kWrite | kDenyOom, &evaluate<run_numpowby>, "RW access update",
-                       "key:key path json-number", "Raises the numbers at a path to a power")),
+    command("JSON.NUMPOWBY", 4, kWrite | kDenyOom, &evaluate<run_numpowby>, "RW access update",
+            "key:key path json-number", "Raises the numbers at a path to a power"),
     command("JSON.OBJKEYS", -2, kReadOnly, &evaluate<run_objkeys>, "RO access",
             "key:key [path]", "Names in the objects at a path"),
     command("JSON.OBJLEN", -2, kReadOnly, &evaluate<run_objlen>, "RO access",

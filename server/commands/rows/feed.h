@@ -44,7 +44,7 @@ struct Feed {
   uint32_t classes = 0;      // The bits are those of EventClass.
   KeyspaceId keyspace = {};  // The keyspace of the stream.
   std::string_view stream = {}, prefix = {};
-  std::string_view ended = {};  // The last few EndedFeeds of the keyspace, oldest first. Empty below kFeedGapsLevel.
+  std::string_view ended = {};  // The last few EndedFeeds of the keyspace, oldest first.
 
   bool is_on() const { return id != 0; }
   std::string encode() const {

@@ -39,8 +39,7 @@ struct StringLayout {
   uint64_t base_length = length;
   uint32_t patch_bytes = 0;  // 0: the string is not patched.
   uint32_t patches = 0;      // The number of patch rows.
-  // The patches within the base are overlay rows, which do not count towards a size limit. This holds for strings that
-  // got their first patch from kOverlayPatchesLevel on.
+  // The patches within the base are overlay rows, which do not count towards a size limit. False in old rows.
   bool has_overlays = false;
   uint32_t tail_bytes = 0;  // With `has_overlays`, the size of the patch rows behind the base.
   // Of a HyperLogLog that is not patched: its encoded hll::Histogram. Empty: it is not known.

@@ -14,8 +14,7 @@ namespace cairn::server {
 
 // The sizes at which a string changes its form. They shrink with RowView::whole_bytes_max(), which tests lower.
 struct StringSizes {
-  explicit StringSizes(const RowView& rows)
-      : entry_max(rows.whole_bytes_max()), enabled(rows.level >= kSparseStringsLevel && entry_max != UINT64_MAX) {}
+  explicit StringSizes(const RowView& rows) : entry_max(rows.whole_bytes_max()), enabled(entry_max != UINT64_MAX) {}
 
   // A longer string is written apart from its meta row.
   uint64_t written_inline_max() const { return std::min<uint64_t>(16U << 10U, entry_max / 2); }
@@ -30,7 +29,7 @@ struct StringSizes {
   }
 
   uint64_t entry_max;  // The chunks of a longer string enter the log ahead of its command.
-  bool enabled;        // False: only strings above `entry_max` have chunks, and none gets patches.
+  bool enabled;        // False: the view keeps every string that it writes in one row.
 };
 
 class StringRows {

@@ -135,7 +135,6 @@ void reply_with_script_time(EvalContext& ctx) {
 }
 
 EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
-  if (!allows_option(ctx, kQueuedCommandsLevel, "PUBSUB in a script")) return EvalStatus::kDone;
   const SubscriberCounts nobody;
   const size_t examined =
       answer_pubsub_subcommand(ctx.rows.audience != nullptr ? *ctx.rows.audience : nobody, argv, ctx.reply);

@@ -76,7 +76,7 @@ class ScriptRun final : private lua::Host {
     if (storage_refusal != StorageRefusal::kNone &&
         is_error(std::string_view(buffer).substr(start), error_for(storage_refusal)))
       return;
-    if (ctx_.rows.level >= kReplyOutcomesLevel) buffer.insert(start, kScriptErrorMark);
+    buffer.insert(start, kScriptErrorMark);
   }
 
   EvalStatus conclude_stopped() {
@@ -131,7 +131,6 @@ class ScriptRun final : private lua::Host {
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
       return evaluate_keyless(ctx, spec, argv, sees_all_keys() && !in_foreign_keyspace());
-    if (spec.level >= kLaterCommandsLevel && !allows_option(ctx, spec.level, spec.name)) return EvalStatus::kDone;
     const Answered answered = admit(ctx, spec, argv);
     return answered ? *answered : spec.evaluate(ctx, argv);
   }
@@ -187,8 +186,6 @@ class ScriptRun final : private lua::Host {
     if ((flags & kNoScript) != 0 && (command.spec->session != SessionCommand::kWait || ctx_.rows.is_redis_7_0())) {
       // Blocking pops have this flag as in Redis 7.0. Later versions run them without waiting, and so does Cairn.
       if ((flags & kBlocking) == 0) return "ERR This Redis command is not allowed from script";
-      if (ctx_.rows.level < kQueuedCommandsLevel)
-        return needs_level("a blocking pop in a script", kQueuedCommandsLevel);
     }
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
@@ -208,12 +205,9 @@ class ScriptRun final : private lua::Host {
   std::string objection_to_listing(std::string_view name) const {
     if (in_foreign_keyspace())
       return "ERR " + std::string(name) + " cannot list the selected keyspace: the transaction runs in another one";
-    if (sees_all_keys() && !ctx_.rows.across_ranges) return {};
-    if (!has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
+    if (!sees_all_keys() && !has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
       return "ERR " + std::string(name) + " concerns all slots, and `cluster.cross_range: parts` keeps a script in one";
-    return ctx_.rows.level < kScriptListingsLevel
-               ? needs_level(std::string(name) + " in a script", kScriptListingsLevel)
-               : "";
+    return {};
   }
 
   void show(Argv argv) {

@@ -10,7 +10,7 @@
 namespace cairn::server::search {
 namespace {
 
-// A definition has the first format whenever that can express it, so that older builds read it.
+// A definition has the lowest format that can express it, so equal definitions have equal bytes.
 constexpr uint8_t kFirstDefinitionFormat = 1, kDocumentsDefinitionFormat = 2, kOptionsDefinitionFormat = 3;
 
 void inert_options_field(auto& io, InertOptions& options) {
@@ -20,8 +20,12 @@ void inert_options_field(auto& io, InertOptions& options) {
 }
 
 uint8_t required_definition_format(const Definition& index) {
-  if (index.needs_options_feature_level()) return kOptionsDefinitionFormat;
-  return index.needs_documents_feature_level() ? kDocumentsDefinitionFormat : kFirstDefinitionFormat;
+  const auto has_options = [](const Field& field) { return field.compares_several || !field.inert.empty(); };
+  if (!index.inert.empty() || std::ranges::any_of(index.fields, has_options)) return kOptionsDefinitionFormat;
+  const auto is_of_documents = [](const Field& field) { return field.type == FieldType::kVector || field.whole_tags; };
+  const bool fits_first = !index.on_json && index.folding == CaseFolding::kFixedTable && index.filter_text.empty() &&
+                          std::ranges::none_of(index.fields, is_of_documents);
+  return fits_first ? kFirstDefinitionFormat : kDocumentsDefinitionFormat;
 }
 
 }  // namespace
@@ -46,16 +50,6 @@ std::optional<size_t> Definition::find_field_by_alias(std::string_view alias) co
   for (size_t number = 0; number < fields.size(); ++number)
     if (fields[number].alias == alias) return number;
   return std::nullopt;
-}
-
-bool Definition::needs_documents_feature_level() const {
-  const auto is_new = [](const Field& field) { return field.type == FieldType::kVector || field.whole_tags; };
-  return on_json || folding != CaseFolding::kFixedTable || !filter_text.empty() || std::ranges::any_of(fields, is_new);
-}
-
-bool Definition::needs_options_feature_level() const {
-  const auto is_new = [](const Field& field) { return field.compares_several || !field.inert.empty(); };
-  return !inert.empty() || std::ranges::any_of(fields, is_new);
 }
 
 void Definition::clear_inert_options() {

@@ -31,8 +31,7 @@ using InertOptions = std::map<std::string, std::string, std::less<>>;
 enum class FieldType : uint8_t { kTag, kNumeric, kGeo, kText, kVector };
 enum class Scope : uint8_t { kLocal, kGlobal, kAsync };  // An index with kAsync is global too.
 enum class Metric : uint8_t { kL2, kInnerProduct, kCosine };
-// An index keeps its way to fold case for life, because its stored terms depend on it. Indexes from before
-// kDocumentIndexesLevel have kFixedTable.
+// An index keeps its way to fold case for life, because its stored terms depend on it. New indexes have kUnicode.
 enum class CaseFolding : uint8_t { kFixedTable, kUnicode };
 
 std::string_view name_of(FieldType type);
@@ -57,7 +56,7 @@ struct Field {
   bool whole_tags = false;  // Each value is one tag, and `separator` does not count.
   VectorFormat vector = {};
   std::shared_ptr<const JsonPath> path = {};  // The parsed `name`. It is null in an index of hashes.
-  bool compares_several = false;  // As in json::Path. It is false in every field from before kIndexOptionsLevel.
+  bool compares_several = false;              // As in json::Path. It is false in every field of the first two formats.
   InertOptions inert = {};
 
   bool has_pieces() const { return type == FieldType::kTag || type == FieldType::kText; }
@@ -81,8 +80,6 @@ struct Definition {
   bool of_labels() const { return name.empty(); }
   bool has_prefix_matching(std::string_view key) const;
   std::optional<size_t> find_field_by_alias(std::string_view alias) const;
-  bool needs_documents_feature_level() const;  // Builds from before kDocumentIndexesLevel cannot read the encoding.
-  bool needs_options_feature_level() const;    // The same for kIndexOptionsLevel.
   void clear_inert_options();
   // Parses the paths of the fields and the filter. Every definition that is parsed or decoded has been through this.
   Result<void> compile_paths_and_filter();
@@ -92,7 +89,7 @@ struct Definition {
 };
 
 // `argv` is the whole FT.CREATE. Here and in all of this folder, the message of an error is the text of its reply.
-Result<Definition> parse_definition(Words argv, CaseFolding folding = CaseFolding::kFixedTable);
+Result<Definition> parse_definition(Words argv);
 // Returns the index with the further fields of `argv`, which is the whole FT.ALTER.
 Result<Definition> alter_definition(Definition index, Words argv);
 

@@ -274,8 +274,8 @@ class DefinitionParser {
 
 }  // namespace
 
-Result<Definition> parse_definition(Words argv, CaseFolding folding) {
-  return DefinitionParser({.folding = folding}, argv).create();
+Result<Definition> parse_definition(Words argv) {
+  return DefinitionParser({.folding = CaseFolding::kUnicode}, argv).create();
 }
 
 Result<Definition> alter_definition(Definition index, Words argv) {

@@ -36,7 +36,6 @@ struct Query {
 };
 
 inline constexpr size_t kAggregatorsMax = 16;  // The limit on the aggregators of one query.
-inline constexpr std::string_view kSeveralAggregators = "a query with several aggregators";
 
 // Fills a Query from the words of a command. Each function returns an error, or an empty text.
 class QueryParser {

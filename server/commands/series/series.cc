@@ -74,10 +74,6 @@ bool Series::usable() {
 }
 
 void Series::create(const Options& options, Settings settings) {
-  if (call_.ctx.rows.level < kSeriesLevel) {
-    static const std::string error = needs_level("a time series", kSeriesLevel);
-    call_.refuse(error);
-  }
   head_.version = call_.ctx.rows.next_version(key_prefix_);
   head_.options = options;
   settings_ = std::move(settings);

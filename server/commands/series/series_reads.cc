@@ -31,7 +31,6 @@ void answer_ts_range(Call& call, bool reverse) {
   query.reverse = reverse;
   if (const std::string error = parse_query(call.argv.subspan(2), query); !error.empty())
     return call.reply.error(error);
-  if (query.aggregators.size() > 1 && !allows_option(call.ctx, kSeriesOptionsLevel, kSeveralAggregators)) return;
   Series series(call, call.argv[1]);
   if (!series.usable()) return;
   const size_t start = call.reply.size();

@@ -90,17 +90,7 @@ class OptionWords {
   bool labels_end() const {
     if (words_.rest().empty()) return true;
     const OptionSpec* option = words_.find_option_spec(words_.rest()[0]);
-    if (option == nullptr || option->word != words_.rest()[0]) return false;
-    return call_.ctx.rows.level >= kSeriesOptionsLevel || older_builds_see_option(words_.rest());
-  }
-
-  // Below kSeriesOptionsLevel, all leaders must make the same labels of a command.
-  static bool older_builds_see_option(Argv words) {
-    uint64_t ms = 0;
-    double value = 0;
-    if (words[0] == "IGNORE")
-      return words.size() > 2 && parse_time(words[1], ms) && parse_sample_value(words[2], value);
-    return words[0] == "ON_DUPLICATE" && words.size() > 1 && parse_enum_ignoring_case<Policy>(kPolicyNames, words[1]);
+    return option != nullptr && option->word == words_.rest()[0];
   }
 
   std::string_view labels() {

@@ -53,7 +53,6 @@ void answer_rank(Call& call, End from) {
   const bool scored = call.argv.size() > 3;
   if (call.argv.size() > 4) return call.reply.error(wrong_arity_text(look_up(call.argv)));
   if (scored && !call.is(3, "WITHSCORE")) return call.reply.error(kSyntaxError);
-  if (scored && !allows_option(call.ctx, kLaterCommandsLevel, "WITHSCORE")) return;
   SortedSet set(call, call.argv[1]);
   if (!set.usable()) return;
   const auto score = set.score(call.argv[2]);

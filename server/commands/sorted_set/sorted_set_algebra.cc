@@ -75,7 +75,7 @@ class ScoredAlgebra {
       const size_t name = at_++;
       if (call_.is(name, "COUNT")) {
         aggregate_ = Aggregate::kCount;
-        return allows_option(call_.ctx, kAggregateCountLevel, "AGGREGATE COUNT");
+        return true;
       }
       aggregate_ = call_.is(name, "MIN") ? Aggregate::kMin : call_.is(name, "MAX") ? Aggregate::kMax : Aggregate::kSum;
       return aggregate_ != Aggregate::kSum || call_.is(name, "SUM") || call_.reject_with_error(kSyntaxError);

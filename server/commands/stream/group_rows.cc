@@ -101,8 +101,7 @@ Group::Group(Stream& stream, std::string_view name)
 }
 
 void Group::save() {
-  // A leader that does not know the new cluster level yet still maintains indexes that an earlier leader has begun.
-  if (indexed_ == Indexed::kNone && rows_.call().ctx.rows.level >= kPendingIndexesLevel) indexed_ = Indexed::kPartly;
+  if (indexed_ == Indexed::kNone) indexed_ = Indexed::kPartly;
   if (indexed_ == Indexed::kPartly) backfill_pending_indexes();
   if (lowest_gone_ && !is_index_complete(std::nullopt)) {
     for (const Delivery& lowest : list_pending_entries({.limit = 1})) pending_.low = lowest.id;
@@ -116,8 +115,8 @@ void Group::save() {
   put_optional_varint(value, entries_read);
   put_varint(value, consumer_count_);
   encode_pending_summary(value, pending_);
-  if (indexed_ != Indexed::kNone) encode_tree_shape(value, pending_.index);
-  if (indexed_ == Indexed::kPartly || indexed_ == Indexed::kButFirst) put_id(value, unindexed_);
+  encode_tree_shape(value, pending_.index);
+  if (indexed_ != Indexed::kAll) put_id(value, unindexed_);
   if (indexed_ == Indexed::kButFirst) put_bytes(value, first_consumer_);
   rows_.put_row(row_, value);
   if (has_backdated_) rows_.remove_row(row_prefix(kClaimPart));
@@ -126,10 +125,8 @@ void Group::save() {
     value.clear();
     put_varint(value, consumer.seen_ms);
     encode_pending_summary(value, consumer.pending);
-    if (indexed_ != Indexed::kNone) {
-      put_optional_varint(value, consumer.active_ms);
-      encode_tree_shape(value, consumer.pending.index);
-    }
+    put_optional_varint(value, consumer.active_ms);
+    encode_tree_shape(value, consumer.pending.index);
     rows_.put_row(row_prefix(kConsumerPart) + name, value);
   }
 }
@@ -142,9 +139,8 @@ std::string Group::index_prefix(std::optional<std::string_view> consumer) const 
 
 IdIndex& Group::index_for_update(std::optional<std::string_view> consumer, const Pending& pending) {
   const std::string name = index_prefix(consumer);
-  // No command asks for the rank of a pending id, but older builds check the counts.
   CountedTree::Shape shape = pending.index;
-  shape.counted = shape.counted && rows_.call().ctx.rows.level < kPlainIndexesLevel;
+  shape.counted = false;  // Old indexes have counts, but no command asks for the rank of a pending id.
   return changed_indexes_.try_emplace(name, rows_, name, shape).first->second;
 }
 
@@ -193,8 +189,7 @@ std::string Group::row_prefix(char part) const {
 void Group::create() {
   number_ = ++stream_.groups_made;
   ++stream_.groups;
-  const uint32_t level = rows_.call().ctx.rows.level;
-  if (level >= kPendingIndexesLevel) indexed_ = level >= kPlainIndexesLevel ? Indexed::kButFirst : Indexed::kAll;
+  indexed_ = Indexed::kButFirst;
 }
 
 void Group::destroy() {

@@ -45,10 +45,9 @@ struct ClaimSearch {
 
 std::vector<std::string> group_names(Stream& stream);
 
-// One consumer group. From the cluster feature level kPendingIndexesLevel on, a group and each of its consumers have an
-// index of their pending ids. An older group builds them in steps, one with each save(), and scans its deliveries until
-// the indexes are complete. From kPlainIndexesLevel on, the first consumer of a group uses the group's index. Once
-// there is a second one, it gets an index of its own in the same steps.
+// One consumer group. The group and each of its consumers have an index of their pending ids, but the first consumer
+// uses the group's index. Once there is a second one, the first gets its own in steps, one with each save(). A group
+// that was stored without indexes builds them in the same steps, and scans its deliveries until they are complete.
 class Group {
  public:
   Group(Stream& stream, std::string_view name);

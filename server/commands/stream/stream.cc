@@ -40,7 +40,6 @@ bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
     } else if (left > 0 && call.is(at, "LIMIT")) {
       if (!parse_non_negative_option(call, ++at, "LIMIT", options.limit.emplace())) return false;
     } else if (const auto rule = parse_reference_policy(call, at); rule && !options.on_reference) {
-      if (!allows_option(call.ctx, kLaterCommandsLevel, call.argv[at])) return false;
       options.on_reference = rule;
     } else if (adding && call.is(at, "NOMKSTREAM")) {
       options.create = false;

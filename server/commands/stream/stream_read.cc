@@ -71,7 +71,7 @@ class StreamRead {
       return false;
     if (ms < 0) return call_.reject_with_error("ERR min-idle-time must be a positive integer");
     claim_idle_ms_ = static_cast<uint64_t>(ms);
-    return allows_option(call_.ctx, kStreamClaimLevel, "XREADGROUP with CLAIM");
+    return true;
   }
 
   bool parse_streams(Argv rest) {
@@ -111,7 +111,7 @@ class StreamRead {
     after = stream.last_id();
     if (call_.is(at, "$")) return true;
     if (const auto newest = stream.newest_entry_id()) after = newest->previous();
-    return allows_option(call_.ctx, kLaterCommandsLevel, "XREAD with +");
+    return true;
   }
 
   // False: the stream has no part in the reply.

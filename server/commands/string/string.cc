@@ -298,7 +298,6 @@ EvalStatus evaluate_getex(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_set(EvalContext& ctx, Argv argv) {
   Options options;
   if (!parse_options(argv.subspan(3), OptionsOf::kSet, options)) return fail(ctx, kSyntaxError);
-  if (options.comparison && !allows_option(ctx, kLaterCommandsLevel, "SET with a comparison")) return EvalStatus::kDone;
   uint64_t expire_ms = 0;
   if (!read_expiry(ctx, options, "set", expire_ms)) return EvalStatus::kDone;
   if (too_long(ctx, argv[2].size())) return EvalStatus::kDone;

@@ -17,19 +17,17 @@ StringEditor::Pages StringEditor::choose_write_granularity(uint64_t written_byte
     return leaves_meta_row && key_.text_size() + written_bytes <= sizes.entry_max ? Pages::kPatches : Pages::kWhole;
   }
   if (written_bytes != 0 && counts_patches_twice()) return Pages::kWhole;
-  if (sizes.enabled || layout_.patched()) return written_bytes <= sizes.entry_max ? Pages::kPatches : Pages::kWhole;
-  return std::max(written_bytes, length_ - key_.text_size()) <= sizes.entry_max ? Pages::kChunks : Pages::kWhole;
+  return written_bytes <= sizes.entry_max ? Pages::kPatches : Pages::kWhole;
 }
 
-// A string that got its first patch below kOverlayPatchesLevel counts its base and its patches until it is written
-// anew.
+// An old string without overlays counts its base and its patches until it is written anew.
 bool StringEditor::counts_patches_twice() const {
-  return ctx_.rows.level >= kOverlayPatchesLevel && ctx_.rows.cache.limited && !layout_.has_overlays &&
+  return ctx_.rows.cache.limited && !layout_.has_overlays &&
          layout_.stored_bytes_max() > layout_.length + layout_.patch_bytes;
 }
 
 // The patches of a shorter string always fit into a log entry, and are cheaper to change in their plain form.
-bool StringEditor::packs_patches() const { return length_ > kStringBytesMax && ctx_.rows.level >= kPackedPatchesLevel; }
+bool StringEditor::packs_patches() const { return length_ > kStringBytesMax; }
 
 // Judges by an upper bound of the packed patches. Requires: the pages are read.
 bool StringEditor::fits_log_entry(std::span<const ByteRange> ranges) const {
@@ -43,12 +41,12 @@ bool StringEditor::fits_log_entry(std::span<const ByteRange> ranges) const {
 
 void StringEditor::update_layout_for_edit() {
   if (!key_.chunked()) layout_.chunk_bytes = StringSizes(ctx_.rows).chunk_bytes();
-  if (kind_ == Pages::kPatches && !layout_.patched()) {
+  if (!layout_.patched()) {
     layout_.patch_bytes = StringSizes::patch_bytes(layout_.chunk_bytes);
-    layout_.has_overlays = ctx_.rows.level >= kOverlayPatchesLevel;
+    layout_.has_overlays = true;
   }
   layout_.histogram = {};
-  page_bytes_ = kind_ == Pages::kPatches ? layout_.patch_bytes : layout_.chunk_bytes;
+  page_bytes_ = layout_.patch_bytes;
 }
 
 void StringEditor::collect_affected_pages(std::span<const ByteRange> ranges) {
@@ -58,7 +56,6 @@ void StringEditor::collect_affected_pages(std::span<const ByteRange> ranges) {
     }
   };
   if (!key_.chunked()) add(0, key_.text_size());
-  if (kind_ == Pages::kChunks) add(key_.text_size(), length_);
   for (const ByteRange& range : ranges) add(range.offset, std::min(range.offset + range.size, length_));
   std::ranges::sort(pages_, {}, &Page::number);
   pages_.erase(std::ranges::unique(pages_, {}, &Page::number).begin(), pages_.end());
@@ -191,14 +188,9 @@ void StringEditor::save() {
   }
   StringRows rows(ctx_.rows, key_.key_prefix(), layout_);
   for (Page& page : pages_) {
-    if (kind_ == Pages::kChunks) {
-      if (mutable_page_bytes(page) != page.stored) rows.put_chunk(page.number, page.changed);
-    } else if (!page.changed.empty() || !key_.chunked()) {
-      save_patch(rows, page);
-    }
+    if (!page.changed.empty() || !key_.chunked()) save_patch(rows, page);
   }
   layout_.length = length_;
-  if (kind_ == Pages::kChunks) layout_.base_length = length_;
   std::string& row = value_scratch();
   layout_.append_meta_row(row, key_.meta().expire_ms);
   key_.put_meta(row);  // It follows the chunks, because it says that they belong to a string.

@@ -41,11 +41,7 @@ class StringEditor {
   bool grows() const { return length_ > key_.text_size(); }
 
  private:
-  enum class Pages : uint8_t {
-    kWhole,
-    kChunks,  // They are overwritten in place, while the cluster's level has no patches.
-    kPatches
-  };
+  enum class Pages : uint8_t { kWhole, kPatches };
   struct Page {
     uint64_t number = 0;
     std::string_view stored = {};  // The page's stored bytes. Any bytes after them are zero.

@@ -36,37 +36,36 @@ namespace {
 struct CommandFamily {
   std::string_view group;
   std::span<const CommandSpec> commands;
-  uint32_t level = kFirstLevel;
 };
 constexpr auto kFamilies = std::to_array<CommandFamily>({
     {"string", kStringCommands},
     {"bitmap", kBitmapCommands},
     {"hash", kHashCommands},
-    {"list", kListCommands, kCollectionsLevel},
-    {"set", kSetCommands, kCollectionsLevel},
-    {"sorted-set", kSortedSetCommands, kCollectionsLevel},
-    {"stream", kStreamCommands, kCollectionsLevel},
-    {"geo", kGeoCommands, kCollectionsLevel},
-    {"hyperloglog", kHyperloglogCommands, kCollectionsLevel},
-    {"hash", kHashExpiryCommands, kFieldExpiryLevel},
-    {"generic", kValueCommands, kValueCommandsLevel},
-    {"pubsub", kMessageCommands, kMessagesLevel},
-    {"server", kMonitorCommands, kMessagesLevel},
-    {"server", kMigrationCommands, kValueCommandsLevel},
-    {"server", kExportCommands, kCutsLevel},
-    {"scripting", kScriptCommands, kScriptsLevel},
-    {"generic", kOrderedCommands, kKeyspacesLevel},
-    {"connection", kConsistencyCommands, kConsistencyLevel},
-    {"connection", kOnceCommands, kTokensLevel},
-    {"connection", kTraceCommands, kTraceLevel},
-    {"generic", kSettleCommands, kSettleLevel},
-    {"server", kImportCommands, kLiveImportsLevel},
-    {"string", kSiblingCommands, kProtocolsLevel},
-    {"timeseries", kSeriesCommands, kSeriesLevel},
-    {"timeseries", kSearchCommands, kSeriesLevel},
-    {"search", kIndexCommands, kIndexesLevel},
-    {"json", json::kCommands, kDocumentsLevel},
-    {"bf", bloom::kCommands, kDocumentsLevel},
+    {"list", kListCommands},
+    {"set", kSetCommands},
+    {"sorted-set", kSortedSetCommands},
+    {"stream", kStreamCommands},
+    {"geo", kGeoCommands},
+    {"hyperloglog", kHyperloglogCommands},
+    {"hash", kHashExpiryCommands},
+    {"generic", kValueCommands},
+    {"pubsub", kMessageCommands},
+    {"server", kMonitorCommands},
+    {"server", kMigrationCommands},
+    {"server", kExportCommands},
+    {"scripting", kScriptCommands},
+    {"generic", kOrderedCommands},
+    {"connection", kConsistencyCommands},
+    {"connection", kOnceCommands},
+    {"connection", kTraceCommands},
+    {"generic", kSettleCommands},
+    {"server", kImportCommands},
+    {"string", kSiblingCommands},
+    {"timeseries", kSeriesCommands},
+    {"timeseries", kSearchCommands},
+    {"search", kIndexCommands},
+    {"json", json::kCommands},
+    {"bf", bloom::kCommands},
     {"generic", kWaitCommands},
     {"generic", kGenericCommands},
     {"connection", kConnectionCommands},
@@ -80,10 +79,9 @@ constexpr auto kCommands = [] {
   constexpr auto kAdd = [](size_t sum, const CommandFamily& family) { return sum + family.commands.size(); };
   std::array<CommandSpec, std::accumulate(kFamilies.begin(), kFamilies.end(), size_t{0}, kAdd)> all{};
   size_t count = 0;
-  for (const auto& [group, commands, level] : kFamilies) {
+  for (const auto& [group, commands] : kFamilies) {
     for (const CommandSpec& spec : commands) {
       all[count] = spec;
-      all[count].level = std::max(level, spec.level);
       if (spec.movable_keys.kind != MovableKeys::Kind::kNone) all[count].flags |= kMovableKeys;
       all[count++].group = group;
     }

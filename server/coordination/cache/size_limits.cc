@@ -38,7 +38,7 @@ void SizeLimits::sync_limits_with_directory() {
   if (!node_.directory_loaded || !node_.directory.cluster()) return;
   std::map<KeyspaceId, SizeLimit> limits;
   for (const auto& [id, record] : node_.directory.keyspaces()) {
-    if (record.limit != SizeLimit() && node_.level() >= kEvictionLevel) limits[id] = record.limit;
+    if (record.limit != SizeLimit()) limits[id] = record.limit;
   }
   if (!std::exchange(follows_, true) || limits != limits_) {
     limits_ = std::move(limits);

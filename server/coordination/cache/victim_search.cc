@@ -17,7 +17,7 @@ namespace {
 constexpr uint64_t kWalkPageBytesMax = 1U << 20U;
 // A keyspace with fewer keys needs no survey: each sample simply loses its worst keys.
 constexpr uint64_t kRankedKeysMin = 256;
-// The wait is limited, because nodes of older versions never send ranks.
+// The wait is limited, because the ranks come from another node, which may have failed.
 constexpr Duration kRanksAwaitedMax = 200 * kMillisecond;
 // Under a volatile policy, a range gets a list of its keys with a TTL if it has at least 512 keys, and at most one in 8
 // has a TTL.

@@ -81,11 +81,9 @@ CommandRouter::CommandRouter(const DataPlanePart& part, DataPlaneHost& host, Ran
 
 bool CommandRouter::whole() const { return node_.directory.whole(); }
 uint32_t CommandRouter::level() const { return node_.level(); }
-bool CommandRouter::runs_across_ranges() const {
-  return level() >= kCrossRangeLevel && !hub_.settings.cross_range_parts;
-}
+bool CommandRouter::runs_across_ranges() const { return !hub_.settings.cross_range_parts; }
 bool CommandRouter::has_sole_range(KeyspaceId keyspace) const {
-  return range_router_.is_single_range_keyspace(keyspace) && level() >= kSoleRangeLevel;
+  return range_router_.is_single_range_keyspace(keyspace);
 }
 RedirectMode CommandRouter::redirect_mode() const { return node_.options.redirect; }
 std::string_view CommandRouter::requirepass() const { return node_.options.requirepass; }

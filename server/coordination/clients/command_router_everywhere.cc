@@ -13,7 +13,6 @@
 #include "server/commands/generic/scan.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
-#include "server/commands/rows/level_message.h"
 #include "server/commands/series/search/search_commands.h"
 #include "server/coordination/clients/command_router.h"
 #include "server/coordination/clients/empty_database.h"
@@ -30,10 +29,6 @@
 
 namespace cairn::server {
 namespace {
-std::string flush_with_feed_level_error() {
-  return error_reply(needs_level("emptying a keyspace with a feed", kFeedGapsLevel));
-}
-
 RangeWalk::Moves key_moves_of(const KeyMoves& moves, KeyspaceId keyspace) {
   const auto is_successor = [keyspace](const auto& entry) { return entry.second == keyspace; };
   return {
@@ -61,10 +56,6 @@ bool is_loading(const SessionHub& hub, KeyspaceId keyspace) {
 bool flush_keeps_indexes(const SessionHub& hub, KeyspaceId keyspace) {
   const auto followed = hub.keyspaces.imports.find(keyspace);
   return followed != hub.keyspaces.imports.end() && followed->second.contains(kUndoIdPrefix);
-}
-
-bool has_feed_among(const std::vector<KeyspaceId>& keyspaces, const SessionHub& hub) {
-  return std::ranges::find_first_of(keyspaces, hub.keyspaces.with_feed) != keyspaces.end();
 }
 
 // Asks a range for the number of its keys, or of those in the database of the call.
@@ -183,10 +174,6 @@ void CommandRouter::dispatch_all_ranges_command(const CommandCall& call, Instant
   const CommandCall bare{call.spec, {}, call.place, call.proto, call.target};
   const bool flushes = (call.spec->flags & kFlushes) != 0;
   const uint64_t import = flushes && call.argv.size() > 1 ? parse_import_number(call.argv[1]) : 0;
-  // A leader of an older build would refuse its part, after the other ranges have been emptied.
-  if (flushes && level() < kFeedGapsLevel && has_feed_among(affected_keyspaces(call), hub_))
-    return loop_.run_later(
-        [this, target = call.target] { range_router_.deliver(target, flush_with_feed_level_error()); });
   if (flushes && import == 0 && flush_guard_.may_require_backup()) return flush_after_backup(bare);
   flush_or_count_keyspaces(bare, affected_keyspaces(call), deadline, false, import);
 }
@@ -258,12 +245,10 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
   flush_guard_.back_up_before_flush_if_needed(
       {std::string(call.spec->name), needs_backup, keyspaces_now, is_wanted}, [this, call](std::string_view reply) {
         if (reply.starts_with('-')) return range_router_.deliver(call.target, reply);
-        // An import, a restore or a feed may have begun meanwhile.
+        // An import or a restore may have begun meanwhile.
         const std::vector<KeyspaceId> keyspaces = affected_keyspaces(call);
         if (std::ranges::any_of(keyspaces, [this](KeyspaceId id) { return hub_.keyspaces.imports.contains(id); }))
           return range_router_.deliver(call.target, error_reply(kFollowsImport));
-        if (level() < kFeedGapsLevel && has_feed_among(keyspaces, hub_))
-          return range_router_.deliver(call.target, flush_with_feed_level_error());
         flush_or_count_keyspaces(call, keyspaces, kNever, false);
       });
 }
@@ -271,7 +256,6 @@ void CommandRouter::flush_after_backup(const CommandCall& call) {
 // If this node has missed the pause of a key move, the flush may have reached the source only after its last changes
 // were copied. The keys then live on in a keyspace that the flush did not know.
 void CommandRouter::confirm_flush_of_all_keyspaces(const ReplyTarget& target) {
-  if (level() < kKeyMovesLevel) return range_router_.deliver(target, "+OK\r\n");
   system_rows_.refresh_keyspaces([this, target](std::string_view reply) {
     const Session* session = hub_.find(target.id);
     const KeyMoves& moves = node_.directory.key_moves();
@@ -312,8 +296,7 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
   // The system range does not check whether an import has locked the keyspace, so this node does before it drops
   // indexes.
   const auto refusal = [=, this] {
-    const bool can_be_judged = import != 0 || level() >= kNumberedFlushesLevel;
-    return import_fence_error(can_be_judged ? leased_import(keyspace, hub_) : 0, {FencedWriter::Kind::kWriter, import});
+    return import_fence_error(leased_import(keyspace, hub_), {FencedWriter::Kind::kWriter, import});
   };
   // A flush drops the indexes first. Otherwise a global index would lose the entries of keys written during the flush.
   const bool drops_indexes = !counts && call.place.database == 0 && !flush_keeps_indexes(hub_, keyspace);
@@ -363,9 +346,6 @@ void CommandRouter::flush_or_count_next_keyspace(CommandCall call, std::vector<K
 // ---- requests to the system range ----
 
 void CommandRouter::submit_cluster_change_request(const Request& request, Done done) {
-  if (level() < kOrdersLevel) {
-    return loop_.run_later([done = std::move(done)] { done(error_reply(needs_level("this request", kOrdersLevel))); });
-  }
   system_rows_.submit_to_system_leader(request, [this, done = std::move(done)](std::string_view reply) {
     const bool refused = reply.starts_with(kNoSuchThing) || reply.starts_with(kCannotBe);
     std::string text(reply.starts_with('+') ? "+OK\r\n" : reply);

@@ -26,8 +26,7 @@ const BackupCatalog& FlushGuard::cached_backup_catalog() const {
 
 bool FlushGuard::may_require_backup() const {
   const bool has_store = hub_.saves != nullptr && hub_.saves->has_store();
-  return cached_backup_catalog().store_for_pre_flush_backup() != nullptr ||
-         (has_store && node_.directory.level() >= kUndoLevel);
+  return cached_backup_catalog().store_for_pre_flush_backup() != nullptr || has_store;
 }
 
 bool FlushGuard::is_exempt(KeyspaceId keyspace) const {

@@ -99,7 +99,7 @@ class TimeSeriesCommandRunner::Searching : public std::enable_shared_from_this<S
     }
     if (cursor->left.from >= cursor->left.to) return {};
     std::vector<std::string> arguments = series::key_page_arguments(cursor->left, filter_);
-    if (owner_.node_.level() >= kKeyMovesLevel) arguments.push_back(to_bytes(given_prefixes_[call_.place.keyspace]));
+    arguments.push_back(to_bytes(given_prefixes_[call_.place.keyspace]));
     return {&series::kKeyPageCommand, std::move(arguments), series::first_slot(cursor->left),
             [this, cursor](std::string_view reply) { return take_keys(cursor, reply); }};
   }
@@ -241,8 +241,6 @@ void TimeSeriesCommandRunner::execute_multi_series_command(const CommandCall& ca
   const auto work = std::make_shared<Work>();
   series::Search search;
   std::string refusal = series::parse_multi_series_command(call.argv, search, work->shape);
-  if (refusal.empty() && work->shape.query.aggregators.size() > 1 && node_.level() < kSeriesOptionsLevel)
-    refusal = needs_level(series::kSeveralAggregators, kSeriesOptionsLevel);
   if (refusal.empty() && consensus::is_convergent(call.place.keyspace)) refusal = kNoSeriesThere;
   const ReplyTarget target = call.target;
   if (!refusal.empty())
@@ -280,7 +278,6 @@ void TimeSeriesCommandRunner::resolve_keyspace_when_current(const std::string& n
 
 Result<KeyspaceId> TimeSeriesCommandRunner::resolve_keyspace(const std::string& name, bool current) const {
   if (!current) return Error{ErrorCode::kUnavailable, "this node cannot tell whether its keyspaces are current"};
-  if (node_.level() < kSeriesLevel) return Error{ErrorCode::kUnavailable, needs_level("a time series", kSeriesLevel)};
   const std::optional<KeyspaceId> keyspace = node_.directory.keyspace_named(name);
   if (!keyspace) return Error{ErrorCode::kNotFound, "no keyspace of that name"};
   if (const KeyMoves& moves = node_.directory.key_moves(); moves.is_unfinished(*keyspace))

@@ -84,7 +84,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   bool has_fence(RangeId range) const {
     const Directory& directory = cuts_.node_.directory;
     const sharding::RangeDescriptor* row = range != kSystemRange ? directory.find_range(range) : nullptr;
-    return row != nullptr && directory.level() >= kLiveUndoLevel && directory.import_of(row->keyspace_id) != 0;
+    return row != nullptr && directory.import_of(row->keyspace_id) != 0;
   }
 
   void send(const CommandSpec& spec, RangeId range, std::string_view token, Duration patience, ReplyDone done) {
@@ -93,7 +93,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     put_varint(hold, plan_.hold);
     if (const Replica* system = cuts_.ranges_.find(kSystemRange);
         &spec == &kMarkStep && system != nullptr && has_fence(range))
-      CutFence{system->applied(), cuts_.node_.level() >= kStoredFencesLevel}.append_to(hold);
+      CutFence{system->applied(), true}.append_to(hold);
     const std::string_view argv[] = {spec.name, {}, id, token, hold};
     cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
   }
@@ -153,11 +153,9 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
 
   void drain() {
     const NodeState& node = cuts_.node_;
-    if (node.level() != 0 && node.level() < kCutsLevel)
-      return plan_.done(Error{ErrorCode::kUnsupported, level_too_low("one moment of the whole cluster", kCutsLevel)});
     if (has_keys_twice(node.directory))
       return plan_.done(Error{ErrorCode::kInUse, node.directory.key_moves().running_job_text()});
-    if (node.level() == 0 || !cuts_.router_.has_complete_range_map())
+    if (!node.is_member() || !cuts_.router_.has_complete_range_map())
       return fail("this node does not know the ranges yet");
     cut_.parts.emplace_back();
     choose_ranges_with_leaders();
@@ -266,7 +264,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
   void copy(NodeId node, size_t part) {
     ++awaited_;
     std::string fence;
-    if (directory_->level() >= kStoredFencesLevel && directory_->import_of(cut_.parts[part].range.keyspace_id) != 0)
+    if (directory_->import_of(cut_.parts[part].range.keyspace_id) != 0)
       CutFence{cut_.parts.front().mark, true}.append_to(fence);
     cuts_.calls_.send_request(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}, std::move(fence)},
                               in_phase([=, this](const Result<std::string>& answer) {

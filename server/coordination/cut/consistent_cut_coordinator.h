@@ -55,8 +55,7 @@ class ConsistentCutCoordinator : DataPlanePart {
   }
 
   // Asks the nodes that hold the snapshot `cut` for a count and a digest of its keys that have not expired by `now_ms`.
-  // Requires: the cluster level is at least kFencedRestoresLevel, and `cut.parts` is not empty. For `prefixes` see
-  // ExportPageRequest.
+  // Requires: `cut.parts` is not empty. For `prefixes` see ExportPageRequest.
   void count_and_digest_snapshot_keys(Cut cut, uint64_t now_ms, std::function<void(Result<Census>)> done,
                                       std::vector<std::string> prefixes = {});
 

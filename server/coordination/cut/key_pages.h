@@ -27,16 +27,13 @@ struct ExportPageRequest {
   // Where this page begins, as KeyPage::place of the previous page has said. Empty: the first page is wanted.
   std::string place = {};
 
-  // True: a key with corrupt rows is left out and named. False: such a key is an error. Other nodes understand this
-  // option and `counts` only from the cluster level kFencedRestoresLevel on.
+  // True: a key with corrupt rows is left out and named. False: such a key is an error.
   bool skips_unreadable = false;
   bool counts = false;       // The page gets a count and a digest of its keys, and no checksum.
   bool only_counts = false;  // With `counts`: the page has no records.
-  // For how long the keyspace keeps samples, which the record of a time series depends on. Only nodes that know the
-  // dialect `cairn` understand it.
+  // For how long the keyspace keeps samples, which the record of a time series depends on.
   uint64_t retention_ms = 0;
-  // If this is not empty, only the keys of the first database with one of these prefixes count. It exists from
-  // kKeyMovesLevel on.
+  // If this is not empty, only the keys of the first database with one of these prefixes count.
   std::vector<std::string> prefixes = {};
 
   std::string encode() const;

@@ -8,7 +8,6 @@
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
 #include "server/commands/import.h"
-#include "server/commands/rows/level_message.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/coordination/cut/export_gaps.h"
 #include "server/coordination/cut/export_precheck.h"
@@ -43,10 +42,8 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       if (!cut) return self->fail("CLUSTERDOWN " + cut.error().message);
       self->directory_ = cuts.directory(*cut);
       self->page_request_.now_ms = cut->wall_ms;
-      self->page_request_.skips_unreadable = self->all_.node_.level() >= kUnreadableKeysLevel;
+      self->page_request_.skips_unreadable = true;
       self->cut_ = std::move(*cut);
-      if (self->dialect_.cairn_types && self->all_.node_.level() < kCairnExportsLevel)
-        return self->fail(needs_level("an export for cairn", kCairnExportsLevel));
       if (self->directory_ && has_load(self->directory_->imports())) return self->fail(std::string(kKeyspaceLoading));
       self->directory_ ? self->advance() : self->fail("ERR this node has dropped the moment, because its disk is full");
     };

@@ -100,7 +100,7 @@ const CommandSpec& IndexQuery::page_command() const {
 }
 
 void IndexQuery::query_all_ranges() {
-  const bool ranks = plan_.may_rank_first && plan_.question->skips_content() && rankings_++ < kRankingsMax;
+  const bool ranks = !plan_.deletes && plan_.question->skips_content() && rankings_++ < kRankingsMax;
   pass_ = ranks ? Pass::kRanks : Pass::kOnly;
   broadcast_page_requests(page_command(), [this](const sharding::RangeMap::Span& span) {
     return first_page_request_of(

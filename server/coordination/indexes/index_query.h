@@ -20,8 +20,6 @@ class IndexQuery : public std::enable_shared_from_this<IndexQuery> {
     std::string encoded;
     bool by_terms = false;  // The index is global and built, so documents can be found by their terms.
     bool profiles = false, deletes = false;
-    // The ranges may first send only the ranks of their hits, and then the documents of the reply.
-    bool may_rank_first = false;
     MemoryBudget* memory = nullptr;
     std::function<bool()> make_room = {};  // Frees memory of other queries. False: it has found none.
     // If this is set, it takes the gathered rows and answers in the query's place.

@@ -124,12 +124,8 @@ void SearchCommandRunner::execute(const CommandCall& call, bool is_metadata_curr
 
 // With a UNIQUE field, the reply waits until all ranges enforce the constraint.
 void SearchCommandRunner::create_index(const CommandCall& call) {
-  const bool is_upgraded = node_.level() >= kDocumentIndexesLevel;
-  Result<search::Definition> index = search::parse_definition(
-      call.argv, is_upgraded ? search::CaseFolding::kUnicode : search::CaseFolding::kFixedTable);
+  const Result<search::Definition> index = search::parse_definition(call.argv);
   if (!index) return deliver_error_later(call, index.error().message);
-  if (const Result<void> fits = drop_or_reject_newer_options(*index, node_.level()); !fits)
-    return deliver_error_later(call, fits.error().message);
   if (call.place.database != 0) return deliver_error_later(call, "ERR Cannot create index on db != 0");
   submit_index_change({.kind = Request::Kind::kCreateIndex, .slot = call.place.keyspace.value, .text = index->encode()},
                       reply_callback(call), index->scope == search::Scope::kGlobal);
@@ -267,18 +263,13 @@ void SearchCommandRunner::start_query(const CommandCall& call, const Index& inde
                         can_route_by_terms(index), call.spec->name == "FT.PROFILE"};
   // During a recovery, ranges may have lost postings before the metadata says that the index is built again.
   plan.by_terms = plan.by_terms && !has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory);
-  if (plan.question->with_scores() && node_.level() < kKnnScoresLevel)
-    return deliver_error_later(call, needs_level("WITHSCORES", kKnnScoresLevel));
   if (plan.question->cursor()) {
     if (plan.profiles) return deliver_error_later(call, "ERR Cairn does not support WITHCURSOR in FT.PROFILE");
-    if (node_.level() < kDocumentIndexesLevel)
-      return deliver_error_later(call, needs_level("WITHCURSOR", kDocumentIndexesLevel));
     plan.hand_over = [this, owner = owner_of_cursors(call, index), question = plan.question, proto = call.proto](
                          std::unique_ptr<search::SearchReplyBuilder> rows, MemoryReservation memory, ReplyDone done) {
       cursors_.open_and_send_first_rows({owner, question, std::move(rows), std::move(memory)}, proto, std::move(done));
     };
   }
-  plan.may_rank_first = node_.level() >= kRankedPagesLevel;
   plan.memory = node_.memory.get();
   plan.make_room = [this] { return cursors_.close_oldest_abandoned(); };
   std::make_shared<IndexQuery>(asker_, call, std::move(plan), reply_callback(call))->start();
@@ -295,8 +286,7 @@ void SearchCommandRunner::drop_user_defined_indexes(KeyspaceId keyspace, ReplyDo
 
 // A keyspace with numbered databases gets no label index, because an index would prevent SWAPDB.
 void SearchCommandRunner::create_label_index_if_missing(KeyspaceId keyspace) {
-  if (node_.level() < kIndexesLevel || is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole()))
-    return;
+  if (is_ordered(keyspace) || (is_default(keyspace) && node_.directory.whole())) return;
   if (node_.directory.indexes(keyspace).record.find("") != nullptr || !labels_asked_.insert(keyspace).second) return;
   loop_.run_after(kLabelsAskedFor, [this, keyspace] { labels_asked_.erase(keyspace); });
   submit_index_change(

@@ -22,8 +22,6 @@ constexpr uint64_t kCongestedFrom = 32u << 20, kDroppedFrom = 64u << 20;
 
 NodeId ClusterPubSub::self() const { return node_.identity.node; }
 
-uint32_t ClusterPubSub::cluster_level() const { return node_.level(); }
-
 void ClusterPubSub::announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) {
   audience_->set_subscriber_count(self(), topic, name, listeners);
   queue_notice({}, {Notice::Kind::kListeners, std::string(name), {}, 0, listeners, static_cast<uint16_t>(topic)});

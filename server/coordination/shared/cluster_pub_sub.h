@@ -30,7 +30,6 @@ class ClusterPubSub final : DataPlanePart, public Peers {
 
   // Peers
   NodeId self() const override;
-  uint32_t cluster_level() const override;
   const SubscriberCounts& audience() const override { return *audience_; }
   void announce_subscriber_count(Topic topic, std::string_view name, uint64_t listeners) override;
   void queue_notice(NodeId node, const Notice& notice) override;
@@ -78,7 +77,6 @@ class ClusterPubSub final : DataPlanePart, public Peers {
     std::vector<std::string> changed;
   };
   // What a request for confirmation (Notice kConfirm) asks a peer in addition. The value travels in the field `slot`.
-  // Older builds confirm without an answer.
   enum class Question : uint16_t { kKeyCounts = 0, kClients = 1, kKeySample = 2, kNone = Notice::kNoSlot };
   using Answered = std::move_only_function<void(PeerAnswers)>;
   struct Confirmation {

@@ -63,8 +63,8 @@ void ClusterPubSub::distribute_notices(RangeId range, NodeId client_node, Notice
         break;
       }
       case Notice::Kind::kScriptCalls:
-        client_node == self() || cluster_level() < kJoinedNoticesLevel ? deliver_to_local_clients(std::move(notice))
-                                                                       : queue_notice_before_reply(client_node, notice);
+        client_node == self() ? deliver_to_local_clients(std::move(notice))
+                              : queue_notice_before_reply(client_node, notice);
         break;
       case Notice::Kind::kFeedEvent:
       case Notice::Kind::kFeedGap: break;  // The queue of a feed takes these with the effects of their command.
@@ -119,7 +119,6 @@ void ClusterPubSub::send_key_invalidations(NodeId client_node, Notices notices) 
   if (tracked.empty()) return;
   const auto& [keys, all] = distinct_changed_keys(notices);
   const uint64_t writer = full_session_id(client_node, std::ranges::max_element(notices, {}, &Notice::sender)->sender);
-  const uint16_t more = cluster_level() >= kJoinedNoticesLevel ? Notice::kMoreKeys : Notice::kNoSlot;
   for (const auto& [node, listeners] : tracked.begin()->second) {
     const uint64_t sender = node.value == writer >> kSessionBits ? writer : 0;
     if (all) {
@@ -134,7 +133,7 @@ void ClusterPubSub::send_key_invalidations(NodeId client_node, Notices notices) 
       const Notice notice{.kind = Notice::Kind::kChanged,
                           .name = std::string(keys[i]),
                           .sender = sender,
-                          .slot = i + 1 < keys.size() ? more : Notice::kNoSlot};
+                          .slot = i + 1 < keys.size() ? Notice::kMoreKeys : Notice::kNoSlot};
       sender != 0 ? queue_notice_before_reply(node, notice) : queue_notice(node, notice);
     }
   }

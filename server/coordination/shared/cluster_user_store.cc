@@ -11,6 +11,7 @@
 #include "server/commands/acl/user_table.h"
 #include "server/commands/key_access.h"
 #include "server/coordination/shared/open_nodes.h"
+#include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 #include "server/session/hub.h"
 
@@ -113,8 +114,7 @@ Result<acl::UserTable> ClusterUserStore::edited_user_table(const acl::UserTable&
 }
 
 void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) {
-  if (node_.level() == 0) return done("-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
-  if (node_.level() < kUsersLevel) return done(error_reply(needs_level("a change of users", kUsersLevel)));
+  if (!node_.is_member()) return done(error_reply(kNotMemberYet));
   struct Attempt {
     OpenNodes open;  // The nodes that have to confirm before the reply may be OK.
     bool must_record_first = false;
@@ -126,7 +126,7 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
     const OpenNodes recorded = open_nodes();
     if (acl::begins_to_require_login({before, hub_.users.locks}, {table, hub_.users.locks})) {
       attempt->open = {table.version(), members_that_may_run(node_.directory)};
-      attempt->must_record_first = node_.level() >= kOpenNodesLevel && recorded != attempt->open;
+      attempt->must_record_first = recorded != attempt->open;
       if (attempt->must_record_first) return Error{ErrorCode::kUnavailable, "ERR the open nodes are not recorded"};
     } else if (!recorded.nodes.empty() && recorded.users_version <= before.version() &&
                may_repeat_closing_change(before, table)) {
@@ -146,9 +146,7 @@ void ClusterUserStore::edit_user_table(Edit edit, ReplyDone done, const acl::Int
 }
 
 OpenNodes ClusterUserStore::open_nodes() const {
-  OpenNodes open =
-      OpenNodes::decode(node_.level() >= kOpenNodesLevel ? shared_.value(ClusterWideValues::Name::kOpenNodes)
-                                                         : std::string_view(unstored_open_nodes_));
+  OpenNodes open = OpenNodes::decode(shared_.value(ClusterWideValues::Name::kOpenNodes));
   if (open.nodes.empty()) return open;
   const std::vector<NodeId> members = members_that_may_run(node_.directory);
   std::erase_if(open.nodes, [&](NodeId node) { return !std::ranges::binary_search(members, node); });
@@ -179,7 +177,7 @@ void ClusterUserStore::confirm_own_users() {
     const OpenNodes open = open_nodes();
     return open.contains(node_.identity.node) && hub_.users.table()->version() >= open.users_version;
   };
-  if (confirming_ || node_.level() < kOpenNodesLevel || !is_due()) return;
+  if (confirming_ || !is_due()) return;
   confirming_ = true;
   loop_.run_after(kLoginConfirmedWithin, [this, is_due] {
     confirming_ = is_due();
@@ -198,7 +196,6 @@ void ClusterUserStore::reply_when_nodes_require_login(OpenNodes open, Instant de
     std::set<NodeId> confirmed(nodes.begin(), nodes.end());
     if (hub_.users.table()->version() >= open.users_version) confirmed.insert(node_.identity.node);
     open.confirm(confirmed, open.users_version);
-    unstored_open_nodes_ = open.encode();
     record_confirmations(confirmed, open.users_version, [=, this](std::string_view /*reply*/) {
       if (open.nodes.empty()) return done("+OK\r\n");
       if (loop_.now() < deadline) return reply_when_nodes_require_login(open, deadline, done);

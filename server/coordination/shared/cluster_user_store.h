@@ -55,9 +55,6 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   Duration unanswered_ = 0;
   Instant used_at_ = 0;
   bool confirming_ = false;  // This node is removing itself from the OpenNodes.
-  // Below kOpenNodesLevel there is no such row, so only the node that has closed the cluster remembers what it would
-  // be.
-  std::string unstored_open_nodes_;
 };
 
 }  // namespace cairn::server

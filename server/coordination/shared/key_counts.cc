@@ -19,9 +19,7 @@ struct ReplicaCount {
 
   auto rank() const { return std::tuple(generation, applied, count.keys); }
 };
-// A report that begins with this byte has one more count for each range. Other reports begin with the id of a data
-// range.
-constexpr char kWithExpiringFields = '\0';
+constexpr char kReportFormat = '\0';  // The first byte of a report.
 constexpr Duration kCompleteSumKept = 60 * kSecond, kLookEvery = 100 * kMillisecond;
 }  // namespace
 
@@ -64,8 +62,7 @@ void KeyCounter::drop_inherited_counts_if_recounted() {
 }
 
 std::string KeyCounter::encode_local_counts() const {
-  const bool has_field_counts = node_.level() >= kSubexpiryCountsLevel;
-  std::string report(has_field_counts ? 1 : 0, kWithExpiringFields);
+  std::string report(1, kReportFormat);
   for (const auto& [range, replica] : ranges_.all()) {
     const sharding::RangeDescriptor& shape = replica->shape();
     if (range == kSystemRange || replica->blank()) continue;
@@ -80,7 +77,7 @@ std::string KeyCounter::encode_local_counts() const {
     for (const uint64_t part : {range.value, uint64_t{shape.number}, shape.generation, applied})
       put_varint(report, part);
     for (const auto keys : {sum.rows, sum.expiring}) put_varint(report, keys > 0 ? static_cast<uint64_t>(keys) : 0);
-    if (has_field_counts) put_varint(report, static_cast<uint64_t>(std::max<int64_t>(sum.partly_expiring, 0)));
+    put_varint(report, static_cast<uint64_t>(std::max<int64_t>(sum.partly_expiring, 0)));
   }
   return report;
 }
@@ -88,11 +85,10 @@ std::string KeyCounter::encode_local_counts() const {
 KeyCounts KeyCounter::sum_node_reports(std::span<const std::string> reports) const {
   std::map<RangeId, ReplicaCount> newest;
   for (const std::string& report : reports) {
-    const bool has_field_counts = report.starts_with(kWithExpiringFields);
-    for (Decoder in(std::string_view(report).substr(has_field_counts ? 1 : 0)); in.ok() && !in.at_end();) {
+    if (!report.starts_with(kReportFormat)) continue;
+    for (Decoder in(std::string_view(report).substr(1)); in.ok() && !in.at_end();) {
       const RangeId range{in.varint()};
-      const ReplicaCount next{
-          in.varint(), in.varint(), in.varint(), {in.varint(), in.varint(), has_field_counts ? in.varint() : 0}};
+      const ReplicaCount next{in.varint(), in.varint(), in.varint(), {in.varint(), in.varint(), in.varint()}};
       if (in.ok() && next.rank() >= newest[range].rank()) newest[range] = next;
     }
   }

@@ -254,14 +254,13 @@ void SystemRowStore::note_write_level(const CommandCall& call, RangeId range) {
 }
 
 // The write does not wait for this, because such levels are meant to work while the system range is unreachable. So the
-// node keeps trying, also through an upgrade of the cluster.
+// node keeps trying.
 void SystemRowStore::record_minority_writes(KeyspaceId keyspace) {
   const std::optional<ClusterRecord>& cluster = node_.directory.cluster();
   if ((cluster && cluster->minority_writes.contains(keyspace)) || range_router_.is_keyspace_deleted(keyspace)) return;
   const auto check_later = [this, keyspace](std::string_view /*reply*/) {
     loop_.run_after(kSecond, [this, keyspace] { record_minority_writes(keyspace); });
   };
-  if (node_.level() < kNodeTransactionsLevel) return check_later({});
   submit_to_system_leader({.kind = Request::Kind::kNoteMinorityWrites, .slot = keyspace.value}, check_later);
 }
 

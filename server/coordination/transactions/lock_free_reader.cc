@@ -101,7 +101,7 @@ bool LockFreeReader::make_plan(Read& read) {
       auto known = std::ranges::find(leaders_, *range, &std::pair<RangeId, NodeId>::first);
       if (known == leaders_.end()) known = leaders_.emplace(known, *range, router_.expected_leader(*range));
       const NodeId leader = known->second;
-      if (leader.value == 0 || (leader != node_.identity.node && node_.level() < kNodeTransactionsLevel)) return false;
+      if (leader.value == 0) return false;
       read.plan.add_key(key, *range, leader);
     }
   }

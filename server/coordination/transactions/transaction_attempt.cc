@@ -182,7 +182,7 @@ RowRequest TransactionAttempt::make_row_request(size_t share, LockMode mode, siz
   RangeShare& asked = shares_[share];
   RowRequest request{mode, plan_.watches, plan_.without_text};
   request.overwrites = plan_.overwrites;
-  request.wants_script_time = plan_.runs_scripts && evaluator().facts().level >= kScriptTimeLevel;
+  request.wants_script_time = plan_.runs_scripts;
   if (std::exchange(asked.lists, false)) request.keys = evaluator().rows().listing().wanted();
   const auto lacking = std::span(asked.lacking).first(key_count);
   keys.reserve(key_count);
@@ -418,9 +418,9 @@ size_t TransactionAttempt::release_locks_in_range(size_t share) {
 // Returns the optional arguments of a step (StepWord), without the trailing ones that are unset.
 std::vector<std::string> TransactionAttempt::optional_step_arguments() {
   const indexing::Catalog* indexes = evaluator().facts().indexes.get();
-  const uint64_t time_us = evaluator().facts().level >= kScriptTimeLevel ? evaluator().last_script_time_us() : 0;
+  const uint64_t time_us = evaluator().last_script_time_us();
   const std::string& feed = evaluator().facts().keyspace.feed;
-  const uint64_t fence = evaluator().facts().level >= kLiveUndoLevel ? evaluator().facts().retention.import : 0;
+  const uint64_t fence = evaluator().facts().retention.import;
   const std::array<uint64_t, 4> values{indexes != nullptr ? indexes->version : 0, time_us, Feed::decode(feed).version,
                                        fence};
   size_t count = values.size();

@@ -131,7 +131,7 @@ void TransactionCoordinator::coordinate_here(TransactionBatch batch) {
 // that all replicas of the other ranges have the write.
 bool TransactionCoordinator::can_forward(const TransactionBatch& batch) const {
   const auto may_go = [](const PendingTransaction& one) { return one.may_forward && one.can_share_commit(); };
-  return node_.level() >= kNodeTransactionsLevel && !stopped_ && std::ranges::all_of(batch.members, may_go) &&
+  return !stopped_ && std::ranges::all_of(batch.members, may_go) &&
          !hub_.listeners.tracking.tracks(batch.first().target().id) && !audience_->any(Topic::kCommands) &&
          !hub_.keyspaces.imports.contains(batch.keyspace()) && !make_step_sender(batch.keyspace()).needs_all_copies();
 }

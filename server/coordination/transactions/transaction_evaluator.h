@@ -33,7 +33,7 @@ class TransactionEvaluator final : private RowView, private RemoteKeys {
   struct Facts {
     sharding::RangeDescriptor keyspace;  // Only the fields that all ranges of the keyspace have in common are set.
     std::shared_ptr<const SubscriberCounts> audience;
-    uint32_t level = kFirstLevel;
+    uint32_t level = kOldestLevel;
     Retention retention;
     ReplicaOptions options;
     uint64_t seed = 0;

@@ -66,7 +66,6 @@ void TombstonePurge::purge_next_page(const SweepPointer& sweep) {
   sweep->source = exchange_.next_local_source_stamp(range->replicas.epoch);
   sweep->began = loop_.now();
   sweep->marks.clear();
-  sweep->empties = exchange_.cluster_level() >= kValueExpiryLevel;
   range->copy->read_page_of_leaves(
       sweep->first, sweep->end, sweep->next, [this, sweep](bool ok, KeyRows rows, std::string next) {
         ConvergentReplica* copy = ranges_.local_replica_of(sweep->range);
@@ -129,7 +128,7 @@ void TombstonePurge::strip_values_or_start_fence(const SweepPointer& sweep) {
   if (sweep->rows.empty()) return continue_or_finish_sweep(sweep, true);
   bool emptied = false;
   for (auto& [key, row] : sweep->rows) {
-    if (!sweep->empties || CAIRN_PLANTED("purge-takes-new-counter")) break;
+    if (CAIRN_PLANTED("purge-takes-new-counter")) break;
     std::string deletion = row_with_stamps_only(row);
     emptied = emptied || deletion != row;
     row = std::move(deletion);

@@ -36,8 +36,6 @@ class TombstonePurge : DataPlanePart {
     KeyRows rows = {};
     std::set<std::string> differing = {};  // The keys for which some replica has data that the row to be purged lacks.
     Marks marks = {};
-    // The cluster level is high enough that all replicas report `differing`, so expired rows can become deletions.
-    bool empties = false;
     bool can_fence = false;  // All nodes were reachable when the page was read.
   };
   using SweepPointer = std::shared_ptr<Sweep>;

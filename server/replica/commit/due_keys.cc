@@ -86,7 +86,7 @@ void DueKeys::choose_expiry_method() {
   if (window_ms == 0 && before_ms == 0) return;
   const Instant now = replica_.loop.now();
   keep_expired_rows_after_jump();
-  const bool must_delete = window_ms == 0 || replica_.host.level() < kWindowExpiryLevel || needs_each_deletion();
+  const bool must_delete = window_ms == 0 || needs_each_deletion();
   if (before_ms != 0) window_backlog_ms_ = replica_.clock.time_ms(replica_.loop.wall_ms(), now);
   // Each change costs a leader a scan, so it must not follow clients that listen only for a moment.
   if (must_delete && window_backlog_ms_ != 0) deletes_each_until_ = now + kKeepsDeletingFor;

@@ -14,7 +14,7 @@ namespace {
 // The feed's state is stored twice, and this second row sorts after all keys. So a split leaves one row to each half,
 // and a merge keeps one from each parent.
 constexpr std::string_view kLastStateRow = "\xff\xff\xff\xff\007feed";
-// The second format is written from kFeedGapsLevel on. It also has flags, and the sizes of inherited queues.
+// The first format is only read. It lacks the flags, and the sizes of inherited queues.
 constexpr char kFirstStateFormat = 'S', kStateFormat = 'T';
 constexpr uint8_t kWasWeak = 1;                // The leader has answered writes before their commit.
 constexpr uint8_t kHandedOver = 2;             // The leader has stopped taking writes, to transfer its leadership.
@@ -172,8 +172,7 @@ bool FeedQueue::sync_stored_state(bool is_leader_transfer) {
   if (stored_ < Stored::kOutdated) return false;
   if (replica_.succession.is_unsettled && !has_failover_gap_) add_gap_if_failover();
   const uint8_t flags = !feed_.is_on() || !is_weak_ ? 0 : is_leader_transfer ? kWasWeak | kHandedOver : kWasWeak;
-  const bool stores_flags = feed_.is_on() && replica_.host.level() >= kFeedGapsLevel;
-  const bool has_other_flags = stores_flags && std::exchange(saved_flags_, flags) != flags;
+  const bool has_other_flags = feed_.is_on() && std::exchange(saved_flags_, flags) != flags;
   const auto distance = [](uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); };
   const uint64_t drift = distance(bytes_, saved_bytes_) + distance(inherited_bytes_, saved_inherited_bytes_);
   // While publishing fails, every change of size is saved. The size matters most then, and retries are rare.
@@ -258,15 +257,14 @@ void FeedQueue::merge_stored_state(std::string_view row) {
 }
 
 std::string FeedQueue::encode_state() const {
-  const bool is_first_format = replica_.host.level() < kFeedGapsLevel;
-  std::string row(1, is_first_format ? kFirstStateFormat : kStateFormat);
+  std::string row(1, kStateFormat);
   put_u64(row, feed_.id);
   for (const uint64_t number : {saved_bytes_, dropped_ms_}) put_varint(row, number);
-  if (!is_first_format) put_u8(row, saved_flags_);
+  put_u8(row, saved_flags_);
   for (const Queue& queue : queues_) {
     put_varint(row, queue.name.generation);
     put_bytes(row, queue.name.anchor);
-    if (!is_first_format) put_varint(row, queue.bytes);
+    put_varint(row, queue.bytes);
   }
   return row;
 }

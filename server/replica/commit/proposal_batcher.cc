@@ -256,12 +256,9 @@ void ProposalBatcher::propose_as_separate_entry(const CommandCall& call, std::st
 
 bool ProposalBatcher::append_batch_to_log(std::string payload) {
   if (feed_.open_bytes() != 0) feed_.append_captured_events(payload);
-  const uint64_t stamp = replica_.host.level() >= kRangeTimeLevel ? std::max(turn_ms_, replica_.clock.newest_ms()) : 0;
-  // A request for a receipt proves that the cluster level supports receipts, even if this node has not learned that
-  // yet.
+  const uint64_t stamp = std::max(turn_ms_, replica_.clock.newest_ms());
   const bool answerable =
-      (replica_.host.level() >= kWriteReceiptsLevel && !replica_.convergent() && replica_.range.value != 0) ||
-      replica_.write_receipts.open_bytes() > 0;
+      (!replica_.convergent() && replica_.range.value != 0) || replica_.write_receipts.open_bytes() > 0;
   const Term term = replica_.core().term();
   std::string receipts = answerable ? replica_.write_receipts.take_unproposed(term) : std::string();
   DataEntry::finish(payload, evaluator_.version_counter(), replica_.receipts.take_unproposed(), stamp, receipts);

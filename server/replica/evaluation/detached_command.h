@@ -66,7 +66,7 @@ class DetachedCommand final : private RowView, private BulkWriter {
     uint64_t seed = 0;
     std::shared_ptr<const SubscriberCounts> audience;
     sharding::RangeDescriptor range;
-    uint32_t level = kFirstLevel;
+    uint32_t level = kOldestLevel;
     Retention retention = {};
     std::shared_ptr<const indexing::Catalog> indexes = {};
   };

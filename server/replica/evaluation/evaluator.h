@@ -97,7 +97,7 @@ class Evaluator final : private RowView, private LeaderDuties {
   // The references outlive the evaluator. Its owner calls set_level() and set_retention() before it evaluates.
   Evaluator(storage::Tablet& tablet, const sharding::RangeDescriptor& bounds, const ReplicaOptions& options,
             const Loop& loop, Setting setting)
-      : RowView({.level = kFirstLevel,
+      : RowView({.level = kOldestLevel,
                  .range = &bounds,
                  .limits = options,
                  .retention = {},
@@ -151,7 +151,7 @@ class Evaluator final : private RowView, private LeaderDuties {
 
   using RowView::set_retention;
   indexing::VectorCache* vectors() override { return &vector_cache_; }
-  void set_level(uint32_t of_cluster) { level = of_cluster; }  // The cluster level is kFirstLevel until this is called.
+  void set_level(uint32_t of_cluster) { level = of_cluster; }
   bool is_below_build_level() const { return level < kBuildLevel; }
   bool certainly_lacks(std::string_view row_key);
   uint64_t version_counter() const { return version_counter_; }

@@ -122,17 +122,11 @@ void set(const ConnectionCall& call) {
     }
   }
   if ((events || version) && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
-  const bool old_level = call.sink.level() < kMessagesLevel;
-  if (old_level && events.value_or(0) != 0) return call.reply.error(needs_level(kEventsParameter, kMessagesLevel));
-  const bool has_fixed_version = call.sink.level() < kRedisVersionLevel;
-  if (has_fixed_version && version == RedisVersion::k74)
-    return call.reply.error(needs_level(kVersionParameter, kRedisVersionLevel));
   SharedValues values;
-  if (events && !old_level) values[ClusterWideValues::Name::kEventClasses] = event_classes_text(*events);
-  if (version && !has_fixed_version) values[ClusterWideValues::Name::kRedisVersion] = setting_name(*version);
+  if (events) values[ClusterWideValues::Name::kEventClasses] = event_classes_text(*events);
+  if (version) values[ClusterWideValues::Name::kRedisVersion] = setting_name(*version);
   // This node may lag, so the system range decides what is no change, unless it cannot or need not be asked.
-  if (limit && (call.late == nullptr || call.sink.level() < kEvictionLevel ||
-                is_placeholder_keyspace(call.client.selected.keyspace))) {
+  if (limit && (call.late == nullptr || is_placeholder_keyspace(call.client.selected.keyspace))) {
     const SizeLimit present = call.hub.size_limits->limit_of(call.client.selected.keyspace);
     if (limit->applied_to(present) == present) limit.reset();
   }

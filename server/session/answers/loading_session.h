@@ -45,7 +45,7 @@ class LoadingSink final : public CommandSink {
   SessionHub& hub() override { return hub_; }
   std::string_view requirepass() const override { return requirepass_; }
 
-  // The level is not known yet. A command that needs one is refused as LOADING, or runs later on the node.
+  // Neither the level nor the membership is known yet. A command that needs them is refused as LOADING, or runs later.
   uint32_t level() const override { return kBuildLevel; }
 
  private:

@@ -109,7 +109,6 @@ void client_tracking(const ConnectionCall& call) {
     return call.reply.ok();
   }
   if (!equals_ignoring_case(call.argv[2], "ON")) return call.reply.error(kSyntaxError);
-  if (call.sink.level() < kMessagesLevel) return call.reply.error(needs_level("CLIENT TRACKING", kMessagesLevel));
   const ClientTracking::Mode* earlier = tracking.find(call.client.id);
   if (const auto error = tracking_mode_error(mode, earlier, !prefixes.empty()); !error.empty())
     return call.reply.error(error);

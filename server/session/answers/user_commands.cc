@@ -154,10 +154,10 @@ void edit_user_table_and_reply(const ConnectionCall& call, UserStore::Edit edit,
 
 void acl_setuser(const ConnectionCall& call) {
   const auto is_nopass = [](std::string_view rule) { return equals_ignoring_case(rule, "NOPASS"); };
-  const auto edit = [words = acl::Words(call.argv.begin() + 2, call.argv.end()), role = call.client.login.user->role,
-                     level = call.sink.level()](acl::UserTable& table) {
+  const auto edit = [words = acl::Words(call.argv.begin() + 2, call.argv.end()),
+                     role = call.client.login.user->role](acl::UserTable& table) {
     const std::vector<std::string_view> rules(words.begin() + 1, words.end());
-    return table.set_user(words.front(), rules, role, level);
+    return table.set_user(words.front(), rules, role);
   };
   edit_user_table_and_reply(call, edit,
                             call.argv[2] != acl::kDefaultName || std::ranges::any_of(call.argv.subspan(3), is_nopass));

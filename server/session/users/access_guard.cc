@@ -48,11 +48,8 @@ class ConnectionContext final : public acl::AccessContext {
     };
     if (name != "FT.CREATE") {
       add_those_of(acl::search_index_name_argument(name, command.argv));
-    } else {
-      // The folding of case changes the size of a definition, so the command may parse with only one of the two.
-      for (const auto folding : {search::CaseFolding::kFixedTable, search::CaseFolding::kUnicode}) {
-        if (const auto index = search::parse_definition(command.argv, folding)) add(index->prefixes);
-      }
+    } else if (const auto index = search::parse_definition(command.argv)) {
+      add(index->prefixes);
     }
     // FT.ALIASUPDATE takes the alias away from the index that has it.
     if (name == "FT.ALIASUPDATE" && knows_index(command.argv[1])) add_those_of(command.argv[1]);

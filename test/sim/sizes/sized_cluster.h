@@ -17,7 +17,7 @@ inline constexpr Duration kReplaceAfter = 3 * kSecond;
 struct Shape {
   uint32_t nodes = 0;
   uint32_t ranges = 0;
-  bool all_to_all = false;  // No link rests, as below kRestingLinksLevel.
+  bool all_to_all = false;  // No link rests.
 };
 
 // What all nodes together have done since their start.

@@ -11,7 +11,7 @@ namespace cairn::sim::sizes {
 struct Options {
   std::vector<uint32_t> nodes;  // One cluster is run for each.
   uint32_t ranges_per_node = 20;
-  bool all_to_all = false;  // No link rests, as below kRestingLinksLevel.
+  bool all_to_all = false;  // No link rests.
 };
 
 // Reads a list like "3,10,30". The result is empty unless every size is at least 3 and at most 1,000.

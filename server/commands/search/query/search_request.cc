@@ -252,7 +252,6 @@ class PlannedQuestion final : public SearchRequest {
   const std::optional<std::vector<std::string>>& keys() const override { return plan_.keys; }
   Neighbours neighbours() const override { return {plan_.nearest.get(), plan_.stages[0].to}; }
   bool by_scan() const override { return plan_.by_scan; }
-  bool with_scores() const override { return plan_.with_scores; }
   uint64_t timeout_ms() const override { return plan_.timeout_ms; }
   const std::optional<CursorOptions>& cursor() const override { return plan_.cursor; }
   std::string explain() const override {

@@ -75,7 +75,6 @@ class SearchRequest {
   virtual const std::optional<std::vector<std::string>>& keys() const = 0;
   virtual Neighbours neighbours() const = 0;
   virtual bool by_scan() const = 0;
-  virtual bool with_scores() const = 0;
   virtual uint64_t timeout_ms() const = 0;  // 0: there is no timeout.
   virtual const std::optional<CursorOptions>& cursor() const = 0;
   virtual std::string explain() const = 0;  // Returns the tree of the query, as lines that each end with \n.

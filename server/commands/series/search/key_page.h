@@ -30,8 +30,8 @@ uint16_t first_slot(const Stretch& stretch);
 std::vector<std::string> key_page_arguments(const Stretch& stretch, std::string_view filter);
 
 // Finds the series that pass a filter in one range. Its reply is a bulk string with a KeyPage. It locks no keys, so
-// labels may change meanwhile: kSamplePageCommand checks them again. From kKeyMovesLevel on, a further
-// argument lists the prefixes that the sender knows to have left the keyspace, and the range refuses if it has others.
+// labels may change meanwhile: kSamplePageCommand checks them again. A further argument lists the prefixes that the
+// sender knows to have left the keyspace, and the range refuses if it has others.
 extern const CommandSpec kKeyPageCommand;
 
 }  // namespace cairn::server::series

@@ -99,12 +99,7 @@ EvalStatus evaluate_sample_page(EvalContext& ctx, Argv argv) {
   if (!reading) return fail(ctx, kSyntaxError);
   Query query;
   if (reading->kind == Reading::Kind::kSamples) {
-    std::vector<std::string_view> words(reading->query.begin(), reading->query.end());
-    // Builds below kSeriesOptionsLevel leave these two words among the options of the query.
-    const auto is_of_labels = [](std::string_view word) {
-      return equals_ignoring_case(word, "WITHLABELS") || equals_ignoring_case(word, "SELECTED_LABELS");
-    };
-    words.erase(std::remove_if(words.begin() + 2, words.end(), is_of_labels), words.end());
+    const std::vector<std::string_view> words(reading->query.begin(), reading->query.end());
     if (const std::string error = parse_query(words, query); !error.empty()) return fail(ctx, error);
     query.reverse = reading->reverse;
   }

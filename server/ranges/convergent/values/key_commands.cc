@@ -110,11 +110,10 @@ class ConvergentCommand {
         reply_(reply),
         rows_(context.level, nullptr, context.now_ms, context.seed),
         key_(first_key_of_command(spec, argv)),
-        written_ms_(context.level >= kValueExpiryLevel ? context.now_ms : 0),
         expiries_(state_) {
     rows_.server = context.server;
     clock_.observe(std::max(context.after, state_.newest_stamp_time()));
-    expiries_.remove_expired(state_, context.now_ms, written_ms_ != 0);
+    expiries_.remove_expired(state_, context.now_ms);
     type_ = redis_value_type_of(state_);
     // A write removes the parts that are expired or of another type. Otherwise they could become visible again.
     std::erase_if(state_.parts, [&](const Part& part) {
@@ -145,12 +144,11 @@ class ConvergentCommand {
  private:
   Stamp stamp() { return {clock_.next(context_.now_ms), context_.actor}; }
 
-  // Returns the type of the newest value, to which a new expiry applies. In older versions an expiry covers all types,
-  // so this returns none until all nodes are upgraded.
+  // Returns the type of the newest value, to which a new expiry applies.
   std::optional<consensus::KeyType> type_for_expiry() const {
     const auto parts = std::views::reverse(state_.parts);
     const auto newest = std::ranges::find_if(parts, &Part::is_value);
-    return context_.level >= kTypedExpiryLevel && newest != parts.end() ? newest->key_type() : std::nullopt;
+    return newest != parts.end() ? newest->key_type() : std::nullopt;
   }
 
   void evaluate(const CommandSpec& spec, Argv argv, RespWriter& reply) {
@@ -213,7 +211,7 @@ class ConvergentCommand {
     } else {
       state_.replace_with_string(stamp(), std::string(meta.payload));
     }
-    if (meta.expire_ms != 0) state_.add_expiry_to_last_string(meta.expire_ms, written_ms_, type_for_expiry());
+    if (meta.expire_ms != 0) state_.add_expiry_to_last_string(meta.expire_ms, context_.now_ms, type_for_expiry());
     return true;
   }
 
@@ -233,13 +231,13 @@ class ConvergentCommand {
     state_.add_part({.dot = stamp(),
                      .kind = Part::Kind::kExpiry,
                      .number = expire_ms,
-                     .written_ms = written_ms_,
+                     .written_ms = context_.now_ms,
                      .expires = type_for_expiry()});
     return true;
   }
 
   bool count(Part::Kind kind, std::string_view name, uint64_t increment) {
-    state_.increment_counter(stamp(), kind, name, increment, written_ms_);
+    state_.increment_counter(stamp(), kind, name, increment, context_.now_ms);
     return true;
   }
 
@@ -259,7 +257,7 @@ class ConvergentCommand {
     for (size_t i = 2; i < argv_.size(); i += fields ? 2 : 1) last[argv_[i]] = fields ? argv_[i + 1] : "";
     for (const auto& [name, value] : last)
       state_.add_part({stamp(), fields ? Part::Kind::kField : Part::Kind::kMember, std::string(name),
-                       std::string(value), 0, 0, written_ms_});
+                       std::string(value), 0, 0, context_.now_ms});
     return true;
   }
 
@@ -325,7 +323,7 @@ class ConvergentCommand {
       return named.contains(part.dot) || (part.written_ms != 0 && named.contains({part.dot.time, part.dot.actor - 1}));
     });
     state_.add_part({.dot = stamp(), .value = resolved.value()});
-    if (deadline != 0 && written_ms_ != 0) state_.add_expiry_to_last_string(deadline, written_ms_, type_for_expiry());
+    if (deadline != 0) state_.add_expiry_to_last_string(deadline, context_.now_ms, type_for_expiry());
     reply_.ok();
     return &state_;
   }
@@ -337,7 +335,6 @@ class ConvergentCommand {
   RespWriter& reply_;
   ScratchRows rows_;
   const std::string_view key_;
-  const uint64_t written_ms_;  // The write time of the parts that this command adds.
   const consensus::Expiries expiries_;
   consensus::StampClock clock_;
   std::optional<ValueType> type_;  // none: the key is absent
@@ -416,8 +413,7 @@ static std::string run_command_and_encode_row(const CommandSpec& spec, Argv argv
 
 std::string run_command_on_versioned_row(const CommandSpec& spec, Argv argv, std::string_view row,
                                          const KeyContext& context, RespWriter& reply) {
-  if (const std::string_view refusal =
-          import_fence_error(context.import, FencedWriter::classify_command(spec, argv, context.level));
+  if (const std::string_view refusal = import_fence_error(context.import, FencedWriter::classify_command(spec, argv));
       !refusal.empty()) {
     reply.error(refusal);
     return {};

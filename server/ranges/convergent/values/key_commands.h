@@ -25,7 +25,7 @@ struct KeyContext {
   uint64_t now_ms = 0;
   bool siblings = false;  // The keyspace keeps concurrent values of a string as siblings.
   uint64_t seed = 0;
-  uint32_t level = kFirstLevel;  // The cluster level, which says which data formats all nodes understand.
+  uint32_t level = kOldestLevel;  // The cluster level, which says which data formats all nodes understand.
   uint64_t import = 0;  // The number of the data import that is active in the keyspace, or 0. See RowView::import.
   const ServerFacts* server = nullptr;
 };

@@ -39,7 +39,7 @@ struct Note {
   std::string_view key = {};
   std::string_view body = {};
   uint64_t id = 0;    // The number of the request, which its answer repeats.
-  TraceId trace = 0;  // It is sent only if it is not 0, which needs kTraceLevel.
+  TraceId trace = 0;  // It is sent only if it is not 0.
 
   bool is_answer() const { return kind <= Kind::kRefused; }
   // In the answer to kMerge, kRead and kBranches: ConvergentReplica::fence_index() of the replica that answers.

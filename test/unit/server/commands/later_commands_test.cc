@@ -2,7 +2,6 @@
 // servers.
 #include <catch2/catch.hpp>
 
-#include "server/commands/rows/level_message.h"
 #include "test/support/command_lines.h"
 #include "test/support/replies.h"
 
@@ -57,18 +56,12 @@ TEST_CASE("BITOP DIFF, DIFF1, ANDOR and ONE give the expected bits") {
   }
 }
 
-TEST_CASE("new options work from their level on, and change nothing below it") {
+TEST_CASE("ranks come with scores, and scans without values") {
   SessionHarness h;
-  for (const char* line : {"ZADD z 1.5 a", "HSET h f v", "XADD s 1 f v"}) run_line(h, line);
+  for (const char* line : {"ZADD z 1.5 a", "HSET h f v"}) run_line(h, line);
   CHECK(run_line(h, "ZREVRANK z a WITHSCORE") == "*2\r\n:0\r\n" + test::bulk("1.5"));
   CHECK(run_line(h, "ZSCAN z 0 NOSCORES") == "*2\r\n" + test::bulk("0") + test::request({"a"}));
   CHECK(run_line(h, "HSCAN h 0 NOVALUES COUNT 5") == "*2\r\n" + test::bulk("0") + test::request({"f"}));
-  const auto before = h.sink.rows.rows();
-  h.sink.rows.level = kLaterCommandsLevel - 1;
-  for (const char* line : {"ZRANK z a WITHSCORE", "ZSCAN z 0 NOSCORES", "HSCAN h 0 NOVALUES", "SET k v IFNE w",
-                           "BITOP ONE k k", "XREAD STREAMS s +", "XTRIM s MAXLEN 0 ACKED", "XADD s DELREF 2 f v"})
-    CHECK(run_line(h, line).contains("is available when all nodes have run the new version"));
-  CHECK(h.sink.rows.rows() == before);
 }
 
 TEST_CASE("HSETEX with NX or XX depends on whether the key exists") {
@@ -80,17 +73,6 @@ TEST_CASE("HSETEX with NX or XX depends on whether the key exists") {
   CHECK(run_line(h, "HSETEX h XX FXX FIELDS 1 b 2") == ":0\r\n");
   CHECK(run_line(h, "HSETEX h XX FNX FIELDS 1 b 2") == ":1\r\n");
   CHECK(run_line(h, "HSETEX h NX XX FIELDS 1 b 2") == kSyntax);
-}
-
-TEST_CASE("below level 27, the options and script calls of that level are refused and change nothing") {
-  SessionHarness h;
-  run_line(h, "XGROUP CREATE s g 0 MKSTREAM");
-  const auto before = h.sink.rows.rows();
-  h.sink.rows.level = kStreamClaimLevel - 1;
-  for (const char* line : {"HSETEX h NX FIELDS 1 a 1", "XREADGROUP GROUP g c CLAIM 0 STREAMS s >",
-                           "EVAL redis.call('PUBSUB','NUMPAT') 1 k", "EVAL redis.call('BLPOP','k',0) 1 k"})
-    CHECK(run_line(h, line).contains(kAvailableAfterUpgrade));
-  CHECK(h.sink.rows.rows() == before);
 }
 
 TEST_CASE("collections that are compact in Redis scan in one ordered page, even if they are not packed") {

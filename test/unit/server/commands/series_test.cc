@@ -358,8 +358,6 @@ TEST_CASE("series: a series supports TYPE, SCAN, DUMP, RESTORE and expiry, and o
   CHECK(run("TS.ADD s 1 1") == "-ERR TSDB: the key is not a TSDB key");
   CHECK(run("EXISTS r") == "0");
   CHECK(run.rows.rows().size() == 1);
-  run.rows.level = kValueExpiryLevel;
-  CHECK(run.h({"RESTORE", "r", "0", payload}).contains("new version"));
 }
 
 TEST_CASE("series: TS.MADD takes any slots, with one time and an answer for each sample", "[series]") {

@@ -191,12 +191,20 @@ TEST_CASE_METHOD(Connection, "the ACL applies behind every prefix", "[admission]
   CHECK(send({"GET", "k"}) == "$-1\r\n");
 }
 
-TEST_CASE_METHOD(Connection, "commands, options and tokens need their cluster level", "[admission]") {
-  sink.cluster_level = kCollectionsLevel;
-  CHECK(set() == ok);
-  CHECK_THAT(send({"JSON.GET", "k"}), StartsWith("-ERR JSON.GET needs level"));
-  CHECK_THAT(send({"ZRANK", "z", "m", "WITHSCORE"}), StartsWith("-ERR ZRANK with an option needs level"));
-  CHECK_THAT(send({"CAIRN.ONCE", "token", "SET", "k", "v"}), StartsWith("-ERR CAIRN.ONCE needs level"));
+TEST_CASE_METHOD(Connection, "a node that has not joined only sets up connections and tells its state", "[admission]") {
+  sink.cluster_level = 0;
+  sink.shared.keyspaces.known = false;
+  using Words = std::vector<std::string>;
+  for (const Words& words :
+       {Words{"SET", "k", "v"}, Words{"LPUSH", "l", "v"}, Words{"SUBSCRIBE", "news"}, Words{"PUBLISH", "news", "v"},
+        Words{"FUNCTION", "LIST"}, Words{"CLIENT", "TRACKING", "ON"}, Words{"CAIRN.WITH", "ONE", "GET", "k"},
+        Words{"CAIRN.ONCE", "token", "SET", "k", "v"}, Words{"ACL", "SETUSER", "u"},
+        Words{"CONFIG", "SET", "notify-keyspace-events", "KEA"}})
+    CHECK(send(words) == "-CLUSTERDOWN this node is not a member of its cluster yet\r\n");
+  CHECK(sink.executed == 0);
+  CHECK(send({"PING"}) == "+PONG\r\n");
+  CHECK(send({"CLIENT", "SETNAME", "me"}) == ok);
+  CHECK_THAT(send({"INFO", "server"}), StartsWith("$"));
 }
 
 TEST_CASE_METHOD(Connection, "a subscriber may run other commands only with RESP3", "[admission]") {

@@ -9,7 +9,7 @@ namespace cairn::server::acl {
 namespace {
 
 UserTable with_rules(UserTable table, std::string_view name, std::string_view rules) {
-  REQUIRE(apply_acl_rules_to_user(table, name, split_at_blanks(rules), kBuildLevel).has_value());
+  REQUIRE(apply_acl_rules_to_user(table, name, split_at_blanks(rules)).has_value());
   return table;
 }
 

@@ -18,7 +18,7 @@ std::vector<std::string_view> words_in(std::string_view line) {
 }
 
 User user_with(std::string_view rules, User user = {}) {
-  REQUIRE(user.apply_setuser_rules(words_in(rules), kBuildLevel).has_value());
+  REQUIRE(user.apply_setuser_rules(words_in(rules)).has_value());
   return user;
 }
 
@@ -119,9 +119,9 @@ TEST_CASE("only an admin may change a user with a role, and a deleted keyspace l
   UserTable table;
   table.next_version();
   table.put({.name = "root", .role = Role::kAdmin});
-  CHECK_FALSE(table.set_user("root", words_in(">mine"), Role::kOperator, kBuildLevel).has_value());
+  CHECK_FALSE(table.set_user("root", words_in(">mine"), Role::kOperator).has_value());
   CHECK_FALSE(table.delete_user("root", Role::kNone).has_value());
-  REQUIRE(table.set_user("root", words_in("reset db=1,20"), Role::kAdmin, kBuildLevel).has_value());
+  REQUIRE(table.set_user("root", words_in("reset db=1,20"), Role::kAdmin).has_value());
   CHECK(table.revoke_deleted_databases({{20, KeyspaceId{5}}}));
   table = UserTable::decode(table.encode());
   CHECK(table.find("root")->role == Role::kAdmin);
@@ -136,14 +136,14 @@ TEST_CASE("a rule may name a command that only Redis or Valkey has, and grants n
   CHECK(denied(rules, "CLUSTER INFO") == "command cluster|info");
   CHECK(user_with("~* &* +@all -debug -acl|load -@cuckoo").unrestricted());
   for (const std::string_view slip : {"-debugg", "-cluster|rest", "-ft.dropindx", "-@jsn", "+debug|", "-json.a b"})
-    CHECK_FALSE(User().apply_setuser_rules(Argv(&slip, 1), kBuildLevel).has_value());
-  CHECK_FALSE(User().apply_setuser_rules(words_in("-debug"), kForeignRulesLevel - 1).has_value());
+    CHECK_FALSE(User().apply_setuser_rules(Argv(&slip, 1)).has_value());
 }
 
 TEST_CASE("a slip in the name of a JSON command is refused, unless a build without these commands has stored it") {
-  CHECK_FALSE(User().apply_setuser_rules(words_in("-json.sett"), kBuildLevel).has_value());
-  for (const uint32_t level : {kDocumentsLevel - 1, kStoredRules})
-    CHECK(User().apply_setuser_rules(words_in("-json.sett +json.get -bf.add"), level).has_value());
+  CHECK_FALSE(User().apply_setuser_rules(words_in("-json.sett")).has_value());
+  std::string stored;
+  put_bytes(stored, "+@all -json.sett -bf.ad");
+  CHECK(encode_selectors(decode_selectors(stored)).ends_with("+@all -json.sett -bf.ad"));
   CHECK(denied("~* +@all -@json", "JSON.GET k") == "command json.get");
 }
 
@@ -166,10 +166,9 @@ TEST_CASE("a user who may run FT.INFO gets the usual error for an absent index, 
 TEST_CASE("decoding a changed user table reuses the objects of unchanged users") {
   UserTable before;
   before.next_version();
-  for (const char* name : {"a", "b"})
-    REQUIRE(before.set_user(name, words_in("on >p ~k +get"), Role::kAdmin, kBuildLevel));
+  for (const char* name : {"a", "b"}) REQUIRE(before.set_user(name, words_in("on >p ~k +get"), Role::kAdmin));
   UserTable changed = before;
-  REQUIRE(changed.set_user("b", words_in("+set"), Role::kAdmin, kBuildLevel));
+  REQUIRE(changed.set_user("b", words_in("+set"), Role::kAdmin));
   const UserTable after = UserTable::decode(changed.encode(), &before);
   CHECK(after.encode() == changed.encode());
   CHECK((after.find("a") == before.find("a") && after.default_user() == before.default_user()));

@@ -166,9 +166,7 @@ TEST_CASE_METHOD(Shop, "an index keeps the way to fold case with which it was ma
   const Definition old =
       Definition::decode(from_hex("010000000001690000010104c68f6c69020174017400580001770177032c00").value()).value();
   const Definition present =
-      parse_definition(split_at("FT.CREATE i STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT", ' '),
-                       CaseFolding::kUnicode)
-          .value();
+      parse_definition(split_at("FT.CREATE i STOPWORDS 1 ƏLI SCHEMA t TAG SEPARATOR X w TEXT", ' ')).value();
   CHECK(old.folding == CaseFolding::kFixedTable);
   CHECK(Definition::decode(present.encode())->folding == CaseFolding::kUnicode);
   hashes = {{"a", {{"t", "ȺẞXἈς\xFF"}, {"w", "əli ƘASA"}}}};

@@ -97,17 +97,6 @@ TEST_CASE("packed vectors stay within the memory budget, and are evicted under p
   CHECK((used() == 0 && cache.find_or_create_field_vectors(index, 0, 0) == nullptr));
 }
 
-TEST_CASE("a cluster below kIndexOptionsLevel stores an index without its inert options") {
-  const auto fitted = [](std::string_view words, uint32_t level) -> int {
-    search::Definition index = search::parse_definition(search::split_at(words, ' ')).value();
-    return drop_or_reject_newer_options(index, level) ? index.encode()[0] : 0;
-  };
-  constexpr std::string_view kInert = "FT.CREATE i SCORE 1 SCHEMA w TEXT NOSTEM";
-  constexpr std::string_view kSeveral = "FT.CREATE i ON JSON SCHEMA $[?(@.*==1)].t TAG";
-  CHECK((fitted(kInert, kIndexOptionsLevel) == 3 && fitted(kSeveral, kIndexOptionsLevel) == 3));
-  CHECK((fitted(kInert, kUndoLevel) == 1 && fitted(kInert, kIndexesLevel) == 1 && fitted(kSeveral, kUndoLevel) == 0));
-}
-
 struct Neighbourhood : test::QuietRange {
   static constexpr size_t kDimensions = 20, kKeys = 400;
 
