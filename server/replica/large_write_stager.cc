@@ -91,7 +91,7 @@ void LargeWriteStager::propose_chunks(WaitingCommand& waiting) {
   CAIRN_ASSERT_MSG(loaded_, "the list of unfinished writes would be overwritten unread");
   storage::WriteBatch& batch = runner_.open_batch();
   const uint64_t chunk_bytes = replica_.options.chunk_bytes;
-  const bool lists = replica_.host.level() >= kListedChunksLevel && !CAIRN_PLANTED("chunks-are-not-listed");
+  const bool lists = !CAIRN_PLANTED("chunks-are-not-listed");
   const size_t listed_before = open_chunks_.size();
   uint64_t bytes = 0;
   auto text = std::ranges::find_if_not(waiting.state.chunked, &LongString::complete);
