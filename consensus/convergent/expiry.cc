@@ -52,7 +52,7 @@ bool Expiries::has_expired(const Part& value, uint64_t now_ms) const {
   return deadline != 0 && deadline <= now_ms;
 }
 
-void Expiries::remove_expired(Versioned& state, uint64_t now_ms, bool covers_late_parts) const {
+void Expiries::remove_expired(Versioned& state, uint64_t now_ms) const {
   if (expiries_.empty()) return;
   std::vector<Stamp> over;
   const uint64_t key_deadline_ms = last_value_deadline_ms(state.parts);
@@ -62,7 +62,7 @@ void Expiries::remove_expired(Versioned& state, uint64_t now_ms, bool covers_lat
     // The expiry of a type without values may outlast the key. A purge may have removed it from other replicas by then,
     // so it must not void what they have taken since.
     const bool outlasts_key = expiry.type && key_deadline_ms != 0 && key_deadline_ms < expiry.deadline_ms;
-    if (!covers_late_parts || !due || outlasts_key) continue;
+    if (!due || outlasts_key) continue;
     if (expiry.holds_for_texts && !expiry.of_set && expiry.concerns(KeyType::kString))
       state.deleted = std::max(state.deleted, expiry.dot);
     if (!expiry.holds_for_others) continue;

@@ -31,9 +31,8 @@ class Expiries {
   // Returns when the last of these values expires, or 0 for never.
   uint64_t last_value_deadline_ms(std::span<const Part> parts) const;
   bool has_expired(const Part& value, uint64_t now_ms) const;
-  // Removes expired values and finished expiries. If `covers_late_parts` is true, rule 4 also covers parts that have
-  // not arrived yet, which requires the second version of the stored format.
-  void remove_expired(Versioned& state, uint64_t now_ms, bool covers_late_parts) const;
+  // Removes expired values and finished expiries. Rule 4 also covers parts that have not arrived yet.
+  void remove_expired(Versioned& state, uint64_t now_ms) const;
 
  private:
   struct Expiry {

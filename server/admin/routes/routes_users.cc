@@ -132,10 +132,9 @@ acl::Words acl_rules_from_json_body(const json& body, bool is_new) {
   return rules;
 }
 
-Result<UserReply> create_or_update_user(acl::UserTable& table, const std::string& name, const json& body,
-                                        uint32_t level) {
+Result<UserReply> create_or_update_user(acl::UserTable& table, const std::string& name, const json& body) {
   const bool is_new = table.find(name) == nullptr;
-  CAIRN_TRY_VOID(acl::apply_acl_rules_to_user(table, name, {}, level));
+  CAIRN_TRY_VOID(acl::apply_acl_rules_to_user(table, name, {}));
   if (const auto role = acl::parse_role(body.value("role", ""))) {
     if (name == acl::kDefaultName && *role != acl::Role::kNone)
       return acl::rule_error("`default` cannot have a role: it is every client that names no user");
@@ -144,7 +143,7 @@ Result<UserReply> create_or_update_user(acl::UserTable& table, const std::string
     if (*role == acl::Role::kNone) user.tokens.clear();
     table.put(std::move(user));
   }
-  CAIRN_TRY_VOID(acl::apply_acl_rules_to_user(table, name, acl_rules_from_json_body(body, is_new), level));
+  CAIRN_TRY_VOID(acl::apply_acl_rules_to_user(table, name, acl_rules_from_json_body(body, is_new)));
   return UserReply{user_json(*table.find(name)), is_new ? 201U : 200U};
 }
 
@@ -155,10 +154,9 @@ void put_user(const AdminSources& s, const CallPointer& call, const AdminDone& d
     change += " " + member + (member == "role" ? "=" + value.get<std::string>() : "");
   const bool may_open =
       name != acl::kDefaultName || std::ranges::count(acl_rules_from_json_body(call->body, false), "nopass") != 0;
-  commit_user_edit_and_reply(s, call, done, change, {.may_open = may_open},
-                             [call, level = s.node->cluster_level()](acl::UserTable& table) {
-                               return create_or_update_user(table, *call->text("name"), call->body, level);
-                             });
+  commit_user_edit_and_reply(s, call, done, change, {.may_open = may_open}, [call](acl::UserTable& table) {
+    return create_or_update_user(table, *call->text("name"), call->body);
+  });
 }
 
 void delete_user(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -178,11 +176,10 @@ void import_users(const AdminSources& s, const CallPointer& call, const AdminDon
   if (!file) return done(user_edit_error_reply(file.error()));
   std::string change = "import";
   for (const acl::AclFile::Line& line : file->lines) change += " " + line.user;
-  const auto edit = [file = *file, dry_run = is_dry_run(*call),
-                     level = s.node->cluster_level()](acl::UserTable& table) -> Result<UserReply> {
+  const auto edit = [file = *file, dry_run = is_dry_run(*call)](acl::UserTable& table) -> Result<UserReply> {
     acl::Words created, replaced;
     for (const auto& line : file.lines) (table.find(line.user) ? replaced : created).push_back(line.user);
-    CAIRN_TRY_VOID(file.apply_to(table, level));
+    CAIRN_TRY_VOID(file.apply_to(table));
     return UserReply{{{"dry_run", dry_run}, {"created", created}, {"replaced", replaced}, {"notes", file.notes}}};
   };
   commit_user_edit_and_reply(s, call, done, change, {}, edit);

@@ -30,7 +30,6 @@ class IndexGrant {
   Result<DirectoryChange> create() {
     auto wanted = search::Definition::decode(request_.text);
     if (!wanted) return refuse("ERR the leader of the system range cannot read this index");
-    CAIRN_TRY_VOID(drop_or_reject_newer_options(*wanted, directory_.level()));
     if (record_.find_by_name_or_alias(wanted->name) != nullptr) return refuse(std::string(kIndexExists));
     CAIRN_TRY_VOID(check_keyspace(*wanted));
     wanted->id = ++record_.last_id;
@@ -128,7 +127,6 @@ class IndexGrant {
     if (is_being_repaired(*index))
       return refuse("ERR the index is being rebuilt after a recovery; alter it when `indexing` in FT.INFO is 0");
     CAIRN_TRY(search::Definition altered, search::alter_definition(index->definition, words));
-    CAIRN_TRY_VOID(drop_or_reject_newer_options(altered, directory_.level()));
     index->id_before_changes = index->lasting_id();
     if (!index->predecessor) index->predecessor = std::move(index->definition);
     index->failure_of_change.clear();
@@ -260,17 +258,6 @@ Result<DirectoryChange> plan_index_request(const Request& request, const Directo
   if (request.kind == Request::Kind::kCreateIndex) return grant.create();
   if (request.kind == Request::Kind::kChangeIndex) return grant.change();
   return request.kind == Request::Kind::kDropIndex ? grant.drop() : grant.tell();
-}
-
-Result<void> drop_or_reject_newer_options(search::Definition& index, uint32_t level) {
-  if (level >= kIndexOptionsLevel) return {};
-  if (level < kDocumentIndexesLevel && index.needs_documents_feature_level())
-    return Error{ErrorCode::kInvalidArgument,
-                 needs_level("an index with JSON, vectors or a filter", kDocumentIndexesLevel)};
-  index.clear_inert_options();
-  if (!index.needs_options_feature_level()) return {};
-  return Error{ErrorCode::kInvalidArgument,
-               needs_level("an indexed path that compares several values", kIndexOptionsLevel)};
 }
 
 Request make_index_change_request(KeyspaceId keyspace, search::Words words) {

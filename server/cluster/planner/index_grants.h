@@ -9,9 +9,6 @@ namespace cairn::server {
 
 inline constexpr size_t kIndexesMax = 64, kIndexRecordBytesMax = 128U << 10;  // Both limits hold for each keyspace.
 
-// Drops the options that a cluster of this level cannot store. It fails if that would change the answers of the index.
-Result<void> drop_or_reject_newer_options(search::Definition& index, uint32_t level);
-
 // Returns the request for an FT.ALTER, or for a command on aliases. The first word must be in upper case.
 Request make_index_change_request(KeyspaceId keyspace, search::Words words);
 

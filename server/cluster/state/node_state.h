@@ -78,6 +78,7 @@ struct NodeState final : consensus::LivenessView {
   std::map<NodeId, std::set<RangeId>> damaged_copies;
   std::map<NodeId, uint64_t> users_versions;  // The version of each peer's user table, as the peer has reported it.
 
+  bool is_member() const { return identity.node.value != 0; }
   uint32_t level() const { return identity.node.value == 0 ? 0 : std::max(identity.level, directory.level()); }
   // An idle node of a large cluster sends each periodic frame to a peer only in one of this many rounds, so that it
   // sends about as much as a node with LinkOptions::full_rate_peers. In a small cluster this is 1.

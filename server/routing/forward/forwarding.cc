@@ -76,7 +76,9 @@ std::string_view refusal_for(const auto& item, std::string_view refusal) {
 Duration longest_work(const CommandSpec& spec) {
   if ((spec.flags & kRunsScripts) != 0) return kScriptTimeMax;
   if ((spec.flags & kWrite) == 0) return 0;
-  const bool on_collections = spec.level >= kCollectionsLevel && (spec.flags & kFast) == 0;
+  constexpr std::string_view kQuickGroups[] = {"", "string", "bitmap", "server"};  // Internal commands have no group.
+  const bool on_collections =
+      (spec.flags & kFast) == 0 && std::ranges::count(kQuickGroups, spec.group) == 0 && spec.name != "DEL";
   return on_collections || (spec.flags & kWorksLong) != 0 ? kLargeAnswerMax : 0;
 }
 }  // namespace

@@ -299,10 +299,3 @@ TEST_CASE("a drained node is the master only if no other serves, and a node that
   REQUIRE(messages.size() == 2);
   CHECK(messages.back().text == "m a 1 b 2");
 }
-
-TEST_CASE("an ACL rule may name SENTINEL only from the level at which every node can read it", "[sentinel]") {
-  for (const std::string_view rule : {"+sentinel", "+sentinel|masters", "-sentinel|failover"}) {
-    CHECK_FALSE(acl::CommandRules().apply_rule(rule, kSentinelRulesLevel - 1).has_value());
-    CHECK(acl::CommandRules().apply_rule(rule, kSentinelRulesLevel).has_value());
-  }
-}
