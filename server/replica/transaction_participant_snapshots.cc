@@ -44,8 +44,7 @@ std::string TransactionParticipant::lock_and_write_snapshot_marker(const Transac
   const Instant lease_end = replica_.loop.now() + snapshot_lock_duration_of(step);
   snapshot_ = {std::string(step.id), token, lease_end, runner_.evaluator().pending().batch_number()};
   MarkAnswer answer{token, replica_.core().last_index().next(), replica_.shape, {replica_.core().leader()}};
-  answer.range
-      .fence_index = {};  // Backups contain this descriptor, and these two fields mean nothing in another cluster.
+  answer.range.fence_index = {};  // Backups contain this descriptor, and version 0.33 must be able to read them.
   answer.range.downtime = {};
   for (const consensus::Member& member : replica_.core().configuration().members()) {
     if (member.node != answer.nodes.front()) answer.nodes.push_back(member.node);

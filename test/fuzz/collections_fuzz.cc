@@ -34,8 +34,11 @@ std::vector<Words> commands_of(std::string_view input) {
     const server::CommandSpec* spec = words.empty() ? nullptr : server::find_command(words[0]);
     // These two answer up to a million random members, which takes too long here.
     const bool slow = spec != nullptr && spec->name.ends_with("RANDMEMBER") && words.size() > 2 && words[2].size() > 4;
-    const bool wanted = spec != nullptr && spec->evaluate != nullptr && spec->group != "bitmap" &&
-                        (spec->group != "string" || spec->name == "SET");
+    constexpr std::string_view kGroups[] = {"list",        "set",  "sorted-set", "stream", "geo",
+                                            "hyperloglog", "hash", "timeseries", "json",   "bf"};
+    constexpr std::string_view kOthers[] = {"SET", "COPY", "DUMP", "RESTORE", "SORT", "SORT_RO"};
+    const bool wanted =
+        spec != nullptr && std::ranges::count(kGroups, spec->group) + std::ranges::count(kOthers, spec->name) != 0;
     if (wanted && !slow) commands.push_back(std::move(words));
   }
   if (!last.empty()) commands.insert(commands.end(), {last, {"DUMP", "{c}a"}});

@@ -124,7 +124,7 @@ class Dump {
     return layout.counted_bytes() < std::min<uint64_t>(layout.length / 4 * 3, kStringBytesMax / 2);
   }
 
-  // Only a bitmap above kStringBytesMax comes in parts, for an older node could not continue within a string.
+  // Of all strings, only a bitmap above kStringBytesMax comes in parts.
   void text(KeyAccess& key) {
     constexpr size_t kPartBytes = 1U << 20U;
     const size_t length = key.text_size();

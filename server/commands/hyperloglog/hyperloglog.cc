@@ -120,10 +120,9 @@ class StoredSketch {
     }
     std::string& row = value_scratch();
     if (!histogram_) histogram_ = hll::Histogram::from_sketch(bytes);
-    const StringLayout layout{.version = version,
-                              .length = bytes.size(),
-                              .chunk_bytes = kSketchChunkBytes,
-                              .histogram = histogram_->encoded()};
+    const std::string_view histogram = histogram_ ? histogram_->encoded() : "";
+    const StringLayout layout{
+        .version = version, .length = bytes.size(), .chunk_bytes = kSketchChunkBytes, .histogram = histogram};
     layout.append_meta_row(row, expire_ms);
     key_.put_meta(row);  // Written after the chunks, because the meta row marks them as part of a string.
   }

@@ -1,7 +1,7 @@
 // What a global index tolerates among the documents that are stored already (docs/design/indexes.md). Pure.
 //
 // An index that fails enforces no UNIQUE constraint any more. That is right for a new index, whose creator is told. An
-// index that applications rely on must go on instead. The marks are inert options, so older builds read and skip them.
+// index that applications rely on must go on instead. The marks are stored as inert options.
 #pragma once
 
 #include "server/commands/index/catalog.h"

@@ -7,7 +7,7 @@
 
 namespace cairn::server {
 
-// Older builds end their errors with these words too, and their imports look for them, so they must not change.
+// The importer of the previous release looks for these words in an error.
 inline constexpr std::string_view kAvailableAfterUpgrade =
     "available when all nodes have run the new version for cluster.upgrade_delay";
 

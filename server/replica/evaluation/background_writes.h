@@ -58,7 +58,7 @@ class BackgroundWrites {
 
   // Moves the remaining writes into `effects`, after calling `copy(from, to)` for each copy. Rows are ordered by their
   // first write, which decides the order in which blocked clients are woken. But a row always follows the chunks of
-  // long strings that it may refer to, so that no part of the effects refers to chunks that are missing.
+  // long strings that it may refer to.
   void drain_into(storage::WriteBatch& effects, const std::function<void(std::string_view, std::string_view)>& copy);
 
  private:
