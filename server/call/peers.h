@@ -120,8 +120,7 @@ class ClusterWideValues {
     kImportHeartbeat = 'h',
     kUsers = 'u',
     kOpenNodes = 'o',
-    kBackups = 'b',
-    kRedisVersion = 'v'
+    kBackups = 'b'
   };
   enum class Currency : uint8_t {
     kCurrent,

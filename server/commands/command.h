@@ -199,9 +199,8 @@ enum class SessionCommand : uint8_t {
 };
 
 // It may be run again after EvalStatus::kNeedsRows. So it keeps nothing but scratch memory between runs, and it asks
-// for all the rows that it can name before it gives up: they are fetched together. It replies in the words of
-// RowView::redis_version(). Only transactions and scripts run other evaluators. They may run on several threads at
-// once.
+// for all the rows that it can name before it gives up: they are fetched together. Only transactions and scripts run
+// other evaluators. They may run on several threads at once.
 using EvaluateFn = EvalStatus (*)(EvalContext&, Argv);
 
 struct Deprecation {

@@ -63,11 +63,11 @@ inline constexpr auto kSiblingCommands = std::to_array<CommandSpec>({
 });
 
 inline constexpr auto kWaitCommands = std::to_array<CommandSpec>({
-    {.name = "WAIT", .arity = 3, .flags = kNoScript, .categories = kAclSlow | kAclConnection,
+    {.name = "WAIT", .arity = 3, .flags = 0, .categories = kAclSlow | kAclConnection,
      .session = SessionCommand::kWait, .tips = "request_policy:all_shards response_policy:agg_min",
      .arguments = "numreplicas:int timeout:int", .summary = "Waits until followers have the writes of this connection",
      .since = "3.0.0"},
-    {.name = "WAITAOF", .arity = 4, .flags = kNoScript, .categories = kAclSlow | kAclConnection,
+    {.name = "WAITAOF", .arity = 4, .flags = 0, .categories = kAclSlow | kAclConnection,
      .session = SessionCommand::kWait, .tips = "request_policy:all_shards response_policy:agg_min",
      .arguments = "numlocal:int numreplicas:int timeout:int",
      .summary = "Waits until disks have the writes of this connection", .since = "7.2.0"},
@@ -85,8 +85,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
     {.name = "CONFIG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kConfig,
      .summary = "Commands about server parameters", .since = "2.0.0",
      .differs = "Only this node; [configuration](../operating/configuration.md#change-a-running-node). The password is not "
-                "shown. `maxmemory` and its policy belong to the [selected keyspace](../using/cache.md), and "
-                "[`redis-version`](../using/clients.md#redis-version) to the cluster"},
+                "shown. `maxmemory` and its policy belong to the [selected keyspace](../using/cache.md)"},
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",
      .summary = "Number of keys", .since = "1.0.0",

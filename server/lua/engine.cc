@@ -16,8 +16,7 @@ thread_local std::optional<Interpreter> interpreter_of_thread;
 template <class Work>
 Halt run_with_thread_interpreter(Host& host, Work work) {
   std::optional<Interpreter>& interpreter = interpreter_of_thread;
-  const RedisVersion version = host.redis_version();
-  if (!interpreter || interpreter->redis_version() != version) interpreter.emplace(version);
+  if (!interpreter) interpreter.emplace();
   const Halt halt = interpreter->run_metered(host, [&] { work(*interpreter); });
   if (!interpreter->is_reusable()) interpreter.reset();
   return halt;
@@ -26,9 +25,6 @@ Halt run_with_thread_interpreter(Host& host, Work work) {
 // The Host that is used while a script or library is validated. It runs no commands.
 class CheckingHost final : public Host {
  public:
-  explicit CheckingHost(RedisVersion version) : version_(version) {}
-
-  RedisVersion redis_version() const override { return version_; }
   bool call(Words, int, std::string&) override { return false; }
   bool spend(uint64_t steps) override { return !run_state.loading || (steps_ += steps) <= kLibraryStepsMax; }
   void log(int, std::string_view) override {}
@@ -36,7 +32,6 @@ class CheckingHost final : public Host {
   uint64_t random() override { return 0; }
 
  private:
-  const RedisVersion version_;
   uint64_t steps_ = 0;
 };
 }  // namespace
@@ -54,8 +49,7 @@ Outcome run_lua_program(const Program& program, Words keys, Words arguments, Hos
 
 Result<uint8_t> compile_script_and_get_flags(std::string_view text) {
   CAIRN_TRY(const uint8_t flags, read_script_flags(text));
-  // Compiling does not depend on the version, so any interpreter that the thread has will do.
-  CheckingHost host(interpreter_of_thread ? interpreter_of_thread->redis_version() : kRedisVersionOfNewCluster);
+  CheckingHost host;
   Result<void> loaded;
   const Halt halt =
       run_with_thread_interpreter(host, [&](Interpreter& lua) { loaded = lua.compile_and_push_script(text); });
@@ -64,9 +58,9 @@ Result<uint8_t> compile_script_and_get_flags(std::string_view text) {
   return flags;
 }
 
-Result<Library> load_library_for_validation(std::string_view text, RedisVersion version) {
+Result<Library> load_library_for_validation(std::string_view text) {
   CAIRN_TRY(std::string name, read_library_name(text));
-  CheckingHost host(version);
+  CheckingHost host;
   Result<Library> library;
   const Halt halt = run_with_thread_interpreter(host, [&](Interpreter& lua) { library = lua.load_library(text); });
   if (halt == Halt::kByHost) return refusal("Error registering functions: ERR FUNCTION LOAD timeout");

@@ -76,9 +76,8 @@ Error error_from_stack_top(lua_State* state, std::string_view context) {
 }
 }  // namespace
 
-Interpreter::Interpreter(RedisVersion version)
-    : state_(lua_newstate(allocate_for_lua, nullptr)), redis_version_(version) {
-  build_sandbox(state_, version);
+Interpreter::Interpreter() : state_(lua_newstate(allocate_for_lua, nullptr)) {
+  build_sandbox(state_);
   lua_pushcfunction(state_, run_type_erased_callback);  // stays at the bottom of the stack
 }
 
@@ -87,7 +86,6 @@ Interpreter::~Interpreter() { lua_close(state_); }
 Halt Interpreter::run_metered(Host& host, void (*call)(void*), void* work) {
   ErasedWork erased{call, work};
   run_state = {};
-  run_state.redis_version = redis_version_;
   lua_pushvalue(state_, 1);
   lua_pushlightuserdata(state_, &erased);
   start_meter(host, state_);

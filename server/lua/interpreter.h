@@ -15,7 +15,7 @@ namespace cairn::server::lua {
 
 class Interpreter {
  public:
-  explicit Interpreter(RedisVersion version);
+  Interpreter();
   Interpreter(const Interpreter&) = delete;
   Interpreter& operator=(const Interpreter&) = delete;
   ~Interpreter();
@@ -27,7 +27,6 @@ class Interpreter {
     return run_metered(
         host, [](void* erased) { (*static_cast<Work*>(erased))(); }, &work);
   }
-  RedisVersion redis_version() const { return redis_version_; }
   bool is_reusable() const { return reusable_; }
 
   void run_program_and_reply(const Program& program, Words keys, Words arguments, RespWriter& reply);
@@ -56,7 +55,6 @@ class Interpreter {
   Result<void> load_and_push_lua_function(const Program& program);
 
   lua_State* state_;
-  const RedisVersion redis_version_;  // It is built into the read-only globals.
   bool reusable_ = true;
   std::optional<Scope> scope_;
   Cache scripts_{kScriptsSlot};

@@ -56,8 +56,8 @@ Slot globals_slot(Scope scope) {
 }
 
 // Pops the globals of a scope.
-void add_redis_and_store_globals(lua_State* state, Scope scope, RedisVersion version) {
-  push_redis_library(state, scope, version);
+void add_redis_and_store_globals(lua_State* state, Scope scope) {
+  push_redis_library(state, scope);
   if (scope == Scope::kLoading) make_unknown_fields_raise(state);
   make_read_only(state);
   lua_pushvalue(state, -1);
@@ -68,7 +68,7 @@ void add_redis_and_store_globals(lua_State* state, Scope scope, RedisVersion ver
 }
 }  // namespace
 
-void build_sandbox(lua_State* state, RedisVersion version) {
+void build_sandbox(lua_State* state) {
   for (const Slot slot : {kContentsSlot, kScriptsSlot, kLibrariesSlot}) {
     lua_newtable(state);
     pop_to_slot(state, slot);
@@ -95,10 +95,10 @@ void build_sandbox(lua_State* state, RedisVersion version) {
 
   push_shallow_table_copy(state, common);
   add_functions_to_top_table(state, {{"__redis__err__handler", build_error_table_with_location}});
-  add_redis_and_store_globals(state, Scope::kScript, version);
-  add_redis_and_store_globals(state, Scope::kFunction, version);
+  add_redis_and_store_globals(state, Scope::kScript);
+  add_redis_and_store_globals(state, Scope::kFunction);
   lua_newtable(state);
-  add_redis_and_store_globals(state, Scope::kLoading, version);
+  add_redis_and_store_globals(state, Scope::kLoading);
 }
 
 void install_scope_globals(lua_State* state, Scope scope) {

@@ -6,7 +6,7 @@
 namespace cairn::server::lua {
 
 // Builds the globals that scripts see. Call it once for each new Lua state.
-void build_sandbox(lua_State* state, RedisVersion version);
+void build_sandbox(lua_State* state);
 void install_scope_globals(lua_State* state, Scope scope);
 
 }  // namespace cairn::server::lua

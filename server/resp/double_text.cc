@@ -60,14 +60,12 @@ char* write_shortest_decimal(char* out, double number) {
 
 }  // namespace
 
-DoubleText::DoubleText(double number, RedisVersion version) {
-  constexpr int kAllDigits = 17;
-  const double integer_max = version == RedisVersion::k70 ? 0x1p52 : 0x1p62;
+DoubleText::DoubleText(double number) {
   const char* end = nullptr;
-  if (number != 0 && std::fabs(number) <= integer_max && number == static_cast<double>(static_cast<int64_t>(number))) {
+  if (number != 0 && std::fabs(number) <= 0x1p62 && number == static_cast<double>(static_cast<int64_t>(number))) {
     end = std::to_chars(bytes_.begin(), bytes_.end(), static_cast<int64_t>(number)).ptr;
-  } else if (version == RedisVersion::k70 || !std::isfinite(number)) {
-    end = std::to_chars(bytes_.begin(), bytes_.end(), number, std::chars_format::general, kAllDigits).ptr;
+  } else if (!std::isfinite(number)) {
+    end = std::to_chars(bytes_.begin(), bytes_.end(), number).ptr;
   } else {
     end = write_shortest_decimal(bytes_.data(), number);
   }

@@ -5,14 +5,12 @@
 #include <cstddef>
 #include <string_view>
 
-#include "server/resp/redis_version.h"
-
 namespace cairn::server {
 
-// Redis 7.0 prints 17 significant digits. Redis 7.4 prints the fewest digits that identify the number.
+// The text has the fewest digits that identify the number.
 class DoubleText {
  public:
-  DoubleText(double number, RedisVersion version);
+  explicit DoubleText(double number);
   std::string_view view() const { return {bytes_.data(), size_}; }
 
  private:

@@ -87,10 +87,6 @@ std::string unknown_command_text(Argv argv) {
 // FCALL and FUNCTION wait until this node knows that its libraries are those of the cluster. So does SELECT, before it
 // refuses a number. A node that has just started lets commands wait that depend on the prefix rules by more than one
 // key.
-bool reports_redis_version(const CommandSpec& spec) {
-  return spec.session == SessionCommand::kHello || spec.name == "INFO";
-}
-
 bool needs_current_cluster_metadata(const ClientState& client, CommandSink& sink, const SessionHub& hub,
                                     const Invocation& command, const CommandPrefixes& prefixes) {
   const CommandSpec& spec = *command.spec;
@@ -98,7 +94,6 @@ bool needs_current_cluster_metadata(const ClientState& client, CommandSink& sink
   if (spec.form == CommandForm::kFunction) return true;
   if (spec.session == SessionCommand::kSelect) return argv.size() == 2 && !find_selection(sink, argv[1]);
   if (hub.keyspaces.known) return false;
-  if (reports_redis_version(spec)) return !hub.server.knows_redis_version();
   if (spec.place == CommandPlace::kConnection) return spec.first_key != 0 || (spec.flags & (kWrite | kNeedsRules)) != 0;
   return spec.place != CommandPlace::kRange || spec.first_key != spec.last_key || (spec.flags & kMovableKeys) != 0 ||
          client.transaction.open() || prefixes.with.has_value();
@@ -218,7 +213,6 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
   const ClusterWideValues::Currency currency = hub_.shared->check_freshness_and_renew_lease();
   if (currency == ClusterWideValues::Currency::kCurrent) return kRun;
   if (currency == ClusterWideValues::Currency::kAsking) return postpone();
-  if (reports_redis_version(*command.spec)) return kRun;  // Health checks need these commands in every state.
   return record_refusal(
       kUnavailable,
       "CLUSTERDOWN this node cannot tell whether its functions and keyspaces are current; the command was not applied");

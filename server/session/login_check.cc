@@ -22,8 +22,7 @@ bool concerns_only_this_node(const Invocation& command) {
   const auto has = [&](std::string_view word) {
     return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
   };
-  if (spec.session == SessionCommand::kConfig)
-    return !has("SET") || !(has("NOTIFY-KEYSPACE-EVENTS") || has("REDIS-VERSION"));
+  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("NOTIFY-KEYSPACE-EVENTS");
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
@@ -132,7 +131,7 @@ std::string LoginCheck::check_acl_and_log_denial(const Invocation& sent) {
                            client_.login.user->name,
                            {}},
                           &session_);
-  return denial->client_error_text(client_.login.user->name, sink_.hub().server.redis_version());
+  return denial->client_error_text(client_.login.user->name);
 }
 
 }  // namespace cairn::server

@@ -15,7 +15,7 @@ using fuzz::check;
 std::string verdict(const User& user, Argv command) {
   const auto denial =
       command.empty() ? std::nullopt : find_command_acl_denial(user.selectors, look_up(command), AccessContext(1));
-  return denial ? denial->acl_dryrun_text() : "";
+  return denial ? denial->acl_dryrun_text("u") : "";
 }
 
 void check_input(std::string_view input) {

@@ -31,7 +31,6 @@ class MemorySink final : public server::CommandSink {
     shared.shared = &peers;
     rows.audience = &peers.audience();
     rows.server = &shared.server;
-    shared.server.set_redis_version(server::RedisVersion::k70);  // redis_version_test.cc covers the differences of 7.4.
     server::offer_info_to_scripts(*this);
   }
 

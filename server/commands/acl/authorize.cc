@@ -219,35 +219,25 @@ std::string_view Denial::reason_name() const {
   }
 }
 
-// Redis 7.4 names a denied command, but no key or channel.
-static std::string denial_text_of_7_4(const Denial& denial, std::string_view user) {
-  return denial.reason == Reason::kCommand ? denial.acl_dryrun_text(user, RedisVersion::k74)
+// Redis names a denied command, but no key or channel.
+static std::string denial_text(const Denial& denial, std::string_view user) {
+  return denial.reason == Reason::kCommand ? denial.acl_dryrun_text(user)
                                            : fmt::format("No permissions to access a {}", denial.reason_name());
 }
 
-std::string Denial::client_error_text(std::string_view user, RedisVersion version) const {
+std::string Denial::client_error_text(std::string_view user) const {
   if (reason == Reason::kUnknownIndex) return object;
   if (reason == Reason::kSortPattern) return sort_option_denied_error(object);
-  if (version != RedisVersion::k70) return "NOPERM " + denial_text_of_7_4(*this, user);
-  if (reason == Reason::kCommand)
-    return fmt::format("NOPERM this user has no permissions to run the '{}' command", object);
-  if (reason == Reason::kDatabase) return "NOPERM this user has no permissions to access one of the databases used";
-  return fmt::format("NOPERM this user has no permissions to access one of the {}s used as arguments", reason_name());
+  return "NOPERM " + denial_text(*this, user);
 }
 
-std::string Denial::script_error_text(std::string_view user, RedisVersion version) const {
+std::string Denial::script_error_text(std::string_view user) const {
   if (reason == Reason::kSortPattern) return sort_option_denied_error(object);
-  if (version != RedisVersion::k70) return "ERR ACL failure in script: " + denial_text_of_7_4(*this, user);
-  const std::string_view what = reason == Reason::kCommand   ? "run this command or subcommand"
-                                : reason == Reason::kChannel ? "publish to the channel mentioned in the command"
-                                : reason == Reason::kDatabase
-                                    ? "access at least one of the databases used by the command"
-                                    : "access at least one of the keys mentioned in the command arguments";
-  return fmt::format("ERR The user executing the script can't {}", what);
+  return "ERR ACL failure in script: " + denial_text(*this, user);
 }
 
-std::string Denial::acl_dryrun_text(std::string_view user, RedisVersion version) const {
-  const std::string who = version == RedisVersion::k70 ? "This user" : fmt::format("User {}", user);
+std::string Denial::acl_dryrun_text(std::string_view user) const {
+  const std::string who = fmt::format("User {}", user);
   if (reason == Reason::kSortPattern) return who + " has no permissions to read all keys, which " + object + " needs";
   return fmt::format("{} has no permissions to {} the '{}' {}", who, reason == Reason::kCommand ? "run" : "access",
                      object, reason_name());

@@ -25,10 +25,9 @@ struct Denial {
   std::string object;  // What was denied: the name of the command, the key, and so on.
   size_t place = 0;    // The number of keys or channels in front of the denied one.
 
-  // These three give the error texts of that version of Redis. Those of Redis 7.0 do not name the user.
-  std::string client_error_text(std::string_view user = {}, RedisVersion version = RedisVersion::k70) const;
-  std::string script_error_text(std::string_view user, RedisVersion version) const;
-  std::string acl_dryrun_text(std::string_view user = {}, RedisVersion version = RedisVersion::k70) const;
+  std::string client_error_text(std::string_view user) const;
+  std::string script_error_text(std::string_view user) const;
+  std::string acl_dryrun_text(std::string_view user) const;
   std::string_view reason_name() const;  // The reason as ACL LOG shows it.
 };
 

@@ -88,8 +88,7 @@ bool read_bitcount_range(EvalContext& ctx, Argv argv, BitRange& range) {
   if (argv.size() == 2) return true;
   if (!read_integer(ctx, argv[2], range.positions.start) || !read_integer(ctx, argv[3], range.positions.end))
     return false;
-  const bool ignores_unit = range.positions.reversed_from_end() && ctx.rows.is_redis_7_0();
-  return argv.size() == 4 || ignores_unit || read_unit(ctx, argv[4], range.bits);
+  return argv.size() == 4 || read_unit(ctx, argv[4], range.bits);
 }
 
 bool read_bitpos_range(EvalContext& ctx, Argv argv, BitRange& range) {
@@ -102,13 +101,10 @@ bool read_bitpos_range(EvalContext& ctx, Argv argv, BitRange& range) {
          (argv.size() <= 4 || read_integer(ctx, argv[4], range.positions.end));
 }
 
-// Loads the string and reads the range. Redis 7.0 checks the range only if the key holds a string.
+// As in Redis, a bad range is an error whatever the key holds.
 Answered load_string_and_range(EvalContext& ctx, Argv argv, KeyAccess& key,
                                bool (*read_range)(EvalContext&, Argv, BitRange&), BitRange& range) {
-  const bool checks_first = !ctx.rows.is_redis_7_0();
-  if (checks_first && !read_range(ctx, argv, range)) return EvalStatus::kDone;
-  if (const Answered answered = load_string(ctx, key)) return answered;
-  return checks_first || !key.found() || read_range(ctx, argv, range) ? Answered() : EvalStatus::kDone;
+  return read_range(ctx, argv, range) ? load_string(ctx, key) : EvalStatus::kDone;
 }
 
 // From positions given in bytes or bits to bits of a string of `size` bytes.

@@ -44,24 +44,21 @@ EvalStatus try_blocking_command_once(EvalContext& ctx, const Attempt& attempt, b
   if (status != EvalStatus::kDone) return status;
   const std::string_view reply = std::string_view(ctx.reply.buffer()).substr(start + 1);
   const bool nothing = reply == "_\r\n" || reply == "*-1\r\n" || reply == "$-1\r\n";
-  if (!nothing && !(woken && reply.starts_with("-NOGROUP") && ctx.rows.is_redis_7_0())) return status;
+  if (!nothing) return status;
   ctx.reply.rollback(start);
-  if (nothing) return answer_must_wait(ctx, attempt);
-  return reply_with_attempt_outcome(ctx, Verdict::kReply,
-                                    "NOGROUP the consumer group this client was blocked on no longer exists");
+  return answer_must_wait(ctx, attempt);
 }
 
-// A key that has become another type is no error for a client that waits, unless that is a consumer of a group. In
-// Redis 7.4 the consumer gets the same error as one that asks afterwards.
+// A key that has become another type is no error for a client that waits, unless that is a consumer of a group. The
+// consumer gets the same error as one that asks afterwards.
 EvalStatus evaluate_attempt_after_wake(EvalContext& ctx, Argv argv) {
   const auto attempt = Attempt::parse(argv);
   if (!attempt) return fail(ctx, kMalformedAttempt);
   KeyAccess key(ctx, attempt->wait.keys[0]);
   if (const Answered answered = load_key(ctx, key)) return *answered;
-  if (key.meta().type() == attempt->wait.type) return try_blocking_command_once(ctx, *attempt, true);
-  if (!attempt->wait.group) return reply_with_attempt_outcome(ctx, Verdict::kNothing);
-  if (!ctx.rows.is_redis_7_0()) return try_blocking_command_once(ctx, *attempt, true);
-  return reply_with_attempt_outcome(ctx, Verdict::kReply, "UNBLOCKED the stream key no longer exists");
+  if (key.meta().type() == attempt->wait.type || attempt->wait.group)
+    return try_blocking_command_once(ctx, *attempt, true);
+  return reply_with_attempt_outcome(ctx, Verdict::kNothing);
 }
 
 // A client that waits across ranges is not told which key has changed.

@@ -139,8 +139,7 @@ std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count) {
   return places;
 }
 
-void run_sscan_or_zscan(Call& call, Encoding encoding,
-                        std::string (*text_of)(std::string_view value, RedisVersion version)) {
+void run_sscan_or_zscan(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value)) {
   uint64_t cursor = 0;
   if (const auto error = parse_scan_cursor(call.argv[2], cursor); !error.empty()) return call.reply.error(error);
   Collection rows(call, call.argv[1], encoding);
@@ -186,8 +185,7 @@ void run_sscan_or_zscan(Call& call, Encoding encoding,
   const bool with_values = text_of != nullptr && !options.names_only;
   call.reply.array(found.size() * (with_values ? 2 : 1));
   for (const Member& member : found) {
-    if (call.reply_bulk(member.name) && with_values)
-      call.reply_bulk(text_of(member.value, call.ctx.rows.redis_version()));
+    if (call.reply_bulk(member.name) && with_values) call.reply_bulk(text_of(member.value));
   }
 }
 

@@ -30,7 +30,6 @@ void visit_members(Collection& rows, const Collection::Visit& visit, std::string
 std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count);
 
 // SSCAN and ZSCAN. `text_of` makes the item that follows a member out of its value; a set has none.
-void run_sscan_or_zscan(Call& call, Encoding encoding,
-                        std::string (*text_of)(std::string_view value, RedisVersion version) = nullptr);
+void run_sscan_or_zscan(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value) = nullptr);
 
 }  // namespace cairn::server

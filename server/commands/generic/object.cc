@@ -47,7 +47,7 @@ size_t listpack_element_bytes(std::string_view element) {
 
 bool should_report_list_as_listpack(Call& call, std::string_view key) {
   List list(call, key);
-  if (call.ctx.rows.is_redis_7_0() || 2 * list.size() > kListpackBytesMax) return false;
+  if (2 * list.size() > kListpackBytesMax) return false;
   size_t bytes = kListpackFrameBytes;
   list.visit_from_end(End::kLow, std::min(list.size(), kListpackMembersMax),
                       [&](std::string_view /*row*/, std::string_view element) {
@@ -59,14 +59,14 @@ bool should_report_list_as_listpack(Call& call, std::string_view key) {
 std::string_view redis_set_encoding_name(Call& call, std::string_view key) {
   Collection set(call, key, Encoding::kSet);
   if (!set.outgrown) return "intset";
-  bool is_small = !call.ctx.rows.is_redis_7_0() && set.count <= kListpackMembersMax;
+  bool is_small = set.count <= kListpackMembersMax;
   if (is_small)
     visit_set(set, [&](std::string_view member) { return is_small = member.size() <= kInlineItemBytesMax; });
   return is_small ? "listpack" : "hashtable";
 }
 
 std::string_view redis_hash_encoding_name(Call& call, KeyAccess& key) {
-  const bool has_expiries = key.meta().first_due.ms != 0 && !call.ctx.rows.is_redis_7_0();
+  const bool has_expiries = key.meta().first_due.ms != 0;
   if (!should_report_hash_as_listpack(call, key)) return "hashtable";
   return has_expiries ? "listpackex" : "listpack";
 }

@@ -181,20 +181,19 @@ void write_subcommand(RespWriter& reply, const CommandSpec& spec, const Subcomma
   reply.set(0);
 }
 
-// The table has the flags of Redis 7.0. Scripts of Redis 7.4 may call blocking commands, and WAIT counts as one.
-uint64_t flags_in_version(const CommandSpec& spec, RedisVersion version) {
-  const bool blocks = (spec.flags & kBlocking) != 0 || spec.session == SessionCommand::kWait;
-  return version != RedisVersion::k70 && blocks ? (spec.flags | kBlocking) & ~uint64_t{kNoScript} : spec.flags;
+// Redis reports WAIT as a blocking command. In the table, that flag is only for commands that wait for keys.
+uint64_t reported_flags(const CommandSpec& spec) {
+  return spec.session == SessionCommand::kWait ? spec.flags | kBlocking : spec.flags;
 }
 
-void write_info(RespWriter& reply, const CommandSpec& spec, RedisVersion version) {
+void write_info(RespWriter& reply, const CommandSpec& spec) {
   reply.array(10);
   reply.bulk(ascii_lower(spec.name));
   reply.integer(spec.arity);
   // OBJECT, XGROUP and XINFO have flags and keys for routing. Clients learn those of the subcommands.
   const bool routing_only = has_subcommands(spec) && spec.evaluate != nullptr;
   const KeyPositions keys = routing_only ? KeyPositions{} : key_positions(spec);
-  write_bits(reply, routing_only ? 0 : flags_in_version(spec, version), kFlagNames);
+  write_bits(reply, routing_only ? 0 : reported_flags(spec), kFlagNames);
   write_key_positions(reply, keys);
   write_bits(reply, spec.categories, kCategoryNames);
   write_tips(reply, spec.tips);
@@ -253,7 +252,7 @@ Invocation find_full(std::string_view name) {
   return {subcommand != nullptr ? spec : nullptr, subcommand, {}};
 }
 
-void answer_command_info(Argv names, RespWriter& reply, RedisVersion version) {
+void answer_command_info(Argv names, RespWriter& reply) {
   std::vector<Invocation> rows = names.empty() ? find_named({}) : std::vector<Invocation>();
   for (const std::string_view name : names) rows.push_back(find_full(name));
   reply.array(rows.size());
@@ -261,7 +260,7 @@ void answer_command_info(Argv names, RespWriter& reply, RedisVersion version) {
     if (spec == nullptr) {
       reply.null();
     } else {
-      sub != nullptr ? write_subcommand(reply, *spec, *sub) : write_info(reply, *spec, version);
+      sub != nullptr ? write_subcommand(reply, *spec, *sub) : write_info(reply, *spec);
     }
   }
 }
@@ -401,10 +400,10 @@ std::string odd_arguments(std::string_view container, std::string_view subcomman
          std::string(until_zero(subcommand).substr(0, 128)) + "'. Try " + std::string(container) + " HELP.";
 }
 
-void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply, RedisVersion version) {
-  if (subcommand.empty()) return answer_command_info({}, reply, version);
+void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply) {
+  if (subcommand.empty()) return answer_command_info({}, reply);
   if (subcommand == "COUNT") return reply.integer(static_cast<int64_t>(command_table().size()));
-  if (subcommand == "INFO") return answer_command_info(argv.subspan(2), reply, version);
+  if (subcommand == "INFO") return answer_command_info(argv.subspan(2), reply);
   if (subcommand == "DOCS") return answer_docs(argv.subspan(2), reply);
   if (subcommand == "LIST") return answer_list(argv, reply);
   answer_getkeys(argv.subspan(2), subcommand == "GETKEYSANDFLAGS", reply);

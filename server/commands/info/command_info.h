@@ -24,8 +24,7 @@ std::string unknown_subcommand_text(const CommandSpec& spec, std::string_view su
 std::string odd_arguments(std::string_view container, std::string_view subcommand);
 
 // COMMAND and its subcommands; `subcommand` is empty for the bare command, else in upper case.
-void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply,
-                    RedisVersion version = kRedisVersionOfNewCluster);
+void answer_command(std::string_view subcommand, Argv argv, RespWriter& reply);
 // ACL CAT: the names of all categories, and the commands of one in lower case; nullopt: no such category.
 std::vector<std::string_view> acl_categories();
 std::optional<uint32_t> find_category(std::string_view name);  // its AclCategory

@@ -32,7 +32,7 @@ void run_rpushx(Call& call);
 
 // clang-format off
 inline constexpr auto kListCommands = std::to_array<CommandSpec>({
-    {.name = "BLMOVE", .arity = 6, .flags = kWrite | kDenyOom | kNoScript | kBlocking,
+    {.name = "BLMOVE", .arity = 6, .flags = kWrite | kDenyOom | kBlocking,
      .first_key = 1, .last_key = 2, .step = 1, .categories = kAclWrite | kAclList | kAclSlow | kAclBlocking,
      .place = CommandPlace::kRange, .evaluate = &with_call<run_blmove>, .key_flags = "RW access delete|RW insert",
      .arguments = "source:key destination:key1 wherefrom=(LEFT|RIGHT) whereto=(LEFT|RIGHT) timeout:double",
@@ -42,15 +42,15 @@ inline constexpr auto kListCommands = std::to_array<CommandSpec>({
      .evaluate = &with_call<run_blmpop>, .key_flags = "RW access delete",
      .arguments = "timeout:double numkeys:int key:key... where=(LEFT|RIGHT) [COUNT count:int]",
      .summary = "Waits for elements, and takes them from the first list that has some", .since = "7.0.0"},
-    {.name = "BLPOP", .arity = -3, .flags = kWrite | kNoScript | kBlocking, .first_key = 1, .last_key = -2, .step = 1,
+    {.name = "BLPOP", .arity = -3, .flags = kWrite | kBlocking, .first_key = 1, .last_key = -2, .step = 1,
      .categories = kAclWrite | kAclList | kAclSlow | kAclBlocking, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_blpop>, .key_flags = "RW access delete", .arguments = "key:key... timeout:double",
      .summary = "Waits for an element, and takes it from the head of a list", .since = "2.0.0"},
-    {.name = "BRPOP", .arity = -3, .flags = kWrite | kNoScript | kBlocking, .first_key = 1, .last_key = -2, .step = 1,
+    {.name = "BRPOP", .arity = -3, .flags = kWrite | kBlocking, .first_key = 1, .last_key = -2, .step = 1,
      .categories = kAclWrite | kAclList | kAclSlow | kAclBlocking, .place = CommandPlace::kRange,
      .evaluate = &with_call<run_brpop>, .key_flags = "RW access delete", .arguments = "key:key... timeout:double",
      .summary = "Waits for an element, and takes it from the tail of a list", .since = "2.0.0"},
-    {.name = "BRPOPLPUSH", .arity = 4, .flags = kWrite | kDenyOom | kNoScript | kBlocking,
+    {.name = "BRPOPLPUSH", .arity = 4, .flags = kWrite | kDenyOom | kBlocking,
      .first_key = 1, .last_key = 2, .step = 1, .categories = kAclWrite | kAclList | kAclSlow | kAclBlocking,
      .place = CommandPlace::kRange, .evaluate = &with_call<run_brpoplpush>, .key_flags = "RW access delete|RW insert",
      .arguments = "source:key destination:key1 timeout:double",

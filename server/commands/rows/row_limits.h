@@ -9,7 +9,7 @@ class MemoryBudget;
 
 namespace cairn::server {
 
-class ServerFacts;
+struct ServerFacts;
 
 struct RowLimits {
   uint64_t first_page_rows = UINT64_MAX;  // It caps the first page of a walk through a collection. Later pages grow.

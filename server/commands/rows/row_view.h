@@ -204,8 +204,6 @@ class RowView : public RowLimits {
   // False: the command gives up as if rows were missing.
   bool take_memory(uint64_t bytes) const { return work_memory == nullptr || work_memory->add_elements(bytes); }
 
-  RedisVersion redis_version() const { return server != nullptr ? server->redis_version() : kRedisVersionOfNewCluster; }
-  bool is_redis_7_0() const { return redis_version() == RedisVersion::k70; }
   // Only the range loop can collect the figures of INFO. Call this there, before a script moves to another thread.
   void capture_info_for_background();
 

@@ -166,11 +166,10 @@ class ScriptRun final : private lua::Host {
     noted.user = call_.rights.user;
     noted.session = call_.rights.session;
     if (noted.each.size() < noted.kMax) noted.each.emplace_back(denial.reason_name(), denial.object);
-    return denial.script_error_text(call_.rights.user, redis_version());
+    return denial.script_error_text(call_.rights.user);
   }
 
   uint64_t random() override { return ctx_.rows.random(); }
-  RedisVersion redis_version() const override { return ctx_.rows.redis_version(); }
 
   bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
 
@@ -183,10 +182,7 @@ class ScriptRun final : private lua::Host {
     if (!command.known()) return "ERR Unknown Redis command called from script";
     if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
     const uint64_t flags = command.flags();
-    if ((flags & kNoScript) != 0 && (command.spec->session != SessionCommand::kWait || ctx_.rows.is_redis_7_0())) {
-      // Blocking pops have this flag as in Redis 7.0. Later versions run them without waiting, and so does Cairn.
-      if ((flags & kBlocking) == 0) return "ERR This Redis command is not allowed from script";
-    }
+    if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";

@@ -163,9 +163,8 @@ void run_zrandmember(Call& call) {
 }
 
 void run_zscan(Call& call) {
-  run_sscan_or_zscan(call, Encoding::kSortedSet, [](std::string_view score, RedisVersion version) {
-    return score_text(decode_score_from_key(score), version);
-  });
+  run_sscan_or_zscan(call, Encoding::kSortedSet,
+                     [](std::string_view score) { return score_text(decode_score_from_key(score)); });
 }
 
 }  // namespace cairn::server

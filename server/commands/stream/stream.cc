@@ -217,7 +217,7 @@ void run_xsetid(Call& call) {
   if (!stream.usable()) return;
   if (!stream.exists()) return call.reply.error(kNoSuchKey);
   // The source of an import has accepted the command already, and may be a Redis 7.0.
-  if (id < stream.highest_deleted && !call.ctx.rows.is_redis_7_0() && !call.ctx.rows.importing)
+  if (id < stream.highest_deleted && !call.ctx.rows.importing)
     return call.reply.error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
   if (stream.newest_entry_id() > id)
     return call.reply.error("ERR The ID specified in XSETID is smaller than the target stream top item");

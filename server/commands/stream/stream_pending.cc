@@ -26,11 +26,11 @@ struct NamedGroup {
     group.save();
     stream.save_without_modification();
   }
-  // In Redis 7.4 a claim sees its consumer, and creates it, even if it claims nothing. The source of an import may be a
-  // Redis 7.0. False: nothing has changed.
+  // A claim sees its consumer, and creates it, even if it claims nothing. Redis 7.0 does not, and may be the source of
+  // an import. False: nothing has changed.
   bool touch_claiming_consumer(std::string_view name) {
     const RowView& rows = stream.rows.call().ctx.rows;
-    if (rows.is_redis_7_0() || rows.importing || !group.is_seen_time_outdated(name)) return false;
+    if (rows.importing || !group.is_seen_time_outdated(name)) return false;
     group.touch_or_create_consumer(name);
     return true;
   }

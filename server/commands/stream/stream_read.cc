@@ -76,10 +76,9 @@ class StreamRead {
 
   bool parse_streams(Argv rest) {
     if (rest.size() % 2 != 0) {
-      const bool is_7_0 = call_.ctx.rows.is_redis_7_0();
-      const std::string name = is_7_0 ? "XREAD" : grouped_ ? "'xreadgroup'" : "'xread'";
+      const std::string name = grouped_ ? "'xreadgroup'" : "'xread'";
       return call_.reject_with_error("ERR Unbalanced " + name + " list of streams: for each stream key an ID or '" +
-                                     (grouped_ && !is_7_0 ? ">" : "$") + "' must be specified.");
+                                     (grouped_ ? ">" : "$") + "' must be specified.");
     }
     keys_ = rest.first(rest.size() / 2);
     return !grouped_ || group_ || call_.reject_with_error("ERR Missing GROUP option for XREADGROUP");

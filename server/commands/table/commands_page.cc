@@ -52,8 +52,7 @@ constexpr std::string_view kIntroduction = R"(# Commands
 
 <!-- `cairnd dump commands` prints this page; a unit test compares. -->
 
-Cairn speaks RESP2 and RESP3 (`HELLO 3`) and announces itself as Redis {}, or as Redis 7.0 if its
-[setting](../using/clients.md#redis-version) says so. It has {} commands with {} subcommands.
+Cairn speaks RESP2 and RESP3 (`HELLO 3`) and announces itself as Redis {}. It has {} commands with {} subcommands.
 They answer as that version does, errors included, but for the [differences](#differences-from-redis) below.
 `test/process/commands/differential.py` compares both. Some [unsupported commands](#unsupported-commands) return an error
 that names an alternative, and all others get `ERR unknown command`.

@@ -83,7 +83,6 @@ void SystemRowStore::reload_settings_from_directory() {
   std::ranges::sort(choices.rules, {}, &KeyspaceChoices::Rule::prefix);
   // A snapshot empties the directory for a moment.
   if (!node_.directory_loaded || !node_.directory.cluster()) return;
-  adopt_redis_version();
   const auto is_deleted = [this](KeyspaceId keyspace) { return node_.directory.deleted(keyspace); };
   counters_.keyspaces.forget_if(is_deleted);
   hub_.keyspace_times.forget_if(is_deleted);
@@ -92,24 +91,9 @@ void SystemRowStore::reload_settings_from_directory() {
   followed();
 }
 
-// After a restart, the directory may be older than the version in IDENTITY until the log has been applied again. So a
-// different version in the directory counts only once the node has caught up.
-void SystemRowStore::adopt_redis_version() {
-  const RedisVersion recorded = recorded_redis_version(value(Name::kRedisVersion));
-  if (has_caught_up_ || !hub_.server.knows_redis_version()) return hub_.server.set_redis_version(recorded);
-  if (recorded == hub_.server.redis_version() || std::exchange(confirming_redis_version_, true)) return;
-  refresh_keyspaces([this](std::string_view /*reply*/) {
-    loop_.run_after(kSharedLease, [this] {
-      confirming_redis_version_ = false;
-      if (!has_caught_up_) reload_settings_from_directory();
-    });
-  });
-}
-
 void SystemRowStore::await_system_index_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {
   const Replica* system = ranges_.find(kSystemRange);
   const bool applied = index.value == 0 || (system != nullptr && node_.directory_loaded && system->applied() >= index);
-  has_caught_up_ = has_caught_up_ || (applied && index.value != 0);
   if (applied) reload_settings_from_directory();
   if (applied || waited >= kSharedLease) return done(applied);
   loop_.run_after(kAppliedLook, [this, index, done = std::move(done), waited]() mutable {

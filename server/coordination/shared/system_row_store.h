@@ -57,7 +57,6 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   void record_minority_writes(KeyspaceId keyspace);
   // `done` gets the index that was committed and is applied here now. 0: that is not known.
   void catch_up_with_system_leader(std::function<void(LogIndex)> done);
-  void adopt_redis_version();
   Instant lease_end() const;
   void renew_lease();
   void change_value_retrying_conflicts(Name name, Change change, ReplyDone done, int conflicts);
@@ -74,8 +73,6 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   std::deque<std::weak_ptr<Instant>> waits_;
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
-  bool has_caught_up_ = false;  // Since its start, this node has applied an index that it knew to be committed.
-  bool confirming_redis_version_ = false;
   FunctionLibraries libraries_;
   uint64_t libraries_hash_ = 0;  // The hash of the row from which `libraries_` was decoded.
   // The callers that wait for this node's next catch-up with the system range, because the one under way began before

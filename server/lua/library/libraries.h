@@ -4,7 +4,6 @@
 #include <initializer_list>
 
 #include "server/lua/vm/stack.h"
-#include "server/resp/redis_version.h"
 
 namespace cairn::server::lua {
 
@@ -21,7 +20,7 @@ void push_msgpack_library(lua_State* state);
 void push_struct_library(lua_State* state);
 
 enum class Scope : uint8_t { kScript, kFunction, kLoading };  // kLoading: the text of a library, outside its functions
-void push_redis_library(lua_State* state, Scope scope, RedisVersion version);
+void push_redis_library(lua_State* state, Scope scope);
 
 // Each of these adds functions to the table at the top of the Lua stack.
 void add_pcall_and_xpcall(lua_State* state);

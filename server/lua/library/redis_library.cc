@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/text.h"
+#include "base/version.h"
 #include "server/lua/library/libraries.h"
 #include "server/lua/library/replies.h"
 #include "server/lua/vm/run_state.h"
@@ -25,13 +26,21 @@ void push_redis_error(lua_State* state, std::string_view message) {
   push_error_table(state, Text("ERR ").append(message));
 }
 
-bool is_redis_7_0() { return run_state.redis_version == RedisVersion::k70; }
+// The release with one byte for each of its three parts, as in redis.REDIS_VERSION_NUM.
+constexpr int kRedisVersionNumber = [] {
+  int number = 0, part = 0;
+  for (const char letter : std::string_view(kRedisVersion)) {
+    if (letter == '.') number = (number + part) * 256;
+    part = letter == '.' ? 0 : (part * 10) + (letter - '0');
+  }
+  return number + part;
+}();
 
-// Lua's own conversion keeps only 14 digits. Redis 7.4 passes -0 on as 0.
+// Lua's own conversion keeps only 14 digits. Redis passes -0 on as 0.
 void push_number_as_argument(lua_State* state, double number) {
   spend(std::fabs(number) < 1e14 && static_cast<double>(static_cast<int64_t>(number)) == number ? kStepsPerElement
                                                                                                 : kStepsPerNumber);
-  push_text(state, DoubleText(number == 0 && !is_redis_7_0() ? 0 : number, run_state.redis_version).view());
+  push_text(state, DoubleText(number == 0 ? 0 : number).view());
 }
 
 // Converts the Lua arguments to the words of a command. Returns an error text, which is empty on success.
@@ -125,7 +134,7 @@ int redis_log(lua_State* state) {
   if (lua_gettop(state) < 2) raise_redis_error(state, "redis.log() requires two arguments or more.");
   if (!lua_isnumber(state, 1)) raise_redis_error(state, "First argument must be a number (log level).");
   const int64_t level = truncated(lua_tonumber(state, 1));
-  if (level < 0 || level > 3) raise_redis_error(state, is_redis_7_0() ? "Invalid debug level." : "Invalid log level.");
+  if (level < 0 || level > 3) raise_redis_error(state, "Invalid log level.");
   Text line;
   for (int i = 2; i <= lua_gettop(state); ++i) {
     spend(kStepsPerElement);
@@ -148,9 +157,7 @@ int redis_setresp(lua_State* state) {
 // Every write is replicated, whatever the script asks for.
 int redis_set_repl(lua_State* state) {
   spend(kStepsPerCall);
-  if (lua_gettop(state) != 1)
-    raise_redis_error(
-        state, is_redis_7_0() ? "redis.set_repl() requires two arguments." : "redis.set_repl() requires one argument.");
+  if (lua_gettop(state) != 1) raise_redis_error(state, "redis.set_repl() requires one argument.");
   if (const int64_t flags = truncated(lua_tonumber(state, 1)); flags < 0 || flags > 3) {
     raise_redis_error(state, "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
   }
@@ -188,16 +195,16 @@ void raise_redis_error(lua_State* state, std::string_view message) {
   raise_stack_top_as_error(state);
 }
 
-void push_redis_library(lua_State* state, Scope scope, RedisVersion version) {
+void push_redis_library(lua_State* state, Scope scope) {
   lua_newtable(state);
   add_functions_to_top_table(state, {{"log", redis_log}});
   set_integer_fields(state, {{"LOG_DEBUG", 0}, {"LOG_VERBOSE", 1}, {"LOG_NOTICE", 2}, {"LOG_WARNING", 3}});
-  set_integer_fields(state, {{"REDIS_VERSION_NUM", release_number(version)}});
-  set_text_field(state, "REDIS_VERSION", release_name(version));
+  set_integer_fields(state, {{"REDIS_VERSION_NUM", kRedisVersionNumber}});
+  set_text_field(state, "REDIS_VERSION", kRedisVersion);
   // Scripts for Valkey read these.
   set_text_field(state, "SERVER_NAME", "cairn");
-  set_text_field(state, "VALKEY_VERSION", release_name(version));
-  set_integer_fields(state, {{"VALKEY_VERSION_NUM", release_number(version)}});
+  set_text_field(state, "VALKEY_VERSION", kRedisVersion);
+  set_integer_fields(state, {{"VALKEY_VERSION_NUM", kRedisVersionNumber}});
   if (scope == Scope::kLoading) return add_register_function(state);
 
   add_functions_to_top_table(state, {{"acl_check_cmd", redis_acl_check_cmd},

@@ -89,11 +89,10 @@ void write_table_as_array(lua_State* state, int table, RespWriter& out, int dept
   }
 }
 
-// Redis 7.4 prints no sign in front of "nan".
+// Redis prints no sign in front of "nan".
 void write_lua_double(RespWriter& out, double number) {
   spend(kStepsPerNumber);
-  const bool drops_sign = std::isnan(number) && run_state.redis_version != RedisVersion::k70;
-  write_resp3_number_or_bulk(out, ",", drops_sign ? "nan" : DoubleText(number, run_state.redis_version).view());
+  write_resp3_number_or_bulk(out, ",", std::isnan(number) ? "nan" : DoubleText(number).view());
 }
 
 void write_table(lua_State* state, int table, RespWriter& out, int depth) {

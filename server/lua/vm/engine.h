@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "base/result.h"
-#include "server/resp/redis_version.h"
 #include "server/resp/writer.h"
 
 namespace cairn::server::lua {
@@ -54,7 +53,6 @@ class Host {
   virtual std::string check_command(Words argv) = 0;       // redis.acl_check_cmd: the error to raise, or nothing
   virtual bool may_run(Words /*argv*/) { return true; }    // redis.acl_check_cmd: its answer if there is no error
   virtual uint64_t random() = 0;                           // seeds math.random, if the run uses that
-  virtual RedisVersion redis_version() const { return kRedisVersionOfNewCluster; }
 };
 
 enum class Outcome : uint8_t {
@@ -79,7 +77,7 @@ struct Library {
   std::vector<Function> functions;
 };
 // Runs the text of FUNCTION LOAD, for a few milliseconds at most.
-Result<Library> load_library_for_validation(std::string_view text, RedisVersion version = kRedisVersionOfNewCluster);
+Result<Library> load_library_for_validation(std::string_view text);
 
 size_t memory_bytes_of_thread();  // What the Lua state of this thread holds, including garbage.
 

@@ -23,7 +23,6 @@ struct JsonSettings {
 
 struct RunState {
   int proto = 2;  // The RESP version of the replies to redis.call.
-  RedisVersion redis_version = RedisVersion::k70;
   std::optional<uint64_t> random;
   // What collectgarbage() was told. The collector itself does not listen, because it keeps the memory bounded.
   int collector_pause = 200;

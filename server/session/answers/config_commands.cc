@@ -12,7 +12,7 @@ namespace cairn::server {
 namespace {
 
 const std::string kEventsParameter = "notify-keyspace-events";                           // of the whole cluster
-const std::string kVersionParameter = "redis-version";                                   // of the whole cluster
+const std::string kVersionParameter = "redis-version", kOnlyVersion = "7.4";             // Setting it has no effect.
 const std::string kLimitParameter = "maxmemory", kPolicyParameter = "maxmemory-policy";  // of the selected keyspace
 
 // A node that loads does not know its cluster.
@@ -25,7 +25,7 @@ void get(const ConnectionCall& call) {
   auto parameters = call.hub.parameters().list();
   if (call.hub.shared != nullptr)
     parameters[kEventsParameter] = call.hub.shared->value(ClusterWideValues::Name::kEventClasses);
-  parameters[kVersionParameter] = setting_name(call.hub.server.redis_version());
+  parameters[kVersionParameter] = kOnlyVersion;
   if (call.hub.size_limits != nullptr) {
     const SizeLimit limit = call.hub.size_limits->limit_of(call.client.selected.keyspace);
     parameters[kLimitParameter] = std::to_string(limit.max_bytes);
@@ -70,26 +70,20 @@ std::string take_limit(const ConnectionCall& call, const std::string& name, std:
   return call.hub.size_limits->objection_to(keyspace, change.applied_to(call.hub.size_limits->limit_of(keyspace)));
 }
 
-// The new rows of the system range, by their names.
-using SharedValues = std::map<ClusterWideValues::Name, std::string>;
-
-// Stores one value after another, and stops at the first error.
-void store_shared_values(SessionHub& hub, SharedValues values, const ReplyDone& done) {
-  if (values.empty()) return done("+OK\r\n");
-  const auto first = values.extract(values.begin());
-  const auto text = [value = first.mapped()](std::string_view /*present*/) { return Result<std::string>(value); };
-  hub.shared->change(first.key(), text, [&hub, values, done](std::string_view reply) {
-    reply.starts_with('-') ? done(reply) : store_shared_values(hub, values, done);
-  });
-}
-
-// Changes what the system range keeps: first the limit, which it may refuse, and then the other values.
-void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit, const SharedValues& values) {
-  call.answer_later([&hub = call.hub, keyspace = call.client.selected.keyspace, limit, values](const ReplyDone& done) {
-    const auto store_values = [&hub, values, done](std::string_view reply) {
-      reply.starts_with('-') ? done(reply) : store_shared_values(hub, values, done);
+// Changes what the system range keeps: first the limit, which it may refuse, and then the classes of events.
+void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit,
+                std::optional<uint32_t> events) {
+  call.answer_later([&hub = call.hub, keyspace = call.client.selected.keyspace, limit, events](const ReplyDone& done) {
+    const auto store_events = [&hub, events, done](std::string_view reply) {
+      if (reply.starts_with('-')) return done(reply);
+      if (!events) return done("+OK\r\n");
+      const auto text = [events](std::string_view /*present*/) {
+        return Result<std::string>(event_classes_text(*events));
+      };
+      hub.shared->change(ClusterWideValues::Name::kEventClasses, text,
+                         [done](std::string_view stored) { done(stored.starts_with('-') ? stored : "+OK\r\n"); });
     };
-    limit ? hub.size_limits->change_limit(keyspace, *limit, store_values) : store_values({});
+    limit ? hub.size_limits->change_limit(keyspace, *limit, store_events) : store_events({});
   });
 }
 
@@ -98,7 +92,6 @@ void set(const ConnectionCall& call) {
   Parameters::Changes changes;
   std::set<std::string> seen;
   std::optional<uint32_t> events;
-  std::optional<RedisVersion> version;
   std::optional<SizeLimitChange> limit;
   for (size_t i = 2; i < call.argv.size(); i += 2) {
     std::string name = ascii_lower(call.argv[i]);
@@ -113,29 +106,27 @@ void set(const ConnectionCall& call) {
       const std::string why = take_limit(call, name, call.argv[i + 1], limit ? *limit : limit.emplace());
       if (!why.empty()) return refuse_parameter(call, name, why);
     } else if (name == kVersionParameter) {
-      if (version = parse_redis_version(call.argv[i + 1]); !version)
-        return refuse_parameter(call, name, "argument(s) must be one of the following: 7.0, 7.4");
+      if (call.argv[i + 1] != kOnlyVersion)
+        return refuse_parameter(call, name,
+                                "Cairn answers as Redis 7.4. The mode for Redis 7.0 was removed in version 0.34");
     } else if (name != kEventsParameter) {
       changes.emplace_back(std::move(name), call.argv[i + 1]);
     } else if (events = parse_event_classes(call.argv[i + 1]); !events) {
       return refuse_parameter(call, name, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
     }
   }
-  if ((events || version) && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
-  SharedValues values;
-  if (events) values[ClusterWideValues::Name::kEventClasses] = event_classes_text(*events);
-  if (version) values[ClusterWideValues::Name::kRedisVersion] = setting_name(*version);
+  if (events && call.hub.shared == nullptr) return call.reply.error(kLoadingError);
   // This node may lag, so the system range decides what is no change, unless it cannot or need not be asked.
   if (limit && (call.late == nullptr || is_placeholder_keyspace(call.client.selected.keyspace))) {
     const SizeLimit present = call.hub.size_limits->limit_of(call.client.selected.keyspace);
     if (limit->applied_to(present) == present) limit.reset();
   }
   // A transaction cannot wait for the system range. It is refused before any parameter has changed.
-  if ((limit || !values.empty()) && call.late == nullptr) return set_shared(call, limit, values);
+  if ((limit || events) && call.late == nullptr) return set_shared(call, limit, events);
   if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {
     return call.reply.error("ERR " + done.error().message);
   }
-  limit || !values.empty() ? set_shared(call, limit, values) : call.reply.ok();
+  limit || events ? set_shared(call, limit, events) : call.reply.ok();
 }
 
 void resetstat(const ConnectionCall& call) {

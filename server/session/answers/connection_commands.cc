@@ -2,6 +2,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/version.h"
 #include "consensus/protocol.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
@@ -83,7 +84,7 @@ void hello(const ConnectionCall& call) {
   map.bulk("server");
   map.bulk("redis");  // clients look at this name; ours is INFO's cairn_version
   map.bulk("version");
-  map.bulk(release_name(call.hub.server.redis_version()));
+  map.bulk(kRedisVersion);
   map.bulk("proto");
   map.integer(call.client.proto);
   map.bulk("id");

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "base/ascii.h"
+#include "base/version.h"
 #include "server/commands/info/command_info.h"
 #include "server/session/hub.h"
 
@@ -103,8 +104,7 @@ InfoReport capture_info_report(CommandSink& sink, KeyspaceId keyspace) {
   const SessionHub& hub = sink.hub();
   const auto sections = std::make_shared<InfoSections>(collect_info_sections(sink, keyspace));
   if (hub.stats != nullptr) add_stats(*sections, *hub.stats);
-  if (hub.peers != nullptr)
-    section_of(*sections, "keyspace") = keyspace_info_fields(hub.peers->count_keys_here(), hub.server.redis_version());
+  if (hub.peers != nullptr) section_of(*sections, "keyspace") = keyspace_info_fields(hub.peers->count_keys_here());
   return [sections](Argv wanted, bool is_standalone) { return info_text(*sections, wanted, is_standalone, nullptr); };
 }
 
@@ -142,17 +142,17 @@ InfoSections collect_info_sections(CommandSink& sink, KeyspaceId keyspace) {
   const SessionHub& hub = sink.hub();
   InfoSections sections = sink.info_sections();
   Fields& server = section_of(sections, "server");
-  server.emplace(server.begin(), "redis_version", release_name(hub.server.redis_version()));
+  server.emplace(server.begin(), "redis_version", kRedisVersion);
   if (hub.size_limits != nullptr) add_size_limit(section_of(sections, "memory"), *hub.size_limits, keyspace);
   return sections;
 }
 
-Fields keyspace_info_fields(const KeyCounts& counts, RedisVersion version) {
+Fields keyspace_info_fields(const KeyCounts& counts) {
   Fields fields;
   for (const auto& [number, count] : counts) {
-    std::string line = fmt::format("keys={},expires={},avg_ttl=0", count.keys, count.expiring);
-    if (version != RedisVersion::k70) line += fmt::format(",subexpiry={}", count.with_expiring_fields);
-    fields.emplace_back(fmt::format("db{}", number), std::move(line));
+    fields.emplace_back(fmt::format("db{}", number),
+                        fmt::format("keys={},expires={},avg_ttl=0,subexpiry={}", count.keys, count.expiring,
+                                    count.with_expiring_fields));
   }
   return fields;
 }
@@ -161,16 +161,13 @@ void offer_info_to_scripts(CommandSink& sink) {
   struct Captured {
     InfoReport report;
     Instant at = 0;
-    RedisVersion version = kRedisVersionOfNewCluster;
   };
   sink.hub().server.capture_info = [&sink, recent = std::map<KeyspaceId, Captured>()](KeyspaceId keyspace,
                                                                                       Duration age_max) mutable {
     if (age_max == 0) return capture_info_report(sink, keyspace);
     const Instant now = sink.now();
-    const RedisVersion version = sink.hub().server.redis_version();
-    std::erase_if(recent,
-                  [&](const auto& one) { return now - one.second.at >= age_max || one.second.version != version; });
-    if (!recent.contains(keyspace)) recent[keyspace] = {capture_info_report(sink, keyspace), now, version};
+    std::erase_if(recent, [&](const auto& one) { return now - one.second.at >= age_max; });
+    if (!recent.contains(keyspace)) recent[keyspace] = {capture_info_report(sink, keyspace), now};
     return recent[keyspace].report;
   };
 }

@@ -15,13 +15,12 @@ namespace {
 constexpr std::string_view kKeyspaceTitle = "# Keyspace\r\n";
 
 // `text` has the section of the keyspace, with the share of this node.
-std::string with_key_counts(std::string text, const KeyCounts& counts, RedisVersion version) {
+std::string with_key_counts(std::string text, const KeyCounts& counts) {
   const size_t first = text.find(kKeyspaceTitle) + kKeyspaceTitle.size();
   size_t end = first;
   while (text.compare(end, 2, "db") == 0) end = text.find('\n', end) + 1;
   std::string lines;
-  for (const auto& [name, value] : keyspace_info_fields(counts, version))
-    lines += fmt::format("{}:{}\r\n", name, value);
+  for (const auto& [name, value] : keyspace_info_fields(counts)) lines += fmt::format("{}:{}\r\n", name, value);
   return text.replace(first, end - first, lines);
 }
 
@@ -31,13 +30,11 @@ void info(const ConnectionCall& call) {
                                sees_standalone(call.client, call.sink), call.stats);
   if (!text.contains(kKeyspaceTitle) || !call.sees_all_nodes()) return call.reply.verbatim(text);
   Peers& peers = *call.hub.peers;
-  const RedisVersion version = call.hub.server.redis_version();
-  if (call.late == nullptr)
-    return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here(), version));
-  call.answer_later([&peers, version, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
-    peers.count_keys([text, proto, version, done = std::move(done)](const KeyCounts& counts) {
+  if (call.late == nullptr) return call.reply.verbatim(with_key_counts(std::move(text), peers.count_keys_here()));
+  call.answer_later([&peers, text = std::move(text), proto = call.reply.proto()](ReplyDone done) {
+    peers.count_keys([text, proto, done = std::move(done)](const KeyCounts& counts) {
       std::string reply;
-      RespWriter(reply, proto).verbatim(with_key_counts(text, counts, version));
+      RespWriter(reply, proto).verbatim(with_key_counts(text, counts));
       done(reply);
     });
   });
@@ -90,10 +87,7 @@ void last_save(const ConnectionCall& call) {
 constexpr ConnectionCommand kNodeAnswers[] = {
     {"BGSAVE", save},
     {"CAIRN.IMPORT", answer_import},
-    {"COMMAND",
-     [](const ConnectionCall& c) {
-       answer_command(c.subcommand_name(), c.argv, c.reply, c.hub.server.redis_version());
-     }},
+    {"COMMAND", [](const ConnectionCall& c) { answer_command(c.subcommand_name(), c.argv, c.reply); }},
     {"HOTKEYS", answer_hot_keys},
     {"INFO", info},
     {"LASTSAVE", last_save},

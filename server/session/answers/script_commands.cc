@@ -77,10 +77,10 @@ void edit_cluster_function_libraries(const ConnectionCall& call, std::function<R
   });
 }
 
-Result<StoredLibrary> parse_and_validate_library(std::string_view text, RedisVersion version) {
+Result<StoredLibrary> parse_and_validate_library(std::string_view text) {
   if (text.size() > ScriptCache::kTextBytesMax)
     return Error{ErrorCode::kInvalidArgument, std::string(ScriptCache::kTooLong)};
-  CAIRN_TRY(lua::Library declared, lua::load_library_for_validation(text, version));
+  CAIRN_TRY(lua::Library declared, lua::load_library_for_validation(text));
   return StoredLibrary{std::move(declared), std::string(text), lua::sha1_hex(text)};
 }
 
@@ -98,7 +98,7 @@ void function_load(const ConnectionCall& call) {
     if (!equals_ignoring_case(option, "REPLACE"))
       return call.reply.error(quoted_error("ERR Unknown option given: ", option, ""));
   }
-  const auto library = parse_and_validate_library(call.argv.back(), call.hub.server.redis_version());
+  const auto library = parse_and_validate_library(call.argv.back());
   if (!library) return call.reply.error(library.error().message);
   const auto add = [library = *library, replace = !options.empty(), repeats = call.session.of_cluster_client()](
                        FunctionLibraries& libraries) { return add_library(libraries, library, replace, repeats); };
@@ -135,7 +135,7 @@ void function_restore(const ConnectionCall& call) {
   if (!texts) return call.reply.error("ERR given type is not a function");
   FunctionLibraries restored;
   for (const std::string& text : *texts) {
-    auto library = parse_and_validate_library(text, call.hub.server.redis_version());
+    auto library = parse_and_validate_library(text);
     const Result<void> added = library ? restored.add(std::move(*library), false) : library.error();
     if (!added) return call.reply.error(added.error().message);
   }

@@ -74,7 +74,7 @@ void acl_dryrun(const ConnectionCall& call) {
   if (!asked.has_arity()) return call.reply.error(wrong_arity_text(asked));
   const auto denial = guard_of(call.client, call.sink).find_denial(*user, asked, call.client.selected);
   if (!denial || denial->reason == acl::Denial::Reason::kUnknownIndex) return call.reply.ok();
-  call.reply.bulk(denial->acl_dryrun_text(user->name, call.hub.server.redis_version()));
+  call.reply.bulk(denial->acl_dryrun_text(user->name));
 }
 
 void acl_cat(const ConnectionCall& call) {
@@ -111,7 +111,6 @@ void acl_log(const ConnectionCall& call) {
   }
   if (call.argv.size() == 3 && !parse_integer(call.argv[2], most)) return call.reply.error(kNotAnInteger);
   const auto count = static_cast<size_t>(std::clamp<int64_t>(most, 0, std::ssize(log.entries())));
-  const RedisVersion version = call.hub.server.redis_version();
   const auto write_number = [&](std::string_view name, uint64_t number) {
     call.reply.bulk(name);
     call.reply.integer(static_cast<int64_t>(number));
@@ -123,15 +122,14 @@ void acl_log(const ConnectionCall& call) {
   call.reply.array(count);
   for (size_t i = 0; i < count; ++i) {
     const DenialLog::Entry& entry = log.entries()[i];
-    call.reply.map(version == RedisVersion::k70 ? 7 : 10);
+    call.reply.map(10);
     write_number("count", entry.count);
     write_words_as_bulk_strings({"reason", entry.reason, "context", entry.context, "object", entry.object, "username",
                                  entry.user, "age-seconds"},
                                 call.reply);
     const uint64_t age_ms = (now - entry.at) / kMillisecond;
-    write_double(call.reply, DoubleText(static_cast<double>(age_ms) / 1000, version).view());
+    write_double(call.reply, DoubleText(static_cast<double>(age_ms) / 1000).view());
     write_words_as_bulk_strings({"client-info", entry.client}, call.reply);
-    if (version == RedisVersion::k70) continue;
     write_number("entry-id", entry.id);
     write_number("timestamp-created", wall_ms_at(entry.first_at));
     write_number("timestamp-last-updated", wall_ms_at(entry.at));

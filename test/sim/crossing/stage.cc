@@ -166,8 +166,7 @@ void Stage::open() {
             .sharding = server::Sharding::kWhole,
             .rules = {{std::string(kStranger.substr(0, 2))}}});
   }
-  const Words settings{"CONFIG", "SET",           "notify-keyspace-events",
-                       "KEA",    "redis-version", random_.chance(0.25) ? "7.0" : "7.4"};
+  const Words settings{"CONFIG", "SET", "notify-keyspace-events", "KEA"};
   connect(0)->require(settings);
   const auto source = connect_plain(0);
   source->require(settings);

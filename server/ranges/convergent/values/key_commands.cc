@@ -111,7 +111,6 @@ class ConvergentCommand {
         rows_(context.level, nullptr, context.now_ms, context.seed),
         key_(first_key_of_command(spec, argv)),
         expiries_(state_) {
-    rows_.server = context.server;
     clock_.observe(std::max(context.after, state_.newest_stamp_time()));
     expiries_.remove_expired(state_, context.now_ms);
     type_ = redis_value_type_of(state_);

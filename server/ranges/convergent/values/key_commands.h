@@ -27,7 +27,6 @@ struct KeyContext {
   uint64_t seed = 0;
   uint32_t level = kOldestLevel;  // The cluster level, which says which data formats all nodes understand.
   uint64_t import = 0;  // The number of the data import that is active in the keyspace, or 0. See RowView::import.
-  const ServerFacts* server = nullptr;
 };
 
 // Runs a command on one key. `row` is the key's row, or empty if it has none. Returns the new row, or an empty string

@@ -1,5 +1,5 @@
-// The differences between the settings `redis-version 7.0` and `7.4`. The expected replies are those of Redis 7.0.15
-// and 7.4.7.
+// Replies in which Redis 7.4 differs from 7.0. The differential tests may run against 7.0, and then allow for them. The
+// expected replies are those of Redis 7.4.7.
 #include <fmt/format.h>
 
 #include <bit>
@@ -16,47 +16,32 @@ using test::bulk;
 using test::run_line;
 using test::SessionHarness;
 
-struct BothVersions {
-  BothVersions() {
-    earlier.sink.is_whole = later.sink.is_whole = true;
-    later.sink.shared.server.set_redis_version(RedisVersion::k74);
-  }
-  void run(const std::string& line) {
-    run_line(earlier, line);
-    run_line(later, line);
-  }
-  void check(const std::string& line, const std::string& in_7_0, const std::string& in_7_4) {
+struct Whole : SessionHarness {
+  Whole() { sink.is_whole = true; }
+  void run(const std::string& line) { run_line(*this, line); }
+  void check(const std::string& line, const std::string& reply) {
     INFO(line);
-    CHECK(run_line(earlier, line) == in_7_0);
-    CHECK(run_line(later, line) == in_7_4);
+    CHECK(run_line(*this, line) == reply);
   }
-  SessionHarness earlier, later;
 };
 
-TEST_CASE("HELLO, INFO and scripts report the version of the setting") {
-  BothVersions both;
-  for (const auto& [h, release, number] :
-       {std::tuple(&both.earlier, "7.0.15", 0x07000F), std::tuple(&both.later, "7.4.7", 0x070407)}) {
-    const std::string field = fmt::format("redis_version:{}\r\n", release);
-    CHECK(run_line(*h, "HELLO").contains(bulk("version") + bulk(release)));
-    CHECK(run_line(*h, "INFO server").contains(field));
-    CHECK((*h)({"EVAL", "return redis.call('INFO', 'server')", "0"}).contains(field));
-    CHECK((*h)({"EVAL", "return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM}", "0"}) ==
-          fmt::format("*2\r\n{}:{}\r\n", bulk(release), number));
-  }
+TEST_CASE("HELLO, INFO and scripts report Redis 7.4") {
+  Whole h;
+  const std::string field = "redis_version:7.4.7\r\n";
+  CHECK(run_line(h, "HELLO").contains(bulk("version") + bulk("7.4.7")));
+  CHECK(run_line(h, "INFO server").contains(field));
+  CHECK(h({"EVAL", "return redis.call('INFO', 'server')", "0"}).contains(field));
+  h.check("EVAL return{redis.REDIS_VERSION,redis.REDIS_VERSION_NUM} 0",
+          fmt::format("*2\r\n{}:{}\r\n", bulk("7.4.7"), 0x070407));
 }
 
-TEST_CASE("redis-version takes two values, and 7.4 needs the cluster level") {
-  SessionHarness h;
-  CHECK(run_line(h, "CONFIG SET redis-version 8.0").contains("must be one of the following: 7.0, 7.4"));
-  h.sink.cluster_level = kRedisVersionLevel - 1;
-  CHECK(run_line(h, "CONFIG SET redis-version 7.4").starts_with("-ERR"));
-  CHECK(run_line(h, "CONFIG SET redis-version 7.0") == "+OK\r\n");
-  CHECK(h.sink.peers.value(ClusterWideValues::Name::kRedisVersion).empty());
-  h.sink.cluster_level = kRedisVersionLevel;
-  CHECK(run_line(h, "CONFIG SET redis-version 7.4 notify-keyspace-events Eg") == "+OK\r\n");
-  CHECK(h.sink.peers.value(ClusterWideValues::Name::kRedisVersion) == "7.4");
+TEST_CASE("redis-version can be set only to 7.4, and a refusal changes no other parameter") {
+  Whole h;
+  CHECK(run_line(h, "CONFIG SET notify-keyspace-events Eg redis-version 7.0").contains("Redis 7.0 was removed"));
+  CHECK(h.sink.peers.value(ClusterWideValues::Name::kEventClasses).empty());
+  h.check("CONFIG SET redis-version 7.4 notify-keyspace-events Eg", "+OK\r\n");
   CHECK(h.sink.peers.value(ClusterWideValues::Name::kEventClasses) == "gE");
+  h.check("CONFIG GET redis-version", test::request({"redis-version", "7.4"}));
 }
 
 TEST_CASE("Redis 7.4 prints a double with the fewest digits") {
@@ -81,58 +66,57 @@ TEST_CASE("Redis 7.4 prints a double with the fewest digits") {
                                                                   {5e-324, "5e-324"},
                                                                   {-1.7976931348623157e308, "-1.7976931348623157e+308"},
                                                                   {-INFINITY, "-inf"}})
-    CHECK(DoubleText(number, RedisVersion::k74).view() == text);
-  CHECK(DoubleText(19.99, RedisVersion::k70).view() == "19.989999999999998");
+    CHECK(DoubleText(number).view() == text);
   SeededRandom random(1);
   for (int i = 0; i < 20'000; ++i) {
     const double number = i % 2 == 0
                               ? std::bit_cast<double>(random.next())
                               : static_cast<double>(random.next() >> random.below(64)) / std::pow(10, random.below(24));
     if (std::isnan(number)) continue;
-    REQUIRE(std::strtod(std::string(DoubleText(number, RedisVersion::k74).view()).c_str(), nullptr) == number);
+    REQUIRE(std::strtod(std::string(DoubleText(number).view()).c_str(), nullptr) == number);
   }
 }
 
-TEST_CASE("scores and the numbers of scripts follow the version") {
-  BothVersions both;
-  both.run("ZADD z 19.99 m");
-  const std::string all_digits = bulk("19.989999999999998"), shortest = bulk("19.99");
-  both.check("ZSCORE z m", all_digits, shortest);
-  both.check("ZSCAN z 0", "*2\r\n$1\r\n0\r\n*2\r\n$1\r\nm\r\n" + all_digits,
-             "*2\r\n$1\r\n0\r\n*2\r\n$1\r\nm\r\n" + shortest);
-  both.check("EVAL return(redis.call('ECHO',19.99)) 0", all_digits, shortest);
-  both.check("EVAL return{double=19.99} 0", all_digits, shortest);
+TEST_CASE("scores and the numbers of scripts have the fewest digits") {
+  Whole h;
+  h.run("ZADD z 19.99 m");
+  h.check("ZSCORE z m", bulk("19.99"));
+  h.check("ZSCAN z 0", "*2\r\n$1\r\n0\r\n" + test::request({"m", "19.99"}));
+  h.check("EVAL return(redis.call('ECHO',19.99)) 0", bulk("19.99"));
+  h.check("EVAL return{double=19.99} 0", bulk("19.99"));
 }
 
 TEST_CASE("Redis 7.4 checks more arguments, and lets scripts call WAIT") {
-  BothVersions both;
+  Whole h;
   for (const char* line : {"RPUSH l a", "SET s abc", "XADD x 5 f v", "XADD x 6 f v", "XDEL x 6", "XGROUP CREATE x g 0"})
-    both.run(line);
+    h.run(line);
   const std::string syntax = "-ERR syntax error\r\n", no_integer = fmt::format("-{}\r\n", kNotAnInteger);
-  both.check("BITCOUNT none 0", ":0\r\n", syntax);
-  both.check("BITCOUNT s -1 -2 WORD", ":0\r\n", syntax);
-  both.check("BITCOUNT l x y", fmt::format("-{}\r\n", kWrongType), no_integer);
-  both.check("BITPOS none 0 x", ":0\r\n", no_integer);
-  both.check("XSETID x 5", "+OK\r\n",
-             "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n");
-  both.run("XAUTOCLAIM x g idle 0 0");
-  both.check("XGROUP CREATECONSUMER x g idle", ":1\r\n", ":0\r\n");
-  const std::string forbidden = "-ERR This Redis command is not allowed from script\r\n";
-  both.check("EVAL return(redis.pcall('WAIT',1,0)) 0", forbidden, ":0\r\n");
-  both.check("EVAL return(redis.pcall('WAITAOF',0,1,0)) 0", forbidden, "*2\r\n:0\r\n:0\r\n");
-  both.check("EVAL return(redis.pcall('WAIT','x',0)) 0", forbidden, no_integer);
+  h.check("BITCOUNT none 0", syntax);
+  h.check("BITCOUNT s -1 -2 WORD", syntax);
+  h.check("BITCOUNT l x y", no_integer);
+  h.check("BITPOS none 0 x", no_integer);
+  h.check("XSETID x 5", "-ERR The ID specified in XSETID is smaller than current max_deleted_entry_id\r\n");
+  h.run("XAUTOCLAIM x g idle 0 0");
+  h.check("XGROUP CREATECONSUMER x g idle", ":0\r\n");
+  h.check("EVAL return(redis.pcall('WAIT',1,0)) 0", ":0\r\n");
+  h.check("EVAL return(redis.pcall('WAITAOF',0,1,0)) 0", "*2\r\n:0\r\n:0\r\n");
+  h.check("EVAL return(redis.pcall('WAIT','x',0)) 0", no_integer);
+  for (const char* name : {"WAIT", "BLPOP", "BZPOPMIN"}) {
+    const std::string info = h({"COMMAND", "INFO", name});
+    CHECK((info.contains("+blocking") && !info.contains("noscript")));
+  }
 }
 
 TEST_CASE("Redis 7.4 has listpacks for small lists and sets, and for hashes with expiring fields") {
-  BothVersions both;
-  for (const char* line : {"RPUSH l a", "SADD s a", "HSET h f v", "HEXPIRE h 100 FIELDS 1 f"}) both.run(line);
-  both.check("OBJECT ENCODING l", bulk("quicklist"), bulk("listpack"));
-  both.check("OBJECT ENCODING s", bulk("hashtable"), bulk("listpack"));
-  both.check("OBJECT ENCODING h", bulk("listpack"), bulk("listpackex"));
-  both.run("RPUSH l " + std::string(8192, 'x'));
-  both.run("SADD s " + std::string(65, 'x'));
-  both.check("OBJECT ENCODING l", bulk("quicklist"), bulk("quicklist"));
-  both.check("OBJECT ENCODING s", bulk("hashtable"), bulk("hashtable"));
+  Whole h;
+  for (const char* line : {"RPUSH l a", "SADD s a", "HSET h f v", "HEXPIRE h 100 FIELDS 1 f"}) h.run(line);
+  h.check("OBJECT ENCODING l", bulk("listpack"));
+  h.check("OBJECT ENCODING s", bulk("listpack"));
+  h.check("OBJECT ENCODING h", bulk("listpackex"));
+  h.run("RPUSH l " + std::string(8192, 'x'));
+  h.run("SADD s " + std::string(65, 'x'));
+  h.check("OBJECT ENCODING l", bulk("quicklist"));
+  h.check("OBJECT ENCODING s", bulk("hashtable"));
 }
 
 TEST_CASE("an entry of ACL LOG keeps its id and its first time while it counts further denials") {

@@ -74,7 +74,7 @@ TEST_CASE("HELLO") {
       all += map + bulk("name") + bulk(name) + bulk("ver") + ":" + version + "\r\n" + rest;
     return all;
   };
-  const std::string head = bulk("server") + bulk("redis") + bulk("version") + bulk("7.0.15") + bulk("proto");
+  const std::string head = bulk("server") + bulk("redis") + bulk("version") + bulk("7.4.7") + bulk("proto");
   CHECK(h({"HELLO"}) == "*14\r\n" + head + ":2\r\n" + tail + modules("*8\r\n"));
   CHECK(h({"HELLO", "3"}) == "%7\r\n" + head + ":3\r\n" + tail + modules("%4\r\n"));
   CHECK(h({"GET", "x"}) == "_\r\n");
@@ -175,7 +175,7 @@ TEST_CASE("INFO has Redis' order, our sections last, and no field twice") {
     CHECK(found > at);
     at = found;
   }
-  for (const char* field : {"redis_version:7.0.15\r\n", "redis_mode:cluster\r\n", "arch_bits:64\r\n", "loading:0\r\n",
+  for (const char* field : {"redis_version:7.4.7\r\n", "redis_mode:cluster\r\n", "arch_bits:64\r\n", "loading:0\r\n",
                             "cluster_enabled:1\r\n", "role:master\r\n"}) {
     const size_t found = info.find(field);
     CHECK(found != std::string::npos);
