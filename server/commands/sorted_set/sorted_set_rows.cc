@@ -41,11 +41,9 @@ bool parse_score(std::string_view text, double& score) {
   return end == terminated.c_str() + terminated.size() && !beyond && !std::isnan(score);
 }
 
-std::string score_text(double score, RedisVersion version) { return std::string(DoubleText(score, version).view()); }
+std::string score_text(double score) { return std::string(DoubleText(score).view()); }
 
-void write_score(Call& call, double score) {
-  write_double(call.reply, DoubleText(score, call.ctx.rows.redis_version()).view());
-}
+void write_score(Call& call, double score) { write_double(call.reply, DoubleText(score).view()); }
 
 void write_double(RespWriter& reply, std::string_view text) {
   if (reply.proto() == 2) return reply.bulk(text);

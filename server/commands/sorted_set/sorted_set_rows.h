@@ -18,7 +18,7 @@ inline std::string_view member_of(std::string_view order_key) {
 
 // False: the text is NaN, beyond a double, or no number.
 bool parse_score(std::string_view text, double& score);
-std::string score_text(double score, RedisVersion version = RedisVersion::k70);
+std::string score_text(double score);
 void write_double(RespWriter& reply, std::string_view text);
 void write_score(Call& call, double score);
 

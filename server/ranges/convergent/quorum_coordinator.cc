@@ -328,8 +328,7 @@ KeyContext QuorumCoordinator::make_key_context(Call& call, const ConvergentRange
           range.chosen && range.chosen->siblings,
           loop_.random(),
           exchange_.cluster_level(),
-          fence,
-          node_.options.replica.server};
+          fence};
 }
 
 }  // namespace cairn::server
