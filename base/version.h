@@ -5,8 +5,7 @@ namespace cairn {
 
 // The version is 0.LEVEL.N: the highest cluster level of the build, and the number of earlier releases with that level.
 inline constexpr const char* kVersion = "0.34.0";
-// The Redis release whose commands and replies clients may expect, and the one for the setting `redis-version 7.0`.
+// The Redis release whose commands and replies clients may expect.
 inline constexpr const char* kRedisVersion = "7.4.7";
-inline constexpr const char* kEarlierRedisVersion = "7.0.15";
 
 }  // namespace cairn

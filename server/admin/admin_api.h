@@ -13,7 +13,6 @@
 #include "server/admin/admin_sessions.h"
 #include "server/admin/live_sources.h"
 #include "server/admin/metrics_text.h"
-#include "server/commands/rows/server_facts.h"
 #include "server/http/http_guard.h"
 #include "server/http/http_server.h"
 #include "server/http/router.h"
@@ -75,7 +74,6 @@ struct AdminSources {
   const Counter* audit_lines_lost = nullptr;
   backup::BackupService* backups = nullptr;  // on the range loop
   std::function<bool()> stopping = {};       // Whether the process has begun to shut down. On the range loop.
-  const ServerFacts* server = nullptr;
 };
 
 // Thread safety: handle() on `admin_executor`; its `done` is called once, on any thread.

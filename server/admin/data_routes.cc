@@ -59,7 +59,7 @@ std::optional<Problem> problem_if_acl_denies(const AdminSources& sources, const 
   if (!denial) return std::nullopt;
   record_denied_request(sources, call.request, user->name, std::string(denial->reason_name()), denial->object);
   return Problem{.status = 403,
-                 .detail = denial->acl_dryrun_text(),
+                 .detail = denial->acl_dryrun_text(user->name),
                  .hint = "The rules of the user must allow " + command.words.front() + " there."};
 }
 

@@ -220,8 +220,7 @@ class Daemon {
     };
     if (const auto done = listen(); !done) return give_up(done.error());
     if (const auto known = recall_users(); !known) return give_up(known.error());
-    std::optional<RedisVersion> redis_version;
-    if (const auto answers = answer_early(redis_version); !answers) return give_up(answers.error());
+    if (const auto answers = answer_early(); !answers) return give_up(answers.error());
     std::thread link_thread([this] {
       pthread_setname_np(pthread_self(), "cairn-link");
       if (!prefer_this_thread()) log_line(LogLevel::kInfo, "heartbeats have no priority here: LimitNICE=-5 allows it");
@@ -232,7 +231,7 @@ class Daemon {
       admin_loop_.run([] {});
     });
     std::vector<LoadedClient> clients;
-    if (const auto loaded = load(redis_version, clients); !loaded) {
+    if (const auto loaded = load(clients); !loaded) {
       link_loop_.stop();
       admin_loop_.stop();
       link_thread.join();
@@ -300,23 +299,21 @@ class Daemon {
     return {};
   }
 
-  // Other nodes may ask who this one is before it has loaded anything. Also reads from IDENTITY the Redis version for
-  // the clients that connect during the loading.
-  Result<void> answer_early(std::optional<RedisVersion>& redis_version) {
+  // Other nodes may ask who this one is before it has loaded anything.
+  Result<void> answer_early() {
     CAIRN_TRY(const bool exists, fs_->exists(storage::join_path(config_.data_dir, "IDENTITY")));
     if (!exists) return {};
     bool fresh = false;
     CAIRN_TRY(Identity identity, load_identity(*fs_, config_.data_dir, random_, &fresh));
     CAIRN_TRY(std::vector<PeerHint> peers, load_peers(*fs_, config_.data_dir));
     records_.audit_log.set_node(identity.node);
-    redis_version = identity.last_known_redis_version();
     early_calls_.emplace(std::move(identity), std::move(peers), random_.next() | 1);
     link_net_.set_events(&*early_calls_);
     return {};
   }
 
   // Opens log and tables, which can take minutes. Meanwhile clients and the admin API are told so.
-  Result<void> load(std::optional<RedisVersion> redis_version, std::vector<LoadedClient>& clients) {
+  Result<void> load(std::vector<LoadedClient>& clients) {
     signals_.early_stop.async_wait([this](const boost::system::error_code& error, int) {
       if (error || !loading_) return;  // signals_.stop gets it too
       log_line(LogLevel::kInfo, "stopped while loading data");
@@ -339,7 +336,6 @@ class Daemon {
       users.set_staleness_limit(config_.sessions.users_staleness_max);
     };
     options.parameters = live_.list();
-    options.redis_version = redis_version;
     options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
     options.new_session_id = [this] { return data_plane_.router().new_session_id(); };
     LoadingServer server(clock_, std::move(options));
@@ -437,7 +433,6 @@ class Daemon {
     s.tls_findings = [this] { return credentials_.watch().findings(); };
     s.started = clock_.now();
     s.stopping = [this] { return ending_.has_begun; };
-    s.server = &data_plane_.router().hub().server;
     s.audit_lines_lost = &records_.audit_log.lost();
     if (!config_.audit_file.empty())
       s.audit = [this](const AuditEvent& event, bool often) { records_.audit_log.note(event, often); };

@@ -38,7 +38,6 @@ LoadingServer::LoadingServer(const Clock& clock, Options options)
       acceptor_(loop_.context()),
       readiness_(loop_.context(), [this](const Readiness::Event& event) { on_socket_ready(event); }) {
   if (options_.prepare_users) options_.prepare_users(sink_.hub().users);
-  if (options_.redis_version) sink_.hub().server.set_redis_version(*options_.redis_version);
   // CLIENT KILL ends another connection than the one that it came from.
   sink_.hub().output_ready = [this](uint64_t id) {
     loop_.post([this, id] {

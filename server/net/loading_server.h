@@ -42,7 +42,6 @@ class LoadingServer {
     std::function<uint64_t()> new_session_id;
     TlsAcceptor* tls_acceptor = nullptr;  // Null if there is no port for TLS.
     std::string tls_address;
-    std::optional<RedisVersion> redis_version;  // As the node knew it before this start.
   };
   LoadingServer(const Clock& clock, Options options);
   ~LoadingServer();

@@ -30,8 +30,6 @@ Result<void> Node::start() {
   CAIRN_TRY(lock_, env_.fs->lock(join_path(state_.options.data_dir, "LOCK")));
   CAIRN_TRY_VOID(bootstrap_check_.load());
   CAIRN_TRY(state_.identity, load_identity(*env_.fs, state_.options.data_dir, *env_.random, &state_.first_life));
-  if (const auto version = state_.identity.last_known_redis_version())
-    data_plane_.router().hub().server.set_redis_version(*version);
   // IDENTITY is written before anything else. A new node must not take over the replicas and votes of an unknown one.
   CAIRN_TRY(const bool has_data, env_.fs->exists(join_path(state_.options.data_dir, "shard-0/CURRENT")));
   if (state_.first_life && has_data) {

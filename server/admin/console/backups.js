@@ -108,7 +108,7 @@ $("restore-form").addEventListener("submit", (event) => {
   event.preventDefault();
   const { backup } = $("restore-form").dataset,
     chosen = { keyspace: $("restore-keyspace").value, as: $("restore-as").value.trim(), replace: $("restore-replace").checked },
-    shared = chosen.keyspace ? "" : " Its function libraries, notify-keyspace-events and redis-version replace the current ones too.",
+    shared = chosen.keyspace ? "" : " Its function libraries and notify-keyspace-events replace the current ones too.",
     keepsStrays = chosen.as || chosen.keyspace === "default",
     strays = keepsStrays ? "" : " A deleted keyspace displaces keys with its prefixes, and a keyspace such as db2 with its number.",
     names = chosen.as || chosen.keyspace || "all keyspaces of the backup",

@@ -218,10 +218,8 @@ void add_health_routes(RouteTable& table, const AdminSources& s) {
                    .parameters = {},
                    .body = {},
                    .answers = {{200, kJson, "Version", "The versions"}},
-                   .run = [&s](const CallPointer&, const AdminDone& done) {
-                     const RedisVersion version =
-                         s.server != nullptr ? s.server->redis_version() : kRedisVersionOfNewCluster;
-                     done(json_reply({{"cairn_version", kVersion}, {"redis_version", release_name(version)}}));
+                   .run = [](const CallPointer&, const AdminDone& done) {
+                     done(json_reply({{"cairn_version", kVersion}, {"redis_version", kRedisVersion}}));
                    }});
 }
 

@@ -259,10 +259,6 @@ class RestoreFinish : Restoration {
       note(load_libraries());
       using enum ClusterWideValues::Name;
       note(set_parameter("notify-keyspace-events", kEventClasses, saved_row(kEventClasses)));
-      // The applications of the saved cluster expect its Redis version.
-      const RedisVersion version = recorded_redis_version(saved_row(kRedisVersion));
-      if (version != recorded_redis_version(live_.shared(static_cast<char>(kRedisVersion)).bytes))
-        note(set_parameter("redis-version", kRedisVersion, std::string(setting_name(version))));
       if (live_.keyspace() != saved_default_settings())
         remarks += "; default keeps its choices, and the backup has others";
     }

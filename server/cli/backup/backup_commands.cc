@@ -229,8 +229,7 @@ Result<std::string> describe_what_restore_replaces(const OperatorCall& call, con
   const std::string names = input.text("--as", input.text("--keyspace", value_cell(saved)));
   std::string text =
       fmt::format("the keys and indexes of {} are backed up, and then replaced from {}", names, backup_description);
-  if (!input.has("--keyspace"))
-    text += ". So are redis-version, notify-keyspace-events and the function libraries that it has";
+  if (!input.has("--keyspace")) text += ". So are notify-keyspace-events and the function libraries that it has";
   if (input.has("--users")) text += ". So are the users, roles and tokens that it has";
   CAIRN_TRY(const json present, call.client.get("/v1/keyspaces"));
   const json replaced = input.has("--keyspace") ? json::array({names}) : saved;

@@ -9,7 +9,6 @@
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/zones/standby_marks.h"
 #include "server/cluster/zones/system_voters.h"
-#include "server/resp/redis_version.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 #include "sharding/range_orders.h"
@@ -278,10 +277,7 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   if (!directory.cluster()) {
     if (!facts.bootstrap_check) return {};
     const auto& [cluster, self] = *facts.bootstrap_check;
-    SystemRows first{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
-    if (cluster.level >= kRedisVersionLevel)
-      first.rows.emplace_back(redis_version_row_key(), setting_name(kRedisVersionOfNewCluster));
-    return first;
+    return SystemRows{{{cluster_row_key(), cluster.encode()}, {node_row_key(self.id), self.encode()}}};
   }
   if (facts.given_up != nullptr && has_unrecorded_lost_nodes(*facts.given_up, directory)) {
     DirectoryChange change = recovery_.plan_recovery_step(facts);

@@ -26,7 +26,7 @@ constexpr char kLibrariesRow = 'f', kImportsRow = 'i', kImportHeartbeatRow = 'h'
 constexpr char kEventClassesRow = 'e';
 constexpr char kUsersRow = 'u', kOpenNodesRow = 'o';
 constexpr char kBackupsRow = 'b';
-constexpr char kRedisVersionRow = 'v';
+constexpr char kRedisVersionRow = 'v';  // Only version 0.33 acts on it.
 constexpr char kKeyMovesRow = 'm';
 constexpr char kStandbyRow = 'z';
 constexpr size_t kDecisionsKept = 200;

@@ -94,7 +94,6 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
                              level, kBuildLevel)};
   }
   identity.level = static_cast<uint32_t>(level);
-  identity.redis_version = parse_redis_version(fields["redis_version"]);
   std::istringstream given_up(fields["given_up"]);
   for (uint64_t id = 0; given_up >> id;) identity.given_up.insert({id});
   return identity;
@@ -109,7 +108,6 @@ Result<void> save_identity(storage::FileSystem& fs, const std::string& data_dir,
   if (!identity.copy.empty()) text += fmt::format("copy {}\n", identity.copy);
   if (identity.outlived.value != 0) text += fmt::format("outlived {}\n", identity.outlived.value);
   if (identity.level > kFirstLevel) text += fmt::format("level {}\n", identity.level);
-  if (identity.redis_version) text += fmt::format("redis_version {}\n", setting_name(*identity.redis_version));
   if (!identity.given_up.empty()) {
     text += "given_up";
     for (const NodeId node : identity.given_up) text += fmt::format(" {}", node.value);

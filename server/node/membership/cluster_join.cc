@@ -134,14 +134,9 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   addresses_accepted_ = true;
   state_.identity.node = answer->node;
   state_.identity.cluster = answer->cluster;
-  // The answer has the cluster's format level and Redis version, so clients need not wait until the directory is
-  // loaded, and do not see the earlier versions in its log.
+  // The answer has the cluster's level, so clients need not wait until the directory is loaded.
   const std::string_view detail = answer->detail;
   (void)std::from_chars(detail.data(), detail.data() + detail.size(), state_.identity.level);
-  if (const size_t space = detail.find(' '); space != std::string_view::npos)
-    state_.identity.redis_version = parse_redis_version(detail.substr(space + 1));
-  if (const auto version = state_.identity.last_known_redis_version())
-    data_plane_.router().hub().server.set_redis_version(*version);
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) find_or_add_peer_hint(id).address = address;
   }
@@ -185,7 +180,7 @@ void ClusterJoin::announce() {
   probe_changed_peer_addresses();
   record_restored_cluster();
   announce_addresses();
-  persist_level_and_redis_version();
+  persist_level();
   finalize_restored_cluster_name();
 }
 
@@ -234,22 +229,16 @@ void ClusterJoin::add_peer_address_problems(AdviceFacts& facts) const {
   }
 }
 
-void ClusterJoin::persist_level_and_redis_version() {
+void ClusterJoin::persist_level() {
   const uint32_t level = std::max(state_.directory.level(), state_.identity.level);
-  const ServerFacts& server = data_plane_.router().hub().server;
-  const bool has_version = level >= kRedisVersionLevel && server.knows_redis_version();
-  const std::optional<RedisVersion> version = has_version ? server.redis_version() : state_.identity.redis_version;
-  if ((level == state_.identity.level && version == state_.identity.redis_version) || loop_.now() < record_level_at_)
-    return;
+  if (level == state_.identity.level || loop_.now() < record_level_at_) return;
   Identity raised = state_.identity;
   raised.level = level;
-  raised.redis_version = version;
   if (const auto saved = save_identity(*env_.fs, state_.options.data_dir, raised); !saved) {
     record_level_at_ = loop_.now() + kRecordLevelPause;
     return loop_.note(LogLevel::kError, "IDENTITY could not be written: " + to_string(saved.error()));
   }
   state_.identity.level = level;
-  state_.identity.redis_version = version;
 }
 
 NodeAddresses ClusterJoin::own_addresses() const {
@@ -531,11 +520,8 @@ std::string ClusterJoin::acceptance_reply(NodeId node) const {
   accepted.cluster = state_.identity.cluster;
   accepted.node = node;
   accepted.detail = std::to_string(state_.directory.level());
-  // Older builds read the number, and ignore what follows it.
-  if (state_.directory.level() >= kRedisVersionLevel) {
-    const std::string_view row = state_.directory.shared(redis_version_row_key().front()).bytes;
-    accepted.detail += fmt::format(" {}", setting_name(recorded_redis_version(row)));
-  }
+  // A node of version 0.33 takes its Redis version from here, or would report an earlier one while it replays the log.
+  accepted.detail += " " + state_.directory.shared(redis_version_row_key().front()).bytes;
   accepted.system_replica = {node.value};
   for (const auto& [other, record] : state_.directory.nodes()) {
     if (record.membership != Membership::kLost) accepted.peers.emplace_back(other, record.addresses.peer);

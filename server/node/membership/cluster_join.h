@@ -80,7 +80,7 @@ class ClusterJoin : NodePart {
   bool leads_or_reaches_all_members() const;
   void add_update_or_replace_member(NodeRecord record, Transport::CallDone done);
   std::string acceptance_reply(NodeId node) const;
-  void persist_level_and_redis_version();
+  void persist_level();
   void finalize_restored_cluster_name();
   void record_unanswered_address(const std::string& address);
   // In a cluster that was restored from copied data directories, the leader of the system range calls this to record

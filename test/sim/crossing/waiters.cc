@@ -46,9 +46,7 @@ bool BlockedClients::feed(Waiter& waiter, Line& feeder, bool no_ok) {
   if (judge_.is_failure({waiter.command}, got)) return false;
   const Reply plain = waiter.line.plain->receive();
   // A consumer whose stream was flushed meanwhile gets one of two errors.
-  const auto lost_stream = [](const Reply& reply) {
-    return reply.error() && (reply.text.starts_with("NOGROUP") || reply.text.starts_with("UNBLOCKED the stream key"));
-  };
+  const auto lost_stream = [](const Reply& reply) { return reply.error() && reply.text.starts_with("NOGROUP"); };
   if (lost_stream(got) && lost_stream(plain) && got.text != plain.text) {
     judge_.give_up(GiveUp::kLostStream);
   } else {

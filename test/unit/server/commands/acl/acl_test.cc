@@ -155,7 +155,7 @@ TEST_CASE("a user who may run FT.INFO gets the usual error for an absent index, 
   const std::vector<std::string_view> argv = words_in("FT.INFO i");
   const auto reply = [&](std::string_view rules) {
     const auto denial = find_command_acl_denial(user_with(rules).selectors, look_up(argv), NoIndexes());
-    return denial ? denial->client_error_text() : "";
+    return denial ? denial->client_error_text("u") : "";
   };
   CHECK(reply("+@all ~a:*") == "Unknown index name");
   CHECK(reply("+get (+ft.info ~a:*)") == "Unknown index name");

@@ -175,18 +175,3 @@ TEST_CASE("a recovery repairs a Multi-Paxos range that has a majority but no ele
   const auto mended = [&] { return nodes[0]->node->directory().find_range(range)->members.size() == 3; };
   CHECK(h.run_until([&] { return mended() && std::ranges::any_of(nodes, leads); }));
 }
-
-TEST_CASE("a node reports the cluster's Redis version from the moment that it is accepted") {
-  TestCluster c;
-  Session& session = *c.nodes[0]->session;
-  // The new node replays a log in which the founding version comes long before the current one.
-  for (int i = 0; i < 200; ++i)
-    REQUIRE(c.ask(session, {"CONFIG", "SET", "notify-keyspace-events", i % 2 == 0 ? "KEA" : ""}) == "+OK\r\n");
-  REQUIRE(c.ask(session, {"CONFIG", "SET", "redis-version", "7.0"}) == "+OK\r\n");
-  Node& node = *c.h.start(on_a_new_disk("four", {"one:7379"})).node;
-  const ServerFacts& server = node.data_plane().router().hub().server;
-  REQUIRE(c.h.run_until([&] { return node.identity().node.value != 0; }));
-  CHECK(node.identity().redis_version == RedisVersion::k70);
-  CHECK_FALSE(c.h.run_until([&] { return server.redis_version() != RedisVersion::k70; }, 5 * kSecond));
-  CHECK(node.ready(nullptr));
-}
