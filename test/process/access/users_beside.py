@@ -16,7 +16,7 @@ IN_SCRIPT = "local r = redis.pcall(unpack(ARGV)); return {type(r) == 'table' and
 def both(workspace, program):
     """For Cairn and the other server: a connection of `default`, and one of the user `u`."""
     node = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start().nodes[0]
-    with redis_port(program, beside=node.client) as port:
+    with redis_port(program) as port:
         sides = [(Client(one), Client(one)) for one in (node.client, port)]
         for admin, user in sides:
             expect([admin("ACL", "SETUSER", "u", "on", "nopass"), user("AUTH", "u", "x")] == [b"OK"] * 2, "the login")
@@ -58,6 +58,17 @@ def is_judged_otherwise_later(argv):
 def denial(reply):
     text = reply[0].decode("latin1") if isinstance(reply, list) and reply and isinstance(reply[0], bytes) else reply
     return text if isinstance(text, str) and re.search("NOPERM|The user executing|ACL failure in script|ACL permissions", text) else None
+
+
+def gist(reply):
+    """Redis 7.0 words its denials differently, so beside it only what they deny is compared."""
+    text = reply.decode("latin1") if isinstance(reply, bytes) else reply
+    if is_after_7_0() or not isinstance(text, str):
+        return reply
+    if found := re.fullmatch(r"(.*?)(?:[Tt]his user|User u) has no permissions to (\w+ the '.*' \w+)", text, re.S):
+        return "command" if "in script" in found[1] else found.groups()
+    found = re.search(r"(?:No permissions to|no permissions to|can't) (?:access|publish to) .*?(key|channel)", text)
+    return found[1] if found else "command" if "can't run this command" in text else reply
 
 
 def meaning(user, with_commands):
@@ -121,13 +132,13 @@ def beside_redis(workspace, count, seed):
                 same_verdicts(theirs, asked, history)
                 asked = [argv for argv in asked if not is_judged_otherwise_later(argv)]
             plain = [argv for argv in asked if not sorts_by_pattern(argv) and not ("STORE" in argv and "STOREDIST" in argv)]
-            verdicts = same("DRYRUN", [("ACL", "DRYRUN", "u", *argv) for argv in plain], 0)
+            verdicts = same("DRYRUN", [("ACL", "DRYRUN", "u", *argv) for argv in plain], 0, gist)
             refused = [argv for argv, verdict in zip(plain, verdicts) if isinstance(verdict, bytes) and verdict != b"OK"]
             real = refused + [argv for argv in plain if argv not in refused and harmless(argv)]
-            same("the command", real, 1, denial)
+            same("the command", real, 1, lambda reply: gist(denial(reply)))
             scripted = [argv for argv in real[::3] if not differs_in_scripts(argv[0])]
             same("the script", [("EVAL", IN_SCRIPT, 0, *argv) for argv in scripted], 1,
-                 lambda reply: (denial(reply), reply[1:] if isinstance(reply, list) else None))
+                 lambda reply: (gist(denial(reply)), reply[1:] if isinstance(reply, list) else None))
             same("SORT", [argv for argv in asked if sorts_by_pattern(argv)], 1, lambda reply: denial(reply) is None)
             denied, ran = denied + len(refused), ran + len(real)
     expect(count // 10 < denied < count * 9 // 10, "%d of %d were denied" % (denied, count))

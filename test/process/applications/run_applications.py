@@ -92,7 +92,7 @@ def compare(workspace, name, settings):
     with open("%s/test/process/applications/recordings/%s.jsonl" % (ROOT, name)) as lines:
         commands = [json.loads(line) for line in lines]
     cluster = Cluster(workspace.path, 3, settings).start()
-    with redis_port(beside=cluster.ports()[0]) as port:
+    with redis_port() as port:
         for our_port in cluster.ports():  # the leader and both followers
             began, popped = time.monotonic(), 0
             replays = [replay(Client("127.0.0.1", p), [["FLUSHALL"], *commands]) for p in (our_port, port)]

@@ -45,13 +45,11 @@ def recipe(workspace):
 
 
 def scores_in_both_versions(workspace):
-    """The cluster prints 19.99 in one way as Redis 7.4, and in another as Redis 7.0."""
+    """Cairn and Redis 7.0 print 19.99 with different digits."""
     node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
     with saved(workspace, [("ZADD", "prices", 19.99, "book", "1e23", "planet", "-inf", "debt")]) as (_, file), node.client_connection() as new:
         cairnd("import", to(node), file)
-        for version in "7.4", "7.0":
-            expect(new("CONFIG", "SET", "redis-version", version) == b"OK", version)
-            cairnd("verify", to(node), file, says="all equal")
+        cairnd("verify", to(node), file, says="all equal")
         new("ZREM", "prices", "book")
         cairnd("verify", to(node), file, code=1, says="other members or scores")
 

@@ -8,10 +8,11 @@ Errors are compared word for word, values by value, the lists of HGETALL and its
 with a tolerance; what HRANDFIELD chose is held against an HGETALL behind it; of SCAN and HSCAN whole iterations are
 compared; transactions have another connection write in between. Keys of commands that take several of one slot share a tag. redis-server is told to limit strings to 32 MiB as
 Cairn does. One half of the commands runs in RESP2, the other in RESP3. Prints `commands=N mismatches=M existing=P%`; exit code 1 on a mismatch.
-The cluster gets the `redis-version` of that server. CHANGED_AFTER_7_0 lists what differs from a later one.
+CHANGED_AFTER_7_0 lists what differs from a later server, and AS_IN_7_4 and same() what differs from Redis 7.0.
 Needs only the standard library.
 """
 import argparse
+import functools
 import random
 import shutil
 import signal
@@ -359,8 +360,16 @@ def pairs(reply, proto):
         sorted(zip(reply[::2], reply[1::2]))
 
 
-def same(argv, ours, theirs, proto):
+def is_range_ignored_in_7_0(name, ours, theirs):
+    """Redis 7.0 checks a range of bits only if the key holds a string, and its unit only if the range is not reversed."""
+    return (name in (b"BITCOUNT", b"BITPOS") and ours in ("ERR syntax error", "ERR value is not an integer or out of range")
+            and (theirs in (0, -1) or str(theirs).startswith("WRONGTYPE")))
+
+
+def same(argv, ours, theirs, proto, after_7_0):
     name = argv[0].upper()
+    if not after_7_0 and is_range_ignored_in_7_0(name, ours, theirs):
+        return True
     if isinstance(theirs, Error) or isinstance(ours, Error):
         return ours == theirs
     if name == b"HGETALL":
@@ -423,9 +432,8 @@ EQUAL_ANSWERS = (
     "HSCAN HSCAN,nosuch HSCAN,nosuch,x HSCAN,nosuch,0 HSCAN,nosuch,0,COUNT,x HSCAN,nosuch,-1 KEYS KEYS,a,b KEYS,nosuch* RANDOMKEY,x SWAPDB,0 "
     "MULTI,x EXEC EXEC,x DISCARD DISCARD,x WATCH UNWATCH UNWATCH,x MULTI MULTI WATCH,a GET nosuch,x EXEC MULTI SET,a,b EXEC DEL,a "
     "INFO,nosuch TIME,x RESET,x READONLY,x DBSIZE,x FLUSHALL,x CLIENT,SETNAME, CLIENT,GETNAME").split(" ")
-# Where the setting 7.4 keeps the behavior of Redis 7.0 (docs/using/clients.md#redis-version), by the names of the comparisons.
+# Where Cairn keeps the behavior of Redis 7.0 (docs/using/clients.md#redis-version), by the names of the comparisons.
 CHANGED_AFTER_7_0 = {
-    "HELLO b'version'",  # The server may be any later release.
     "COMMAND GETKEYS PING",  # A name without arguments is enough.
     "SCAN  COUNT -1", "HSCAN nosuch -1",  # A cursor may not be empty or negative.
     "categories of b'wait'",  # It counts as blocking.
@@ -439,6 +447,8 @@ CHANGED_AFTER_7_0 = {
     *("b'arguments' in the docs of %r" % name
       for name in b"bitop client|list config|get georadius georadiusbymember migrate module|loadex psubscribe xinfo|stream".split()),
 }
+# In Redis 7.4 these are blocking commands that a script may call.
+AS_IN_7_4 = {"flags of %r" % name for name in b"blmove blpop brpop brpoplpush bzpopmax bzpopmin wait".split()}
 LATER_CLIENT_FIELDS = {b"io-thread"}
 
 
@@ -467,7 +477,7 @@ class Checks:
         self.failed = []
 
     def check(self, good, what, seen=None):
-        if self.after_7_0 and what in CHANGED_AFTER_7_0:
+        if what in (CHANGED_AFTER_7_0 if self.after_7_0 else AS_IN_7_4):
             return
         self.done += 1
         if not good:
@@ -494,8 +504,9 @@ class Checks:
         self.check(type(a) is type(b), "HELLO type", (a, b))
         ours, theirs = as_map(a), as_map(b)
         self.check(list(ours) == list(theirs), "HELLO keys", list(ours))
-        for key in (b"server", b"version", b"proto", b"role"):
+        for key in (b"server", b"proto", b"role"):
             self.check(ours[key] == theirs[key], "HELLO %r" % key, (ours[key], theirs[key]))
+        self.check(ours[b"version"].startswith(b"7.4."), "HELLO version", ours)
         self.check([as_map(module)[b"name"] for module in ours[b"modules"]] == [b"timeseries", b"search", b"ReJSON", b"bf"], "HELLO modules", ours)
         self.check(ours[b"mode"] in (b"cluster", b"standalone") and isinstance(ours[b"id"], int), "HELLO mode, id", ours)
         whole = ours[b"mode"] == b"standalone"
@@ -598,13 +609,11 @@ def main():
     args = parser.parse_args()
     rng = random.Random(args.seed)
     after_7_0 = is_after_7_0(args.redis)
+    is_same = functools.partial(same, after_7_0=after_7_0)
     process, port, directory = start_redis(args.redis)
     mismatches = total = on_existing = on_keys = 0
     try:
         addresses = [a.rsplit(":", 1) for a in args.cairn.split(",")]
-        host, first_port = addresses[0]
-        if Client(host, int(first_port))("CONFIG", "SET", "redis-version", "7.4" if after_7_0 else "7.0") != Status(b"OK"):
-            sys.exit("the cluster does not take the setting redis-version")
         for proto in (2, 3):
             theirs = Client("127.0.0.1", port)
             nodes = [Client(host, int(p)) for host, p in addresses]
@@ -654,7 +663,7 @@ def main():
                             mismatches += 1
                             print("MISMATCH seed=%d RESP%d %r\n  cairn %r\n  redis %r\n  of %r" % (args.seed, proto, *chosen, every))
                     chosen = (argv, a, b) if argv[0].upper() == b"HRANDFIELD" else None
-                    if not same(argv, a, b, proto):
+                    if not is_same(argv, a, b, proto):
                         mismatches += 1
                         if mismatches <= 20:
                             print("MISMATCH seed=%d RESP%d %r\n  cairn %s\n  redis %s" %
@@ -677,7 +686,7 @@ def main():
                             print("MISMATCH seed=%d RESP%d %s: %r, redis %r" % (args.seed, proto, what, a, b))
                 if rng.random() < 0.5:
                     pair = [node, rng.choice(others)]
-                    for what, a, b, equal in differential_multi.compare(rng, generator, whole, pair, [theirs, their_other], same, proto):
+                    for what, a, b, equal in differential_multi.compare(rng, generator, whole, pair, [theirs, their_other], is_same, proto):
                         total += 1
                         if not equal:
                             mismatches += 1

@@ -66,7 +66,7 @@ def equal(workspace, sharding, wanted, sizes):
     """Random commands on keys of different ranges get the replies of Redis."""
     cluster = start(workspace, sharding)
     database, compared = ordered_database(cluster) if sharding == "range" else 0, 0
-    with redis_port(beside=cluster.ports()[0]) as reference:
+    with redis_port() as reference:
         for port in (cluster.ports()[0], reference):
             with Client(port) as client:
                 expect(client("FUNCTION", "LOAD", LIBRARY) == b"any_keys", "the functions were not loaded")
@@ -99,7 +99,7 @@ def woken(workspace, sharding):
     scenes = [["b 1 " + command for command in BEFORE_WAITS] + ["a 0 " + wait, "b 1 BLPOP nothing 0.01", "b 1 " + end, "a 1", "c 1 " + look]
               for wait, end, look in WAITS]
     ports = start(workspace, sharding).ports()
-    with redis_port(beside=ports[0]) as reference:
+    with redis_port() as reference:
         with Client(reference) as client:
             client("CONFIG", "SET", "hz", 500)
         for number, scene in enumerate(scenes):

@@ -70,15 +70,24 @@ def play(ports, scene, proto):
         return run(then), run("DBSIZE; LLEN a; LLEN b"), [unblock(client) for client in clients]
 
 
+def as_in_7_4(scene, reply):
+    """Redis 7.0 has errors of its own for a consumer whose group or stream is gone. Later it gets those of a new read."""
+    if not isinstance(reply, Error) or not reply.startswith(("UNBLOCKED the stream key", "NOGROUP the consumer group")):
+        return reply
+    return Error("WRONGTYPE Operation against a key holding the wrong kind of value" if scene[2] in ("SET s x", "RENAME b s")
+                 else "NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option")
+
+
 def scenes(workspace):
     """Sequences of blocking commands get the replies of Redis through each node."""
     ports = start(workspace).ports()
-    with redis_port(beside=ports[0]) as port:
+    with redis_port() as port:
         for scene, first in itertools.product(SCENES, range(3)):
             if is_after_7_0() and scene is WOKEN_BY_SECOND_KEY:
                 continue
             proto = 2 + first % 2
             ours, theirs = play(ports[first:] + ports[:first], scene, proto), play([port], scene, proto)
+            theirs[2][:] = [as_in_7_4(scene, reply) for reply in theirs[2]]
             expect(ours == theirs, "%.300r\n  cairn %r\n  redis %r" % (scene, ours, theirs))
 
 

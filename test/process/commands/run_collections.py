@@ -19,7 +19,7 @@ SIZES = (4, 40, 250, 600, 7000)  # With 250 and 600, collections cross the limit
 def compare(workspace, family, rounds):
     """Random commands on one type of collection get the replies of Redis at all sizes, also when the rows come from disk."""
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES}).start()
-    with redis_port(LATER_REDIS if family == "fields" else "redis-server", beside=cluster.ports()[0]) as port:
+    with redis_port(LATER_REDIS if family == "fields" else "redis-server") as port:
         Client("127.0.0.1", port)("CONFIG", "SET", "hz", 500, "sanitize-dump-payload", "yes")  # timeouts are met to 2 ms
         commands = 0
         for seed in range(rounds * len(SIZES)):

@@ -19,6 +19,7 @@ from harness.typed_resp import Client, Error
 
 ALL_CLASSES = "KEAmn"
 MARKER = b"marker"
+RAISES_ID = [b"XSETID", b"s", b"5"]
 # Runs the commands in ARGV, each behind the number of its words, and answers their errors.
 SCRIPT = """local at, errors = 1, {}
 while at <= #ARGV do
@@ -104,7 +105,9 @@ class Pair:
                 continue  # the first two are not part of transactions; each server pops other members: see SCENES
             if mode == "EVAL" and (b"BLOCK" in argv or differs_in_scripts(name.decode("latin1"))):
                 continue  # Redis 7.0 refuses these in scripts; Cairn runs them without waiting
-            if not is_after_7_0():  # There a poll that finds nothing does not create its consumer.
+            if not is_after_7_0():
+                if name == b"XSETID" and argv != RAISES_ID:
+                    continue  # Redis 7.0 accepts an id below a deleted one
                 sent += map(words, consumer_creations([word.decode("latin1") for word in argv]))
             sent.append(argv)
             if name == b"SET" and any(word.upper().endswith(b"AT") for word in argv[3:]):
@@ -126,7 +129,7 @@ class Pair:
 def pair_of_servers(workspace):
     # An event may be late when its leader changes, and the comparison with Redis does not wait for that.
     cluster = Cluster(workspace.path, 3, {"cluster.sharding": "whole", **SMALL_CACHES, **FIXED_LEADERS}).start()
-    with redis_port(beside=cluster.ports()[0]) as port:
+    with redis_port() as port:
         theirs = Server(port, port)
         theirs.writer("CONFIG", "SET", "hz", 500)  # timeouts are met to 2 ms
         yield cluster, Pair(listen(cluster), theirs)
@@ -161,6 +164,8 @@ def random_commands(workspace, rounds):
                     if rng.random() < 0.3:
                         commands.insert(0, ["DEL", rng.choice(grammar.keys)])
                     pair.run(commands, "MULTI" if any(map(waits_long, commands)) else rng.choice(["alone", "MULTI", "EVAL"]))
+            pair.both([["FLUSHALL"], ["XADD", "s", "1", "f", "v"]])
+            pair.run([RAISES_ID], "alone")
             generator = Generator(rng)
             for batch in range(120):
                 pair.run([generator.next() for _ in range(rng.randrange(1, 16))], rng.choice(["alone", "MULTI", "EVAL"]))

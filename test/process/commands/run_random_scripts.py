@@ -8,9 +8,10 @@ What the scripts leave out, because the servers differ there:
 - The order of pairs() over the libraries, and over keys of 32 bytes or more, which Redis hashes in its own way.
 - A reader of load() that fails: Cairn reads all pieces before it compiles, and returns a string where Redis has a table.
 - Nesting deeper than 1,000, which Cairn refuses, and the notes of `cmsgpack` on its authors.
-- Beside a later server than 7.0, what Redis has changed since: see AFTER_7_0 in harness/script_grammar.py.
+- The version of Redis. Beside Redis 7.0, the digits of doubles and two texts: see as_in_7_0().
 """
 import random
+import re
 
 from harness.beside_redis import Wire
 from harness.cluster import Cluster, expect
@@ -29,6 +30,13 @@ def commands_of(family, script):
     return [[b"EVAL", script, *arguments]]
 
 
+def as_in_7_0(reply):
+    """Gives doubles 17 digits, and two errors their earlier texts. That changes the lengths of strings, so they are left out."""
+    reply = reply.replace(b"Invalid log level", b"Invalid debug level").replace(b"set_repl() requires one argument", b"set_repl() requires two arguments")
+    reply = re.sub(rb"(?m)^\$\d+\r$", b"$\r", reply).replace(b"-nan", b"nan")
+    return re.sub(rb"\d+(\.\d+(e[-+]\d+)?|e[-+]\d+|\d{15})", lambda number: b"%.17g" % float(number[0]), reply)
+
+
 def differences(ours, theirs, family, batches):
     """Yields a description of each reply that differs."""
     grammar = Grammar(random.Random(family), is_after_7_0())
@@ -41,7 +49,7 @@ def differences(ours, theirs, family, batches):
             client.socket.sendall(b"".join(encode(*argv) for argv in commands))
         for number, argv in enumerate(commands):
             a, b = ours.read(), theirs.read()
-            if a != b:
+            if a != b and (is_after_7_0() or as_in_7_0(a) != as_in_7_0(b)):
                 script = argv[1] if family != "functions" else commands[number - number % 2][-1]
                 yield "RESP%d %s %r\n  cairn %.700r\n  redis %.700r" % (proto, argv[0].decode(), script[-400:], a, b)
 
@@ -49,7 +57,7 @@ def differences(ours, theirs, family, batches):
 def compare(workspace, batches):
     """Random Lua scripts get the replies of Redis."""
     cluster = Cluster(workspace.path, 1, {"cluster.sharding": "whole"}).start()
-    with redis_port(beside=cluster.ports()[0]) as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
+    with redis_port() as port, Wire(cluster.ports()[0], 60) as ours, Wire(port, 60) as theirs:
         for family in TEMPLATES:
             difference = next(differences(ours, theirs, family, batches), None)
             expect(difference is None, "%s: %s" % (family, difference))

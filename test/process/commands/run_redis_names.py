@@ -72,7 +72,7 @@ def parameters(node, theirs):
 def with_servers(workspace, check):
     """Runs a check with one node and a Redis server."""
     node = Cluster(workspace.path, 1).start().nodes[0]
-    with redis_port(beside=node.client) as port:
+    with redis_port() as port:
         check(node, Client("127.0.0.1", port))
 
 

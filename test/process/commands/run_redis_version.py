@@ -1,90 +1,68 @@
 #!/usr/bin/env python3
-"""The setting `redis-version` on real nodes, and what clients and monitors of Redis 7.4 expect.
-REDIS_PY names a Python with redis-py 7 or later, and CAIRND_RELEASED the binary of the last release."""
+"""What clients and monitors of Redis 7.4 expect, also from a cluster that version 0.33 has run as Redis 7.0.
+REDIS_PY names a Python with redis-py 7 or later, and CAIRND_RELEASED the binary of version 0.33."""
 import os
-import pathlib
 import re
 import subprocess
-import time
 
-from harness.backup_place import Place
 from harness.cluster import BINARY, Cluster, Node, expect, free_base, http_get, info, wait_for
 from harness.redis_server import RedisServer
 from harness.resp import Client
 from harness.runner import Runner
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-JOIN_PATIENCE = 0.5
 LIBRARY = "#!lua name=library\nredis.register_function('version', function() return redis.REDIS_VERSION end)"
 # The loop makes the script too long for the event loop.
 LONG_INFO = "for i = 1, 3e6 do end for _, key in ipairs(KEYS) do redis.call('GET', key) end return redis.call('INFO', 'memory')"
 
 
-def expect_version(cluster, release, score):
-    for port in cluster.ports():
-        with Client(port) as client:
+def expect_version(nodes, version):
+    release, score = (b"7.4.7", b"19.99") if version == "7.4" else (b"7.0.15", b"19.989999999999998")
+    for node in nodes:
+        with Client(node.client) as client:
             client("ZADD", "prices", "19.99", "book")
-            seen = [client("HELLO")[3], info(port, "server")["redis_version"].encode(), client("EVAL", "return redis.REDIS_VERSION", 0),
+            seen = [client("HELLO")[3], info(node.client, "server")["redis_version"].encode(), client("EVAL", "return redis.REDIS_VERSION", 0),
                     client("ZSCORE", "prices", "book"), client("READONLY") and client("ZSCORE", "prices", "book")]
-            expect(seen == [release] * 3 + [score] * 2, "port %d shows %r instead of %r" % (port, seen, release))
+            expect(seen == [release] * 3 + [score] * 2, "node %d shows %r instead of %r" % (node.number, seen, release))
+        expect(release.decode() in http_get(node.admin, "/v1/version"), "the admin API reports another version")
 
 
-def select(cluster, version):
-    with Client(cluster.ports()[-1]) as client:
-        expect(client("CONFIG", "SET", "redis-version", version) == b"OK", "CONFIG SET redis-version")
+def select(node, version):
+    with Client(node.client) as client:
+        return client("CONFIG", "SET", "redis-version", version)
+
+
+def restart_with(cluster, binary):
+    for node in cluster.nodes:
+        node.terminate()
+        node.binary = binary
+        node.start()
+        cluster.wait_ready()
 
 
 def setting(workspace):
-    """The chosen Redis version applies on all nodes, and a node that restarts without a majority still reports it."""
-    cluster = Cluster(workspace.path, 3, {"cluster.redirect": "never"}).start()
-    expect_version(cluster, b"7.4.7", b"19.99")
-    select(cluster, "7.0")
-    expect_version(cluster, b"7.0.15", b"19.989999999999998")
-    alone = cluster.nodes[1]
-    expect("7.0.15" in http_get(alone.admin, "/v1/version"), "the admin API reports another version")
-    wait_for(lambda: "redis_version 7.0" in pathlib.Path(alone.directory, "data", "IDENTITY").read_text(), "the node stores the new version")
-    cluster.kill()
-    alone.start()
-    first = wait_for(lambda: info(alone.client, "server")["redis_version"], "an answer of the node without a majority")
-    expect(first == "7.0.15" == info(alone.client, "server")["redis_version"], "a node without a majority reports " + first)
-    for node in cluster.nodes[::2]:
-        node.start()
-    expect_version(cluster.wait_ready(), b"7.0.15", b"19.989999999999998")
-
-
-def join(workspace):
-    """A client that connects as soon as a new node listens gets the version of the cluster, unless the join is slow."""
-    cluster = Cluster(workspace.path, 1).start()
-    select(cluster, "7.0")
-    began = time.monotonic()
-    node = Node(workspace.sub("node2"), free_base(), 2, flags=["--join", "127.0.0.1:%d" % cluster.nodes[0].peer]).start()
-    with wait_for(node.client_connection, "the client port", pause=0.001) as client:
-        version = client("HELLO")[3]
-    expect(version == b"7.0.15" or time.monotonic() - began >= JOIN_PATIENCE, "a joining node reports %r" % version)
+    """All nodes answer as Redis 7.4, and refuse 7.0 with the reason."""
+    nodes = Cluster(workspace.path, 3, {"cluster.redirect": "never"}).start().nodes
+    expect(select(nodes[0], "7.4") == b"OK" and "7.0 was removed" in select(nodes[1], "7.0"), "CONFIG SET redis-version")
+    expect_version(nodes, "7.4")
 
 
 def upgrade(workspace, released):
-    """An upgraded cluster keeps behaving like Redis 7.0 until an operator chooses 7.4."""
-    cluster = Cluster(workspace.path, 3, {"cluster.upgrade_delay": 0, "cluster.redirect": "never"}, released).start()
-    for node in cluster.nodes:
-        node.terminate()
-        node.binary = BINARY
-        node.start()
-        expect_version(cluster.wait_ready(), b"7.0.15", b"19.989999999999998")
-    wait_for(lambda: all(int(info(port, "consensus")["cluster_level"]) >= 30 for port in cluster.ports()), "the level rises")
-    expect_version(cluster, b"7.0.15", b"19.989999999999998")
-    select(cluster, "7.4")
-    expect_version(cluster, b"7.4.7", b"19.99")
-
-
-def restore(workspace):
-    """A restored cluster has the Redis version of its backup."""
-    store = "main=" + workspace.sub("store")
-    old, new = Place(workspace, "old", store), Place(workspace, "new", store)
-    expect(old.call("CONFIG", "SET", "redis-version", "7.0") == old.call("SET", "k", "v") == b"OK", "the old cluster")
-    old.run("backup create")
-    new.run("backup restore")
-    expect(new.call("CONFIG", "GET", "redis-version") == [b"redis-version", b"7.0"], "the restored cluster has another version")
+    """An upgraded node answers as Redis 7.4. Nodes of 0.33 keep the cluster's setting, also if they join or are rolled back."""
+    for version in "7.4", "7.0":
+        cluster = Cluster(workspace.sub(version), 3, {"cluster.upgrade_delay": "1h", "cluster.redirect": "never"}, released).start()
+        expect(select(cluster.nodes[0], version) == b"OK", "the setting of the old cluster")
+        restart_with(cluster, BINARY)
+        expect_version(cluster.nodes, "7.4")
+        joiner = Node(workspace.sub(version + "-joiner"), free_base(), 4, flags=["--join", "127.0.0.1:%d" % cluster.nodes[0].peer])
+        joiner.binary = released
+        joiner.start()
+        wait_for(lambda: info(joiner.client, "consensus")["node_id"] != "0", "the node of 0.33 joins")
+        expect(info(joiner.client, "server")["redis_version"].startswith(version), "the joining node reports another version")
+        restart_with(cluster, released)
+        expect_version(cluster.nodes, version)
+        joiner.kill()
+        cluster.kill()
 
 
 def consumers(workspace):
@@ -191,7 +169,7 @@ def client_cache(workspace, python, kills):
 
 def main():
     runner = Runner(__doc__)
-    for check in setting, join, restore, consumers, monitors:
+    for check in setting, consumers, monitors:
         runner.check("version_" + check.__name__, check)
     runner.check_with("CAIRND_RELEASED", "version_upgrade", upgrade)
     runner.check_with("REDIS_PY", "version_client_cache", lambda workspace, python: client_cache(workspace, python, runner.rounds(2, 20)))

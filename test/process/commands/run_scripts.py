@@ -59,7 +59,7 @@ def scenes(workspace):
 def functions_last(workspace):
     """FUNCTION DUMP and RESTORE work with Redis in both directions, and functions survive a kill of all nodes."""
     cluster = Cluster(workspace.path, 3).start()
-    with redis_port(beside=cluster.ports()[0]) as port, Client(port) as redis, Client(cluster.ports()[0]) as ours:
+    with redis_port() as port, Client(port) as redis, Client(cluster.ports()[0]) as ours:
         redis("FUNCTION", "LOAD", COUNTER)
         expect(ours("FUNCTION", "RESTORE", redis("FUNCTION", "DUMP")) == b"OK", "the dump of Redis is taken")
         expect(redis("FUNCTION", "RESTORE", ours("FUNCTION", "DUMP"), "FLUSH") == b"OK", "Redis takes the dump")
@@ -122,7 +122,7 @@ def rows_on_disk(workspace):
     calls = [("EVAL", follow, 0, rng.randrange(count), 30 if i % 10 else 300) for i in range(200)]
     calls.append(("EVAL", "redis.call('append', 'long', 'end') return redis.sha1hex(redis.call('get', 'long'))", 0))
     fill.insert(0, ["SET", "long", rng.randbytes(3 << 20)])
-    with redis_port(beside=cluster.ports()[0]) as port, Client(port) as redis, Client(cluster.ports()[0], 60) as ours:
+    with redis_port() as port, Client(port) as redis, Client(cluster.ports()[0], 60) as ours:
         for at in range(0, len(fill), 100):
             expect(ours.pipeline(fill[at:at + 100]) == redis.pipeline(fill[at:at + 100]), "the fill")
         before = metrics(cluster.nodes[0].admin)[MISSES]

@@ -8,7 +8,6 @@ import socket
 import subprocess
 
 from harness.cluster import expect, free_base, wait_for
-from harness.redis_server import select_version_of
 from harness.resp import Client
 from harness.runner import Runner
 from malformed import CORPUS
@@ -65,7 +64,6 @@ def converse(port, data, expected=None, piecewise=False):
 def same_as_redis(workspace):
     """Malformed input gets the answers of Redis, except for the listed differences, also when it arrives byte by byte."""
     node = single_ready(workspace, {"cluster.sharding": "whole"})
-    select_version_of("redis-server", node.client)
     port = free_base(1)
     redis = subprocess.Popen([shutil.which("redis-server"), "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", workspace.path],
                              stdout=subprocess.DEVNULL)

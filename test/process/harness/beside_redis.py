@@ -52,7 +52,7 @@ def play(ports, scene, proto):
 
 
 def compare(ports, scenes, protos=(2, 3)):
-    with redis_port(beside=ports[0]) as reference:
+    with redis_port() as reference:
         for scene in scenes:
             for proto in protos:
                 for first in range(len(ports)):

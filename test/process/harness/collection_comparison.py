@@ -6,7 +6,7 @@ from harness.redis_server import is_after_7_0
 from harness.typed_resp import Client, Error, Map, Set, shape
 
 UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "HGETALL"}
-ALONE = {"SPOP", "SRANDMEMBER", "ZRANDMEMBER", "SSCAN", "ZSCAN", "DUMP"}  # their check takes more commands
+ALONE = {"SPOP", "SRANDMEMBER", "ZRANDMEMBER", "SSCAN", "ZSCAN", "DUMP", "XSETID"}  # their check takes more commands
 # Each server has its own clock, and Cairn has no radix tree.
 OWN_FIELDS = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
 # Redis 7.0 lacks the first two, and Redis 7 can miscount the others. run_later_servers.py compares them.
@@ -31,6 +31,8 @@ def comparable(name, reply):
         return reply[:8] + reply[16:]  # Cairn's PFCOUNT writes no cached count
     if isinstance(reply, Error) and name[0] == "H" and re.search("(?i)field|argument", reply):
         return "malformed FIELDS"  # Redis 7.4 and 8.8 word these errors differently
+    if isinstance(reply, Error) and reply.startswith("ERR Unbalanced"):
+        return "unbalanced streams"  # Redis 7.0 words this error differently
     if name == "HGETALL" and type(reply) is list:
         return sorted(zip(reply[::2], reply[1::2]))
     if not isinstance(reply, (list, tuple)):
@@ -46,7 +48,7 @@ def comparable(name, reply):
 
 
 def printed_as(form, reply):
-    """Redis 7.4 prints a few scores with other last digits than the shortest ones, and Redis 8 prints coordinates as scores."""
+    """Redis 7.0 prints scores with 17 digits, 7.4 a few with other last digits than the shortest, and 8 prints coordinates as scores."""
     if isinstance(reply, list) and not isinstance(reply, Map):
         return type(reply)(printed_as(form, item) for item in reply)
     if isinstance(reply, bytes) and re.fullmatch(rb"-?[\d.]+(e[-+]\d+)?", reply):
@@ -77,6 +79,9 @@ def counts_from_the_end(argv):
 
 
 def consumer_creations(argv):
+    """In Redis 7.0, a poll or a claim that finds nothing does not create its consumer. These commands do."""
+    if argv[0] in ("XCLAIM", "XAUTOCLAIM") and len(argv) > 3:
+        return [["XGROUP", "CREATECONSUMER", *argv[1:4]]]
     streams = argv[argv.index("STREAMS", 4) + 1:] if argv[0] == "XREADGROUP" and "STREAMS" in argv[4:] else []
     return [["XGROUP", "CREATECONSUMER", key, *argv[2:4]] for key in streams[:len(streams) // 2]]
 
@@ -109,7 +114,6 @@ class Comparison:
         expect(good, "" if good else "RESP%d %.300r\n  cairn %.700r\n  redis %.700r" % (self.proto, argv, ours, theirs))
 
     def with_consumers(self, commands):
-        """In Redis 7.0 a poll that finds nothing does not create its consumer, so there each poll follows a command that does."""
         if not self.follows_7_0 or is_after_7_0():
             return commands
         return [each for argv in commands for each in (*consumer_creations(argv), argv)]
@@ -126,15 +130,26 @@ class Comparison:
         for argv, a, b in zip(sent, ours, theirs, strict=True):
             if argv[0] == "XINFO":
                 a, b = without(self.unequal_fields, a), without(self.unequal_fields, b)
-            if self.follows_7_0 and is_after_7_0():
-                if argv[0].startswith(("Z", "BZ", "GEO")):
+            if self.follows_7_0:
+                if argv[0].startswith(("Z", "BZ")) or argv[0].startswith("GEO") and is_after_7_0():
                     a, b = (printed_as(b"%.17f" if argv[0].startswith("GEO") else b"%.17g", reply) for reply in (a, b))
                 if argv[0] == "OBJECT" and (a, b) in ((b"listpack", b"hashtable"), (b"listpack", b"quicklist")):
-                    continue  # Redis remembers that the collection has been large, and Cairn judges by its present value.
+                    continue  # Redis 7.0 has no such listpacks. Later ones remember that the collection has been large.
             self.check(comparable(argv[0], a) == comparable(argv[0], b), argv, a, b)
+
+    def check_xsetid(self, argv, ours):
+        """Redis 7.0 would accept an id below the highest deleted one, so it is only asked whether the id is such."""
+        if not self.follows_7_0 or is_after_7_0() or "current max_deleted_entry_id" not in str(ours):
+            return self.check_each([argv], [ours], ask(self.theirs, [argv]))
+        info = ask(self.theirs, [["XINFO", "STREAM", argv[1]]])[0]
+        deleted = dict(info if self.proto == 3 else zip(info[::2], info[1::2]))[b"max-deleted-entry-id"].decode()
+        asked, highest = ([*map(int, one.split("-")), 0][:2] for one in (argv[2], deleted))
+        self.check(asked < highest, argv, ours, deleted)
 
     def run_alone(self, argv):
         name, ours = argv[0], ask(self.ours, [argv])[0]
+        if name == "XSETID":
+            return self.check_xsetid(argv, ours)
         if isinstance(ours, Error) or not ours and ours != b"":
             return self.run([argv])
         if name == "DUMP":

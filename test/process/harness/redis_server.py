@@ -16,18 +16,11 @@ def differs_in_scripts(name):
 
 @functools.cache
 def is_after_7_0(program="redis-server"):
-    """Cairn meets Redis 7.0 with the setting `redis-version 7.0`, and any later server with 7.4."""
+    """Cairn answers as Redis 7.4, but Debian 12 has 7.0. Each comparison names what it allows for beside 7.0, or beside later servers."""
     text = subprocess.run([program, "--version"], stdin=subprocess.DEVNULL, capture_output=True, text=True, check=True).stdout
     found = re.search(r"\bv=(\d+)\.(\d+)\.", text)
     expect(found, "%s tells no version: %r" % (program, text))
     return (int(found[1]), int(found[2])) > (7, 0)
-
-
-def select_version_of(program, cairn_port):
-    """Makes the cluster behave as the version of Redis that is nearest to the program's."""
-    with Client(cairn_port) as client:
-        reply = client("CONFIG", "SET", "redis-version", "7.4" if is_after_7_0(program) else "7.0")
-    expect(reply == b"OK", "CONFIG SET redis-version: %r" % reply)
 
 
 class NotStarted(Failure):
@@ -71,10 +64,8 @@ class RedisServer:
 
 
 @contextlib.contextmanager
-def redis_port(program="redis-server", *, beside=None):
-    """Yields the port of an empty server that has Cairn's limit for a string. The cluster at the port `beside` takes its version."""
-    if beside:
-        select_version_of(program, beside)
+def redis_port(program="redis-server"):
+    """Yields the port of an empty server that has Cairn's limit for a string."""
     with (tempfile.TemporaryDirectory(prefix="cairn-redis-") as directory,
           RedisServer(directory, "--proto-max-bulk-len", 32 << 20, program=program) as server):
         yield server.port

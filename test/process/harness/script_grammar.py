@@ -91,10 +91,10 @@ RULES = {
     "member": words("'a' 'b' 'c' 'd' <small>"),
     "command": lines("""
         'set',KEYS[1],<string>
-        'set',KEYS[1],<number>
+        'set',KEYS[1],<stored_number>
         'set',KEYS[1],<small>,'nx','get'
         'get',KEYS[1]
-        'incrby',KEYS[1],<number>
+        'incrby',KEYS[1],<stored_number>
         'mget',KEYS[1],KEYS[2]
         'type',<anykey>
         'exists',<anykey>,<anykey>
@@ -103,13 +103,13 @@ RULES = {
         'hset',KEYS[2],'f',<string>
         'hgetall',KEYS[2]
         'hmget',<anykey>,'f','g'
-        'rpush',KEYS[3],<string>,<number>
+        'rpush',KEYS[3],<string>,<stored_number>
         'lrange',<anykey>,<small>,<small>
         'lpop',KEYS[3],<small>
         'sadd',KEYS[4],'m'
         'smembers',KEYS[4]
         'smismember',<anykey>,'m','n'
-        'zadd',KEYS[5],<number>,<member>
+        'zadd',KEYS[5],<stored_number>,<member>
         'zscore',KEYS[5],<member>
         'zrange',KEYS[5],0,-1,'withscores'
         'zpopmin',KEYS[5]
@@ -173,7 +173,7 @@ TEMPLATES = {
         local t={'return ',<small>,<string>} local f,e=load(function() return table.remove(t,1) end) return f and 1 or e
         return show(rawget(<shared>,'x'),rawget(string,'len'),getmetatable(redis),getmetatable(<any>)~=nil,redis.sha1hex(<any>))
         local n=0 for k in pairs(_G) do if k~='os' and k~='server' then n=n+1 end end return show(n,cjson,struct,bit,table,string,math,coroutine)
-        local r={} for k,v in pairs(redis) do if not (k:find('^VALKEY') or k=='SERVER_NAME') then r[k]=v end end return show(r)
+        local r={} for k,v in pairs(redis) do if not (k:find('^VALKEY') or k:find('^REDIS_VERSION') or k=='SERVER_NAME') then r[k]=v end end return show(r)
         return [[ <subject> [[ ]=] ]] --[[ [[ ]]"""),
     "cjson": lines("""
         return cjson.encode(<value>)
@@ -201,13 +201,10 @@ TEMPLATES = {
 }
 KEYS = ["{s}string", "{s}hash", "{s}list", "{s}set", "{s}zset", "{s}stream"]
 
-# A pattern in the templates and rules, and what takes its place beside a later server, which may be any release.
-AFTER_7_0 = [(r"k=='SERVER_NAME'", "k=='SERVER_NAME' or k:find('^REDIS_VERSION')")]
-
 
 class Grammar:
     def __init__(self, rng, after_7_0=False):
-        self.rng, self.replacements = rng, AFTER_7_0 if after_7_0 else []
+        self.rng, self.after_7_0 = rng, after_7_0
 
     def script(self, family):
         text = self.expand(self.rng.choice(TEMPLATES[family]))
@@ -217,13 +214,15 @@ class Grammar:
         def choose(match):
             name = match.group(1)
             return self.expand(self.rng.choice(RULES[name])) if name in RULES else getattr(self, name)()
-        for pattern, replacement in self.replacements:
-            template = re.sub(pattern, replacement, template)
         return re.sub(r"<([a-z_]+)>", choose, template)
 
     def damaged(self, data, alphabet):
         at = self.rng.randrange(len(data) + 1)
         return data[:at] + self.rng.choice(alphabet) + data[at + self.rng.choice((0, 0, 1, 2, len(data))):]
+
+    def stored_number(self):
+        """Redis 7.0 passes a number on with other digits, and later commands would see that."""
+        return self.expand("<number>" if self.after_7_0 else "('%.17g'):format(<number>)")
 
     def random_number(self):
         rng = self.rng

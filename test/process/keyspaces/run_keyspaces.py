@@ -302,7 +302,7 @@ def databases(workspace, count):
     cluster = Cluster(workspace.path, settings={"cluster.sharding": "whole"}).start()
     follower = next(node for node in cluster.nodes if not cluster.ranges_led_by(node))
     chance, queued = random.Random(2), False
-    with redis_port(beside=cluster.ports()[0]) as port, Client(port) as theirs, follower.client_connection() as ours:
+    with redis_port() as port, Client(port) as theirs, follower.client_connection() as ours:
         for step in range(count):
             command = random_command(chance)
             queued = command[0] == "MULTI" or (queued and command[0] != "EXEC")

@@ -143,7 +143,7 @@ def commands(workspace):
     keyspace = create_keyspace(cluster, name="q", consensus="quorum", ranges=4)
     clients = [selected(node, keyspace) for node in cluster.nodes]
     chance = random.Random(1)
-    with redis_port(beside=cluster.ports()[0]) as port, Client(port) as redis:
+    with redis_port() as port, Client(port) as redis:
         for _ in range(3000):
             words = random_command(chance)
             ours, theirs = chance.choice(clients)(*words), redis(*words)
