@@ -6,10 +6,10 @@
 #include <string_view>
 #include <utility>
 
+#include "server/session/buffers/input_buffer.h"
+#include "server/session/connection/moving_key_gate.h"
 #include "server/session/lazy_keyspaces.h"
 #include "server/session/login_check.h"
-#include "server/session/parts/input_buffer.h"
-#include "server/session/parts/moving_key_gate.h"
 #include "server/session/session_transaction.h"
 
 namespace cairn::server {
@@ -101,7 +101,7 @@ class CommandAdmission {
   Verdict check_authenticated(const Invocation& command);
   Verdict check_sentinel_port(const Invocation& command);
   Verdict check_acl(const Invocation& received);
-  Verdict check_cluster_level(const IncomingCommand& incoming);
+  Verdict check_membership(const Invocation& command);
   Verdict check_subscriber_mode(const Invocation& command);
   Verdict check_once_and_trace_usage(const IncomingCommand& incoming);
 

@@ -5,6 +5,7 @@
 
 #include "base/ascii.h"
 #include "server/commands/acl/user_table.h"
+#include "server/resp/error_texts.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
 
@@ -21,8 +22,7 @@ bool concerns_only_this_node(const Invocation& command) {
   const auto has = [&](std::string_view word) {
     return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
   };
-  if (spec.session == SessionCommand::kConfig)
-    return !has("SET") || !(has("NOTIFY-KEYSPACE-EVENTS") || has("REDIS-VERSION"));
+  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("NOTIFY-KEYSPACE-EVENTS");
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
@@ -47,6 +47,10 @@ bool is_non_default_user_login(const Invocation& login) {
 }
 
 }  // namespace
+
+bool is_answered_before_joining(const Invocation& command) {
+  return concerns_only_this_node(command) && is_safe_without_users(command, false);
+}
 
 bool LoginCheck::is_default_user_passwordless() const {
   const acl::User& user = *sink_.hub().users.table()->default_user();
@@ -115,7 +119,7 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
     if (postponed) return {};
     if (standing == UserStore::Standing::kOutdated) {
       return is_member ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"
-                       : "CLUSTERDOWN this node is not a member of its cluster yet";
+                       : kNotMemberYet;
     }
     checked_ = true;
   }
@@ -134,7 +138,7 @@ std::string LoginCheck::check_acl_and_log_denial(const Invocation& sent) {
                            client_.login.user->name,
                            {}},
                           &session_);
-  return denial->client_error_text(client_.login.user->name, sink_.hub().server.redis_version());
+  return denial->client_error_text(client_.login.user->name);
 }
 
 }  // namespace cairn::server

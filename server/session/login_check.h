@@ -4,14 +4,17 @@
 #include <string>
 #include <string_view>
 
+#include "server/session/connection/client_state.h"
 #include "server/session/hub.h"
-#include "server/session/parts/client_state.h"
 
 namespace cairn::server {
 
 class CommandSender;
 class CommandSink;
 class Session;
+
+// Whether the command only sets up its connection or asks for the state of this node, so that it needs no cluster.
+bool is_answered_before_joining(const Invocation& command);
 
 // Before a command runs, it makes sure that the node's table of users is current enough, moves the login to the newest
 // table, and checks the user's rights.

@@ -95,7 +95,6 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
   }
   identity.level = static_cast<uint32_t>(level);
   identity.is_migrating = fields.contains("migrating");
-  identity.redis_version = parse_redis_version(fields["redis_version"]);
   std::istringstream given_up(fields["given_up"]);
   for (uint64_t id = 0; given_up >> id;) identity.given_up.insert({id});
   return identity;
@@ -111,7 +110,6 @@ Result<void> save_identity(storage::FileSystem& fs, const std::string& data_dir,
   if (identity.outlived.value != 0) text += fmt::format("outlived {}\n", identity.outlived.value);
   if (identity.level != 0) text += fmt::format("level {}\n", identity.level);
   if (identity.is_migrating) text += "migrating 1\n";
-  if (identity.redis_version) text += fmt::format("redis_version {}\n", setting_name(*identity.redis_version));
   if (!identity.given_up.empty()) {
     text += "given_up";
     for (const NodeId node : identity.given_up) text += fmt::format(" {}", node.value);

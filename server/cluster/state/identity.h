@@ -10,7 +10,6 @@
 #include "base/result.h"
 #include "base/types.h"
 #include "server/commands/rows/level.h"
-#include "server/resp/redis_version.h"
 #include "storage/io/file_system.h"
 
 namespace cairn::server {
@@ -29,15 +28,8 @@ struct Identity {
   std::set<NodeId> given_up;  // see quorum_loss_planner.h
   // The migration has raised `level` to keep old builds out, and the cluster has yet to record that level.
   bool is_migrating = false;
-  // The cluster's setting as this node saw it last, from kRedisVersionLevel on.
-  std::optional<RedisVersion> redis_version = std::nullopt;
 
   uint32_t level_in_force() const { return is_migrating ? kOldestLevel : level; }
-
-  // The version that holds until the node has read the system range. None: the node has never learned it.
-  std::optional<RedisVersion> last_known_redis_version() const {
-    return node.value != 0 && level < kRedisVersionLevel ? RedisVersion::k70 : redis_version;
-  }
 };
 
 // Reads it, or makes a fresh one if the directory has none. Damage is kCorruption: never guess an identity.

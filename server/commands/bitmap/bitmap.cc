@@ -25,17 +25,13 @@ bool bit_at(std::string_view text, uint64_t offset) {
   return byte < text.size() && (byte_at(text, byte) >> (7 - offset % 8) & 1) != 0;
 }
 
-uint64_t bitmap_bytes_max(const RowView& rows) {
-  return rows.level >= kSparseStringsLevel ? kBitmapBytesMax : kStringBytesMax;
-}
-
 // `unit` 0: a plain offset. Else "#3" is the third field of so many bits; Redis lets the product wrap around.
 bool read_offset(EvalContext& ctx, std::string_view text, int unit, uint64_t& offset) {
   const bool in_units = unit != 0 && text.starts_with('#');
   int64_t value = 0;
   if (!read_integer(ctx, text.substr(in_units ? 1 : 0), value, kBadOffset)) return false;
   if (in_units) value = static_cast<int64_t>(static_cast<uint64_t>(value) * static_cast<uint64_t>(unit));
-  if (value < 0 || static_cast<size_t>(value / 8) >= bitmap_bytes_max(ctx.rows)) {
+  if (value < 0 || static_cast<size_t>(value / 8) >= kBitmapBytesMax) {
     ctx.reply.error(kBadOffset);
     return false;
   }
@@ -92,8 +88,7 @@ bool read_bitcount_range(EvalContext& ctx, Argv argv, BitRange& range) {
   if (argv.size() == 2) return true;
   if (!read_integer(ctx, argv[2], range.positions.start) || !read_integer(ctx, argv[3], range.positions.end))
     return false;
-  const bool ignores_unit = range.positions.reversed_from_end() && ctx.rows.is_redis_7_0();
-  return argv.size() == 4 || ignores_unit || read_unit(ctx, argv[4], range.bits);
+  return argv.size() == 4 || read_unit(ctx, argv[4], range.bits);
 }
 
 bool read_bitpos_range(EvalContext& ctx, Argv argv, BitRange& range) {
@@ -106,13 +101,10 @@ bool read_bitpos_range(EvalContext& ctx, Argv argv, BitRange& range) {
          (argv.size() <= 4 || read_integer(ctx, argv[4], range.positions.end));
 }
 
-// Loads the string and reads the range. Redis 7.0 checks the range only if the key holds a string.
+// As in Redis, a bad range is an error whatever the key holds.
 Answered load_string_and_range(EvalContext& ctx, Argv argv, KeyAccess& key,
                                bool (*read_range)(EvalContext&, Argv, BitRange&), BitRange& range) {
-  const bool checks_first = !ctx.rows.is_redis_7_0();
-  if (checks_first && !read_range(ctx, argv, range)) return EvalStatus::kDone;
-  if (const Answered answered = load_string(ctx, key)) return answered;
-  return checks_first || !key.found() || read_range(ctx, argv, range) ? Answered() : EvalStatus::kDone;
+  return read_range(ctx, argv, range) ? load_string(ctx, key) : EvalStatus::kDone;
 }
 
 // From positions given in bytes or bits to bits of a string of `size` bytes.
@@ -339,7 +331,7 @@ EvalStatus bitfield(EvalContext& ctx, Argv argv, bool may_write) {
   }
   const bool writes = bytes_min != 0;
   if (writes && !may_write) return fail(ctx, "ERR BITFIELD_RO only supports the GET subcommand");
-  if (bytes_min > bitmap_bytes_max(ctx.rows)) return fail(ctx, kBadOffset);
+  if (bytes_min > kBitmapBytesMax) return fail(ctx, kBadOffset);
 
   const Asking asking(ctx, !writes);
   KeyAccess key(ctx, argv[1], ctx.slot);

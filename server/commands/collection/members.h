@@ -18,7 +18,7 @@ Interval interval_of_all_member_rows();
 // Returns the index that an item has, or would get, in a packed collection. A sorted set is ordered by score, and a set
 // so that its integers ascend.
 size_t packed_lower_bound(const PackedItems& items, Encoding encoding, std::string_view item);
-// Packs a small collection that an earlier cluster level has stored as rows. Call it before saving a change.
+// Packs a small collection that is stored as rows. Call it before saving a change.
 void pack_if_small(Collection& rows);
 
 // Returns the value of a member, which in a sorted set is its score. It is valid until the collection changes.
@@ -30,7 +30,6 @@ void visit_members(Collection& rows, const Collection::Visit& visit, std::string
 std::vector<uint64_t> random_member_indexes(Collection& rows, int64_t count);
 
 // SSCAN and ZSCAN. `text_of` makes the item that follows a member out of its value; a set has none.
-void run_sscan_or_zscan(Call& call, Encoding encoding,
-                        std::string (*text_of)(std::string_view value, RedisVersion version) = nullptr);
+void run_sscan_or_zscan(Call& call, Encoding encoding, std::string (*text_of)(std::string_view value) = nullptr);
 
 }  // namespace cairn::server

@@ -76,7 +76,7 @@ class ScriptRun final : private lua::Host {
     if (storage_refusal != StorageRefusal::kNone &&
         is_error(std::string_view(buffer).substr(start), error_for(storage_refusal)))
       return;
-    if (ctx_.rows.level >= kReplyOutcomesLevel) buffer.insert(start, kScriptErrorMark);
+    buffer.insert(start, kScriptErrorMark);
   }
 
   EvalStatus conclude_stopped() {
@@ -131,7 +131,6 @@ class ScriptRun final : private lua::Host {
   EvalStatus evaluate(EvalContext& ctx, const CommandSpec& spec, Argv argv) const {
     if (spec.evaluate == nullptr || spec.place == CommandPlace::kEverywhere)
       return evaluate_keyless(ctx, spec, argv, sees_all_keys() && !in_foreign_keyspace());
-    if (spec.level >= kLaterCommandsLevel && !allows_option(ctx, spec.level, spec.name)) return EvalStatus::kDone;
     const Answered answered = admit(ctx, spec, argv);
     return answered ? *answered : spec.evaluate(ctx, argv);
   }
@@ -167,11 +166,10 @@ class ScriptRun final : private lua::Host {
     noted.user = call_.rights.user;
     noted.session = call_.rights.session;
     if (noted.each.size() < noted.kMax) noted.each.emplace_back(denial.reason_name(), denial.object);
-    return denial.script_error_text(call_.rights.user, redis_version());
+    return denial.script_error_text(call_.rights.user);
   }
 
   uint64_t random() override { return ctx_.rows.random(); }
-  RedisVersion redis_version() const override { return ctx_.rows.redis_version(); }
 
   bool has(ScriptCall::Option option) const { return (call_.options & option) != 0; }
 
@@ -184,12 +182,7 @@ class ScriptRun final : private lua::Host {
     if (!command.known()) return "ERR Unknown Redis command called from script";
     if (!command.has_arity()) return "ERR Wrong number of args calling Redis command from script";
     const uint64_t flags = command.flags();
-    if ((flags & kNoScript) != 0 && (command.spec->session != SessionCommand::kWait || ctx_.rows.is_redis_7_0())) {
-      // Blocking pops have this flag as in Redis 7.0. Later versions run them without waiting, and so does Cairn.
-      if ((flags & kBlocking) == 0) return "ERR This Redis command is not allowed from script";
-      if (ctx_.rows.level < kQueuedCommandsLevel)
-        return needs_level("a blocking pop in a script", kQueuedCommandsLevel);
-    }
+    if ((flags & kNoScript) != 0) return "ERR This Redis command is not allowed from script";
     if (const std::optional<acl::Denial> denial = denial_of(command)) return deny(*denial);
     if (has(ScriptCall::kOnlyReads) && (flags & (kWrite | kSendsMessages)) != 0)
       return "ERR Write commands are not allowed from read-only scripts.";
@@ -208,12 +201,9 @@ class ScriptRun final : private lua::Host {
   std::string objection_to_listing(std::string_view name) const {
     if (in_foreign_keyspace())
       return "ERR " + std::string(name) + " cannot list the selected keyspace: the transaction runs in another one";
-    if (sees_all_keys() && !ctx_.rows.across_ranges) return {};
-    if (!has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
+    if (!sees_all_keys() && !has(ScriptCall::kMayLeave) && !ctx_.rows.across_ranges)
       return "ERR " + std::string(name) + " concerns all slots, and `cluster.cross_range: parts` keeps a script in one";
-    return ctx_.rows.level < kScriptListingsLevel
-               ? needs_level(std::string(name) + " in a script", kScriptListingsLevel)
-               : "";
+    return {};
   }
 
   void show(Argv argv) {

@@ -40,7 +40,6 @@ bool parse_trim_options(Call& call, bool adding, TrimOptions& options) {
     } else if (left > 0 && call.is(at, "LIMIT")) {
       if (!parse_non_negative_option(call, ++at, "LIMIT", options.limit.emplace())) return false;
     } else if (const auto rule = parse_reference_policy(call, at); rule && !options.on_reference) {
-      if (!allows_option(call.ctx, kLaterCommandsLevel, call.argv[at])) return false;
       options.on_reference = rule;
     } else if (adding && call.is(at, "NOMKSTREAM")) {
       options.create = false;
@@ -218,7 +217,7 @@ void run_xsetid(Call& call) {
   if (!stream.usable()) return;
   if (!stream.exists()) return call.reply.error(kNoSuchKey);
   // The source of an import has accepted the command already, and may be a Redis 7.0.
-  if (id < stream.highest_deleted && !call.ctx.rows.is_redis_7_0() && !call.ctx.rows.importing)
+  if (id < stream.highest_deleted && !call.ctx.rows.importing)
     return call.reply.error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
   if (stream.newest_entry_id() > id)
     return call.reply.error("ERR The ID specified in XSETID is smaller than the target stream top item");

@@ -71,15 +71,14 @@ class StreamRead {
       return false;
     if (ms < 0) return call_.reject_with_error("ERR min-idle-time must be a positive integer");
     claim_idle_ms_ = static_cast<uint64_t>(ms);
-    return allows_option(call_.ctx, kStreamClaimLevel, "XREADGROUP with CLAIM");
+    return true;
   }
 
   bool parse_streams(Argv rest) {
     if (rest.size() % 2 != 0) {
-      const bool is_7_0 = call_.ctx.rows.is_redis_7_0();
-      const std::string name = is_7_0 ? "XREAD" : grouped_ ? "'xreadgroup'" : "'xread'";
+      const std::string name = grouped_ ? "'xreadgroup'" : "'xread'";
       return call_.reject_with_error("ERR Unbalanced " + name + " list of streams: for each stream key an ID or '" +
-                                     (grouped_ && !is_7_0 ? ">" : "$") + "' must be specified.");
+                                     (grouped_ ? ">" : "$") + "' must be specified.");
     }
     keys_ = rest.first(rest.size() / 2);
     return !grouped_ || group_ || call_.reject_with_error("ERR Missing GROUP option for XREADGROUP");
@@ -111,7 +110,7 @@ class StreamRead {
     after = stream.last_id();
     if (call_.is(at, "$")) return true;
     if (const auto newest = stream.newest_entry_id()) after = newest->previous();
-    return allows_option(call_.ctx, kLaterCommandsLevel, "XREAD with +");
+    return true;
   }
 
   // False: the stream has no part in the reply.

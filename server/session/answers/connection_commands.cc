@@ -2,14 +2,15 @@
 #include <optional>
 #include <utility>
 
+#include "base/version.h"
 #include "consensus/protocol.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/databases.h"
 #include "server/resp/number.h"
 #include "server/session/answers/info_reply.h"
 #include "server/session/connection_commands.h"
-#include "server/session/parts/wording.h"
 #include "server/session/session.h"
+#include "server/session/shared/wording.h"
 #include "server/session/traced_command.h"
 #include "server/session/users/access_guard.h"
 
@@ -83,7 +84,7 @@ void hello(const ConnectionCall& call) {
   map.bulk("server");
   map.bulk("redis");  // clients look at this name; ours is INFO's cairn_version
   map.bulk("version");
-  map.bulk(release_name(call.hub.server.redis_version()));
+  map.bulk(kRedisVersion);
   map.bulk("proto");
   map.integer(call.client.proto);
   map.bulk("id");

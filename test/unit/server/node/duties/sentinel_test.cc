@@ -3,7 +3,7 @@
 #include <set>
 
 #include "server/commands/acl/command_rules.h"
-#include "server/session/parts/sentinel_view.h"
+#include "server/session/shared/sentinel_view.h"
 #include "test/support/test_cluster.h"
 
 using namespace cairn;
@@ -298,10 +298,4 @@ TEST_CASE("a drained node is the master only if no other serves, and a node that
   const auto messages = events.update_view_and_collect_events(view, {"m"});
   REQUIRE(messages.size() == 2);
   CHECK(messages.back().text == "m a 1 b 2");
-}
-
-TEST_CASE("an ACL rule may name SENTINEL and its subcommands", "[sentinel]") {
-  for (const std::string_view rule : {"+sentinel", "+sentinel|masters", "-sentinel|failover"}) {
-    CHECK(acl::CommandRules().apply_rule(rule, kOldestLevel).has_value());
-  }
 }
