@@ -5,6 +5,7 @@
 #include <span>
 #include <string_view>
 
+#include "base/ascii.h"
 #include "base/metrics.h"
 #include "server/commands/rows/row_view.h"
 #include "server/resp/writer.h"
@@ -355,7 +356,6 @@ std::string_view first_key(const CommandSpec& spec, Argv argv);  // empty: it ha
 inline bool arity_matches(int arity, size_t arguments) {
   return arity >= 0 ? arguments == static_cast<size_t>(arity) : arguments >= static_cast<size_t>(-arity);
 }
-bool equals_ignoring_case(std::string_view text, std::string_view upper);  // `upper` is in upper case
 
 // The words of a command, and their rows in the tables.
 struct Invocation {

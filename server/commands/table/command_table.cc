@@ -90,8 +90,6 @@ constexpr auto kCommands = [] {
   return all;
 }();
 
-constexpr char to_upper(char c) { return c >= 'a' && c <= 'z' ? static_cast<char>(c - 32) : c; }
-
 template <class Word>
 constexpr uint64_t load(const char* at) {
   if (!std::is_constant_evaluated()) return get_fixed<Word>(at);
@@ -153,14 +151,6 @@ constexpr auto kIndex = [] {
 }  // namespace
 
 std::span<const CommandSpec> command_table() { return kCommands; }
-
-bool equals_ignoring_case(std::string_view text, std::string_view upper) {
-  if (text.size() != upper.size()) return false;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (to_upper(text[i]) != upper[i]) return false;
-  }
-  return true;
-}
 
 [[gnu::flatten]] const CommandSpec* find_command(std::string_view name) {
   if (name.empty()) return nullptr;
