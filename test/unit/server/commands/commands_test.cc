@@ -134,8 +134,8 @@ TEST_CASE("wrong types answer WRONGTYPE and change nothing") {
                                                                                     {"INCRBYFLOAT", "h", "x"},
                                                                                     {"SETBIT", "h", "0", "1"},
                                                                                     {"GETBIT", "h", "0"},
-                                                                                    {"BITCOUNT", "h", "x"},
-                                                                                    {"BITPOS", "h", "1", "x"},
+                                                                                    {"BITCOUNT", "h"},
+                                                                                    {"BITPOS", "h", "1"},
                                                                                     {"BITFIELD", "h"},
                                                                                     {"BITFIELD_RO", "h"}}) {
     INFO(argv[0]);

@@ -34,7 +34,7 @@ Words draw_command(Random& random) {
     case 3: return {"SINTERSTORE", set(), set(), set()};
     case 4: return {"SUNIONSTORE", set(), set(), set()};
     case 5: return {"SDIFF", set(), set()};
-    case 6: return {"SSCAN", set(), "0", "MATCH", "*1*"};
+    case 6: return {"SSCAN", set(), "0", "MATCH", "*1*", "COUNT", "1000"};
     case 7: return {"SMEMBERS", set()};
     case 8: return {"ZREM", sorted(), member(), member()};
     case 9: return {"ZINCRBY", sorted(), number(), member()};

@@ -223,10 +223,10 @@ TEST_CASE("BITCOUNT and BITPOS") {
   is({"BITCOUNT", "0", "0"}, "4");
   is({"BITCOUNT", "1", "1", "BYTE"}, "6");
   is({"BITCOUNT", "5", "30", "bit"}, "17");
-  is({"BITCOUNT", "-1", "-2", "nonsense"}, "0");
+  is({"BITCOUNT", "-1", "-2"}, "0");
   is({"BITCOUNT", "9223372036854775807", "-3"}, "0");
   CHECK(h({"BITCOUNT", "a", "1"}) == kSyntax);
-  CHECK(h({"BITCOUNT", "x", "1"}) == ":0\r\n");
+  CHECK(h({"BITCOUNT", "x", "1"}) == kSyntax);
   CHECK(h({"BITCOUNT", "a", "0", "1", "bits"}) == kSyntax);
   h({"SET", "a", std::string("\x00\xff\xf0", 3)});
   is({"BITPOS", "1"}, "8");

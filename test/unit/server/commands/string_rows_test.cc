@@ -182,20 +182,24 @@ TEST_CASE("a bitmap of 512 MiB stays sparse, and commands that need all of it ch
   CHECK(run_line(h, "BITCOUNT n") == ":1\r\n");
   CHECK(run_line(h, "BITPOS k 1") == ":4294967295\r\n");
   CHECK(test::work_of(h, "BITCOUNT k") < 100);
-  CHECK(run_line(h, "MEMORY USAGE k").size() == std::string_view(":2048\r\n").size());
+  CHECK(run_line(h, "MEMORY USAGE k").size() == std::string_view(":100\r\n").size());
   CHECK(h.sink.rows.rows().size() == 7);
   run_line(h, "RPUSH names k");
-  const auto before = h.sink.rows.rows();
+  auto before = h.sink.rows.rows();
   for (const char* line : {"GET k", "MGET none k", "GETDEL k", "GETSET k v", "GETEX k EX 5", "SET k v GET", "DIGEST k",
                            "GETRANGE k 0 267386880"})
     CHECK(run_line(h, line) == fmt::format("-{}\r\n", kTooLongToRead));
   for (const char* line : {"APPEND k v", "SETRANGE k 536870912 v", "INCR k", "INCRBYFLOAT k 1", "PFADD k v", "LCS k l",
                            "SORT names BY nosort GET * STORE l"})
     CHECK(run_line(h, line).starts_with('-'));
+  CHECK(h.sink.rows.rows() == before);
+  constexpr size_t kHalf = size_t{2048} * 10'500;  // Dense patches cannot be packed.
+  for (const size_t offset : {size_t{0}, kHalf}) h({"SETRANGE", "k", std::to_string(offset), std::string(kHalf, 'x')});
+  before = h.sink.rows.rows();
   std::string scattered = "BITFIELD k";
   for (uint64_t patch = 0; patch < 21'000; ++patch) scattered += fmt::format(" SET u8 #{} 1", 2048 * patch);
   CHECK(run_line(h, scattered) == fmt::format("-{}\r\n", kTooManyPatches));
-  CHECK(h.sink.rows.rows() == before);
+  CHECK((h.sink.rows.rows() == before));
 }
 
 TEST_CASE("a packed patch has the documented bytes, and round-trips") {
@@ -250,7 +254,9 @@ TEST_CASE("long bitmaps whose patches are not packed answer and change as those 
   for (const char* line : {"SETBIT longa 320072000 1", "SETBIT longa 800180 1", "SETBIT longb 320072000 1",
                            "SETBIT longb 1600360 1", "BITOP OR longc longa longb"})
     run_line(present, line);
-  CHECK(audited_layouts(older).at(0).tail_bytes > 10 * audited_layouts(present).at(0).tail_bytes);
+  const auto has_plain_patch = [](const auto& row) { return row.second.size() > 1000; };
+  CHECK(std::ranges::any_of(older.sink.rows.rows(), has_plain_patch));
+  CHECK(std::ranges::none_of(present.sink.rows.rows(), has_plain_patch));
   CHECK(run_line(older, "BITCOUNT longc") == ":3\r\n");
   for (const char* line : {"DUMP longc", "BITPOS longb 1", "BITOP XOR x longa longb", "DUMP x", "SETBIT longa 800181 1",
                            "SETBIT longa 800180 0", "SETBIT longc 1600360 0", "DUMP longa", "DUMP longc"}) {

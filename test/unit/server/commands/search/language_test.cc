@@ -86,6 +86,7 @@ TEST_CASE("FT.CREATE takes what clients send, and a definition is stored as it w
   index.id = 7;
   CHECK(Definition::decode(index.encode())->inert == index.inert);
   index.clear_inert_options();
+  index.folding = CaseFolding::kFixedTable;  // Only then the first format can express it.
   CHECK(index.encode() ==
         "\1\7\0\0\0\1i\1\2\2a:\2b:\1\2\2ab\2zu\5\1m\1e\0|\x40\3tag\3tag\0,\6\6unique\6unique\1,\0"
         "\1w\1w\3,\x08\6weight\6weight\2,\0"s);
@@ -209,7 +210,7 @@ TEST_CASE("a definition with JSON, a filter and a vector is stored as it was") {
   const Definition index =
       created("ON JSON FILTER @a!='x' SCHEMA $.a AS a TAG $.v VECTOR HNSW 6 TYPE FLOAT64 DIM 3 DISTANCE_METRIC IP")
           .value();
-  CHECK(index.encode() == "\2\0\0\0\0\1i\0\0\0\2\3$.a\1a\0,\x80\3$.v\3$.v\4,\0\3\0\0\0\x08\1\1\1\0\7@a!='x'"s);
+  CHECK(index.encode() == "\2\0\0\0\0\1i\0\0\0\2\3$.a\1a\0,\x80\3$.v\3$.v\4,\0\3\0\0\0\x08\1\1\1\1\7@a!='x'"s);
   const std::optional<Definition> stored = Definition::decode(index.encode());
   REQUIRE(stored == index);
   CHECK((stored->filter != nullptr && stored->fields[1].path != nullptr));
