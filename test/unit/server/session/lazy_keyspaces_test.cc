@@ -195,11 +195,9 @@ TEST_CASE_METHOD(
   CHECK(last_reply(second, {{"SELECT", "2"}, {"GET", "k"}}) == bulk("again"));
 }
 
-TEST_CASE(
-    "the first write to an unused database number creates a keyspace like default, if the cluster level allows it",
-    "[lazy keyspaces]") {
+TEST_CASE("the first write to an unused database number creates a keyspace like default", "[lazy keyspaces]") {
   Directory directory;
-  ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 5, .level = kLazyKeyspacesLevel};
+  ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 5, .level = kBuildLevel};
   const KeyspaceRecord chosen{
       .strategy = {}, .compression = storage::parse_compression("zstd"), .replication_factor = 1};
   REQUIRE(directory.apply(keyspace_row_key(), chosen.encode()));
@@ -231,9 +229,6 @@ TEST_CASE(
 
   CHECK_FALSE(fill(0));
   CHECK_FALSE(fill(16));
-  cluster.level = kLazyKeyspacesLevel - 1;
-  CHECK_FALSE(fill(1));
-  cluster.level = kLazyKeyspacesLevel;
   cluster.whole = true;
   CHECK_FALSE(fill(1));
 }

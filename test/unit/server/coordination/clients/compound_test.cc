@@ -149,7 +149,7 @@ TEST_CASE("SCAN keeps a position only where its page ends within a tag", "[compo
   CHECK_THAT(c.ask(plain, {"CLUSTERSCAN", cluster_scan_cursor(std::stoull(again))}), Catch::Contains("invalid cursor"));
 }
 
-TEST_CASE("a compound keyspace needs its level and one leader", "[compound]") {
+TEST_CASE("a compound keyspace needs one leader", "[compound]") {
   Directory directory;
   REQUIRE(directory.apply(keyspace_row_key(), KeyspaceRecord{.strategy = {}}.encode()));
   REQUIRE(directory.apply(node_row_key({1}), NodeRecord{{1}, std::string(16, 'n'), {}}.encode()));
@@ -162,22 +162,19 @@ TEST_CASE("a compound keyspace needs its level and one leader", "[compound]") {
   facts.directory = &directory;
   facts.settings = &options;
   KeyspaceRecord record{.strategy = {}, .name = "tagged", .sharding = Sharding::kCompound};
-  const auto create_at = [&](uint32_t level) {
-    const ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 1, .level = level};
-    REQUIRE(directory.apply(cluster_row_key(), cluster.encode()));
+  const ClusterRecord cluster{.uuid = std::string(16, 'u'), .ranges = 1, .level = kBuildLevel};
+  REQUIRE(directory.apply(cluster_row_key(), cluster.encode()));
+  const auto create = [&] {
     return plan_keyspace_request({.kind = Request::Kind::kCreateKeyspace, .text = record.encode()}, facts);
   };
-  const Result<DirectoryChange> change = create_at(kCompoundShardingLevel),
-                                early = create_at(kCompoundShardingLevel - 1);
+  const Result<DirectoryChange> change = create();
   REQUIRE(change);
   CHECK(change->keyspaces.contains(kCursorKeyspace));
   CHECK(is_compound(change->keyspaces.rbegin()->first));
   CHECK(change->ranges.size() == 16 + 1);
-  REQUIRE_FALSE(early);
-  CHECK_THAT(early.error().message, Catch::Contains("needs level"));
 
   record.replication.protocol = consensus::Protocol::kQuorum;
-  const Result<DirectoryChange> convergent = create_at(kCompoundShardingLevel);
+  const Result<DirectoryChange> convergent = create();
   REQUIRE_FALSE(convergent);
   CHECK_THAT(convergent.error().message, Catch::Contains("hash or whole"));
 }
