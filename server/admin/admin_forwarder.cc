@@ -53,10 +53,9 @@ AdminReply reply_from_forwarding_result(NodeId node, const Result<std::string>& 
   }
   const std::string cause = is_unauthenticated ? "" : fmt::format(" ({})", answer.error().message);
   if (answer.error().code == ErrorCode::kUnsupported) {
-    return Problem{
-        .status = 501,
-        .detail = fmt::format("node {} takes no forwarded requests; it may run an older release{}", node.value, cause),
-        .hint = std::string(kAskDirectly)}
+    return Problem{.status = 501,
+                   .detail = fmt::format("node {} has refused the forwarded request{}", node.value, cause),
+                   .hint = std::string(kAskDirectly)}
         .reply();
   }
   if (answer.error().code == ErrorCode::kOutcomeUnknown) {
@@ -190,8 +189,8 @@ bool AdminForwarder::would_expose_secret(const NodeRecord& node, const IncomingR
          !config::is_loopback(node.addresses.peer) && has_secret_in_body(incoming.route, incoming.request);
 }
 
-// The target may run an older release, which ignores the verified role and takes anybody for an admin until it has
-// loaded the users. So this node checks the role too, and sends nothing to a node whose users are older than its own.
+// The target judges the request by its own users, which may lag. So this node checks the role too, and sends nothing to
+// a node whose users are older than its own.
 void AdminForwarder::send_when_node_has_users(NodeId node, const IncomingRequestPointer& incoming,
                                               const AdminDone& done) {
   const AdminRequest& request = incoming->request;
@@ -268,7 +267,7 @@ std::optional<Problem> AdminForwarder::problem_with_forwarded_request(
                    .detail = "that node needs no login, so it serves only callers on loopback",
                    .hint = "Give all nodes the same admin.token."};
   }
-  // An older release does not say whom it has verified. It may be a viewer, whom this node would take for an admin.
+  // A login without a verified role may be that of a viewer, whom this node would take for an admin.
   if (!logins_.needs_login() && forwarded->logged_in && !forwarded->verified_role && !is_probe(request.target))
     return login_not_shared_problem();
   return std::nullopt;
