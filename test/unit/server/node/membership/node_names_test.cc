@@ -12,7 +12,7 @@ NodeRecord record_named(uint64_t id, const std::string& name, Membership members
   return record;
 }
 
-TEST_CASE("a name that is taken gets the node's number as a suffix, which stays after the name is free") {
+TEST_CASE("a name that is taken gets the node's number as a suffix, which stays until the node asks for the free name") {
   Directory directory;
   const auto put = [&](const NodeRecord& record) {
     REQUIRE(directory.apply(node_row_key(record.id), record.encode()));
@@ -23,7 +23,8 @@ TEST_CASE("a name that is taken gets the node's number as a suffix, which stays 
   put(record_named(2, "db-2"));
   for (const Membership membership : {Membership::kLost, Membership::kGone}) {
     put(record_named(1, "db", membership));
-    CHECK(directory.granted_name(NodeId{2}, "db") == "db-2");
+    CHECK(directory.granted_name(NodeId{2}, "db-2") == "db-2");
+    CHECK(directory.granted_name(NodeId{2}, "db") == "db");
     CHECK(directory.granted_name(NodeId{2}, "other") == "other");
     CHECK(directory.granted_name(NodeId{3}, "db") == "db");
   }

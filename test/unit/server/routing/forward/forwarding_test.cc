@@ -25,8 +25,8 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
   std::vector<InDoubtQuery> inquiries;
   std::vector<std::string> ran;        // keys, in order
   std::vector<std::string> delivered;  // "SEQUENCE REPLY"
-  std::vector<std::string> frames;
-  std::vector<bool> larges;
+  std::vector<std::string> sent;
+  std::vector<bool> sent_as_large;
   std::vector<std::string> withdrawn;  // "NODE SESSION gone|closed"
   std::function<void(const ReplyTarget&)> on_deliver;
 
@@ -43,6 +43,15 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
     node.liveness[{3}].reachable = {NodeId{2}};
     relay.note_greeting({{3}, {}});
     relay.set_reachable({2}, false);  // for long enough whenever a test cuts it off
+  }
+  // These two first end the turn of the loop, in which small commands wait in a bundle.
+  std::vector<std::string>& frames() {
+    sender.flush();
+    return sent;
+  }
+  std::vector<bool>& larges() {
+    sender.flush();
+    return sent_as_large;
   }
   void reach_node_2_through_3(bool cut_off) { node.liveness[{2}].liveness.reachable = !cut_off; }
 
@@ -74,9 +83,11 @@ struct Host final : ForwardingHost, Clock, Executor, Transport {
     if (const auto withdraw = WithdrawFrame::decode(frame)) {
       withdrawn.push_back(std::to_string(to.value) + " " + std::to_string(withdraw->session) +
                           (withdraw->gone ? " gone" : " closed"));
+    } else if (static_cast<FrameKind>(frame_kind(frame)) == FrameKind::kCommandBundle) {
+      for_each_bundled(frame, [&](std::string_view one) { send(to, channel, std::string(one)); });
     } else if (!GreetingFrame::decode(frame)) {
-      frames.push_back(std::move(frame));
-      larges.push_back(channel == Channel::kLarge);
+      sent.push_back(std::move(frame));
+      sent_as_large.push_back(channel == Channel::kLarge);
     }
   }
   void deliver(const ReplyTarget& target, std::string_view reply) override {
@@ -135,7 +146,7 @@ TEST_CASE("a read that waits during a leadership transfer runs after the earlier
   add_write(forwarding, "second", 2);
   forwarding.pump_all();
   std::vector<std::string> keys = host.ran;
-  for (const std::string& frame : host.frames) {
+  for (const std::string& frame : host.frames()) {
     for (const char* key : {"first", "second", "read"}) {
       if (frame.contains(key)) keys.emplace_back(key);
     }
@@ -163,10 +174,10 @@ TEST_CASE("a late reply to a request of the node's previous process is ignored")
   now.begin_life({2});
   add(former, "a", 1);
   add(now, "b", 2);
-  REQUIRE(host.frames.size() == 2);
-  answer(now, host.frames[0], kOkFrame);
+  REQUIRE(host.frames().size() == 2);
+  answer(now, host.frames()[0], kOkFrame);
   CHECK(host.delivered.empty());
-  answer(now, host.frames[1], kOkFrame);
+  answer(now, host.frames()[1], kOkFrame);
   CHECK(host.delivered == std::vector<std::string>{"2 +ok"});
 }
 
@@ -186,14 +197,14 @@ TEST_CASE("what finds no leader in time is answered, what was sent to one that i
   add(forwarding, "a", 2);
   const std::string_view write[] = {"SET", "b", "1"};
   forwarding.add(7, kRange, {find_command("SET"), write, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 3}});
-  CHECK(host.frames.size() == 2);
+  CHECK(host.frames().size() == 2);
   host.leader = {};
   forwarding.peer_lost({2});
   CHECK(host.delivered == std::vector<std::string>{"3 -INDETERMINATE"});
   CHECK(forwarding.waiting() == 1);  // the read is tried again
   host.leader = {3};
   forwarding.pump_all();
-  CHECK(host.frames.size() == 3);
+  CHECK(host.frames().size() == 3);
 }
 
 TEST_CASE("what never left for a peer is tried again in order, writes too, until its time is over") {
@@ -202,15 +213,15 @@ TEST_CASE("what never left for a peer is tried again in order, writes too, until
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add_write(forwarding, "a", 1);
   add(forwarding, "b", 2);
-  REQUIRE(host.frames.size() == 2);
+  REQUIRE(host.frames().size() == 2);
   forwarding.peer_unsent({3}, false);
-  CHECK(host.frames.size() == 2);
+  CHECK(host.frames().size() == 2);
   forwarding.peer_unsent({2}, false);
   CHECK(host.delivered.empty());
-  CHECK(host.frames.size() == 2);  // after a pause
+  CHECK(host.frames().size() == 2);  // after a pause
   forwarding.pump_all();
-  REQUIRE(host.frames.size() == 4);
-  const auto first = ForwardFrame::decode(host.frames[2]), second = ForwardFrame::decode(host.frames[3]);
+  REQUIRE(host.frames().size() == 4);
+  const auto first = ForwardFrame::decode(host.frames()[2]), second = ForwardFrame::decode(host.frames()[3]);
   REQUIRE((first && second));
   CHECK((first->argv[1] == "a" && second->argv[1] == "b" && first->epoch == second->epoch));
 
@@ -238,22 +249,22 @@ TEST_CASE("a large command travels alone, by its own way, and in its turn") {
   add(forwarding, "a", 1);
   add(forwarding, large, 2);
   add(forwarding, "b", 3);
-  REQUIRE(host.larges == std::vector<bool>{false});
+  REQUIRE(host.larges() == std::vector<bool>{false});
   ForwardReplyFrame reply;
   const auto answer = [&](size_t frame) {
-    reply.request = ForwardFrame::decode(host.frames[frame])->request;
+    reply.request = ForwardFrame::decode(host.frames()[frame])->request;
     reply.reply = "+ok";
     forwarding.on_reply({2}, reply);
   };
   answer(0);
-  REQUIRE(host.larges == std::vector<bool>{false, true});
+  REQUIRE(host.larges() == std::vector<bool>{false, true});
   forwarding.peer_unsent({2}, false);  // of what goes the other way
-  CHECK(host.larges.size() == 2);
+  CHECK(host.larges().size() == 2);
   forwarding.peer_unsent({2}, true);
   forwarding.pump_all();
-  REQUIRE(host.larges == std::vector<bool>{false, true, true});
+  REQUIRE(host.larges() == std::vector<bool>{false, true, true});
   answer(2);
-  REQUIRE(host.larges == std::vector<bool>{false, true, true, false});
+  REQUIRE(host.larges() == std::vector<bool>{false, true, true, false});
   answer(3);
   CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "3 +ok"});
   CHECK(forwarding.waiting() == 0);
@@ -287,7 +298,7 @@ TEST_CASE("large commands do not time out while their leader keeps answering, up
     host.clock += 25 * kSecond;
     forwarding.pump_all();
     if (host.delivered.size() != request - 1) break;
-    answer(forwarding, host.frames[request - 1], kOkFrame);
+    answer(forwarding, host.frames()[request - 1], kOkFrame);
   }
   // Not for ever: after 326.8 s (5 minutes and what one has by itself) there is none.
   CHECK(host.clock == (1 + 14 * 25) * kSecond);
@@ -301,7 +312,7 @@ TEST_CASE("a command that every node refuses gets CLUSTERDOWN after wait_for_lea
   add(forwarding, "a", 1);
   add_write(forwarding, "b", 2);
   for (size_t answered = 0; host.delivered.size() < 2 && host.clock < 10 * kSecond; host.clock += 20 * kMillisecond) {
-    while (answered < host.frames.size()) answer(forwarding, host.frames[answered++], kRefused);
+    while (answered < host.frames().size()) answer(forwarding, host.frames()[answered++], kRefused);
     forwarding.pump_all();
   }
   CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN", "2 -CLUSTERDOWN"});
@@ -317,18 +328,18 @@ TEST_CASE("a refused command does not time out while the leader works on an earl
   if (closes) forwarding.client_closed(7);
   add(forwarding, "busy", 1);
   add_write(forwarding, "a", 2);
-  REQUIRE(host.frames.size() == 2);
+  REQUIRE(host.frames().size() == 2);
   const ForwardReplyFrame refused_by_leader{0, ForwardReplyFrame::Status::kRefused, host.leader, {}};
-  answer(forwarding, host.frames[1], refused_by_leader);
+  answer(forwarding, host.frames()[1], refused_by_leader);
   add_write(forwarding, "b", 3);
   host.clock += kWaitForLeader + kSecond;
   forwarding.pump_all();
   REQUIRE(host.delivered.empty());
 
   // The leader answers the first command at last, or hands it back.
-  answer(forwarding, host.frames[0], closes || GENERATE(true, false) ? kOkFrame : refused_by_leader);
+  answer(forwarding, host.frames()[0], closes || GENERATE(true, false) ? kOkFrame : refused_by_leader);
   forwarding.pump_all();
-  for (size_t next = 2; next < host.frames.size(); ++next) answer(forwarding, host.frames[next], kOkFrame);
+  for (size_t next = 2; next < host.frames().size(); ++next) answer(forwarding, host.frames()[next], kOkFrame);
   CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok", "3 +ok"});
 }
 
@@ -340,7 +351,7 @@ TEST_CASE("a command that the leader never answers times out, counted from the l
   add_write(forwarding, "b", 2);
   add(forwarding, "c", 3);
   host.clock += 8 * kSecond;
-  answer(forwarding, host.frames[2], kOkFrame);
+  answer(forwarding, host.frames()[2], kOkFrame);
   host.delivered.clear();
   host.clock += 9 * kSecond;
   forwarding.pump_all();
@@ -348,7 +359,7 @@ TEST_CASE("a command that the leader never answers times out, counted from the l
   host.clock += kSecond;
   forwarding.pump_all();
   CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN", "2 -INDETERMINATE"});
-  answer(forwarding, host.frames[0], kOkFrame);  // too late
+  answer(forwarding, host.frames()[0], kOkFrame);  // too late
   CHECK(host.delivered.size() == 2);
   CHECK(forwarding.waiting() == 0);
 }
@@ -362,7 +373,7 @@ TEST_CASE("a PUBLISH that may have reached its subscribers never ends with a ref
   const CommandCall call{
       find_command(name), Argv(argv).first(name == "GET" ? 2 : 3), {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 1}};
   forwarding.add(7, kRange, call);
-  REQUIRE(host.frames.size() == 1);
+  REQUIRE(host.frames().size() == 1);
   host.leader = {};
   std::string refusal = "1 -CLUSTERDOWN";
   bool may_have_run = true;
@@ -373,9 +384,9 @@ TEST_CASE("a PUBLISH that may have reached its subscribers never ends with a ref
     forwarding.peer_lost({2});
     host.leader = {2};
     forwarding.pump_all();
-    REQUIRE(host.frames.size() == 2);
+    REQUIRE(host.frames().size() == 2);
     host.leader = {};
-    answer(forwarding, host.frames[1], kRefused);
+    answer(forwarding, host.frames()[1], kRefused);
   }
   SECTION("one leader after another is lost") {
     for (int lost = 0; lost < 100 && host.delivered.empty(); ++lost) {
@@ -399,7 +410,7 @@ TEST_CASE("a PUBLISH that may have reached its subscribers never ends with a ref
     may_have_run = false;
   }
   SECTION("it is refused like any command if its only leader has refused it") {
-    answer(forwarding, host.frames[0], kRefused);
+    answer(forwarding, host.frames()[0], kRefused);
     may_have_run = false;
   }
   host.clock += 2 * kWaitForLeader;
@@ -424,7 +435,7 @@ TEST_CASE("a leaderless command does not time out while it waits for an earlier 
   host.behind = false;
   host.leader = {2};
   forwarding.pump_all();
-  CHECK(host.frames.size() == 1);
+  CHECK(host.frames().size() == 1);
 }
 
 TEST_CASE("a command that waits for a leader is not run after its client has closed the connection") {
@@ -441,10 +452,10 @@ TEST_CASE("a command that waits for a leader is not run after its client has clo
   host.leader = {2};
   add_write(forwarding, "c", 3);
   add_write(forwarding, "d", 4);
-  REQUIRE(host.frames.size() == 2);
+  REQUIRE(host.frames().size() == 2);
   CHECK(host.withdrawn == std::vector<std::string>{"2 7 closed", "2 7 closed"});
-  answer(forwarding, host.frames[0], kOkFrame);
-  answer(forwarding, host.frames[1], kRefused);
+  answer(forwarding, host.frames()[0], kOkFrame);
+  answer(forwarding, host.frames()[1], kRefused);
   CHECK(host.delivered == std::vector<std::string>{"1 -ERR", "2 -ERR", "3 +ok", "4 -ERR"});
   CHECK(forwarding.waiting() == 0);
   CHECK(forwarding.metrics().withdrawn.get() == 3);
@@ -480,12 +491,12 @@ TEST_CASE("a half-closed client's grace period starts when its write is sent, an
   forwarding.client_closed(7);
   for (size_t i = 0; i < 3; ++i) {
     host.clock += is_first_read_slow && i == 0 ? 2 * kClosedClientGrace : kClosedClientGrace / 2;
-    answer(forwarding, host.frames.at(i), kOkFrame);
+    answer(forwarding, host.frames().at(i), kOkFrame);
   }
   if (stands_still) host.clock += kClosedClientGrace;
-  answer(forwarding, host.frames.at(3), {0, ForwardReplyFrame::Status::kRefused, {2}, {}});
+  answer(forwarding, host.frames().at(3), {0, ForwardReplyFrame::Status::kRefused, {2}, {}});
   forwarding.pump_all();
-  CHECK(host.frames.size() == (stands_still ? 4 : 5));
+  CHECK(host.frames().size() == (stands_still ? 4 : 5));
   CHECK(host.delivered.back() == (stands_still ? "3 -ERR" : "2 +ok"));
 }
 
@@ -512,7 +523,7 @@ TEST_CASE("after a write has timed out, later commands wait until a leader has f
   host.log = KnownLog{Term{1}, LogIndex{1}};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   for (uint64_t round = 0; round < 2; ++round) {
-    host.frames.clear();
+    host.frames().clear();
     add_write(forwarding, "a", 2 * round);
     if (round == 0) {
       host.clock += 1000 * kSecond;
@@ -523,14 +534,14 @@ TEST_CASE("after a write has timed out, later commands wait until a leader has f
     forwarding.pump_all();
     REQUIRE(host.delivered.back() == std::to_string(2 * round) + " -INDETERMINATE");
     add(forwarding, "a", 2 * round + 1);
-    REQUIRE(host.frames.size() == 1);
+    REQUIRE(host.frames().size() == 1);
     const InDoubtQuery fence = host.inquiries.back();
     CHECK(fence.only_fences);
-    CHECK(fence.doubt.request == ForwardFrame::decode(host.frames[0])->request);
+    CHECK(fence.doubt.request == ForwardFrame::decode(host.frames()[0])->request);
     fence.done(WriteStatus::kNotApplied, {});
     forwarding.pump_all();
-    REQUIRE(host.frames.size() == 2);
-    answer(forwarding, host.frames[1], kOkFrame);
+    REQUIRE(host.frames().size() == 2);
+    answer(forwarding, host.frames()[1], kOkFrame);
   }
 }
 
@@ -545,8 +556,8 @@ TEST_CASE("a read without a receipt is not retried after a later one that has a 
   add_write(forwarding, "k", 3);  // It changes nothing, and its reply is too long for a receipt.
   add(forwarding, "k", 4);
   add_write(forwarding, "k", 5);
-  answer(forwarding, host.frames.at(0), kOkFrame);
-  answer(forwarding, host.frames.at(1), kOkFrame);
+  answer(forwarding, host.frames().at(0), kOkFrame);
+  answer(forwarding, host.frames().at(1), kOkFrame);
   forwarding.peer_lost({2});
   REQUIRE(host.inquiries.size() == 3);
   host.inquiries[0].done(WriteStatus::kNotApplied, "");
@@ -566,9 +577,9 @@ TEST_CASE("a command that is queued behind a running one still runs after its cl
   forwarding.client_closed(7);
   CHECK(host.withdrawn == std::vector<std::string>{"2 7 closed"});
   CHECK(host.delivered.empty());
-  answer(forwarding, host.frames[0], kOkFrame);
-  REQUIRE(host.frames.size() == 2);
-  answer(forwarding, host.frames[1], kOkFrame);
+  answer(forwarding, host.frames()[0], kOkFrame);
+  REQUIRE(host.frames().size() == 2);
+  answer(forwarding, host.frames()[1], kOkFrame);
   CHECK(host.delivered == std::vector<std::string>{"1 +ok", "2 +ok"});
   CHECK(forwarding.waiting() == 0);
 }
@@ -593,7 +604,7 @@ TEST_CASE("a reply in pieces is reassembled, and starts over after a lost connec
   add(forwarding, "a", 1);
   ForwardPieceFrame piece;
   const auto send = [&](uint64_t offset, std::string_view data) {
-    piece.request = ForwardFrame::decode(host.frames.back())->request;
+    piece.request = ForwardFrame::decode(host.frames().back())->request;
     piece.total = 9;
     piece.offset = offset;
     piece.data = data;
@@ -602,7 +613,7 @@ TEST_CASE("a reply in pieces is reassembled, and starts over after a lost connec
   send(0, "+half");
   forwarding.peer_lost({2});
   forwarding.pump_all();
-  REQUIRE(host.frames.size() == 2);
+  REQUIRE(host.frames().size() == 2);
   send(5, "late");  // not the next one
   CHECK(host.delivered.empty());
   send(0, "+twic");
@@ -619,7 +630,7 @@ TEST_CASE("a command too large for a frame gets an error, and the next one is fo
   forwarding.add(7, kRange, {find_command("DEL"), argv, {}, 2, {ReplyTarget::Kind::kSession, {}, 7, 1}});
   add(forwarding, "a", 2);
   CHECK(host.delivered == std::vector<std::string>{"1 -ERR"});
-  CHECK(host.frames.size() == 1);
+  CHECK(host.frames().size() == 1);
   CHECK(forwarding.waiting() == 1);
 }
 
@@ -630,7 +641,7 @@ TEST_CASE("a read whose reply is lost does not run again if a later read of its 
   add(forwarding, "k", 1);
   add(forwarding, "other", 2);
   add(forwarding, "k", 3);
-  answer(forwarding, host.frames.at(2), kOkFrame);
+  answer(forwarding, host.frames().at(2), kOkFrame);
   host.here = true;
   forwarding.peer_lost({2});
   forwarding.pump_all();
@@ -643,7 +654,7 @@ TEST_CASE("a read is given up after a bounded number of lost connections") {
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
   for (int i = 0; i < 20; ++i) forwarding.peer_lost({2});
-  CHECK(host.frames.size() == 16);
+  CHECK(host.frames().size() == 16);
   CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN"});
   CHECK(forwarding.waiting() == 0);
 
@@ -663,20 +674,20 @@ TEST_CASE("a leader's refusal of one stream of commands does not affect the conn
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   RefusedForwardStreams refused;  // of node 2
   const auto target = [&] {
-    const auto frame = ForwardFrame::decode(host.frames.back());
+    const auto frame = ForwardFrame::decode(host.frames().back());
     return ReplyTarget{ReplyTarget::Kind::kPeer, {1}, frame->request, frame->session, frame->epoch};
   };
   add(forwarding, "a", 1);
   for (int i = 0; i < 3; ++i) {
     refused.mark_stream_refused(target(), kRange);
-    answer(forwarding, host.frames.back(), kRefused);
+    answer(forwarding, host.frames().back(), kRefused);
     forwarding.pump_all();
     REQUIRE_FALSE(refused.is_stream_refused(target(), kRange));
   }
-  answer(forwarding, host.frames.back(), kOkFrame);
+  answer(forwarding, host.frames().back(), kOkFrame);
   REQUIRE_FALSE(forwarding.busy(7, kRange));
   add(forwarding, "b", 2);
-  REQUIRE(host.frames.size() == 5);
+  REQUIRE(host.frames().size() == 5);
   CHECK_FALSE(refused.is_stream_refused(target(), kRange));
 }
 
@@ -719,19 +730,19 @@ TEST_CASE("replies in any order reach their own commands, once") {
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   SeededRandom random(1);
   for (const uint64_t commands : {1U, 2U, 17U, 200U}) {
-    host.frames.clear();
+    host.frames().clear();
     for (uint64_t i = 0; i < commands; ++i) add_write(forwarding, std::to_string(i), i);
-    REQUIRE(host.frames.size() == commands);
-    while (!host.frames.empty()) {
-      std::swap(host.frames[random.below(host.frames.size())], host.frames.back());
-      const std::string key(ForwardFrame::decode(host.frames.back())->argv[1]);
+    REQUIRE(host.frames().size() == commands);
+    while (!host.frames().empty()) {
+      std::swap(host.frames()[random.below(host.frames().size())], host.frames().back());
+      const std::string key(ForwardFrame::decode(host.frames().back())->argv[1]);
       host.delivered.clear();
-      answer(forwarding, host.frames.back(), kOkFrame);
-      answer(forwarding, host.frames.back(), kOkFrame);
-      host.frames.pop_back();
+      answer(forwarding, host.frames().back(), kOkFrame);
+      answer(forwarding, host.frames().back(), kOkFrame);
+      host.frames().pop_back();
       REQUIRE(host.delivered == std::vector<std::string>{key + " +ok"});
-      REQUIRE(forwarding.waiting() == host.frames.size());
-      REQUIRE(forwarding.busy(7, kRange) == !host.frames.empty());
+      REQUIRE(forwarding.waiting() == host.frames().size());
+      REQUIRE(forwarding.busy(7, kRange) == !host.frames().empty());
     }
   }
 }
@@ -743,7 +754,7 @@ TEST_CASE("a stream of commands that starts during another's last reply inherits
   host.leader = {2};
   Forwarding forwarding(host.loop, host, host.relay, kWaitForLeader);
   add(forwarding, "a", 1);
-  const std::string former = host.frames.at(0);
+  const std::string former = host.frames().at(0);
   host.on_deliver = [&](const ReplyTarget& target) {
     if (target.sequence != 1) return;
     forwarding.session_closed(7);
@@ -754,13 +765,13 @@ TEST_CASE("a stream of commands that starts during another's last reply inherits
   host.here = ran_here;
   answer(forwarding, former, ran_here ? kRefused : kOkFrame);
   forwarding.pump_all();
-  REQUIRE(host.frames.size() == 2);
-  const auto next = ForwardFrame::decode(host.frames[1]);
+  REQUIRE(host.frames().size() == 2);
+  const auto next = ForwardFrame::decode(host.frames()[1]);
   CHECK((next->session == session && next->epoch > ForwardFrame::decode(former)->epoch));
   CHECK(forwarding.busy(7, kRange) == (session == 7));
   answer(forwarding, former, kOkFrame);
   CHECK(host.delivered.size() == 1);
-  answer(forwarding, host.frames[1], kOkFrame);
+  answer(forwarding, host.frames()[1], kOkFrame);
   CHECK(host.delivered == std::vector<std::string>{ran_here ? "1 +OK" : "1 +ok", "2 +ok"});
   CHECK((forwarding.waiting() == 0 && !forwarding.busy(session, kRange)));
 }
@@ -780,6 +791,6 @@ TEST_CASE("a command that is added while unsent ones are requeued is not sent tw
   host.on_deliver = nullptr;
   forwarding.pump_all();
   CHECK(host.delivered == std::vector<std::string>{"1 -CLUSTERDOWN"});
-  CHECK(host.frames.size() ==
+  CHECK(host.frames().size() ==
         2 + 2);  // The two frames that have not left, and one for each command of the second client.
 }
