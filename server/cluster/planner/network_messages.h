@@ -8,7 +8,7 @@
 namespace cairn::server {
 
 inline constexpr const char* kRejectedHint =
-    "Compare peer.secret and the certificates of the nodes; their logs name the cause. No data is lost.";
+    "Compare peer.secret, the certificates and the versions of the nodes; their logs name the cause. No data is lost.";
 
 // The messages about slow and cut-off nodes, refused handshakes, and faulty links. Pure.
 std::vector<HealthMessage> network_health_messages(const HealthView& view);

@@ -136,7 +136,14 @@ void ClusterJoin::on_join_reply(Result<std::string> reply, size_t attempt) {
   // The answer has the cluster's level, so clients need not wait until the directory is loaded.
   const std::string_view detail = answer->detail;
   (void)std::from_chars(detail.data(), detail.data() + detail.size(), state_.identity.level);
-  if (state_.identity.level < kOldestLevel) return env_.fatal(old_cluster_error());
+  if (state_.identity.level < kOldestLevel) {
+    Error error = old_cluster_error();
+    error.message += fmt::format(
+        ". The cluster has recorded it as node {0}, so if you do not start it again, run "
+        "`cairnd node decommission {0}`",
+        answer->node.value);
+    return env_.fatal(error);
+  }
   for (const auto& [id, address] : answer->peers) {
     if (id != answer->node) find_or_add_peer_hint(id).address = address;
   }
