@@ -140,10 +140,12 @@ void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT
   if (call->failed(connected)) return;
   call->buffer.assign(kNonceBytes, '\0');
   call->awaits_greeting = call->socket.tls() == nullptr;
-  asio::async_read(call->socket, asio::buffer(call->buffer), [this, call](const ErrorCodeT& error, size_t) {
+  // A process that stays silent may be a paused node. A proxy without a node behind it hangs up instead.
+  const PeerBuild seen = std::exchange(call->build, PeerBuild::kUnknown);
+  asio::async_read(call->socket, asio::buffer(call->buffer), [this, call, seen](const ErrorCodeT& error, size_t) {
     call->awaits_greeting = false;
+    if (error) call->build = seen;
     if (call->failed(error)) return;
-    call->build = PeerBuild::kUnknown;
     const bool is_plain = call->socket.tls() == nullptr;
     // The peer sends its second nonce only after it has accepted the certificate of this side.
     if (call->on_trial && !is_plain) return call->finish(std::string());

@@ -183,12 +183,13 @@ def dead_node_is_removed(workspace):
 
 
 def mistaken_rolling_upgrade(workspace):
-    """While an old node runs, or a node with another secret, the process names the remedy and changes no byte."""
+    """While an old node runs, even a paused one, or a node with another secret, the process names the remedy and changes no byte."""
     with recorded(workspace, FIRST) as (cluster, _):
         node = cluster.nodes[0]
         before = files_of(node)
-        for secret, remedies in ((b"", ("node by node to 0.33", "or stop all nodes")), (b"another", ("the same peer.secret",))):
-            with old_listener(cluster.nodes[2], secret):
+        for peer, remedies in (({}, ("node by node to 0.33", "or stop all nodes")), ({"secret": b"another"}, ("the same peer.secret",)),
+                               ({"is_silent": True}, ("stop that process",))):
+            with old_listener(cluster.nodes[2], **peer):
                 code = node.start().process.wait(20)
             node.process = None
             expect(code != 0 and all(words in node.tail(1) for words in remedies), "the node has ended with %d: %s" % (code, node.tail()))
