@@ -40,7 +40,8 @@ Result<void> RangeStore::open(storage::DurableWriter& writer) {
   log_env.on_quiet = [this](const std::vector<RangeId>& ranges) { log_truncation_.flush_in_turn(ranges); };
   log_env.inventory = paths.inventory;
   log_env.opened_before = node_.identity.node.value != 0;  // A node opens its log before it joins a cluster.
-  log_env.may_stamp = [] { return true; };
+  // A node that an older cluster turns away must be able to start with that cluster's version.
+  log_env.may_stamp = [this] { return node_.is_member(); };
   CAIRN_TRY(auto recovered, storage::SharedLog::open(log_env, paths.log, node_.options.log, &recovery));
   storage_.set_shared_log(std::move(recovered));
   repairs_.log_damaged = recovery.set_aside;
