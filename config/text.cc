@@ -104,6 +104,8 @@ Result<std::string> read_text(std::FILE& file) {
   if (std::ferror(&file) != 0) return unreadable_file_error();
   if (bytes.size() > kFileBytesMax) return refusal("is larger than 1 MiB, so it is something else");
   if (bytes.contains('\0')) return refusal("has zero bytes, so it is UTF-16 or no text; save it as UTF-8");
+  // The library would take this character for the end of a line, and so cut a password short.
+  if (bytes.contains("\xC2\x85")) return refusal("has the control character U+0085; remove it");
   if (bytes.starts_with(kByteOrderMark)) bytes.erase(0, kByteOrderMark.size());
   utf8proc_uint8_t* mapped = nullptr;
   const utf8proc_ssize_t size = utf8proc_map(bytes_of(bytes), std::ssize(bytes), &mapped, UTF8PROC_NLF2LF);

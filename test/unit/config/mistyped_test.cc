@@ -59,6 +59,7 @@ TEST_CASE("a file that is not UTF-8 is refused with the cause, as configuration 
   for (const auto& [content, cause] : Pairs{{utf16(text, false), wide},
                                             {utf16(text, true), wide},
                                             {utf16(text, false).substr(2), wide},
+                                            {text + "# \xC2\x85\n", "has the control character U+0085; remove it"},
                                             {text + "# caf\xE9\n", "is not UTF-8 text in line 2; save it as UTF-8"}}) {
     CHECK(refusal_of(content) == " " + cause);
     CHECK(
