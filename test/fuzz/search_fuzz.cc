@@ -74,8 +74,7 @@ void check_words(Words words, int proto) {
       split_at("FT.CREATE j ON JSON FILTER @t!='y'||!exists(@t) SCHEMA $.t AS t TAG INDEXEMPTY INDEXMISSING $..n AS n "
                "NUMERIC "
                "$.g AS g GEO $.w[*] AS w TEXT $.x AS x VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC COSINE",
-               ' '),
-      CaseFolding::kUnicode);
+               ' '));
   if (words.empty()) return;
   const Definition& named = words.size() > 1 && words[1] == "j" ? kJsonIndex : kIndex;
   if (words[0] != "FT.CREATE" && words[0] != "FT.ALTER") {

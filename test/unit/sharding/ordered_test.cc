@@ -81,9 +81,9 @@ TEST_CASE("a map finds the ranges of an ordered keyspace by key, and the newer o
   const RangeMap half({{first.id, first}}, newer), both({{left.id, left}, {right.id, right}});
   CHECK_FALSE(half.covers(kSorted));
   CHECK(both.covers(kSorted));
-  CHECK(half.find({kSorted, 0}, "a") == RangeId{});
+  CHECK(!half.locate({kSorted, 0}, "a"));
   for (const std::string& key : awkward_keys()) {
-    CHECK(both.find({kSorted, 9}, key) == (key <= "a" ? left.id : right.id));
+    CHECK(both.locate({kSorted, 9}, key) == (key <= "a" ? left.id : right.id));
     CHECK(left.holds(9, key) == (key <= "a"));
   }
   CHECK(both.span_behind(left)->range == right.id);

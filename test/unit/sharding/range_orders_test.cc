@@ -57,13 +57,13 @@ TEST_CASE("split and merged ranges cover all slots, and the range map prefers ne
   const RangeMap rows({{RangeId{1}, first_range()}});
   const std::array<const RangeDescriptor*, 1> only_left{&left};
   const RangeMap in_part({{RangeId{1}, first_range()}}, only_left);
-  CHECK(in_part.find({{}, 99}) == RangeId{1});
-  CHECK(in_part.find({{}, 100}) == RangeId{});
+  CHECK(in_part.locate({{}, 99}) == RangeId{1});
+  CHECK(!in_part.locate({{}, 100}));
   CHECK(!in_part.covers({}));
   CHECK(in_part.changed_since(rows) == std::vector<RangeId>{{1}});
 
   const RangeDescriptor merged = after_merge(order_freeze(left, right.id), order_freeze(right, left.id), {3}, {9}, {4});
   const RangeMap whole({{merged.id, merged}}, only_left);
-  CHECK((whole.covers({}) && whole.find({{}, 0}) == RangeId{3} && !whole.has({1})));
+  CHECK((whole.covers({}) && whole.locate({{}, 0}) == RangeId{3} && !whole.has({1})));
   CHECK((merged.start_key == first_range().start_key && merged.end_key == first_range().end_key));
 }
