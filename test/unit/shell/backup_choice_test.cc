@@ -7,7 +7,12 @@ namespace cairn::server {
 namespace {
 
 nlohmann::json listed_backup(const char* id, uint64_t second, const nlohmann::json& before = nullptr) {
-  return {{"id", id}, {"at_ms", second * 1000}, {"before", before}, {"keys", 1}, {"keyspaces", {"default", "carts"}}};
+  return {{"id", id},
+          {"at_ms", second * 1000},
+          {"before", before},
+          {"keys", 1},
+          {"skipped_by_latest", before == "a restore of x"},
+          {"keyspaces", {"default", "carts"}}};
 }
 
 TEST_CASE("the hint for `--at` with a whole minute names the backup before that minute's first flush") {
