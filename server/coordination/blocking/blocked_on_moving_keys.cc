@@ -1,7 +1,9 @@
 #include "server/coordination/blocking/blocked_on_moving_keys.h"
 
+#include "consensus/protocol.h"
 #include "server/commands/databases.h"
 #include "server/coordination/blocking/blocked_across.h"
+#include "server/resp/messages.h"
 #include "server/session/connection/key_locator.h"
 
 namespace cairn::server {

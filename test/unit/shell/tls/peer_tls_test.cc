@@ -3,6 +3,7 @@
 
 #include "server/cluster/state/directory.h"
 #include "server/cluster/wire/health_report.h"
+#include "server/cluster/wire/peer_frames.h"
 #include "server/net/peer_listener.h"
 #include "server/net/peer_transport.h"
 #include "test/support/tls_files.h"
