@@ -74,6 +74,7 @@ class QuorumCoordinator : DataPlanePart {
     // The newest timestamp that a replica has reported, if it is later than that of this write. A write that does not
     // depend on the old value then gets a new timestamp.
     uint64_t newer = 0;
+    uint64_t written_hash = 0;  // The hash of the local row as this call has written it.
     // For the write of a client: how far this node knew the system range when it checked the fence.
     std::optional<LogIndex> fence_checked_at;
     LogIndex replica_fence;  // The highest fence index that a replica has reported.

@@ -1,6 +1,7 @@
 // The command itself, and the write quorum. A read repair is a write that changes nothing.
 #include <algorithm>
 
+#include "base/checksum.h"
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
@@ -78,6 +79,7 @@ std::optional<std::string> QuorumCoordinator::record_result_and_replicate(const 
   call->evaluated = true;
   call->wrote = call->wrote || run.wrote;
   call->actor = range.copy->actor();
+  if (run.next) call->written_hash = hash64(*run.next);
   const bool repairs = !call->others.empty() && (run.next || !own.empty());
   if (repairs) {
     metrics_.read_repairs.add_owned();
@@ -197,8 +199,9 @@ void QuorumCoordinator::resend_local_row(const CallPointer& call) {
       [this, call, range, round = call->round](std::string_view row) {
         if (call->round != round || range->copy->actor() != call->actor || row.empty()) return;
         // The local row may have received a newer timestamp meanwhile. The others would not report that as newer,
-        // because they get it with this row.
-        call->newer = std::max(call->newer, newest_write_timestamp(row));
+        // because they get it with this row. An unchanged row must not get a second timestamp: without overlapping
+        // quorums, a DEL may see only the first one, and the value would come back.
+        if (hash64(row) != call->written_hash) call->newer = std::max(call->newer, newest_write_timestamp(row));
         send_row_to_replicas(call, *range, row);
       },
       [this, call, round = call->round](std::string_view error) {

@@ -413,6 +413,19 @@ TEST_CASE_METHOD(QuorumNodes, "a SET replaces an acknowledged value that was sta
   CHECK(third.node->data_plane().convergent().metrics().restamps.get() == 1);
 }
 
+// A DEL that has seen only the first of two timestamps would leave the value.
+TEST_CASE_METHOD(QuorumNodes, "a SET that is sent again keeps its timestamp") {
+  cut_link(first, third);
+  first.session->on_input(request({"CAIRN.WITH", "ALL", "SET", "k", "v"}));
+  h.run_for(2 * kSecond);
+  REQUIRE(first.take().empty());
+  h.cut.clear();
+  std::string reply;
+  wait([&] { return !(reply += first.take()).empty(); }, "the reply");
+  CHECK(reply == "+OK\r\n");
+  for (HarnessNode* node : nodes) CHECK(node->node->data_plane().convergent().metrics().restamps.get() == 0);
+}
+
 TEST_CASE_METHOD(QuorumNodes, "a replica that has lost its rows is in no read quorum until it has them again",
                  "[filled-at-once]") {
   const RangeId range = row().id;
