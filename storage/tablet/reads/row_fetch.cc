@@ -111,8 +111,10 @@ void RowFetch::was_read(const Missing& missing, const Result<std::string_view>& 
   const Sstable& table = *missing.table;
   if (!bytes) return take({&table, missing.extent.first}, bytes.error());
   std::string_view rest = *bytes;
+  const bool is_one_block = missing.extent.end == missing.extent.first + 1;  // Its size needs no search in the index.
   for (uint32_t ordinal = missing.extent.first; ordinal < missing.extent.end; ++ordinal) {
-    const std::string_view stored = rest.substr(0, table.stored_bytes(ordinal));
+    const std::string_view stored =
+        rest.substr(0, is_one_block ? missing.extent.stored.size : table.stored_bytes(ordinal));
     rest.remove_prefix(stored.size());
     const auto checked = table.check(ordinal, stored);
     if (auto block = checked ? table.unpack(*checked, tablet->store().cache().memory()).value_or(nullptr) : nullptr) {
