@@ -9,10 +9,11 @@ namespace {
 constexpr Duration kHiccup = 150 * kMillisecond;
 
 // The hiccups come at random times, so each node or link has some seconds of bad luck now and then. The first one comes
-// within a second, because a node that has never had one is indeed better than the others.
+// within a second, because a node that has never had one is indeed better than the others. So is one that has none for
+// all of the four seconds that LateAnswers judges.
 void repeat_at_random(World& world, const std::function<void()>& hiccup, bool first = true) {
-  const Duration wait =
-      first ? world.faults.below(kSecond) : 2 * kHiccup + draw_exponential(world.faults, 700 * kMillisecond);
+  const Duration wait = first ? world.faults.below(kSecond)
+                              : 2 * kHiccup + std::min(draw_exponential(world.faults, 700 * kMillisecond), 3 * kSecond);
   world.after(wait, [&world, hiccup] {
     hiccup();
     repeat_at_random(world, hiccup, false);
