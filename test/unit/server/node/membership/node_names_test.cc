@@ -12,7 +12,8 @@ NodeRecord record_named(uint64_t id, const std::string& name, Membership members
   return record;
 }
 
-TEST_CASE("a name that is taken gets the node's number as a suffix, which stays until the node asks for the free name") {
+TEST_CASE(
+    "a name that is taken gets the node's number as a suffix, which stays until the node asks for the free name") {
   Directory directory;
   const auto put = [&](const NodeRecord& record) {
     REQUIRE(directory.apply(node_row_key(record.id), record.encode()));
