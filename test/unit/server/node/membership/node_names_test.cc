@@ -2,6 +2,7 @@
 #include <catch2/catch.hpp>
 
 #include "server/cluster/state/directory.h"
+#include "server/cluster/wire/peer_frames.h"
 
 namespace cairn::server {
 namespace {
