@@ -5,6 +5,7 @@
 
 #include "server/call/outcome.h"
 #include "server/commands/dump/rdb_value.h"
+#include "server/coordination/cut/export_gaps.h"
 #include "server/replica/replica.h"
 #include "server/replica/transaction_participant.h"
 #include "test/sim/protocol_workload.h"
@@ -194,6 +195,8 @@ class MomentWorkload final : public ProtocolWorkload {
       last = server::take_head(rest);
       if (last.type == 0) return requests_.complain("the frames of an export are malformed");
       if (last.type == '$') file += last.text;
+      // The export itself says that it lacks the keys of unavailable ranges, so it is no consistent snapshot.
+      if (last.type == '+' && server::parse_export_gap(last.text) == server::ExportGap::kUnavailableRanges) return;
     }
     last_error_ = last.text;
     if (last.type == '-' && !last.text.starts_with("CLUSTERDOWN") && !last.text.contains("disk is full"))
