@@ -112,6 +112,7 @@ void add_event_routes(RouteTable& table, const AdminSources& sources);
 void add_ring_routes(RouteTable& table, const AdminSources& sources);
 void add_placement_routes(RouteTable& table, const AdminSources& sources);
 void add_recovery_routes(RouteTable& table, const AdminSources& sources);
+void add_upgrade_routes(RouteTable& table, const AdminSources& sources);
 void add_job_routes(RouteTable& table, const AdminSources& sources);
 void add_backup_routes(RouteTable& table, const AdminSources& sources);
 void add_storage_routes(RouteTable& table, const AdminSources& sources);

@@ -17,6 +17,7 @@
 #include "server/cluster/wire/node_facts.h"
 #include "server/coordination/clients/prefix_search.h"
 #include "server/node/duties/node_part.h"
+#include "server/node/duties/upgrade_control.h"
 #include "server/node/footprint.h"
 #include "storage/compaction/options.h"
 #include "storage/rows/compression.h"
@@ -93,7 +94,8 @@ class NodeAdmin : NodePart {
         reports_(reports),
         planner_(planner),
         scrubs_(scrubs),
-        recovery_(quorum_loss_recovery) {}
+        recovery_(quorum_loss_recovery),
+        upgrade_(part, planner) {}
 
   // ---- the node and the cluster ----
   const std::string& data_dir() const;
@@ -110,6 +112,7 @@ class NodeAdmin : NodePart {
   const RangeFacts* range_facts(RangeId range) const;  // Null: no leader has reported the range.
   std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
   JobHistory& job_history() { return job_history_; }
+  UpgradeControl& upgrade() { return upgrade_; }
   Advice advice() const;
   std::vector<WriteBlock> write_blocks() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
@@ -190,6 +193,7 @@ class NodeAdmin : NodePart {
   const PlannerDriver& planner_;
   ScrubScheduler& scrubs_;
   QuorumLossRecovery& recovery_;
+  UpgradeControl upgrade_;
   JobHistory job_history_;
   // When track_open_intent_ages() first saw the prepared writes of each undecided transaction, by transaction id.
   std::map<std::string, Instant> intents_seen_;

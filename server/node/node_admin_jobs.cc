@@ -11,6 +11,7 @@
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/jobs.h"
 #include "server/cluster/planner/leader_zones.h"
+#include "server/cluster/planner/level_upgrade.h"
 #include "server/cluster/status/write_blocks.h"
 #include "server/coordination/cache/size_limits.h"
 #include "server/node/node.h"
@@ -184,6 +185,9 @@ Advice NodeAdmin::advice() const {
   if (!facts.ranges.empty()) add_primary_zone_advice(planned, facts.ranges.front().voters, advice);
   std::ranges::move(unmet_leader_zone_messages(planned), std::back_inserter(advice.notes));
   std::ranges::move(gathered_leader_messages(planned), std::back_inserter(advice.notes));
+  if (const UpgradeStatus upgrade = upgrade_.status();
+      upgrade.state != UpgradeStatus::State::kFinished && directory().is_loaded())
+    advice.notes.push_back({"upgrade_unfinished", false, upgrade.text(), std::string(upgrade.next_step())});
   return advice;
 }
 

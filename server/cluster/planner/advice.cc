@@ -257,7 +257,7 @@ class Adviser {
                                   fmt::join(nodes, ", ")));
     }
     note("versions_differ", fmt::format("the nodes run different builds: {}", fmt::join(parts, "; ")),
-         "Upgrade the older ones, one at a time. The level of the cluster rises when all have the newer build.");
+         "Give all nodes the same version, one at a time.");
   }
 
   static std::string crossing_text(const AdviceFacts::Keyspace& keyspace) {

@@ -340,20 +340,14 @@ std::optional<PlannedStep> Planner::plan_system_leader_transfer(const PlannerFac
   return consensus::Transfer{best->member.node};
 }
 
-// Raises the cluster's format level once all nodes have supported a higher one for the upgrade delay. Until then an
-// operator can still downgrade.
 std::optional<PlannedStep> Planner::plan_format_level_upgrade(const PlannerFacts& facts) {
-  if (facts.directory->level() >= kBuildLevel) return std::nullopt;
-  uint32_t level = kBuildLevel;
-  for (const auto& [id, record] : facts.directory->nodes()) {
-    const auto found = facts.nodes.find(id);
-    level = std::min(level, found != facts.nodes.end() ? found->second.level : kOldestLevel);
+  switch (upgrade_.next_step(facts)) {
+    case LevelUpgrade::Step::kNone: break;
+    case LevelUpgrade::Step::kWriteEntryToConfirm:
+      return SystemRows{{{cluster_row_key(), facts.directory->cluster()->encode()}}};
+    case LevelUpgrade::Step::kRaiseLevel: return plan_level(*facts.directory, kBuildLevel);
   }
-  const std::pair readable(facts.group0->term, level);
-  if (std::exchange(readable_, readable) != readable) readable_since_ = facts.now;
-  if (level <= facts.directory->level() || facts.now - readable_since_ < facts.settings->upgrade_delay)
-    return std::nullopt;
-  return plan_level(*facts.directory, level);
+  return std::nullopt;
 }
 
 // Advertised owners change when a node is unreachable from a quorum of nodes, has a full disk, is on probation or is

@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "server/cluster/planner/level_upgrade.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/planner/range_director.h"
@@ -32,6 +33,8 @@ class Planner {
   PlannedStep plan_next_step(const PlannerFacts& facts);
   void record_order_completion(const Request& report) { director_.record_order_completion(report); }
   QuorumLossPlanner& recovery() { return recovery_; }
+  LevelUpgrade& upgrade() { return upgrade_; }
+  const LevelUpgrade& upgrade() const { return upgrade_; }
   // Encodes a change as rows of the system range, and adds the slot maps that follow from it.
   SystemRows encode_change_with_slot_maps(DirectoryChange change, const PlannerFacts& facts);
 
@@ -42,13 +45,11 @@ class Planner {
 
   RangeDirector director_;
   QuorumLossPlanner recovery_;
+  LevelUpgrade upgrade_;
   // Whether each node is up, reached by a quorum and has room on its disk, and since when that is so or not so.
   std::map<NodeId, std::pair<bool, Instant>> serving_;
   std::vector<uint64_t> mapped_;  // The inputs for which the slot map was last found to need no change.
-  // The highest format version (cluster level) that all members can read, and the term in which that was seen.
-  std::pair<Term, uint32_t> readable_;
-  Instant readable_since_ = 0;
-  Instant transfer_at_ = 0;  // The leadership of the system range is not transferred again before this time.
+  Instant transfer_at_ = 0;       // The leadership of the system range is not transferred again before this time.
 };
 
 }  // namespace cairn::server

@@ -46,6 +46,9 @@ struct PlannerFacts {
   uint64_t wall_ms = 0;
   const Directory* directory = nullptr;
   const consensus::Status* group0 = nullptr;
+  // This node leads the system range, and has taken a write that `directory` does not show yet. A step that replaces a
+  // row which clients write too, or that such a row could forbid, waits for it.
+  bool has_unapplied_writes = false;
   const config::NodeSettings* settings = nullptr;
   // Only a node that was told to create a cluster has this: the first records of the cluster and of the node.
   std::optional<std::pair<ClusterRecord, NodeRecord>> bootstrap_check;

@@ -108,6 +108,11 @@ void DataPlane::deliver_consensus_frame(const PeerIdentity& from, const SharedBy
   // Drop an append from before the sender's restart. The follower would take the new process for the leader, and start
   // no election.
   if (append != nullptr && from.incarnation < node_.peer(from.node).incarnation) return;
+  // The cluster level rises when all members have acknowledged an entry (LevelUpgrade). A process whose start the link
+  // has not seen yet may be of the previous release, while the report of its predecessor still counts.
+  if (consensus->range == kSystemRange && node_.level() < kBuildLevel && replica->leads() && node_.reaches(from.node) &&
+      from.incarnation > node_.peer(from.node).incarnation)
+    return;
   // An empty replica needs a snapshot. It cannot replay the log from the start, when the range may have had other
   // slots.
   if (append != nullptr && append->prev_index.value == 0 && replica->blank())

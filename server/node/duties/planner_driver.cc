@@ -25,6 +25,7 @@ constexpr std::string_view kOutcomeUnknown =
 
 void PlannerDriver::tick() {
   update_last_reachable_times();
+  if (state_.level() == kOldestLevel) planner_.upgrade().observe(build_planner_input());
   plan_and_apply_next_change();
 }
 
@@ -53,6 +54,7 @@ void PlannerDriver::plan_and_apply_next_change() {
   const consensus::Status group0 = replica->core().status();
   PlannerFacts known = build_planner_input();
   known.group0 = &group0;
+  known.has_unapplied_writes = replica->has_unproposed() || replica->applied() < group0.last_index;
   // A range's leader withholds data only for the changes that it has applied, and a rule takes effect wherever a client
   // connects. So the next state of a rule waits for the standby here.
   const bool rule_waits = checked_ && reachable_standby_awaits_metadata(known, checked_->keyspace);

@@ -31,6 +31,7 @@ class PlannerDriver : NodePart {
   // Returns the planner's input, without the field `group0`. It works on any node, and is valid until the present task
   // of the event loop ends.
   PlannerFacts build_planner_input() const;
+  UpgradeStatus upgrade_status() const { return planner_.upgrade().status(build_planner_input()); }
 
  private:
   void update_last_reachable_times();
