@@ -88,6 +88,7 @@ AdminApi::AdminApi(const AdminSources& sources, GuardOptions guard) : sources_(s
   add_ring_routes(table, sources_);
   add_placement_routes(table, sources_);
   add_recovery_routes(table, sources_);
+  add_upgrade_routes(table, sources_);
   add_job_routes(table, sources_);
   add_backup_routes(table, sources_);
   add_storage_routes(table, sources_);

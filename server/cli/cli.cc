@@ -286,6 +286,7 @@ CliTable all_commands() {
   add_cert_commands(table);
   add_backup_commands(table);
   add_recover_command(table);
+  add_upgrade_commands(table);
   table.push_back(
       {.name = "restore",
        .summary = "make a copied data directory part of a cluster of its own",

@@ -9,6 +9,7 @@ void add_node_commands(CliTable& table);
 void add_range_commands(CliTable& table);
 void add_keyspace_commands(CliTable& table);
 void add_job_commands(CliTable& table);
+void add_upgrade_commands(CliTable& table);
 void add_storage_commands(CliTable& table);
 void add_transaction_commands(CliTable& table);
 void add_hot_keys_command(CliTable& table);
