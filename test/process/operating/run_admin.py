@@ -35,7 +35,7 @@ def raw(port, data, timeout=8.0):
 
 # What an example may answer that names a job which is not there, a scrub where one runs already or none, a
 # keyspace that is not ordered, or a store of backups (run_backups.py has one).
-OTHERWISE = {"/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409,
+OTHERWISE = {"/v1/upgrade/hold": 409, "/v1/jobs/{id}": 404, "/v1/storage/scrub": 409, "/v1/keyspaces/{name}/keys": 409,
              **{"/v1/backup" + rest: 404 for rest in ("s", "s/{id}", "s/{id}/verify", "s/{id}/restore", "-schedules/{store}")}}
 ONCE = ("createKeyspace", "convertKeyspace", "deleteKeyspace", "recover")  # they cannot be repeated at will
 PROTOBUF = ("writePrometheus", "readPrometheus")  # run_prometheus.py calls them

@@ -26,6 +26,7 @@ ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              **{"backups: " + name: "run_backups.py" for name in ("Back up", "Schedules", "Verify", "Restore a cluster", "Restore one keyspace")},
              "backups: Undo a mistake": "run_undo.py", "backups: Restore a deleted keyspace": "run_undo.py",
              **{"two-data-centers: " + name: "run_two_zones.py" for name in ("Choose the primary zone", "Switch over", "Promote the standby")},
+             **{"upgrading: " + name: "run_upgrade.py" for name in ("Hold the level", "Finish the upgrade")},
              "troubleshooting: I have deleted data": "run_undo.py",
              **{"tls: " + name: "run_tls.py" for name in ("Enable TLS", "Enable TLS on a running cluster", "Renew certificates")}}
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}

@@ -2,12 +2,17 @@
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
 CAIRND_RELEASED names the cairnd of the previous release; `scripts/endure 1 upgrade` builds it and sets that."""
 import os
+import shlex
+import signal
 import threading
 
 from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, wait_for
+from harness.command_line import cairnd_at
 from harness.history import check_history
 from harness.load import Load
-from harness.operations import call, get, join, order, wait_whole
+from harness.operations import call, get, id_of, join, order, wait_whole
+from harness.recipes import RECIPES
+from harness.resp import Error
 from harness.runner import Runner
 
 LEVEL = 34
@@ -87,62 +92,196 @@ class ConvergentRows:
         print("  %d turns of convergent writes were answered, and are all there" % len(self.answered))
 
 
-def upgrade(workspace):
-    """A rolling upgrade under load, with one rollback, loses nothing, and the other nodes answer without an error."""
-    cluster = Cluster(workspace.path, binary=RELEASED).start()
-    first, second, third = cluster.nodes
-    ask(first, "SET", "old", "value")
-    ask(first, "HSET", "old hash", *(word for i in range(200) for word in (i, "x" * 50_000)))
-    load = Load(cluster.ports(), rate=3000)
-    load.start()
-    convergent = ConvergentRows(cluster, load.down)
+class NewBuildRows:
+    """What clients and operators do through the new build below the new level, and the previous release must then read."""
 
-    def errors_since(what):
+    LARGE = bytes(range(256)) * 24_000
+
+    def __init__(self, node):
+        self.round = 0
+        self.use(node)
+
+    def use(self, node):
+        self.round = turn = self.round + 1
+        name = "r%d" % turn
+        replies = ConvergentRows.run(node, 0, (
+            ("SET", name + ":large", self.LARGE), ("RPUSH", name + ":list", *[b"x" * 40_000] * 100),
+            ("CAIRN.ONCE", name, "INCR", name + ":once"), ("SET", name + ":reply", b"y" * 200_000),
+            ("CAIRN.ONCE", name, "GETDEL", name + ":reply"),
+            ("FT.CREATE", name, "PREFIX", 1, name + ":doc:", "SCHEMA", "city", "TAG", "bio", "TEXT"),
+            ("FT.CREATE", name + "global", "PREFIX", 1, name + ":mail:", "SCOPE", "GLOBAL", "SCHEMA", "mail", "TAG"),
+            ("HSET", name + ":doc:1", "city", "bern", "bio", "words"), ("HSET", name + ":mail:1", "mail", "ada"),
+            ("MSET", name + ":moved:1", 1, name + ":moved:2", 2), ("ACL", "SETUSER", name, "on", ">secret of " + name, "~*", "+@all")))
+        expect(not any(isinstance(reply, Error) for reply in replies), "the new build refuses: %.300r" % [r for r in replies if isinstance(r, Error)])
+        cairnd_at(node, "keyspace", "create", name, "--ranges", 1, "--prefix", name + ":moved:", "--move-keys", "--yes")
+        cairnd_at(node, "backup", "create")
+        ask(node, "SET", name + ":moved:1", "overwritten")
+        cairnd_at(node, "backup", "restore", "latest", "--keyspace", name, "--replace", "--yes")
+        expect("needs level %d" % LEVEL in cairnd_at(node, "config", "set", "cluster.primary_zone=east", code=None), "a setting below its level")
+
+    def check(self, node):
+        for name in ("r%d" % turn for turn in range(1, self.round + 1)):
+            replies = ConvergentRows.run(node, 0, (
+                ("GET", name + ":large"), ("LLEN", name + ":list"), ("CAIRN.ONCE", name, "INCR", name + ":once"),
+                ("CAIRN.ONCE", name, "GETDEL", name + ":reply"), ("FT.SEARCH", name, "@city:{bern}", "NOCONTENT"),
+                ("FT.SEARCH", name + "global", "@mail:{ada}", "NOCONTENT"), ("MGET", name + ":moved:1", name + ":moved:2"),
+                ("AUTH", name, "secret of " + name)))
+            wanted = [self.LARGE, 100, 1, b"y" * 200_000, [1, b"%s:doc:1" % name.encode()], [1, b"%s:mail:1" % name.encode()], [b"1", b"2"], b"OK"]
+            wrong = [reply for reply, right in zip(replies, wanted) if reply != right]
+            expect(not wrong, "node %d with %s answers %.300r" % (node.number, node.binary, wrong))
+
+
+class ClusterUnderLoad:
+    """Three nodes of the previous release, whose builds are replaced one at a time while clients write."""
+
+    def __init__(self, workspace, settings=None, rate=3000):
+        self.cluster = Cluster(workspace.path, 3, settings, RELEASED).start()
+        ask(self.cluster.nodes[0], "SET", "old", "value")
+        ask(self.cluster.nodes[0], "HSET", "old hash", *(word for i in range(200) for word in (i, "x" * 50_000)))
+        self.load = Load(self.cluster.ports(), rate=rate)
+        self.load.start()
+        self.convergent = ConvergentRows(self.cluster, self.load.down)
+
+    def errors_since(self, what):
         """Error replies since the last call. Commands whose connection ended without a reply are printed only."""
+        load = self.load
         writes = load.writes
-        wait_for(lambda: load.writes > writes + 1000, "load")
+        wait_for(lambda: load.writes > writes + load.rate // 3, "load")
         expect(load.quiesce(), "commands without an answer")
         errors = load.indeterminate + load.refused
         print("  %s: %d INDETERMINATE, %d refused, %d without a reply" % (what, load.indeterminate, load.refused, load.given_up))
         load.indeterminate = load.refused = load.given_up = 0
         load.resume()
-        wait_for(lambda: load.writes > writes + 1500, "load")
+        wait_for(lambda: load.writes > writes + load.rate // 2, "load")
         return errors
 
-    def replace(node, binary):
-        expect(errors_since("a node has started") == 0, "errors while no node stopped")
-        load.down.add(node.client)
+    def replace(self, node, binary):
+        """Only a hold keeps the level from rising when the last node has this build."""
+        expect(self.errors_since("a node has started") == 0, "errors while no node stopped")
+        self.load.down.add(node.client)
         node.terminate()
-        expect(errors_since("%s has stopped" % ("the released build" if node.binary == RELEASED else "this build")) == 0, "errors at other nodes")
+        expect(self.errors_since("%s has stopped" % ("the released build" if node.binary == RELEASED else "this build")) == 0, "errors at other nodes")
         node.binary = binary
         node.start(["env", "CAIRN_CLUSTER__UPGRADE_DELAY=0s"] if binary == BINARY else [])
-        cluster.wait_ready()
-        load.down.discard(node.client)
-        convergent.check_old(node)
+        self.cluster.wait_ready()
+        self.load.down.discard(node.client)
+        self.convergent.check_old(node)
 
+    def check_old_keys(self, node):
+        expect(ask(node, "GET", "old") == b"value", "the released build's key")
+        expect(ask(node, "HGET", "old hash", 199) == b"x" * 50_000, "the released build's hash")
+
+    def stop_and_check_writes(self, what):
+        expect(self.errors_since(what) == 0, "errors after the last stop")
+        self.convergent.check_old(self.cluster.nodes[2])
+        self.convergent.check_new()
+        check_history(self.load, self.cluster)
+        self.load.stop()
+
+
+def follow_manual(node, section, code=0):
+    return "".join(cairnd_at(node, *shlex.split(line, comments=True)[1:], code=code) for line in RECIPES["upgrading: " + section])
+
+
+def await_upgrade_state(node, state, words):
+    def is_shown():
+        status = cairnd_at(node, "upgrade", "status", code=None)
+        if not status.startswith(state + ":") or words not in status:
+            raise ValueError(status)
+        return True
+    wait_for(is_shown, "the state " + state, pause=0.1)
+
+
+def upgrade(workspace):
+    """A rolling upgrade under load, with one rollback, loses nothing, and the other nodes answer without an error."""
+    site = ClusterUnderLoad(workspace)
+    cluster, replace = site.cluster, site.replace
+    first, second, third = cluster.nodes
     for node, binary in ((first, BINARY), (second, BINARY), (second, RELEASED), (third, BINARY)):
         replace(node, binary)
         expect(all(level_of(each) == LEVEL - 1 for each in cluster.nodes), "another level in a mixed cluster")
     replace(second, BINARY)
     wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
-    expect(ask(third, "GET", "old") == b"value", "the released build's key")
-    expect(ask(third, "HGET", "old hash", 199) == b"x" * 50_000, "the released build's hash")
+    site.check_old_keys(third)
     join(cluster)
     wait_for(lambda: all(abs(node["ranges_held"] - 15) <= 3 for node in get(cluster, "/v1/nodes")), "a share for a fourth node", 60)
     order(cluster, "/v1/ranges/1/split")
     order(cluster, "/v1/ranges/2/merge")
     wait_whole(cluster)
-    expect(errors_since("the new level, a join, a split and a merge") == 0, "errors after the last stop")
-    convergent.check_old(third)
-    convergent.check_new()
-    check_history(load, cluster)
-    load.stop()
+    site.stop_and_check_writes("the new level, a join, a split and a merge")
 
     third.terminate()
     expect(third.start(binary=RELEASED).process.wait(20) != 0, "the released build starts on a directory of the new level")
     third.start(binary=BINARY).wait_ready()
     late = Node(workspace.sub("late"), free_base(), 5, flags=["--join", "127.0.0.1:%d" % first.peer], binary=RELEASED).start()
     wait_for(lambda: "needs Cairn 0.%d or later" % LEVEL in late.tail(), "the refusal of a new node of the released build")
+
+
+def hold_roll_back_and_finish(workspace):
+    """A held cluster is upgraded, used, rolled back, upgraded again and finished. Nothing is lost, and other nodes give no error."""
+    site = ClusterUnderLoad(workspace, {"cluster.ranges": 4, "backup.stores": "main=" + workspace.sub("store")}, rate=600)
+    cluster = site.cluster
+    leader = get(cluster, "/v1/ranges/0")["leader"]["node"]
+    first, second, third = nodes = sorted(cluster.nodes, key=lambda node: id_of(node) == leader)
+
+    site.replace(first, BINARY)
+    await_upgrade_state(first, "mixed", "node %d runs an older version" % leader)
+    expect(get(cluster, "/v1/ranges/0")["leader"]["node"] != id_of(first), "the previous release does not lead the system range")
+    expect("held at level %d" % (LEVEL - 1) in follow_manual(first, "Hold the level"), "the hold")
+    expect("node %d runs an older version" % leader in follow_manual(first, "Finish the upgrade", code=1), "the node in the way")
+    site.replace(second, BINARY)
+    site.replace(third, BINARY)
+    for node in nodes:
+        await_upgrade_state(node, "held", "all nodes run the new version")
+    expect("held at level" in cairnd_at(third, "status", code=None), "the status does not show the hold")
+    rows = NewBuildRows(first)
+
+    for node in nodes:
+        site.replace(node, RELEASED)
+        rows.check(node)
+        if node is first:
+            rows.use(second)
+    for node in nodes:
+        site.check_old_keys(node)
+        rows.check(node)
+    wait_whole(cluster)
+
+    for node in nodes:
+        site.replace(node, BINARY)
+    await_upgrade_state(third, "held", "all nodes run the new version")
+    expect(site.errors_since("the second upgrade") == 0 and all(level_of(node) == LEVEL - 1 for node in nodes), "errors, or a lost hold")
+    expect("at level %d" % LEVEL in follow_manual(second, "Finish the upgrade"), "the end of the upgrade")
+    expect(all(call(node, "GET", "/v1/upgrade")[1]["state"] == "finished" for node in nodes), "a node has not finished")
+    wait_for(lambda: all(map(has_level, nodes)), "the new level on all nodes")
+    for node in nodes:
+        site.check_old_keys(node)
+        rows.check(node)
+    site.stop_and_check_writes("the new level")
+
+
+def finish_names_a_stopped_node(workspace):
+    """The last report of a node that has just stopped does not raise the level, and neither does a refused request when it returns."""
+    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 2}, RELEASED).start()
+    for node in cluster.nodes:
+        node.terminate()
+        node.start(binary=BINARY)
+        cluster.wait_ready()
+    for node in cluster.nodes:
+        await_upgrade_state(node, "waiting", "rises from %d to %d in " % (LEVEL - 1, LEVEL))
+        expect(500_000 < call(node, "GET", "/v1/upgrade")[1]["rises_in_ms"] <= 600_000, "the time that is left")
+    leader = get(cluster, "/v1/ranges/0")["leader"]["node"]
+    stopped, _, asked = sorted(cluster.nodes, key=lambda node: id_of(node) == leader)
+    name = "node %d " % id_of(stopped)
+    stopped.process.send_signal(signal.SIGSTOP)
+    status, problem, _ = call(asked, "POST", "/v1/upgrade/finish")
+    expect(status == 409 and name in problem["detail"], str(problem))
+    stopped.process.send_signal(signal.SIGCONT)
+    wait_whole(cluster)
+    await_upgrade_state(asked, "waiting", "rises from")
+    stopped.kill()
+    stopped.start(binary=RELEASED).wait_ready()
+    await_upgrade_state(asked, "mixed", name + "runs an older version")
+    expect(all(level_of(node) == LEVEL - 1 for node in cluster.nodes), "the level has risen")
 
 
 def joins(workspace):
@@ -161,12 +300,17 @@ def new_cluster(workspace):
     cluster = Cluster(workspace.path).start()
     expect([ask(node, "LPUSH", "list", "a") for node in cluster.nodes] == [1, 2, 3], "LPUSH in a new cluster")
     wait_for(lambda: all(map(has_level, cluster.nodes)), "the new level on all nodes")
+    await_upgrade_state(cluster.nodes[1], "finished", "at level %d" % LEVEL)
+    expect("too late" in cairnd_at(cluster.nodes[1], "upgrade", "hold", code=1), "a hold after the end")
+    expect("is finished" in follow_manual(cluster.nodes[1], "Finish the upgrade"), "a repeated end")
 
 
 def main():
     runner = Runner(__doc__)
     runner.check("level_of_new_cluster", new_cluster)
     runner.check_with("CAIRND_RELEASED", "upgrade", lambda workspace, _: upgrade(workspace))
+    runner.check_with("CAIRND_RELEASED", "hold_roll_back_and_finish", lambda workspace, _: hold_roll_back_and_finish(workspace))
+    runner.check_with("CAIRND_RELEASED", "finish_names_a_stopped_node", lambda workspace, _: finish_names_a_stopped_node(workspace))
     runner.check_with("CAIRND_RELEASED", "joins_beside_the_release", lambda workspace, _: joins(workspace))
     runner.finish()
 

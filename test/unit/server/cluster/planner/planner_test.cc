@@ -25,6 +25,7 @@ struct PlannedCluster {
     facts.group0 = &group0;
     facts.settings = &settings;
     facts.ranges = &reports;
+    group0.leader = facts.self;
     group0.configuration.voters = {{NodeId{1}, ReplicaId{1}}};
   }
   void found(uint32_t nodes, uint32_t ranges) {
@@ -47,6 +48,7 @@ struct PlannedCluster {
     PlannedStep step = planner.plan_next_step(facts);
     if (const auto* rows = std::get_if<SystemRows>(&step)) {
       for (const auto& [key, value] : rows->rows) REQUIRE(directory.apply(key, value));
+      group0.last_index = group0.last_index.next();
     }
     if (const auto* change = std::get_if<consensus::ChangeConfig>(&step)) {
       group0.configuration.voters = change->voters;
@@ -74,6 +76,27 @@ struct PlannedCluster {
     }
     REQUIRE(directory.ranges().size() == 6);
     REQUIRE(idle());
+  }
+  // Three nodes that have reported the new build, at the old level.
+  void upgrade_nodes(Duration delay) {
+    complete();
+    settings.upgrade_delay = delay;
+    group0.last_index = group0.commit;
+    for (uint64_t id = 1; id <= 3; ++id) facts.nodes[NodeId{id}].level = kBuildLevel;
+  }
+  void order(const UpgradeOrder& wanted) { REQUIRE(directory.apply("g", wanted.encode())); }
+  // The planner takes some steps, and all nodes but `silent` acknowledge them.
+  uint32_t level_after(Duration time, NodeId silent = {}) {
+    for (const Duration pause : {time, Duration{0}, Duration{0}}) {
+      (void)next();
+      facts.now += pause;
+      for (auto& peer : group0.peers) peer.match = peer.member.node == silent ? peer.match : group0.last_index;
+    }
+    return directory.level();
+  }
+  std::string upgrade_state() const {
+    const UpgradeStatus status = planner.upgrade().status(facts);
+    return std::string(status.state_name()) + ": " + status.text();
   }
   size_t owned(uint64_t id) const {
     size_t count = 0;
@@ -211,19 +234,69 @@ TEST_CASE("slots of a node that is away, leaves or has a full disk are advertise
 
 TEST_CASE("the level rises when all members have been able to read it for the delay") {
   PlannedCluster c;
-  c.complete();
-  c.settings.upgrade_delay = 10 * kSecond;
-  const auto level_after = [&](Duration time) {
-    (void)c.next();
-    c.facts.now += time;
-    (void)c.next();
-    return c.directory.level();
-  };
-  c.facts.nodes[NodeId{1}].level = c.facts.nodes[NodeId{2}].level = kBuildLevel;
-  CHECK(level_after(60 * kSecond) == kOldestLevel);
+  c.upgrade_nodes(10 * kSecond);
+  c.facts.nodes[NodeId{3}].level = kOldestLevel;
+  CHECK(c.level_after(60 * kSecond) == kOldestLevel);
+  CHECK_THAT(c.upgrade_state(), Catch::StartsWith("mixed") && Catch::Contains("node 3 runs an older version"));
   c.facts.nodes[NodeId{3}].level = kBuildLevel;
-  CHECK(level_after(9 * kSecond) == kOldestLevel);
-  CHECK(level_after(kSecond) == kBuildLevel);
+  CHECK(c.level_after(7 * kSecond) == kOldestLevel);
+  CHECK_THAT(c.upgrade_state(), Catch::StartsWith("waiting") && Catch::EndsWith("in 3 s"));
+  CHECK(c.level_after(3 * kSecond) == kBuildLevel);
+  CHECK_THAT(c.upgrade_state(), Catch::StartsWith("finished"));
+}
+
+TEST_CASE("a hold keeps the level until an operator finishes the upgrade", "[upgrade]") {
+  PlannedCluster c;
+  c.upgrade_nodes(GENERATE(Duration{0}, 3600 * kSecond));
+  c.facts.wall_ms = 5000;
+  c.order({kOldestLevel, true});
+  CHECK(c.level_after(7200 * kSecond) == kOldestLevel);
+  CHECK_THAT(c.upgrade_state(), Catch::StartsWith("held"));
+  c.order({kOldestLevel, true, 5000});  // Its time is over.
+  CHECK(c.level_after(0) == kOldestLevel);
+  c.order({kOldestLevel, true, 6000});
+  c.facts.nodes[NodeId{2}].leaving = true;
+  CHECK(c.level_after(0) == kOldestLevel);
+  CHECK_THAT(c.upgrade_state(), Catch::Contains("node 2 is shutting down"));
+  c.facts.nodes[NodeId{2}].leaving = false;
+  CHECK(c.level_after(0) == kBuildLevel);
+}
+
+TEST_CASE("an unreadable order holds the level, and the hold of an earlier upgrade does not", "[upgrade]") {
+  PlannedCluster c;
+  c.upgrade_nodes(0);
+  REQUIRE(c.directory.apply("g", "\x7f"));
+  CHECK(c.level_after(kSecond) == kOldestLevel);
+  c.order({kOldestLevel - 1, true});
+  CHECK(c.level_after(kSecond) == kBuildLevel);
+}
+
+TEST_CASE("the level does not overtake a hold that the leader has taken but not applied", "[upgrade]") {
+  PlannedCluster c;
+  c.upgrade_nodes(0);
+  CHECK(c.level_after(0, NodeId{3}) == kOldestLevel);
+  c.facts.has_unapplied_writes = true;
+  CHECK(c.level_after(0) == kOldestLevel);
+  c.order({kOldestLevel, true});
+  c.facts.has_unapplied_writes = false;
+  CHECK(c.level_after(0) == kOldestLevel);
+}
+
+TEST_CASE("the level does not rise on the last report of a node that has stopped since", "[upgrade]") {
+  PlannedCluster c;
+  c.upgrade_nodes(0);
+  CHECK(c.level_after(kSecond, NodeId{3}) == kOldestLevel);
+  SECTION("it returns with the previous release") {
+    c.facts.nodes[NodeId{3}].level = kOldestLevel;
+    CHECK(c.level_after(kSecond) == kOldestLevel);
+    c.facts.nodes[NodeId{3}].level = kBuildLevel;
+  }
+  SECTION("a later term begins") {
+    for (auto& peer : c.group0.peers) peer.match = c.group0.last_index;
+    c.group0.term = c.group0.term.next();
+  }
+  CHECK(c.level_after(kSecond, NodeId{2}) == kOldestLevel);  // What node 2 has acknowledged before is outdated too.
+  CHECK(c.level_after(0) == kBuildLevel);
 }
 
 TEST_CASE("a level below the oldest one rises at once, although a member is dead", "[migration]") {
