@@ -1,6 +1,7 @@
 #include "server/node/node_admin.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 
@@ -8,6 +9,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/planner/grants.h"
 #include "server/cluster/planner/keyspace_grants.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/duties/planner_driver.h"
@@ -193,6 +195,21 @@ void NodeAdmin::probe(std::function<void(std::string)> done) {
 }
 
 void NodeAdmin::store_default_keyspace_settings(const KeyspaceRecord& record, std::function<void(std::string)> done) {
+  // `default` and the system range never have different zones, so new ones for `default` go into the stored setting.
+  if (!record.leader_zones.empty() && record.leader_zones != directory().keyspace().leader_zones &&
+      !stored_primary_zones(directory()).empty()) {
+    const SettingChanges changes{
+        {std::string(kPrimaryZoneKey), fmt::format("{}", fmt::join(record.leader_zones, ","))}};
+    return data_plane_.system_rows().change(
+        ClusterWideValues::Name::kSettings,
+        [this, changes](std::string_view /*present*/) { return changed_settings_row(directory(), changes); },
+        [this, record, done = std::move(done)](std::string_view reply) {
+          if (reply != "+OK\r\n") return done(std::string(reply.substr(0, reply.find('\r'))));
+          KeyspaceRecord rest = record;
+          rest.leader_zones = directory().keyspace().leader_zones;
+          store_default_keyspace_settings(rest, done);
+        });
+  }
   const std::string key = keyspace_row_key(), value = record.encode();
   const std::string_view argv[] = {kPutRowCommand.name, key, value};
   data_plane_.range_router().ask({&kPutRowCommand, argv, {}, 2, {}}, kSystemRange,

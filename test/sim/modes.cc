@@ -69,7 +69,8 @@ std::vector<Aim::Dimension> dimensions_of(std::string_view mode) {
     return {dimensions::kZoneSizes,       dimensions::kZoneReplicas,   dimensions::kLeaderProtocol,
             dimensions::kIncident,        yes_or_no("flexible"),       yes_or_no("reshapes"),
             yes_or_no("late-switchover"), yes_or_no("larger-primary"), yes_or_no("outdated-standby"),
-            yes_or_no("key-move"),        dimensions::kLateChange,     yes_or_no("default-has-primary")};
+            yes_or_no("key-move"),        dimensions::kLateChange,     yes_or_no("default-has-primary"),
+            yes_or_no("primary-setting")};
   return {};
 }
 

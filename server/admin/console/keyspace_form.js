@@ -83,9 +83,9 @@ const FIELDS = [
   {
     name: "leader_zones",
     label: "Leader zones",
-    usual: "any, or east, west",
+    usual: "the cluster's, or east, west",
     nullable: true,
-    read: (k) => k.leader_zones?.join(", "),
+    read: (k) => (k.leader_zones_origin === "cluster" ? "" : k.leader_zones?.join(", ")),
     write: (text) => (text.trim() === "" ? null : text.split(",").map((zone) => zone.trim())),
     applies: (k) => !convergent(k),
   },

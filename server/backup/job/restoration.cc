@@ -3,6 +3,8 @@
 #include "server/backup/job/store_outages.h"
 #include "server/client/retry.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/primary_zone.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/commands/databases.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/feed.h"
@@ -97,6 +99,9 @@ KeyspaceRecord Restoration::record_for(KeyspaceId id) const {
   const auto number = [](const auto& keyspace) { return keyspace.second.number; };
   if (!order_.as.empty() || (!is_whole_backup() && std::ranges::count(live_.keyspaces(), record.number, number) != 0))
     record.number = 0;
+  // Zones that only repeat those of the saved `default` meant the primary zone, which may be another one now.
+  if (record.leader_zones == saved_.keyspace().leader_zones && !TwoZones(live_).inherited_zones().empty())
+    record.leader_zones.clear();
   if (is_default(id) && saved_.whole()) record.sharding = Sharding::kWhole;
   // Without this, a keyspace that an old backup records without a policy would get the policy of a new one.
   if (record.replication.protocol != consensus::Protocol::kRaft) record.rebalancing = saved_.rebalancing(id);
@@ -248,6 +253,7 @@ Restoration::Ask Restoration::asking(const Request& request) {
 
 KeyspaceRecord Restoration::saved_default_settings() const {
   KeyspaceRecord record = saved_.keyspace();
+  if (!stored_primary_zones(live_).empty()) record.leader_zones.clear();
   if (live_.whole()) {
     record.rebalancing.reset();
     record.ranges_min = 0;

@@ -188,7 +188,7 @@ class Adviser {
                ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
                  "from as many zones as there are: add nodes in other zones."
                : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones. With two zones, "
-                 "`cairnd keyspace set NAME --leader-zones` puts all majorities into one.");
+                 "`cairnd config set cluster.primary_zone=ZONE` puts all majorities into one.");
     }
   }
 

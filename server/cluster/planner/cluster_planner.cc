@@ -7,6 +7,7 @@
 
 #include "base/plant.h"
 #include "server/cluster/planner/leader_zones.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/cluster/zones/standby_marks.h"
 #include "server/cluster/zones/system_voters.h"
 #include "sharding/crowding.h"
@@ -15,6 +16,7 @@
 
 namespace cairn::server {
 namespace {
+constexpr char kStoredSettingsKey = 't';
 constexpr size_t kSystemVotersMax = 5;
 constexpr uint64_t kPromotionLag = 128;  // entries a learner may be behind when it becomes a voter
 // A node is advertised in the slot map again after it has been reachable for this long.
@@ -261,6 +263,17 @@ SystemRows plan_level(const Directory& directory, uint32_t level) {
   return {{{cluster_row_key(), cluster.encode()}}, {fmt::format("the cluster is upgraded to level {}", level)}};
 }
 
+// Without this, the first new node in a lost primary zone would start a switchover.
+void add_promotion_of_standby_zone(const PlannerFacts& facts, SystemRows& step) {
+  const std::optional<std::string> zone = zone_to_promote(facts);
+  if (!zone) return;
+  StoredSettings settings = facts.directory->settings();
+  ++settings.version;
+  settings.values.insert_or_assign(std::string(kPrimaryZoneKey), *zone);
+  step.rows.emplace_back(std::string(1, kStoredSettingsKey), settings.encode());
+  step.events.push_back(fmt::format("zone {} becomes the primary zone of the cluster", *zone));
+}
+
 // Counts, for each node, how many observers reach it. The observers are this node and its reachable peers, and `alive`
 // is set to their number.
 std::map<NodeId, size_t> count_peers_reaching_each_node(const PlannerFacts& facts, size_t& alive) {
@@ -288,8 +301,11 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   // This waits for no other node. A dead one could not even be removed, and an old one is refused by the handshake.
   if (directory.has_old_level()) return plan_level(directory, kBuildLevel);
   if (facts.given_up != nullptr && has_unrecorded_lost_nodes(*facts.given_up, directory)) {
-    DirectoryChange change = recovery_.plan_recovery_step(facts);
-    return change.empty() ? PlannedStep{} : encode_change_with_slot_maps(std::move(change), facts);
+    DirectoryChange change = facts.has_unapplied_writes ? DirectoryChange() : recovery_.plan_recovery_step(facts);
+    if (change.empty()) return {};
+    SystemRows step = encode_change_with_slot_maps(std::move(change), facts);
+    add_promotion_of_standby_zone(facts, step);
+    return step;
   }
   const std::optional<consensus::ChangeConfig> members = next_system_membership_change(facts);
   if (directory.ranges().empty()) {
@@ -299,8 +315,8 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   if (auto marks = plan_standby_marks(facts))
     return SystemRows{{{std::string(1, kStandbyMarksRow), std::move(*marks)}}};
   if (auto step = plan_format_level_upgrade(facts)) return std::move(*step);
-  DirectoryChange change;
-  if (!directory.foreign()) {
+  DirectoryChange change = plan_clearing_of_replaced_zones(facts);
+  if (change.empty() && !directory.foreign()) {
     if (preferred_leaders_are_assigned(directory)) {
       change = director_.plan_range_changes(facts);
     } else {
@@ -313,23 +329,24 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   return plan_system_leader_transfer(facts).value_or(PlannedStep{});
 }
 
-// Transfers the leadership of the system range if this node is drained, is being decommissioned, is in the standby
-// zone, or cannot bring that zone the metadata for which it waits.
+// Transfers the leadership of the system range if this node is drained, is being decommissioned, is outside the primary
+// zone, or cannot bring the standby zone the metadata for which it waits.
 std::optional<PlannedStep> Planner::plan_system_leader_transfer(const PlannerFacts& facts) {
   const auto is_up = [&](NodeId node) {
     const auto record = facts.directory->nodes().find(node);
     return record != facts.directory->nodes().end() && record->second.membership == Membership::kUp;
   };
   const TwoZones zones = two_zones_of(facts);
-  const sharding::ZoneQuotas quotas = zones.quotas();
-  const bool is_standby = quotas.applies() && !zones.is_in(facts.self, quotas.primary);
-  const bool may_stay = is_up(facts.self) && !is_standby;
+  std::string primary = zones.quotas().primary;
+  if (const auto stored = stored_primary_zones(*facts.directory); primary.empty() && !stored.empty())
+    primary = stored.front();
+  const bool may_stay = is_up(facts.self) && (primary.empty() || zones.is_in(facts.self, primary));
   const std::set<NodeId> closer = nodes_closer_to_waiting_standby(facts);
   if ((may_stay && closer.empty()) || facts.now < transfer_at_) return std::nullopt;
   const consensus::PeerStatus* best = nullptr;
   for (const consensus::PeerStatus& peer : facts.group0->peers) {
     const NodeId node = peer.member.node;
-    const bool is_wanted = may_stay ? closer.contains(node) : zones.is_in(node, quotas.primary);
+    const bool is_wanted = may_stay ? closer.contains(node) : zones.is_in(node, primary);
     if (is_up(facts.self) && !(is_wanted && facts.can_lead(node))) continue;
     const bool better = is_up(node) || (is_ineligible_system_voter(facts, facts.self) &&
                                         !is_ineligible_system_voter(facts, node) && best == nullptr);

@@ -291,7 +291,7 @@ class Grant {
 
   // The planner would take back a transfer out of the zone that the keyspace prefers.
   Result<void> check_leader_zones(const sharding::RangeDescriptor& row) const {
-    const std::vector<std::string>& zones = directory_.keyspace(row.keyspace_id).leader_zones;
+    const std::vector<std::string> zones = two_zones_of(facts_).leader_zones(row.keyspace_id);
     const auto rank = [&](NodeId node) { return std::ranges::find(zones, directory_.nodes().at(node).zone); };
     for (const auto& [node, replica] : row.members) {
       if (!facts_.can_lead(node) || rank(node) >= rank(request_.node)) continue;

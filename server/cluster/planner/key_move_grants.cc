@@ -10,6 +10,7 @@
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/cluster/state/key_move.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/commands/rows/feed.h"
 
 namespace cairn::server {
@@ -108,7 +109,7 @@ class KeyMoveStart {
     // Unless the request says otherwise, the keys survive the same failures as before. The first plan has only found
     // their present keyspace.
     const KeyspaceRecord& source = directory_.keyspace(move_.source);
-    if (wanted.leader_zones.empty()) wanted.leader_zones = source.leader_zones;
+    if (wanted.leader_zones.empty()) wanted.leader_zones = TwoZones(directory_).zones_to_copy_from(move_.source);
     if (wanted.replication_factor == 0) wanted.replication_factor = source.replication_factor;
     CAIRN_TRY_VOID(create_target(wanted));
     std::vector<std::string> shown;

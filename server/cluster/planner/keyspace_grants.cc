@@ -330,10 +330,10 @@ class KeyspaceGrant {
     if (2 * places.reached() <= wanted)
       return keyspace_request_error("only {} nodes answer, too few for {} replicas", places.reached(), wanted);
     const TwoZones zones = two_zones_of(facts_);
-    const sharding::ZoneQuotas quotas =
-        id == kCursorKeyspace
-            ? zones.quotas(id)
-            : zones.quotas(record.leader_zones, static_cast<uint32_t>(asked), record.replication.write_quorum);
+    const sharding::ZoneQuotas quotas = id == kCursorKeyspace
+                                            ? zones.quotas(id)
+                                            : zones.quotas(zones.leader_zones_of(record), static_cast<uint32_t>(asked),
+                                                           record.replication.write_quorum);
     for (const auto& [first, last] : sharding::equal_slot_ranges(record.ranges)) {
       sharding::RangeDescriptor range =
           is_ordered(id) ? sharding::make_ordered_range(edits_.allocate_range_id(), record.name, id, {})
@@ -443,6 +443,7 @@ Result<DirectoryChange> plan_keyspace_for_database(uint64_t number, const Planne
   }
   KeyspaceRecord record = directory.keyspace();
   record.number = static_cast<uint32_t>(number);
+  record.leader_zones = two_zones_of(facts).zones_to_copy_from({});
   record.limit = {};  // A cache in database 0 must not make another database lose keys.
   record.name = fmt::format("db{}", number);
   for (int next = 2; directory.keyspace_named(record.name); ++next) record.name = fmt::format("db{}-{}", number, next);

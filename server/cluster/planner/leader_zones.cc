@@ -9,7 +9,9 @@
 #include <span>
 
 #include "server/cluster/planner/advice.h"
+#include "server/cluster/planner/key_move_grants.h"
 #include "server/cluster/planner/planner_facts.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/cluster/zones/standby_marks.h"
 #include "sharding/range_orders.h"
 
@@ -26,7 +28,7 @@ HealthMessage unknown_leader_zone_message(std::string_view keyspace, std::string
   return {kUnmetName, false,
           fmt::format("keyspace {} wants leaders in the zone {}, which no node has", keyspace, sharding::quoted(zone)),
           fmt::format("Compare it with cluster.zone in `cairnd node list`. `cairnd keyspace set {} --leader-zones` "
-                      "takes other zones, or `default` for none.",
+                      "takes other zones, and `cairnd config set` another cluster.primary_zone.",
                       keyspace)};
 }
 
@@ -49,17 +51,17 @@ std::pair<std::string_view, std::string_view> why_leader_is_outside_zone(const P
 }
 
 std::optional<HealthMessage> unmet_leader_zone_message(const PlannerFacts& facts, KeyspaceId id,
-                                                       const KeyspaceRecord& record) {
+                                                       const std::vector<std::string>& zones) {
   const Directory& directory = *facts.directory;
-  const std::string name = is_default(id) ? "default" : record.name;
-  for (const std::string& zone : record.leader_zones) {
+  const std::string name = is_default(id) ? "default" : directory.keyspace(id).name;
+  for (const std::string& zone : zones) {
     const auto has_it = [&](const auto& node) { return node.second.zone == zone; };
     // A recovery lists the lost zone behind the promoted one, which is no typing mistake.
-    const bool may_be_lost = zone != record.leader_zones.front();
+    const bool may_be_lost = zone != zones.front();
     if (std::ranges::none_of(may_be_lost ? directory.all_nodes() : directory.nodes(), has_it))
       return unknown_leader_zone_message(name, zone);
   }
-  const std::string& zone = record.leader_zones.front();
+  const std::string& zone = zones.front();
   const auto spans = directory.range_map().spans(id);
   const sharding::RangeDescriptor* example = nullptr;
   size_t elsewhere = 0;
@@ -131,7 +133,8 @@ void warn_of_node_without_zone(const PlannerFacts& facts, Advice& advice) {
     record.zone.empty() ? without_zone.push_back(id.value) : void(zones.insert(record.zone));
   }
   const auto names_zones = [](const auto& keyspace) { return !keyspace.second.leader_zones.empty(); };
-  if (zones.size() != 2 || without_zone.empty() || std::ranges::none_of(facts.directory->keyspaces(), names_zones))
+  if (zones.size() != 2 || without_zone.empty()) return;
+  if (stored_primary_zones(*facts.directory).empty() && std::ranges::none_of(facts.directory->keyspaces(), names_zones))
     return;
   advice.warnings.push_back(
       {"primary_zone_unmet", false,
@@ -147,11 +150,15 @@ void note_keyspaces_with_other_primary(const Directory& directory, const TwoZone
     if (zones.quotas(id).primary != primary) names.emplace_back(record.name);
   }
   if (names.empty()) return;
-  advice.notes.push_back({"primary_zone_differs", false,
-                          fmt::format("the keyspace default and the system range have {}, unlike {}",
-                                      primary.empty() ? "no primary zone" : "the primary zone " + primary,
-                                      abridged_list("keyspace", names)),
-                          "If one zone should serve everything alone, give all keyspaces the same `--leader-zones`."});
+  advice.notes.push_back(
+      {"primary_zone_differs", false,
+       fmt::format("the keyspace default and the system range have {}, unlike {}",
+                   primary.empty() ? "no primary zone" : "the primary zone " + primary,
+                   abridged_list("keyspace", names)),
+       directory.level() < kPrimaryZoneLevel
+           ? "Until the upgrade is finished, give all keyspaces the same `--leader-zones`."
+           : "If one zone should serve everything alone, set cluster.primary_zone, and let each of them "
+             "follow it with `cairnd keyspace set NAME --leader-zones default`."});
 }
 
 bool is_member_of_zone(const PlannerFacts& facts, NodeId node, const std::string& zone) {
@@ -187,9 +194,16 @@ LogIndex system_log_held_in(const PlannerFacts& facts, const std::string& zone) 
 
 std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts) {
   std::vector<HealthMessage> notes;
+  const TwoZones zones = two_zones_of(facts);
+  bool has_note_on_inherited_zones = false;
   for (const auto& [id, record] : facts.directory->keyspaces()) {
-    if (record.leader_zones.empty()) continue;
-    if (auto note = unmet_leader_zone_message(facts, id, record)) notes.push_back(std::move(*note));
+    const bool inherits = is_default(id) || record.leader_zones.empty();
+    const std::vector<std::string> wanted = inherits ? zones.leader_zones(id) : record.leader_zones;
+    if (wanted.empty() || (inherits && has_note_on_inherited_zones)) continue;
+    std::optional<HealthMessage> note = unmet_leader_zone_message(facts, id, wanted);
+    if (!note) continue;
+    notes.push_back(std::move(*note));
+    has_note_on_inherited_zones = has_note_on_inherited_zones || inherits;
   }
   return notes;
 }
@@ -232,6 +246,32 @@ void add_primary_zone_advice(const PlannerFacts& facts, const std::vector<NodeId
   shortages.add_warnings(advice);
   warn_of_node_without_zone(facts, advice);
   note_keyspaces_with_other_primary(*facts.directory, zones, advice);
+}
+
+DirectoryChange plan_clearing_of_replaced_zones(const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  const std::vector<std::string>& replaced = directory.keyspace().leader_zones;
+  if (replaced.empty() || facts.has_unapplied_writes || stored_primary_zones(directory).empty()) return {};
+  DirectoryChange change;
+  for (const auto& [id, record] : directory.keyspaces()) {
+    if (record.leader_zones != replaced) continue;
+    change.keyspaces[id].emplace(record).leader_zones.clear();
+    change.events.push_back(
+        fmt::format("keyspace {} follows {}", is_default(id) ? "default" : record.name, kPrimaryZoneKey));
+  }
+  return check_change_beside_key_move(change, directory) ? change : DirectoryChange();
+}
+
+std::optional<std::string> zone_to_promote(const PlannerFacts& facts) {
+  const Directory& directory = *facts.directory;
+  const TwoZones zones(directory);
+  // Any replication factor above one gives the two names.
+  const sharding::ZoneQuotas quotas = zones.quotas(stored_primary_zones(directory), 3, 0);
+  const auto survives = [&](const auto& node) {
+    return zones.is_in(node.first, quotas.primary) && !facts.given_up->contains(node.first);
+  };
+  if (!quotas.applies() || std::ranges::any_of(directory.nodes(), survives)) return std::nullopt;
+  return quotas.standby;
 }
 
 std::optional<std::string> plan_standby_marks(const PlannerFacts& facts) {

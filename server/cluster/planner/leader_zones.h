@@ -12,9 +12,10 @@
 namespace cairn::server {
 
 struct Advice;
+struct DirectoryChange;
 struct PlannerFacts;
 
-// Returns at most one note for each keyspace.
+// Returns at most one note for each keyspace that names its own zones, and one for all others.
 std::vector<HealthMessage> unmet_leader_zone_messages(const PlannerFacts& facts);
 
 TwoZones two_zones_of(const PlannerFacts& facts);
@@ -25,6 +26,13 @@ std::string why_move_breaks_zone_quotas(const PlannerFacts& facts, RangeId range
 
 // Adds the ranges that lack replicas in their primary or standby zone, and the keyspaces that do not follow `default`.
 void add_primary_zone_advice(const PlannerFacts& facts, const std::vector<NodeId>& system_voters, Advice& advice);
+
+// Before `cluster.primary_zone` existed, operators gave `default` and every other keyspace the same leader zones. Once
+// the setting is stored, this clears those, or the keyspaces would miss the next switchover.
+DirectoryChange plan_clearing_of_replaced_zones(const PlannerFacts& facts);
+
+// Returns the standby zone if a recovery gives up all nodes in the zone of `cluster.primary_zone`.
+std::optional<std::string> zone_to_promote(const PlannerFacts& facts);
 
 // These are for the leader of the system range; see server/cluster/zones/standby_marks.h.
 

@@ -82,9 +82,9 @@ void append_keyspace_range_conditions(const PlannerFacts& facts, KeyspaceId keys
   const auto spans = directory.range_map().spans(keyspace);
   // Leaders do not follow the temporary load of an import or a restore.
   const bool follows_clients = facts.settings->follow_clients && directory.import_of(keyspace) == 0;
-  const sharding::ZoneQuotas quotas = two_zones_of(facts).quotas(keyspace);
-  std::vector<std::string> leader_zones = directory.keyspace(keyspace).leader_zones;
-  if (leader_zones.empty() && quotas.applies()) leader_zones = {quotas.primary};
+  const TwoZones zones = two_zones_of(facts);
+  const sharding::ZoneQuotas quotas = zones.quotas(keyspace);
+  const std::vector<std::string> leader_zones = zones.leader_zones(keyspace);
   for (const sharding::RangeMap::Span& span : spans) {
     const RangeDescriptor& row = *directory.find_range(span.range);
     const RangeFacts* led = facts.led(row);

@@ -26,7 +26,7 @@ std::string check_keyspace_replication(const KeyspaceRecord& record, const Direc
 // setting `sharding: whole`.
 std::string check_ranges_min_setting(const KeyspaceRecord& record, bool whole);
 
-// Why the keyspace cannot have its leader_zones, or empty if it can. A zone that no node has yet is allowed.
+// Why the keyspace cannot have its leader_zones, or empty if it can. See also check_zones_have_nodes().
 std::string check_leader_zones_setting(const KeyspaceRecord& record);
 
 }  // namespace cairn::server

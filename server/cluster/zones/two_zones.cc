@@ -4,6 +4,7 @@
 
 #include "consensus/quorum_rule.h"
 #include "server/cluster/state/directory.h"
+#include "server/cluster/state/primary_zone.h"
 
 namespace cairn::server {
 
@@ -19,12 +20,42 @@ TwoZones::TwoZones(const Directory& directory, bool has_zoneless_node) : directo
   if (zones_.size() != 2 || std::ranges::any_of(directory.nodes(), is_third_domain)) zones_.clear();
 }
 
+// A leader of the previous release would move the replicas back, so nothing is inherited while one may run.
+std::vector<std::string> TwoZones::inherited_zones() const {
+  std::vector<std::string> stored = stored_primary_zones(directory_);
+  if (!stored.empty() || zones_.empty() || directory_.level() < kPrimaryZoneLevel) return stored;
+  return directory_.keyspace().leader_zones;
+}
+
+std::vector<std::string> TwoZones::leader_zones(KeyspaceId keyspace) const {
+  const KeyspaceRecord& record = directory_.keyspace(keyspace);
+  const bool follows_default = keyspace == kCursorKeyspace && record.leader_zones.empty() && !zones_.empty();
+  if (!is_default(keyspace) && !follows_default) return leader_zones_of(record);
+  std::vector<std::string> stored = stored_primary_zones(directory_);
+  return stored.empty() ? directory_.keyspace().leader_zones : stored;
+}
+
+// A keyspace that was restored from another cluster may name only zones that no node has. If it had no primary zone
+// for that, the loss of the standby would stop it.
+std::vector<std::string> TwoZones::leader_zones_of(const KeyspaceRecord& record) const {
+  const auto is_named = [&](const auto& node) {
+    return std::ranges::count(record.leader_zones, node.second.zone) != 0;
+  };
+  if (is_convergent(record.replication.protocol) || std::ranges::any_of(directory_.nodes(), is_named))
+    return record.leader_zones;
+  std::vector<std::string> inherited = inherited_zones();
+  return inherited.empty() ? record.leader_zones : inherited;
+}
+
+std::vector<std::string> TwoZones::zones_to_copy_from(KeyspaceId source) const {
+  if (is_default(source) && !inherited_zones().empty()) return {};
+  return directory_.keyspace(source).leader_zones;
+}
+
 sharding::ZoneQuotas TwoZones::quotas(KeyspaceId keyspace) const {
   if (zones_.empty()) return {};
-  const KeyspaceRecord& record = directory_.keyspace(keyspace);
-  const bool follows_default = keyspace == kCursorKeyspace && record.leader_zones.empty();
-  return quotas(follows_default ? directory_.keyspace().leader_zones : record.leader_zones,
-                directory_.replication_factor(keyspace), record.replication.write_quorum);
+  return quotas(leader_zones(keyspace), directory_.replication_factor(keyspace),
+                directory_.keyspace(keyspace).replication.write_quorum);
 }
 
 sharding::ZoneQuotas TwoZones::quotas(const std::vector<std::string>& leader_zones, uint32_t replicas,

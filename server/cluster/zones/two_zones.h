@@ -1,4 +1,4 @@
-// Finds the primary and the standby zone of each keyspace (docs/operating/two-data-centers.md). Pure.
+// Finds the leader zones of each keyspace, and its primary and standby zone (docs/operating/two-data-centers.md). Pure.
 #pragma once
 
 #include <set>
@@ -13,6 +13,7 @@
 namespace cairn::server {
 
 class Directory;
+struct KeyspaceRecord;
 
 // It is valid until the directory changes.
 class TwoZones {
@@ -22,7 +23,16 @@ class TwoZones {
   // zone (`has_zoneless_node`).
   explicit TwoZones(const Directory& directory, bool has_zoneless_node = false);
 
-  // The system range and the cursors of SCAN follow `default`.
+  // Returns the zones that a keyspace follows unless it names its own: those of `cluster.primary_zone`, or else, in a
+  // cluster of two zones, those of `default`.
+  std::vector<std::string> inherited_zones() const;
+  // Returns the zones that are in force. The system range has those of `default`, for which the setting always wins.
+  std::vector<std::string> leader_zones(KeyspaceId keyspace = {}) const;
+  std::vector<std::string> leader_zones_of(const KeyspaceRecord& record) const;  // It is not that of `default`.
+  // Returns the zones that a new keyspace must name to be placed like `source`. It names none that it would inherit,
+  // or it would miss the next switchover.
+  std::vector<std::string> zones_to_copy_from(KeyspaceId source) const;
+
   sharding::ZoneQuotas quotas(KeyspaceId keyspace = {}) const;
   sharding::ZoneQuotas quotas(const std::vector<std::string>& leader_zones, uint32_t replicas,
                               uint32_t accept_quorum) const;

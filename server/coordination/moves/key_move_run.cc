@@ -237,10 +237,11 @@ bool KeyMoveRun::waits_for_standby(const KeyMove& move, Instant written_until) {
   const auto standby = standbys.contains(move.target) ? standbys.find(move.target) : standbys.find(move.source);
   if (standby == standbys.end()) return false;
   if (loop_.now() >= needed + kTellObstacleAfter) {
-    standby_obstacle_ = fmt::format("standby zone {} is behind. To continue without it, {}clear --leader-zones of {}{}",
-                                    standby->second, move.has_switched() ? "" : "cancel the job and ",
-                                    move.has_switched() ? "both keyspaces" : "the keyspace",
-                                    standbys.contains({}) ? " and of `default`" : "");
+    standby_obstacle_ = fmt::format(
+        "standby zone {} is behind. To continue without it, {}unset cluster.primary_zone, and clear --leader-zones of "
+        "{} and of `default`",
+        standby->second, move.has_switched() ? "" : "cancel the job, ",
+        move.has_switched() ? "both keyspaces" : "the keyspace");
   }
   return true;
 }

@@ -24,12 +24,15 @@ def follow_manual(node, section):
         cairnd_at(node, *words, *["--yes"] * (words[0] == "recover"))
 
 
-def start(workspace, settings=SETTINGS):
+def start(workspace, settings=SETTINGS, uses_setting=True):
     cluster = Cluster(workspace.path, 4, settings)
     for node, zone in zip(cluster.nodes, ("west", "west", "east", "east")):
         node.flags.append("--cluster.zone=" + zone)
     wait_whole(cluster.start())
-    follow_manual(cluster.nodes[0], "Choose the primary zone")
+    if uses_setting:
+        follow_manual(cluster.nodes[0], "Choose the primary zone")
+    else:
+        cairnd_at(cluster.nodes[0], "keyspace", "set", "default", "--leader-zones", "east,west")
     await_primary(cluster, cluster.nodes[2:])
     return cluster, cluster.nodes[2:], cluster.nodes[:2]
 
@@ -82,7 +85,9 @@ def primary_serves_alone(workspace):
 def switchover_under_load(workspace):
     """The manual's switchover moves the primary to the other zone without a client error."""
     cluster, east, west = start(workspace)
+    create_keyspace(cluster, name="later", ranges=2)
     increment(east[0], 1)
+    increment(east[0], 1, 5)
     loads = [PacedLoad(nodes[0], 50, 120) for nodes in (east, west)]
     follow_manual(east[0], "Switch over")
     await_primary(cluster, west)
@@ -91,6 +96,46 @@ def switchover_under_load(workspace):
     errors = [outcome.error for load in loads for outcome in load.outcomes if outcome.error]
     expect(not errors, "clients got %s" % errors[:3])
     increment(west[0], 2)
+
+
+def new_keyspace_survives_the_standby(workspace):
+    """A new keyspace has its majorities in the primary zone from the start, also if only `default` names that zone."""
+    cluster, east, west = start(workspace, uses_setting=False)
+    keyspace = create_keyspace(cluster, name="orders", ranges=8)
+    expect((keyspace["leader_zones"], keyspace["leader_zones_origin"]) == (["east", "west"], "cluster"), str(keyspace))
+    for node in west:
+        node.kill()
+    increment(east[0], 1, keyspace["number"])
+
+
+def setting_takes_over_from_keyspaces(workspace):
+    """One command switches over a cluster in which each keyspace names the zones, and the command of 0.33 switches back."""
+    cluster, east, west = start(workspace, uses_setting=False)
+    create_keyspace(cluster, name="orders", ranges=2, leader_zones=["east", "west"])
+    follow_manual(east[0], "Switch over")
+    await_primary(cluster, west)
+    cairnd_at(west[0], "keyspace", "set", "default", "--leader-zones", "east,west", "--compression", "zstd")
+    await_primary(cluster, east)
+    expect("east,west" in cairnd_at(west[1], "config", "get", "cluster.primary_zone"), "the setting differs from the zones of default")
+    expect(get(cluster, "/v1/keyspaces/default")["compression"]["algorithm"] == "zstd", "the other half of the change is lost")
+    cairnd_at(east[0], "config", "unset", "cluster.primary_zone")
+    expect(not any(one["leader_zones"] for one in get(cluster, "/v1/keyspaces")), "a keyspace keeps the zones of the setting")
+
+
+def mistyped_zones_are_refused(workspace):
+    """No command takes a zone that no node has."""
+    cluster, east, _ = start(workspace)
+    create_keyspace(cluster, name="orders", ranges=1)
+    before = [(one["name"], one["leader_zones"]) for one in get(cluster, "/v1/keyspaces")]
+    for zones in ("eats,west", "west,eats"):
+        for command in ("config set cluster.primary_zone=%s", "keyspace set default --leader-zones %s", "keyspace set orders --leader-zones %s",
+                        "keyspace set orders --dry-run --leader-zones %s", "keyspace create new --leader-zones %s",
+                        "keyspace create new --prefix p: --move-keys --yes --leader-zones %s"):
+            said_no = cairnd_at(east[0], *(command % zones).split(), code=None)
+            expect('no node is in the zone "eats"; the nodes are in east, west' in said_no, "%s: %s" % (command % zones, said_no))
+    with east[1].client_connection() as client:
+        expect("no node is in the zone" in str(client("CONFIG", "SET", "cluster.primary_zone", "eats")), "CONFIG SET takes the zone")
+    expect(before == [(one["name"], one["leader_zones"]) for one in get(cluster, "/v1/keyspaces")], "a refused command has changed something")
 
 
 def mistakes_are_explained(workspace):
@@ -102,8 +147,8 @@ def mistakes_are_explained(workspace):
     spare = min(set(map(id_of, west)) - voters_of(get(cluster, "/v1/ranges/1")))
     refusal = cairnd_at(west[0], "range", "move", 1, "--from", id_of(east[0]), "--to", spare, code=1)
     expect("needs 2 of its replicas in the primary zone" in refusal, refusal)
-    create_keyspace(cluster, name="forgotten", ranges=1)
-    expect("unlike keyspace forgotten" in str(said(west[0])["notes"]), "the note on a keyspace without a primary")
+    create_keyspace(cluster, name="own", ranges=1, leader_zones=["west"])
+    expect("unlike keyspace own" in str(said(west[0])["notes"]), "the note on a keyspace with another primary")
     cairnd_at(west[0], "node", "decommission", id_of(east[0]), "--yes")
     expect("primary zone east has too few replicas of ranges 0, 1, 2, 3, 4" in str(said(west[0])["messages"]), str(said(west[0])))
 
@@ -164,7 +209,7 @@ def promotion_with_a_stale_voter(workspace):
     follow_manual(voter, "Promote the standby")
     for count, node in enumerate(west, 2):
         keyspace = call(node, "GET", "/v1/keyspaces/default")[1]
-        expect("zstd" in str(keyspace) and keyspace["leader_zones"] == ["west", "east"], str(keyspace))
+        expect("zstd" in str(keyspace) and keyspace["leader_zones"] == ["west"], str(keyspace))
         increment(node, count)
     wait_for(lambda: "2 of 2 nodes" in cairnd_at(voter, "status", code=None), "that the lost nodes have left", pause=0.1)
     expect("which no node has" not in cairnd_at(voter, "status", code=None), "the status takes the lost zone for a mistake")
@@ -248,7 +293,8 @@ def key_move_waits_for_standby(workspace):
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
-    for check in (primary_serves_alone, switchover_under_load, mistakes_are_explained, node_without_a_zone_is_named,
+    for check in (primary_serves_alone, switchover_under_load, new_keyspace_survives_the_standby, setting_takes_over_from_keyspaces,
+                  mistyped_zones_are_refused, mistakes_are_explained, node_without_a_zone_is_named,
                   promotion_there_and_back, promotion_with_a_stale_voter, plan_names_a_half_that_is_outdated, key_move_waits_for_standby):
         runner.check(check.__name__, check)
     runner.finish()

@@ -95,9 +95,9 @@ def leaders_take_their_zones(workspace):
     north.start().wait_ready()
     await_leader(cluster, north)
 
-    cairnd(east, "keyspace", "set", "default", "--leader-zones", "nord, east")
+    expect("no node is in the zone" in cairnd(east, "keyspace", "set", "default", "--leader-zones", "nord, east", code=1), "a mistyped zone")
+    cairnd(east, "keyspace", "set", "default", "--leader-zones", "east, north")
     await_leader(cluster, east)
-    expect("which no node has" in unmet(cluster), unmet(cluster))
     cleared = json.loads(cairnd(east, "keyspace", "set", "default", "--leader-zones", "default", "--json"))
     expect(cleared["leader_zones"] == [] and not unmet(cluster), str(cleared))
 
@@ -106,6 +106,19 @@ def leaders_take_their_zones(workspace):
         await_leader(cluster, west, protocol)
     status, changed, _ = call(east, "PATCH", "/v1/keyspaces/zab", {"compression": "lz4"})
     expect((status, changed["leader_zones"]) == (200, ["west"]), "another change keeps the zones: %s" % changed)
+
+
+def leaders_follow_the_primary_zone(workspace):
+    """Among three zones, the primary one leads the system range and every keyspace that names no zones of its own."""
+    cluster = start(workspace, {})
+    east, west, north = cluster.nodes
+    cairnd(east, "keyspace", "create", "own", "--ranges", 2, "--leader-zones", "west")
+    cairnd(east, "keyspace", "create", "plain", "--ranges", 3)
+    for zone, node in (("north", north), ("east", east)):
+        cairnd(west, "config", "set", "cluster.primary_zone=" + zone)
+        for keyspace in ("default", "plain", "system"):
+            await_leader(cluster, node, keyspace)
+        await_leader(cluster, west, "own")
 
 
 def wrong_zones_are_refused(workspace):
@@ -123,9 +136,9 @@ def wrong_zones_are_refused(workspace):
 
 
 def restore_keeps_the_zones(workspace):
-    """A restore brings back each keyspace's leader zones."""
+    """A restore brings back each keyspace's leader zones, even before the cluster has nodes there."""
     settings = {"cluster.ranges": 1, "backup.stores": "main=" + workspace.sub("store")}
-    saved = Cluster(workspace.sub("saved"), 1, settings).start().nodes[0]
+    saved = start(workspace, settings).nodes[0]
     cairnd(saved, "keyspace", "set", "default", "--leader-zones", "east,west")
     cairnd(saved, "keyspace", "create", "shop", "--ranges", 1, "--leader-zones", "north")
     cairnd(saved, "backup", "create")
@@ -133,10 +146,12 @@ def restore_keeps_the_zones(workspace):
     cairnd(fresh.nodes[0], "backup", "restore", "--yes")
     zones = {one["name"]: one["leader_zones"] for one in get(fresh, "/v1/keyspaces")}
     expect((zones["default"], zones["shop"]) == (["east", "west"], ["north"]), str(zones))
+    expect("which no node has" in unmet(fresh), unmet(fresh))
 
 
 if __name__ == "__main__":
     runner = Runner(__doc__)
-    for check in (leaders_follow_clients, leaders_gather_for_transactions, leaders_take_their_zones, wrong_zones_are_refused, restore_keeps_the_zones):
+    for check in (leaders_follow_clients, leaders_gather_for_transactions, leaders_take_their_zones, leaders_follow_the_primary_zone,
+                  wrong_zones_are_refused, restore_keeps_the_zones):
         runner.check(check.__name__, check)
     runner.finish()

@@ -7,6 +7,8 @@
 #include <functional>
 
 #include "server/cluster/state/key_move.h"
+#include "server/cluster/state/primary_zone.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
 #include "test/sim/modes.h"
@@ -41,6 +43,7 @@ struct ZonesPlan {
   bool moves_keys = false, converts = false;  // The disaster strikes during the move of a prefix, or a conversion.
   LateChange late_change = LateChange::kNone;
   bool default_has_primary = true;
+  bool uses_setting = false;  // The operator names the primary in cluster.primary_zone, and not in each keyspace.
 
   ZonesPlan(uint64_t seed, const Aim& aim) {
     SeededRandom random(seed);
@@ -66,6 +69,7 @@ struct ZonesPlan {
     moves_keys = aim.choose("key-move", random.chance(0.3)) && write_quorum == 0 && !switches_in_disaster;
     converts = moves_keys && random.chance(0.5);
     choose_late_change(random, aim);
+    uses_setting = aim.choose("primary-setting", random.chance(0.7)) && default_has_primary;
   }
 
   void choose_late_change(Random& random, const Aim& aim) {
@@ -113,7 +117,9 @@ struct ZonesPlan {
         : moves_keys ? ", a prefix move"
                      : "",
         dimensions::kLateChange.values.at(static_cast<size_t>(late_change)),
-        default_has_primary ? "" : ", `default` has no primary");
+        uses_setting          ? ", cluster.primary_zone"
+        : default_has_primary ? ""
+                              : ", `default` has no primary");
   }
 };
 
@@ -195,19 +201,45 @@ class ZonesLife {
                   .text = server::KeyMoveOrder{plan_.converts, wanted.encode()}.encode()});
   }
 
-  void name_primary(const Machines& machines) {
-    server::KeyspaceRecord record = cluster_.directory().keyspace(keyspace_);
-    record.leader_zones = {zone_of(machines)};
-    const auto reply = cluster_.ask({.kind = RequestKind::kChangeKeyspace, .text = record.encode()});
-    await([&] { return reply->starts_with('+') ? "" : "the keyspace is not changed: " + *reply; });
-    if (!plan_.default_has_primary) return;
-    record = cluster_.directory().keyspace();
-    record.leader_zones = {zone_of(machines)};
+  void change_default(const std::vector<std::string>& zones, SimMachine& machine) {
+    server::KeyspaceRecord record = cluster_.directory().keyspace();
+    record.leader_zones = zones;
     if (plan_.replicas == 4 && plan_.is_synchronous()) record.replication_factor = 4;
-    machines.front()->run_on_loop([node = machines.front()->node(), record] {
+    machine.run_on_loop([node = machine.node(), record] {
       node->admin().store_default_keyspace_settings(record, [](const std::string&) {});
     });
     await([&] { return cluster_.directory().keyspace() == record ? "" : "the keyspace default is not changed"; });
+  }
+
+  // The value changes every time, so that each call shows that the system range takes writes.
+  void store_primary_zone(const Machines& machines) {
+    const bool names_standby = server::stored_primary_zones(cluster_.directory()).size() == 1;
+    std::string value = zone_of(machines);
+    if (names_standby) value += value == "east" ? ",west" : ",east";
+    const std::string key(server::kPrimaryZoneKey);
+    machines.front()->run_on_loop([node = machines.front()->node(), key, value] {
+      node->data_plane().system_rows().change(
+          server::ClusterWideValues::Name::kSettings,
+          [=](std::string_view) {
+            return server::changed_settings_row(node->directory(), {{key, value}});
+          },
+          [](std::string_view) {});
+    });
+    await([&] {
+      server::StoredSettings stored = cluster_.directory().settings();
+      return stored.values[key] == value ? "" : "the primary zone is not stored";
+    });
+  }
+
+  void name_primary(const Machines& machines) {
+    if (plan_.uses_setting) return store_primary_zone(machines);
+    server::KeyspaceRecord record = cluster_.directory().keyspace(keyspace_);
+    if (!record.leader_zones.empty() || !plan_.default_has_primary) {
+      record.leader_zones = {zone_of(machines)};
+      const auto reply = cluster_.ask({.kind = RequestKind::kChangeKeyspace, .text = record.encode()});
+      await([&] { return reply->starts_with('+') ? "" : "the keyspace is not changed: " + *reply; });
+    }
+    if (plan_.default_has_primary) change_default({zone_of(machines)}, *machines.front());
   }
 
   // ---- the link ----
@@ -315,6 +347,8 @@ class ZonesLife {
     if (plan_.moves_keys || plan_.late_change == LateChange::kDeletion) record.rules = {{"c"}};
     cluster_.have_granted({.kind = RequestKind::kCreateKeyspace, .text = record.encode()});
     keyspace_ = cluster_.directory().keyspace_named(record.name).value_or(KeyspaceId());
+    // If the keyspace names zones, the cluster begins like one of 0.33, and the setting must take both keyspaces over.
+    if (plan_.uses_setting) change_default(record.leader_zones, *primary_.front());
     name_primary(primary_);
     await_rest();
     ledger_ = std::make_unique<Ledger>(cluster_, keyspace_);
@@ -422,7 +456,7 @@ class ZonesLife {
   void prepare_late_change() {
     if (plan_.late_change == LateChange::kDeletion) {
       server::KeyspaceRecord spare{.strategy = {}, .name = "spare", .ranges = 1, .rules = {{"cold:"}}};
-      spare.leader_zones = {zone_of(primary_)};
+      if (!plan_.default_has_primary) spare.leader_zones = {zone_of(primary_)};
       cluster_.ask({.kind = RequestKind::kCreateKeyspace, .text = spare.encode()});
       await_rest();
     }
@@ -594,9 +628,12 @@ class ZonesLife {
             const server::Directory& directory = machine->node()->directory();
             if (server::has_unrecorded_lost_nodes(lost, directory))
               return "the recovery does not end on " + machine->name();
-            if ((plan_.default_has_primary && directory.keyspace().leader_zones.front() != zone_of(standby_)) ||
-                directory.keyspace(directory.keyspace_named("ledger").value_or(keyspace_)).leader_zones.front() !=
-                    zone_of(standby_))
+            const auto is_promoted = [&](KeyspaceId keyspace) {
+              const std::vector<std::string> zones = server::TwoZones(directory).leader_zones(keyspace);
+              return !zones.empty() && zones.front() == zone_of(standby_);
+            };
+            if ((plan_.default_has_primary && !is_promoted({})) ||
+                !is_promoted(directory.keyspace_named("ledger").value_or(keyspace_)))
               return "the standby is not promoted";
           }
           return {};

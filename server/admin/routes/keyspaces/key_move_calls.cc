@@ -118,7 +118,8 @@ class KeyMoveConsequences {
       lines_.push_back(fmt::format("The keys will keep only {} of their {} replicas.", after, before));
     const TwoZones zones(directory_);
     const sharding::ZoneQuotas was = zones.quotas(move_.source);
-    const sharding::ZoneQuotas is = zones.quotas(target_.leader_zones, after, target_.replication.write_quorum);
+    const sharding::ZoneQuotas is =
+        zones.quotas(zones.leader_zones_of(target_), after, target_.replication.write_quorum);
     if (was.applies() && was.primary != is.primary) {
       lines_.push_back(fmt::format("Zone {} will no longer be their primary zone.", was.primary));
     } else if (was.is_synchronous && !is.is_synchronous) {

@@ -18,10 +18,12 @@
 #include "server/cluster/planner/feed_grants.h"
 #include "server/cluster/planner/planner_facts.h"
 #include "server/cluster/state/key_move.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/status/write_blocks.h"
 #include "server/cluster/wire/requests.h"
+#include "server/cluster/zones/two_zones.h"
 #include "server/coordination/clients/flush_guard.h"
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
@@ -41,8 +43,10 @@ json write_block_json(const WriteBlock* block) {
   return {{"reason", to_string(block->reason)}, {"text", block->message.text}, {"remedy", block->message.hint}};
 }
 
-json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json feed = nullptr,
+json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts,
+                         const std::vector<std::string>& leader_zones, json feed = nullptr,
                          const WriteBlock* block = nullptr) {
+  const bool names_zones = !leader_zones.empty() && leader_zones == facts.chosen.leader_zones;
   const auto origin = [](const auto& choice) { return choice ? "keyspace" : "configuration"; };
   json active = json::array(), pending = json::array();
   for (const PrefixRule& rule : facts.chosen.rules) (rule.active() ? active : pending).push_back(rule.prefix);
@@ -62,7 +66,8 @@ json keyspace_facts_json(std::string_view name, const KeyspaceFacts& facts, json
           {"replication_factor", facts.replication_factor},
           {"ranges", facts.ranges},
           {"ranges_min", chosen(facts.ranges_min)},
-          {"leader_zones", facts.chosen.leader_zones},
+          {"leader_zones", leader_zones},
+          {"leader_zones_origin", names_zones ? "keyspace" : "cluster"},
           {"rebalancing", sharding::to_string(facts.rebalancing)},
           {"durability", durability_name(replication)},
           {"durability_followers", chosen(gate.mode == Durability::kSemiSync ? gate.followers : 0)},
@@ -90,19 +95,34 @@ KeyspaceFacts facts_for_clients(const NodeAdmin& node, KeyspaceId id) {
   return facts;
 }
 
+json system_keyspace_json(const NodeAdmin& node) {
+  return keyspace_facts_json("system", node.system_keyspace(), TwoZones(node.directory()).inherited_zones());
+}
+
 AdminReply keyspace_reply(const NodeAdmin& node, const std::string& name, unsigned status = 200) {
-  if (name == "system") return json_reply(keyspace_facts_json(name, node.system_keyspace()));
+  if (name == "system") return json_reply(system_keyspace_json(node));
   const auto id = node.directory().keyspace_named(name);
   if (!id) return no_keyspace("name").reply();
   const std::vector<WriteBlock> blocks = node.write_blocks();
   return json_reply(
-      keyspace_facts_json(name, facts_for_clients(node, *id), feed_json(node, *id), write_block_of(blocks, *id)),
+      keyspace_facts_json(name, facts_for_clients(node, *id), TwoZones(node.directory()).leader_zones(*id),
+                          feed_json(node, *id), write_block_of(blocks, *id)),
       status);
 }
 
 AdminReply conflict_reply(std::string detail, std::string field, std::string hint = "Nothing was changed.") {
   return Problem{.status = 409, .detail = std::move(detail), .hint = std::move(hint), .field = std::move(field)}
       .reply();
+}
+
+// A zone that no node has is most likely mistyped, and would make the next one of the list the primary. The leader of
+// the system range cannot check this, because a restore must be able to bring back any zones.
+std::optional<AdminReply> unknown_zone_reply(const Directory& directory, const std::vector<std::string>& zones) {
+  if (!zones.empty() && !directory.is_loaded())
+    return Problem{.status = 503, .detail = "this node has not loaded the cluster's metadata yet"}.reply();
+  std::string why = check_zones_have_nodes(directory, zones);
+  if (why.empty()) return std::nullopt;
+  return conflict_reply(std::move(why), "leader_zones");
 }
 
 // Converts a name to its enum value. The JSON schema has already checked that the name is valid.
@@ -328,6 +348,7 @@ void create_keyspace(const AdminSources& s, const json& body, bool dry_run, cons
   apply_sharding_json(body, record);
   apply_keyspace_settings_json(body, record);
   if (const auto mistake = check_new_keyspace_settings(record, s.node->directory())) return done(mistake->reply());
+  if (auto refusal = unknown_zone_reply(s.node->directory(), record.leader_zones)) return done(std::move(*refusal));
   if (body.value("move_keys", false)) return begin_key_move(s, record, false, body, dry_run, done);
   std::make_shared<KeyspaceCall>(s, Request::Kind::kCreateKeyspace, std::move(record), dry_run, done)->start();
 }
@@ -384,6 +405,10 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   KeyspaceRecord named;
   apply_keyspace_settings_json(body, named);
   if (const auto mistake = check_prefixes_and_leader_zones(named)) return done(mistake->reply());
+  // A client may send back the zones that it has read, which name the lost zone after a promotion.
+  if (named.leader_zones != s.node->directory().keyspace(*id).leader_zones) {
+    if (auto refusal = unknown_zone_reply(s.node->directory(), named.leader_zones)) return done(std::move(*refusal));
+  }
   if (body.contains("feed")) {
     json rest = body;
     rest.erase("feed");
@@ -496,10 +521,12 @@ json keyspaces_json(const NodeAdmin& node) {
   for (const auto& [id, record] : node.directory().keyspaces()) ids.push_back(id);
   std::ranges::sort(ids, {}, [](KeyspaceId id) { return std::pair(id == kCursorKeyspace, serial_of(id)); });
   const std::vector<WriteBlock> blocks = node.write_blocks();
+  const TwoZones zones(node.directory());
   json list = json::array();
   for (const KeyspaceId id : ids)
     list.push_back(keyspace_facts_json(is_default(id) ? "default" : node.directory().keyspace(id).name,
-                                       facts_for_clients(node, id), feed_json(node, id), write_block_of(blocks, id)));
+                                       facts_for_clients(node, id), zones.leader_zones(id), feed_json(node, id),
+                                       write_block_of(blocks, id)));
   return list;
 }
 
@@ -519,7 +546,7 @@ void add_keyspace_routes(RouteTable& table, const AdminSources& sources) {
                                 "The users' keyspaces and the system's own"}},
                    .run = [&s](const CallPointer&, const AdminDone& done) {
                      json list = keyspaces_json(*s.node);
-                     list.push_back(keyspace_facts_json("system", s.node->system_keyspace()));
+                     list.push_back(system_keyspace_json(*s.node));
                      done(json_reply(list));
                    }});
   table.push_back({.method = "POST",
