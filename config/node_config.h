@@ -20,6 +20,7 @@ namespace cairn::config {
 
 // Origins of a value that was changed in a running node, and of an address that nobody has set.
 inline constexpr std::string_view kRuntime = "runtime", kOwnAddress = "an address of this machine";
+inline constexpr std::string_view kStored = "cluster";  // The origin of a value that the system range stores.
 
 // The keys `runtime.*`: how the process uses threads and processors.
 struct RuntimeSettings {
@@ -82,7 +83,7 @@ struct NodeConfig {
   RuntimeSettings runtime;
 
   // Key -> where the value came from: "default", "FILE:LINE", "environment CAIRN_...", "flag --...",
-  // "runtime".
+  // "cluster", "runtime".
   std::map<std::string, std::string> origins;
   // "WHERE: WHAT" of what is probably not meant, for people.
   std::vector<std::string> warnings;
@@ -100,6 +101,14 @@ struct NodeConfig {
 
 enum class KeyKind : uint8_t { kText, kSecret, kAddress, kBool, kCount, kBytes, kDuration, kChoice };
 
+// Whose setting a key is, and how it changes.
+enum class KeyScope : uint8_t {
+  kNodeAtStart,  // It describes one machine, or holds a secret. A change needs a restart.
+  kNodeByFile,   // The same, but SIGHUP changes it too.
+  kNodeLive,     // The same, but a request may change it too, until the node restarts or reloads.
+  kCluster,      // A request stores it for all nodes. Until then, each node's own value applies.
+};
+
 // One key: the source of loading, validation, `config check` and the documents.
 struct KeySpec {
   std::string_view name;
@@ -112,10 +121,10 @@ struct KeySpec {
   std::string (*text_of)(const NodeConfig&);
   uint64_t (*number_of)(const NodeConfig&);
   uint64_t low = 0, high = ~uint64_t{0};  // of number
-  bool reload = false;                    // may change while the node runs
-  bool several = false;                   // of kText: items_of() it; a file may have a list
-  bool by_file_only = false;              // with `reload`: no request may change it
+  KeyScope scope = KeyScope::kNodeAtStart;
+  bool several = false;  // of kText: items_of() it; a file may have a list
 
+  bool of_cluster() const { return scope == KeyScope::kCluster; }
   bool may_be_off() const { return kind == KeyKind::kAddress && range.starts_with("off"); }
 };
 std::span<const KeySpec> key_specs();            // sorted by name

@@ -42,8 +42,8 @@ struct SharedSettings {
   bool close_if_indeterminate = false;
   // If true, commands across ranges use no transaction: MGET and DEL are split by range, and others get CROSSSLOT.
   bool cross_range_parts = false;
-  // Commands are refused if the system range has not confirmed the ACL users for this long. 0 means no limit.
-  Duration users_staleness_max = 0;
+  // Logins are refused if the system range has not confirmed the stored users for this long. 0 means no limit.
+  Duration users_staleness_max = 30 * kSecond;
   std::string second_password;      // accepted like requirepass; empty: there is none
   std::string sentinel_names = {};  // The names of the master for SENTINEL, separated by blanks or commas.
   SentinelMaster sentinel_master = SentinelMaster::kShared;

@@ -46,6 +46,8 @@ struct NodeSettings {
   Duration follow_clients_time = 20 * kSecond;
 
   std::string zone;
+  std::string primary_zone = {};
+  Duration follower_staleness = 0;  // Reads on followers may be this old. 0: they are linearizable.
   // Limits the rate at which this node sends snapshots. 0 means no limit.
   uint64_t snapshot_bytes_per_second = 256u << 20;
 

@@ -83,6 +83,7 @@ class AdminApi {
   void handle(AdminRequest request, AdminDone done) const;
   const RouteTable& routes() const { return router_->routes(); }
   void adopt_users(AdminLogins::Table table) { logins_.adopt(std::move(table)); }  // on any thread
+  void set_node_has_password(bool has_password) { logins_.set_node_has_password(has_password); }
 
  private:
   void serve(AdminRequest request, AdminDone done) const;  // Runs the request on this node.

@@ -234,7 +234,7 @@ void AdminForwarder::send_to_node(const NodeRecord& node, const IncomingRequestP
   }
   ForwardedRequest forwarded{self.cluster, self.node, incoming->request.caller.proof != Caller::Proof::kNone,
                              incoming->request, incoming->request.caller.role};
-  forwarded.request.login = hashed_login_of(incoming->request);
+  forwarded.request.login = logins_.login_to_forward(incoming->request);
   const uint64_t call = ++last_call_;
   sent_.emplace(call, done);
   sent_waits_ += waits;

@@ -33,6 +33,9 @@ constexpr Duration kRangeLoopAwaited = 3 * kSecond;
 // Logged instead of an unknown user name, which may be a password typed into the wrong field.
 constexpr std::string_view kUnknownUser = "(unknown)";
 
+// The user of a forwarded login by token. No request can name one itself.
+constexpr std::string_view kByGeneratedToken = "(generated token)";
+
 struct WrongLogin {
   std::string why;
   std::string user = std::string(kUnknownUser);
@@ -101,15 +104,6 @@ Identified authenticate_request(const AdminRequest& request, const acl::UserTabl
   return std::unexpected(WrongLogin{"the certificate names no user who is on", request.certificate_name});
 }
 
-Problem login_required_problem(std::string why, bool with_roles) {
-  return {
-      .status = 401,
-      .detail = std::move(why),
-      .hint = with_roles
-                  ? "Log in as a user with a role: by Basic, a bearer token or a certificate. admin.token is an admin."
-                  : "Send the header Authorization: Bearer TOKEN, with admin.token of this node's configuration."};
-}
-
 Problem users_outdated_problem() {
   return {.status = 503,
           .detail = "this node cannot tell whether its users are current",
@@ -117,9 +111,10 @@ Problem users_outdated_problem() {
 }
 
 Problem users_not_loaded_problem() {
-  return {.status = 503,
-          .detail = "this node has not loaded the users of its cluster yet",
-          .hint = "Ask another node, or restart this one with an admin.token and use that."};
+  return {
+      .status = 503,
+      .detail = "this node has not loaded the users of its cluster yet",
+      .hint = "Ask another node, or use admin.token, or else the token in the file admin-token of the data directory."};
 }
 
 // Adds the likely cause, because the routes that would show it are refused. Thread safety: on the range loop.
@@ -165,9 +160,12 @@ bool lacks_system_quorum(const NodeAdmin& node) {
   return voters != 0 && 2 * reached <= voters;
 }
 
-// Thread safety: any thread.
-bool are_users_too_old(const AdminSources& sources) {
-  return sources.node->users().exceeds_staleness_limit(RealClock().now());
+// An operator needs the status and the recovery just when the system range is down, so acl.max_staleness spares them.
+bool is_needed_in_an_outage(const Route* route) {
+  constexpr auto kPaths =
+      std::to_array<std::string_view>({"/metrics", "/v1/cluster", "/v1/jobs", "/v1/nodes", "/v1/ranges"});
+  return route != nullptr &&
+         (route->path == "/v1/recovery" || (route->method == "GET" && std::ranges::count(kPaths, route->path) != 0));
 }
 
 }  // namespace
@@ -193,14 +191,39 @@ AdminLogins::Table AdminLogins::user_table() const {
 }
 
 bool AdminLogins::has_valid_admin_token(const AdminRequest& request) const {
-  if (!request.login) return guard_.carries_token(request);
-  return guard_.has_token() && request.login->kind == HashedLogin::Kind::kToken &&
-         acl::constant_time_hash_equals(request.login->hash, acl::sha256_hex_of_secret(guard_.token()));
+  const std::string& token = guard_.has_token() ? guard_.token() : guard_.options().generated_token;
+  if (!request.login) return equal_in_constant_time(credentials_of(request, "bearer").value_or(""), token);
+  if (token.empty() || request.login->kind != HashedLogin::Kind::kToken) return false;
+  if (request.login->user == kByGeneratedToken) return !guard_.has_token();
+  return acl::constant_time_hash_equals(request.login->hash, acl::sha256_hex_of_secret(token));
 }
 
-bool AdminLogins::needs_login() const {
-  const Table table = user_table();
-  return guard_.has_token() || (table != nullptr && acl::has_user_with_admin_api_role(*table));
+// Each node generates a token of its own, so another node can only be told that it was right.
+HashedLogin AdminLogins::login_to_forward(const AdminRequest& request) const {
+  if (request.caller.proof != Proof::kAdminToken || guard_.has_token()) return hashed_login_of(request);
+  return {HashedLogin::Kind::kToken, std::string(kByGeneratedToken)};
+}
+
+bool AdminLogins::is_open(const Table& table) const {
+  if (guard_.has_token()) return false;
+  if (table == nullptr) return !node_has_password_;
+  return !acl::has_user_with_admin_api_role(*table) && acl::lets_anybody_do_everything(*table, node_has_password_);
+}
+
+Problem AdminLogins::login_required_problem(const AdminRequest& request, std::string why, bool with_roles) const {
+  Problem problem{.status = 401, .detail = std::move(why)};
+  if (with_roles) {
+    problem.hint = "Log in as a user with a role: by Basic, a bearer token or a certificate. admin.token is an admin.";
+  } else if (guard_.has_token()) {
+    problem.hint = "Send the header Authorization: Bearer TOKEN, with admin.token of this node's configuration.";
+  } else {
+    problem.hint = fmt::format(
+        "Clients need a login, so this API does too. Send the header Authorization: Bearer TOKEN, with the first line "
+        "of the file {} in this node's data directory.",
+        kGeneratedTokenFile);
+  }
+  if (request.from_loopback && !request.login) problem.token_file = guard_.options().generated_token_file;
+  return problem;
 }
 
 void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Access needed,
@@ -208,11 +231,9 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
   const auto admission = std::make_shared<Admission>(request, route, needed, std::move(done));
   const Table last = user_table();
   // In a cluster without users, only the routes of operators and admins ask whether the first ones have been created.
-  // Those of viewers do so only after acl.max_staleness.
   const bool is_for_viewers = route == nullptr || route->access.least <= Access::kViewer;
   const bool needs_no_check =
-      last != nullptr &&
-      (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers && !are_users_too_old(sources_)));
+      last != nullptr && (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers));
   if (needs_no_check || has_valid_admin_token(*request)) return decide_access(*admission, last, std::nullopt);
   if (last != nullptr && changes_cluster(route) && acl::has_user_with_admin_api_role(*last)) {
     const Identified caller = authenticate_request(*request, *last, sources_.tls);
@@ -222,8 +243,9 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
   if (route == nullptr || (route->runs_on == RunsOn::kAdminThread && route->method == "GET")) {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
-      decide_access(*admission, user_table(),
-                    are_users_too_old(sources_) ? std::optional(users_outdated_problem()) : std::nullopt);
+      const bool is_too_old = sources_.node->users().exceeds_staleness_limit(RealClock().now()) && needs_login() &&
+                              !is_needed_in_an_outage(admission->route);
+      decide_access(*admission, user_table(), is_too_old ? std::optional(users_outdated_problem()) : std::nullopt);
     });
   }
   sources_.range_executor->post([this, admission] { await_current_user_table(admission); });
@@ -247,6 +269,8 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
     sources_.range_executor->run_after(kUsersLook, [this, admission] { await_current_user_table(admission); });
     return;
   }
+  const bool is_spared =
+      users.store->is_only_too_old() && (is_needed_in_an_outage(admission->route) || is_open(users.table()));
   std::optional<Problem> doubt;
   if (!users.loaded()) {
     doubt = explain_users_not_loaded(sources_);
@@ -257,8 +281,7 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
         .status = 503,
         .detail = "no leader of the system range answers, so this node cannot tell whether its users are current",
         .hint = "Nothing was changed. Start the nodes that are down, or ask another node."};
-  } else if (users.stored() ? standing != kStale
-                            : has_peer_reported_users(*sources_.node) || are_users_too_old(sources_)) {
+  } else if (users.stored() ? standing != kStale && !is_spared : has_peer_reported_users(*sources_.node)) {
     doubt = users_outdated_problem();
   }
   sources_.admin_executor->post([this, admission, table = users.table(), doubt = std::move(doubt)] {
@@ -273,10 +296,11 @@ std::expected<Caller, Problem> AdminLogins::identify(const AdminRequest& request
   if (has_valid_admin_token(request)) return Caller{Proof::kAdminToken, Access::kAdmin};
   if (table == nullptr && !doubt) doubt = users_not_loaded_problem();
   const bool with_roles = table != nullptr && acl::has_user_with_admin_api_role(*table);
-  const bool is_open = !with_roles && !guard_.has_token();
+  const bool is_open = this->is_open(table);
   const bool names_login =
       hashed_login_of(request).kind != HashedLogin::Kind::kNone || !request.certificate_name.empty();
   // The login may be that of a user whom this node does not know yet, so it must not be reported as wrong.
+  if (doubt && request.from_loopback && !request.login) doubt->token_file = guard_.options().generated_token_file;
   if (doubt && !with_roles && (is_open || names_login)) return std::unexpected(*doubt);
   if (is_open) return Caller{.role = Access::kAdmin};
   const Identified caller = table != nullptr ? authenticate_request(request, *table, sources_.tls) : Identified();
@@ -284,7 +308,7 @@ std::expected<Caller, Problem> AdminLogins::identify(const AdminRequest& request
     guard_.metrics().wrong_token.add();
     if (!caller) record_denied_request(sources_, request, caller.error().user, "auth", "admin-api");
     const std::string why = !caller ? caller.error().why : with_roles ? "a login is needed" : "a token is needed";
-    return std::unexpected(login_required_problem(why, with_roles));
+    return std::unexpected(login_required_problem(request, why, with_roles));
   }
   if (doubt) return std::unexpected(*doubt);
   return *caller;
@@ -321,7 +345,10 @@ std::optional<Problem> problem_if_role_is_missing(const AdminSources& sources, c
 
 bool keeps_role(const AdminSources& sources, const AdminRequest& request, const acl::UserTable& table) {
   if (request.caller.proof == Proof::kAdminToken) return true;
-  if (request.caller.proof == Proof::kNone) return !acl::has_user_with_admin_api_role(table);
+  if (request.caller.proof == Proof::kNone) {
+    return !acl::has_user_with_admin_api_role(table) &&
+           acl::lets_anybody_do_everything(table, sources.node->has_password());
+  }
   const Identified now = authenticate_request(request, table, sources.tls);
   return now && now->role >= request.caller.role;
 }

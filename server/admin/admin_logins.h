@@ -30,11 +30,17 @@ class AdminLogins {
   // `route` is null if the request names none. `needed` is the least role. `done` runs once, on the admin thread.
   void admit(const std::shared_ptr<const AdminRequest>& request, const Route* route, Access needed,
              Admitted done) const;
-  bool needs_login() const;  // False: this node has no admin.token, and knows no user with a role.
+  void set_node_has_password(bool has_password) { node_has_password_ = has_password; }
+  // False: this node has no admin.token, knows no user with a role, and its clients need no login either.
+  bool needs_login() const { return !is_open(user_table()); }
+  // The login that another node gets for a request that this one has admitted.
+  HashedLogin login_to_forward(const AdminRequest& request) const;
 
  private:
   struct Admission;
   Table user_table() const;  // Null: the node has not loaded the users.
+  bool is_open(const Table& table) const;
+  Problem login_required_problem(const AdminRequest& request, std::string why, bool with_roles) const;
   bool has_valid_admin_token(const AdminRequest& request) const;
   void await_current_user_table(const std::shared_ptr<Admission>& admission) const;
   void decide_access(Admission& admission, const Table& table, std::optional<Problem> doubt) const;
@@ -44,7 +50,8 @@ class AdminLogins {
   const AdminSources& sources_;
   const HttpGuard& guard_;
   mutable std::mutex mutex_;
-  Table table_;                                  // `mutex_` guards it.
+  Table table_;  // `mutex_` guards it.
+  std::atomic<bool> node_has_password_ = false;
   mutable std::atomic<bool> confirmed_ = false;  // The system range has confirmed the users since the node started.
 };
 

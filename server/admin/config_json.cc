@@ -47,7 +47,7 @@ json key_json(const config::KeySpec& key, const config::NodeConfig& config) {
   return {{"key", key.name},      {"value", json_of_key(key, config)},
           {"set", set},           {"kind", kind_name(key.kind)},
           {"allowed", key.range}, {"origin", from},
-          {"help", key.help}};
+          {"help", key.help},     {"scope", key.of_cluster() ? "cluster" : "node"}};
 }
 
 json config_json(const config::NodeConfig& config) {

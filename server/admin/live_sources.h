@@ -3,9 +3,7 @@
 #pragma once
 
 #include <functional>
-#include <vector>
 
-#include "base/result.h"
 #include "server/runtime/config_change.h"
 #include "server/session/stats/slow_log.h"
 
@@ -13,8 +11,7 @@ namespace cairn::server {
 
 // Thread safety: called on the range loop.
 struct LiveSources {
-  // Changes the configuration as LiveConfig does.
-  std::function<Result<std::vector<ConfigChange>>(const ConfigValues&)> apply_config;
+  std::function<void(const ConfigRequest&, ConfigDone)> change_config;  // See ConfigEditor.
   const SlowLog* slow_log = nullptr;
 };
 

@@ -120,7 +120,10 @@ class ClusterWideValues {
     kImportHeartbeat = 'h',
     kUsers = 'u',
     kOpenNodes = 'o',
-    kBackups = 'b'
+    kBackups = 'b',
+    kSettings = 't',
+    kPause = 'w',
+    kUpgrade = 'g'
   };
   enum class Currency : uint8_t {
     kCurrent,

@@ -22,6 +22,9 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStandbyMetadataLevel, "a standby zone gets no data ahead of its metadata"},
     {kLastingTokensLevel,
      "a range remembers through restarts for how long it was down, and keeps its tokens that much longer"},
+    {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
+    {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
+    {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

@@ -52,14 +52,12 @@ void collect_metric_label_names(std::string_view line, std::set<std::string>& la
 
 std::string key_table() {
   const config::NodeConfig defaults;
-  std::string table = "| key | allowed | default | live | what |\n| --- | --- | --- | --- | --- |\n";
+  constexpr auto kScopes = std::to_array<std::string_view>({"node ", "node, SIGHUP ", "node, live ", "cluster "});
+  std::string table = "| key | allowed | default | scope | what |\n| --- | --- | --- | --- | --- |\n";
   for (const config::KeySpec& key : config::key_specs()) {
     const std::string value = config::value_text(defaults, key);
     table += fmt::format("| `{}` | {} | {}| {}| {} |\n", key.name, escape_markdown_table_cell(key.range),
-                         value.empty() ? "" : value + " ",
-                         key.by_file_only ? "SIGHUP "
-                         : key.reload     ? "yes "
-                                          : "",
+                         value.empty() ? "" : value + " ", kScopes.at(static_cast<size_t>(key.scope)),
                          escape_markdown_table_cell(key.help));
   }
   return table;
@@ -70,7 +68,7 @@ std::string route_table() {
   const SlowLog slow_log;
   AdminSources sources;
   sources.range_executor = sources.admin_executor = &executor;
-  sources.live.apply_config = [](const ConfigValues&) { return std::vector<ConfigChange>{}; };
+  sources.live.change_config = [](const ConfigRequest&, const ConfigDone&) {};
   sources.live.slow_log = &slow_log;
   const AdminApi api(sources, GuardOptions{});
   std::string table = "| operation | role | parameters | does |\n| --- | --- | --- | --- |\n";

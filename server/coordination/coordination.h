@@ -13,6 +13,7 @@
 #include "server/coordination/indexes/index_maintenance.h"
 #include "server/coordination/moves/key_move_pause.h"
 #include "server/coordination/moves/key_mover.h"
+#include "server/coordination/shared/cluster_pause.h"
 #include "server/coordination/shared/cluster_pub_sub.h"
 #include "server/coordination/shared/cluster_user_store.h"
 #include "server/coordination/shared/system_row_store.h"
@@ -69,6 +70,7 @@ class Coordination : DataPlanePart {
   CutImages cut_images_{*this, store_.ranges(), store_.convergent()};
   SizeLimits size_limits_{*this, store_.ranges(), range_router_, system_rows_};
   ClusterUserStore user_store_{*this, system_rows_, hub_};
+  ClusterPause cluster_pause_{*this, system_rows_, pub_sub_, hub_};
   TransactionCoordinator transactions_{*this, store_.ranges(), range_router_, hub_, pub_sub_.shared_audience()};
   IndexMaintenance index_maintenance_{*this, store_.ranges(), range_router_, system_rows_, transactions_};
   IndexBuildMonitor index_builds_{*this, store_.ranges(), range_router_, system_rows_};

@@ -54,10 +54,16 @@ Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
   });
 }
 
+config::NodeSettings node_settings(const config::NodeConfig& config) {
+  config::NodeSettings settings = config.node;
+  settings.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
+  return settings;
+}
+
 NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags, std::string cluster_address) {
   NodeOptions options;
   options.cluster_address = std::move(cluster_address);
-  static_cast<config::NodeSettings&>(options) = config.node;
+  static_cast<config::NodeSettings&>(options) = node_settings(config);
   options.open_tables_at_start = descriptors_for_tables(config.connections.clients_max);
   options.data_dir = config.data_dir;
   for (uint64_t* bytes : {&options.log.first_segment_bytes, &options.log.segment_bytes})
@@ -73,7 +79,6 @@ NodeOptions node_options(const config::NodeConfig& config, const StartFlags& fla
   options.initial_nodes = flags.initial_nodes;
   options.ranges_named = config.is_stated("cluster.ranges");
   options.join = flags.join;
-  options.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
   return options;
 }
 
@@ -96,8 +101,9 @@ std::string client_ports_text(const config::NodeConfig& config) {
   return (config.has_plain_port() ? config.client_listen + " and " : "") + config.client_tls_listen + " with TLS";
 }
 
-GuardOptions guard_options(const config::NodeConfig& config) {
-  GuardOptions options{config.admin_token, config::items_of(config.admin_hosts)};
+GuardOptions guard_options(const config::NodeConfig& config, const NodeSecrets& secrets) {
+  GuardOptions options{config.admin_token, config::items_of(config.admin_hosts), secrets.admin_token(),
+                       config.admin_token.empty() ? secrets.admin_token_file() : ""};
   for (const std::string& address : {config.admin_advertise, config.admin_listen}) {
     options.hosts.push_back(host_of(address));
   }

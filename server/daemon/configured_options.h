@@ -8,14 +8,16 @@
 #include "server/cluster/state/node_options.h"
 #include "server/daemon/cluster_port.h"
 #include "server/daemon/daemon.h"
+#include "server/daemon/node_secrets.h"
 #include "server/http/http_guard.h"
 #include "server/net/client_server.h"
 
 namespace cairn::server {
 
+config::NodeSettings node_settings(const config::NodeConfig& config);
 NodeOptions node_options(const config::NodeConfig& config, const StartFlags& flags, std::string cluster_address);
 ClientServer::Options client_options(const config::NodeConfig& config);
-GuardOptions guard_options(const config::NodeConfig& config);
+GuardOptions guard_options(const config::NodeConfig& config, const NodeSecrets& secrets);
 double processors_of(const config::NodeConfig& config);
 
 ClusterPort cluster_port(const config::NodeConfig& config);

@@ -15,6 +15,8 @@
 
 #include "server/admin/admin_api.h"
 #include "server/backup/job/backup_service.h"
+#include "server/daemon/cluster_config.h"
+#include "server/daemon/config_editor.h"
 #include "server/daemon/configured_options.h"
 #include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
@@ -22,6 +24,7 @@
 #include "server/daemon/memory_trimmer.h"
 #include "server/daemon/migration_check.h"
 #include "server/daemon/node_locks.h"
+#include "server/daemon/node_secrets.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/process_fields.h"
 #include "server/daemon/user_records.h"
@@ -167,12 +170,12 @@ class Daemon {
               done(loading_reply());
             },
             &credentials_.tls(), [](const std::string& line) { log_line(LogLevel::kWarn, line); }),
-        api_(sources(), guard_options(config)),
+        api_(sources(), guard_options(config, secrets_)),
         facts_({&data_plane_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
         signals_{.stop{loop_.context(), SIGTERM, SIGINT},
                  .early_stop{admin_loop_.context(), SIGTERM, SIGINT},
                  .hang_up{loop_.context(), SIGHUP}} {
-    data_plane_.router().hub().set_parameters(live_);
+    data_plane_.router().hub().set_parameters(editor_);
     data_plane_.router().hub().stats = &stats_;
     data_plane_.router().hub().saves = &backups_;
     apply(config_);
@@ -221,6 +224,7 @@ class Daemon {
       return clients_.listen(config_.has_plain_port() ? config_.client_listen : "");
     };
     if (const auto done = listen(); !done) return give_up(done.error());
+    cluster_config_.recall();
     if (const auto known = recall_users(); !known) return give_up(known.error());
     if (const auto answers = answer_early(); !answers) return give_up(answers.error());
     std::thread link_thread([this] {
@@ -240,6 +244,7 @@ class Daemon {
       admin_thread.join();
       return give_up(loaded.error());
     }
+    follow_cluster();
     clients_.on_connections = [this](size_t count) {
       data_plane_.store().set_open_tables_max(descriptors_for_tables(count));
     };
@@ -291,12 +296,14 @@ class Daemon {
     Users& users = data_plane_.router().hub().users;
     records_.prepare(users);
     api_.adopt_users(records_.at_start);
+    secrets_.give_to(credentials_.peer_secrets(), users);
     users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
       if (table == nullptr) return api_.adopt_users(nullptr);
       log_opened_access({*last, locks}, {*table, locks});
       last = table;
       api_.adopt_users(table);
       records_.file.save(table);
+      if (!loading_) follow_secrets();  // Now, because the OK of a new password promises that all ports are closed.
     };
     return {};
   }
@@ -351,7 +358,7 @@ class Daemon {
       records_.prepare(users);
       users.set_staleness_limit(config_.sessions.users_staleness_max);
     };
-    options.parameters = live_.list();
+    options.parameters = editor_.list();
     options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
     options.new_session_id = [this] { return data_plane_.router().new_session_id(); };
     LoadingServer server(clock_, std::move(options));
@@ -443,7 +450,9 @@ class Daemon {
     s.background = &long_commands_;
     s.stats = &stats_;
     s.config = &config_;
-    s.live.apply_config = [this](const LiveConfig::Changes& changes) { return live_.apply_config(changes); };
+    s.live.change_config = [this](const ConfigRequest& request, const ConfigDone& done) {
+      editor_.change(request, done);
+    };
     s.live.slow_log = &data_plane_.router().hub().slow_log;
     s.http = &http_.metrics();
     s.tls = &credentials_.tls();
@@ -550,9 +559,10 @@ class Daemon {
 
   // Makes a configuration effective; what needs a restart is the same in it.
   void apply(const config::NodeConfig& c) {
-    node_.reconfigure(c.node);
+    node_.reconfigure(node_settings(c));
     data_plane_.router().hub().users.locks = locks_of(c);
-    credentials_.peer_secrets().set(c.peer_secret, c.peer_secret_second);
+    api_.set_node_has_password(!c.node.requirepass.empty());
+    loading_ ? secrets_.give_to(credentials_.peer_secrets(), node_.admin().users()) : follow_secrets();
     credentials_.report_to(node_.admin());
     data_net_.follow_tls();
     link_loop_.post([this] { link_net_.follow_tls(); });
@@ -597,6 +607,24 @@ class Daemon {
     for (const std::string_view key : unheeded_keys(config_, node_.directory())) log_unheeded(key);
   }
 
+  void follow_secrets() {
+    const Users& users = node_.admin().users();
+    secrets_.follow(node_.admin());
+    secrets_.give_to(credentials_.peer_secrets(), users);
+    if (!users.loaded()) return;  // The others would be told that this node lets everybody in.
+    ConfigFacts facts{live_.own_settings(),
+                      !acl::lets_anybody_do_everything(*users.table(), node_.admin().has_password())};
+    secrets_.add_to(facts);
+    node_.admin().set_reported_config(std::move(facts));
+  }
+
+  void follow_cluster() {
+    if (ending_.has_begun) return;
+    cluster_config_.tick();
+    follow_secrets();
+    loop_.run_after(secrets_.is_settled() ? 500 * kMillisecond : 20 * kMillisecond, [this] { follow_cluster(); });
+  }
+
   void sample() {
     facts_.sample();
     if (!ending_.has_begun) credentials_.watch().look(config_, node_.admin(), data_net_);
@@ -624,12 +652,15 @@ class Daemon {
   PolledReads polled_reads_{clock_, [this] { return pool_.idle(); }};
   std::optional<StartupResponder> early_calls_;
   Credentials credentials_;
+  NodeSecrets secrets_{config_};
   PeerTransport data_net_, link_net_;
   CommandStats stats_;
   MemoryTrimmer memory_{pool_, config_.node.memory_budget_bytes};
   UserRecords records_{config_.data_dir, clock_};
   Node node_;
   DataPlane& data_plane_ = node_.data_plane();
+  ClusterConfig cluster_config_{live_, node_.admin(), data_plane_.system_rows()};
+  ConfigEditor editor_{live_, cluster_config_};
   backup::BackupService backups_{{node_.admin(), data_plane_.cuts(), data_plane_.system_rows(), data_plane_.router(),
                                   loop_, clock_, config_.backup, [this] { return node_.data_plane().leads_system(); },
                                   node_.memory_budget()}};

@@ -7,9 +7,9 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
+#include <utility>
 
 #include "config/text.h"
-#include "server/daemon/redis_parameters.h"
 #include "server/observe/logging.h"
 
 namespace cairn::server {
@@ -58,40 +58,103 @@ bool switches_tls(std::string_view key) {
 
 LiveConfig::LiveConfig(config::NodeConfig config, config::LoadRequest request,
                        std::function<void(const config::NodeConfig&)> apply)
-    : config_(std::move(config)), request_(std::move(request)), apply_(std::move(apply)) {
+    : loaded_(config),
+      own_(config),
+      config_(std::move(config)),
+      request_(std::move(request)),
+      apply_(std::move(apply)) {
   for (const std::string& warning : config_.warnings) log_line(LogLevel::kWarn, "configuration: " + warning);
   if (config_.origins["peer.advertise"] != config::kOwnAddress) return;
   log_line(LogLevel::kInfo, "other nodes are told " + config_.peer_advertise +
                                 ", an address of this machine; `peer.advertise` can name another one");
 }
 
-Result<std::vector<ConfigChange>> LiveConfig::install(config::NodeConfig next, const Changes& requested) {
-  if (const auto valid = config::validate(next); !valid) return valid.error();
-  if (admit) CAIRN_TRY_VOID(admit(next, requested));
+std::vector<ConfigChange> config_changes(const config::NodeConfig& before, const config::NodeConfig& after) {
   std::vector<ConfigChange> changes;
   for (const config::KeySpec& key : config::key_specs()) {
-    if (config::value_text(config_, key) != config::value_text(next, key)) {
-      changes.push_back({std::string(key.name), config::shown_value(config_, key), config::shown_value(next, key)});
-    }
+    if (config::value_text(before, key) != config::value_text(after, key))
+      changes.push_back({std::string(key.name), config::shown_value(before, key), config::shown_value(after, key)});
   }
+  return changes;
+}
+
+// A later release may have stored a key or a value that this one does not know. Then this node keeps its own value.
+config::NodeConfig LiveConfig::with_stored(config::NodeConfig own) const {
+  for (const auto& [name, value] : stored_) {
+    const config::KeySpec* key = config::find_key(name);
+    if (key != nullptr && key->of_cluster() && own.origins[name] != config::kRuntime)
+      (void)config::set_key(own, name, value, std::string(config::kStored));
+  }
+  return own;
+}
+
+void LiveConfig::take_loaded_value(config::NodeConfig& own, const config::KeySpec& key) const {
+  const std::string name(key.name);
+  if (own.origins[name] != config::kRuntime) return;
+  key.text != nullptr ? key.text(own, key.text_of(loaded_)) : key.number(own, key.number_of(loaded_));
+  own.origins[name] = loaded_.origins.at(name);
+}
+
+std::vector<OwnSetting> LiveConfig::own_settings() const {
+  static const config::NodeConfig defaults;
+  std::vector<OwnSetting> all;
+  for (const config::KeySpec& key : config::key_specs()) {
+    if (!key.of_cluster() || !own_.is_stated(key.name)) continue;
+    const std::string name(key.name);
+    const auto stored = stored_.find(name);
+    std::string value = config::value_text(own_, key);
+    if (value != (stored != stored_.end() ? stored->second : config::value_text(defaults, key)))
+      all.push_back({name, std::move(value), own_.origins.at(name)});
+  }
+  return all;
+}
+
+std::vector<ConfigChange> LiveConfig::make_effective(config::NodeConfig next) {
+  std::vector<ConfigChange> changes = config_changes(config_, next);
   config_ = std::move(next);
   apply_(config_);
   return changes;
 }
 
-Result<std::vector<ConfigChange>> LiveConfig::apply_config(const Changes& changes) {
-  config::NodeConfig next = config_;
+Result<std::vector<ConfigChange>> LiveConfig::install(config::NodeConfig own, const ConfigValues& requested) {
+  config::NodeConfig next = with_stored(own);
+  CAIRN_TRY_VOID(config::validate(next));
+  if (admit) CAIRN_TRY_VOID(admit(next, requested));
+  own_ = std::move(own);
+  return make_effective(std::move(next));
+}
+
+Result<std::vector<ConfigChange>> LiveConfig::apply_config(const ConfigValues& changes,
+                                                           const std::vector<std::string>& removed) {
+  config::NodeConfig next = own_;
+  for (const config::KeySpec& key : config::key_specs()) {
+    if (std::ranges::count(removed, key.name) != 0) take_loaded_value(next, key);
+  }
   for (const auto& [name, value] : changes) {
     const config::KeySpec* key = config::find_key(name);
     config::NodeConfig tried = next;
     CAIRN_TRY_VOID(config::set_key(tried, name, value, std::string(config::kRuntime)));
-    if (config::value_text(tried, *key) == config::value_text(next, *key)) continue;  // its origin stays, too
+    if (config::value_text(tried, *key) == config::value_text(with_stored(next), *key))
+      continue;  // its origin stays, too
     if (std::string text = config::creation_only_text(name); !text.empty()) return invalid(std::move(text));
-    if (!key->reload) return invalid("`" + name + "` cannot change while the node runs: change the file and restart");
-    if (key->by_file_only) return invalid("`" + name + "` changes only in the file: write it there and send SIGHUP");
+    if (key->scope == config::KeyScope::kNodeAtStart)
+      return invalid("`" + name + "` cannot change while the node runs: change the file and restart");
+    if (key->scope == config::KeyScope::kNodeByFile)
+      return invalid("`" + name + "` changes only in the file: write it there and send SIGHUP");
     next = std::move(tried);
   }
   return install(std::move(next), changes);
+}
+
+// It cannot refuse, or this node would differ from the others. The node that stored the values has checked them.
+std::vector<ConfigChange> LiveConfig::follow(const StoredSettings::Values& stored) {
+  const StoredSettings::Values before = std::exchange(stored_, stored);
+  for (const config::KeySpec& key : config::key_specs()) {
+    const auto was = before.find(std::string(key.name)), is = stored.find(std::string(key.name));
+    if ((was == before.end()) != (is == stored.end()) || (is != stored.end() && is->second != was->second))
+      take_loaded_value(own_, key);
+  }
+  return make_effective(with_stored(own_));
 }
 
 Result<ConfigReload> LiveConfig::reload() {
@@ -104,15 +167,15 @@ Result<ConfigReload> LiveConfig::reload() {
     if (!known) return invalid(warning);
   }
   ConfigReload out;
-  config::NodeConfig next = config_;
+  config::NodeConfig next = own_;
   next.warnings = loaded->warnings;
   for (const config::KeySpec& key : config::key_specs()) {
     const std::string name(key.name), wanted = config::value_text(*loaded, key);
-    if (wanted == config::value_text(config_, key)) {
+    if (wanted == config::value_text(own_, key)) {
       next.origins[name] = loaded->origins[name];
     } else if (switches_tls(name) && next.origins[name] == config::kRuntime) {
       out.kept.push_back(name);
-    } else if (key.reload) {
+    } else if (key.scope != config::KeyScope::kNodeAtStart) {
       CAIRN_TRY_VOID(config::set_key(next, name, wanted, loaded->origins[name]));
     } else {
       (config::creation_only_text(name).empty() ? out.waiting : out.unheeded).push_back(name);
@@ -121,39 +184,8 @@ Result<ConfigReload> LiveConfig::reload() {
   auto applied = install(std::move(next), {});
   if (!applied) return applied.error();
   out.applied = std::move(*applied);
+  loaded_ = std::move(*loaded);
   return out;
-}
-
-std::map<std::string, std::string> LiveConfig::list() const {
-  auto all = redis_parameters(config_);
-  for (const config::KeySpec& key : config::key_specs()) {
-    all.emplace(key.name, config::shown_value(config_, key));
-  }
-  return all;
-}
-
-Result<void> LiveConfig::set(const Parameters::Changes& changes) {
-  Changes ours;
-  for (const auto& [name, value] : changes) {
-    const auto failed = [&](const std::string& why) {
-      return invalid("CONFIG SET failed (possibly related to argument '" + name + "') - " + why);
-    };
-    Result<Changes> translated = Changes{{name, value}};
-    if (config::find_key(name) == nullptr || name == "requirepass") translated = changes_of(config_, name, value);
-    if (!translated && translated.error().code == ErrorCode::kNotFound) {
-      return invalid("Unknown option or number of arguments for CONFIG SET - '" + name + "'");
-    }
-    if (!translated) return failed(translated.error().message);
-    for (auto& change : *translated) {
-      config::NodeConfig tried = config_;
-      const auto good = config::set_key(tried, change.first, change.second, std::string(config::kRuntime));
-      if (!good) return failed(good.error().message);
-      ours.push_back(std::move(change));
-    }
-  }
-  const auto done = apply_config(ours);
-  if (!done) return invalid("CONFIG SET failed - " + done.error().message);
-  return {};
 }
 
 Result<void> LiveConfig::rewrite() {
@@ -184,8 +216,11 @@ Result<void> LiveConfig::rewrite() {
     }
   }
   if (!replace_file(request_.file, changed)) return failed("it cannot be written");
-  const auto fresh = config::load(request_);
-  if (fresh) config_.origins = fresh->origins;
+  if (auto fresh = config::load(request_)) {
+    own_.origins = fresh->origins;
+    loaded_ = std::move(*fresh);
+    make_effective(with_stored(own_));
+  }
   return {};
 }
 

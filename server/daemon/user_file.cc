@@ -10,6 +10,7 @@
 #include "base/checksum.h"
 #include "base/codec.h"
 #include "server/commands/acl/user_table.h"
+#include "server/daemon/private_file.h"
 #include "server/observe/logging.h"
 #include "storage/io/real_file_system.h"
 
@@ -115,16 +116,7 @@ Result<void> UserFile::write_files(const acl::UserTable& table) {
   if (::unlink(no_users_path_.c_str()) == 0) CAIRN_TRY_VOID(fs->sync_dir(dir_));
   std::string bytes = encode_user_file(table.encode());
   if (bytes == written_) return {};
-  const std::string fresh = path_ + ".tmp";
-  ::unlink(fresh.c_str());
-  const int fd = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);  // It has hashes of passwords.
-  if (fd < 0) return Error{ErrorCode::kIoError, std::generic_category().message(errno)};
-  ::close(fd);
-  CAIRN_TRY(const auto file, fs->open(fresh, storage::OpenMode::kReadWrite));
-  CAIRN_TRY_VOID(file->write_at(0, bytes));
-  CAIRN_TRY_VOID(file->sync());
-  CAIRN_TRY_VOID(fs->rename(fresh, path_));
-  CAIRN_TRY_VOID(fs->sync_dir(dir_));
+  CAIRN_TRY_VOID(write_private_file(dir_, "USERS", bytes));  // It has hashes of passwords.
   written_ = std::move(bytes);
   return {};
 }

@@ -45,6 +45,7 @@ AdminReply Problem::reply() const {
   if (!field.empty()) out["field"] = field;
   if (line != 0) out.update({{"line", line}, {"column", column}});
   if (retryable) out["retryable"] = *retryable;
+  if (!token_file.empty()) out["token_file"] = token_file;
   // What a client sent may be quoted in `detail`, and need not be UTF-8.
   return {status, "application/problem+json",
           out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};

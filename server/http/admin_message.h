@@ -77,6 +77,7 @@ struct Problem {
   size_t line = 0, column = 0;  // where a body stops being JSON, from 1; 0: left out
   // Whether nothing was changed and the same request may succeed in a moment. None: left out.
   std::optional<bool> retryable = {};
+  std::string token_file = {};  // The file with the token that a caller on this machine lacks. Empty: left out.
   AdminReply reply() const;
 };
 std::string_view status_title(unsigned status);

@@ -14,9 +14,13 @@ namespace cairn::server {
 // pages, and browsers let no page set a header that begins with Sec- (Fetch Standard, "forbidden request-header").
 inline constexpr std::string_view kNoBrowserHeader = "sec-cairn-cli";
 
+inline constexpr std::string_view kGeneratedTokenFile = "admin-token";  // In the data directory.
+
 struct GuardOptions {
   std::string token;               // empty: nobody needs one
   std::vector<std::string> hosts;  // names this node is reached by, beside localhost and IP addresses
+  // A node without `token` admits this one in its place. Unlike `token`, it does not make a login necessary.
+  std::string generated_token = {}, generated_token_file = {};
 };
 
 struct GuardMetrics {
@@ -31,6 +35,7 @@ class HttpGuard {
   std::optional<Problem> refuse(const AdminRequest& request, bool open) const;
   bool has_token() const { return !options_.token.empty(); }
   const std::string& token() const { return options_.token; }
+  const GuardOptions& options() const { return options_; }
   bool carries_token(const AdminRequest& request) const;
   GuardMetrics& metrics() const { return metrics_; }
 

@@ -133,7 +133,10 @@ void PeerTransport::connect(const std::shared_ptr<Call>& call) {
 void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
   if (!call->done) return;  // The call has timed out.
   if (++call->attempt < attempts_of(*call).size()) return connect(call);
-  call->finish(Error{ErrorCode::kUnavailable, call->address + ": hung up: another peer.secret or version?"});
+  call->finish(Error{ErrorCode::kUnavailable,
+                     call->address +
+                         ": hung up: another peer.secret or version? Without peer.secret, a node needs the same "
+                         "requirepass as the members, or else the secret in a member's file peer-secret"});
 }
 
 void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT& connected) {

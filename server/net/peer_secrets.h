@@ -22,12 +22,15 @@ class PeerSecrets {
   void set(std::string secret, std::string second) {
     std::vector<std::string> all{std::move(secret)};
     if (!second.empty() && second != all.front()) all.push_back(std::move(second));
+    set_all(std::move(all));
+  }
+  // Requires: there is at least one.
+  void set_all(std::vector<std::string> all) {
     const std::lock_guard lock(state_->mutex);
     state_->all = std::move(all);
   }
 
-  // Returns one or two secrets, and a peer may prove either. A node dials with the first, and with the second if that
-  // is refused.
+  // A peer may prove any of these. A node dials with the first, and with the next if that is refused.
   std::vector<std::string> all() const {
     const std::lock_guard lock(state_->mutex);
     return state_->all;

@@ -50,6 +50,15 @@ PeerReportFacts NodeAdmin::report_of(NodeId node) const {
           health_.longest_report_interval()};
 }
 
+std::map<NodeId, ConfigFacts> NodeAdmin::reported_configs() const {
+  std::map<NodeId, ConfigFacts> all;
+  for (const auto& [id, record] : directory().nodes()) {
+    std::optional<ConfigFacts> facts = health_.config_of(id);
+    if (facts && record.membership != Membership::kLost) all.emplace(id, std::move(*facts));
+  }
+  return all;
+}
+
 const RangeFacts* NodeAdmin::range_facts(RangeId range) const {
   const auto found = reports_.facts().find(range);
   return found == reports_.facts().end() ? nullptr : &found->second;
@@ -172,6 +181,8 @@ void NodeAdmin::find_busy_keys(std::function<void(BusyKeys)> done) {
 
 void NodeAdmin::set_reported_node_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
 void NodeAdmin::set_reported_tls_facts(TlsFacts facts) { health_.set_and_broadcast_tls_status(facts); }
+
+void NodeAdmin::set_reported_config(ConfigFacts facts) { health_.set_and_broadcast_config(std::move(facts)); }
 
 void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
   data_plane_.range_router().send_command_to_leader(

@@ -107,8 +107,9 @@ class NodeAdmin : NodePart {
   const HealthSummary& health() const;
   std::vector<PeerView> peers() const;  // All members, including this node.
   PeerReportFacts report_of(NodeId node) const;
-  const RangeFacts* range_facts(RangeId range) const;  // Null: no leader has reported the range.
-  std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
+  std::map<NodeId, ConfigFacts> reported_configs() const;  // Of the members that have reported one, this node too.
+  const RangeFacts* range_facts(RangeId range) const;      // Null: no leader has reported the range.
+  std::vector<Job> jobs() const;                           // The jobs of the cluster, and the snapshots of this node.
   JobHistory& job_history() { return job_history_; }
   Advice advice() const;
   std::vector<WriteBlock> write_blocks() const;
@@ -147,6 +148,7 @@ class NodeAdmin : NodePart {
   void find_busy_keys(std::function<void(BusyKeys)> done);  // See Peers::find_busy_keys().
   void set_reported_node_facts(NodeFacts facts);            // The health reports carry these facts to the other nodes.
   void set_reported_tls_facts(TlsFacts facts);  // The health reports carry these TLS facts to the other nodes.
+  void set_reported_config(ConfigFacts facts);  // The same for its configuration.
   // The status of a range as its leader confirms it; none: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
   // Writes one row outside the users' keys into every range. `done` gets "", or the first error.

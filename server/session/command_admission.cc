@@ -49,6 +49,12 @@ bool client_pause_applies_to(SessionHub& hub, const CommandSpec& spec, Argv argv
 
 // Requires: the command has its arity.
 bool is_held_by_client_pause(SessionHub& hub, const ClientState& client, const Invocation& command) {
+  // Unlike in Redis, a restart does not end a pause. So it must be possible to log in and to end even one of all
+  // commands.
+  const SessionCommand own = command.spec->session;
+  if (own == SessionCommand::kAuth || own == SessionCommand::kHello ||
+      (command.subcommand != nullptr && command.subcommand->name == "UNPAUSE"))
+    return false;
   const auto holds = [&](const QueuedCommand& queued) {
     std::vector<std::string_view> words;
     return hub.pauses(*queued.spec) && read_words(queued.words, words) &&

@@ -34,7 +34,7 @@ std::optional<Selection> find_selection(CommandSink& sink, std::string_view text
   return Selection{static_cast<uint32_t>(number), placeholder_keyspace(static_cast<uint32_t>(number))};
 }
 
-Result<void> FixedParameters::set(const Changes& changes) {
+Result<Parameters::Storing> FixedParameters::set(const Changes& changes, bool /*can_wait*/) {
   for (const auto& [name, value] : changes) {
     if (!values_.contains(name)) {
       return Error{ErrorCode::kInvalidArgument,

@@ -50,10 +50,14 @@ enum class Unblock : uint8_t;
 class Parameters {
  public:
   using Changes = std::vector<std::pair<std::string, std::string>>;
+  // Stores changes for the whole cluster. Its argument gets +OK once all nodes that answer follow them, or an error.
+  using Storing = std::function<void(ReplyDone)>;
+
   virtual ~Parameters() = default;
   virtual std::map<std::string, std::string> list() const = 0;
-  // All of them or none. The error is what CONFIG SET answers, without "ERR ".
-  virtual Result<void> set(const Changes& changes) = 0;
+  // Checks all of them, and returns what remains to be done, or null. It is always null unless the caller `can_wait`.
+  // After an error nothing has changed. Its message is what CONFIG SET answers, without "ERR ".
+  virtual Result<Storing> set(const Changes& changes, bool can_wait) = 0;
   // Makes what runs now what is started with next time. The error is what CONFIG REWRITE answers, without "ERR ".
   virtual Result<void> rewrite() = 0;
 };
@@ -63,7 +67,7 @@ class FixedParameters final : public Parameters {
  public:
   explicit FixedParameters(std::map<std::string, std::string> values) : values_(std::move(values)) {}
   std::map<std::string, std::string> list() const override { return values_; }
-  Result<void> set(const Changes& changes) override;
+  Result<Storing> set(const Changes& changes, bool can_wait) override;
   Result<void> rewrite() override;
 
  private:
@@ -73,6 +77,17 @@ class FixedParameters final : public Parameters {
 using config::SharedSettings;
 
 enum class PauseMode : uint8_t { kNone, kWrites, kAll };
+
+// CLIENT PAUSE and UNPAUSE for all nodes. Thread safety: on the range loop.
+class ClusterPauses {
+ public:
+  virtual ~ClusterPauses() = default;
+  // Replaces the present pause. `done` gets an error, or +OK once all nodes that answer hold back their clients, and
+  // have finished the commands that they had begun.
+  virtual void set_pause(PauseMode mode, Duration time, ReplyDone done) = 0;
+  // Answers the question that another node's set_pause() has sent with Peers::ask_about_clients().
+  virtual std::string answer_peer(std::string_view serial) = 0;
+};
 
 // Why connections were closed by the node.
 struct ClientLimitMetrics {
@@ -109,9 +124,10 @@ class SessionHub {
   Peers* peers = nullptr;         // the node sets these three when it has loaded
   ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
-  Tracer* tracer = nullptr;               // Null while the node loads.
-  KeyspaceLimits* size_limits = nullptr;  // Null while the node loads.
-  SaveCommands* saves = nullptr;          // null: there is no process around the node
+  Tracer* tracer = nullptr;                 // Null while the node loads.
+  KeyspaceLimits* size_limits = nullptr;    // Null while the node loads.
+  ClusterPauses* cluster_pauses = nullptr;  // Null while the node loads.
+  SaveCommands* saves = nullptr;            // null: there is no process around the node
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
@@ -145,7 +161,7 @@ class SessionHub {
   // For ACL LOG, the metrics and the audit log. `session` is null if it has gone.
   void note_denial(DenialLog::Entry entry, const Session* session);
 
-  // Commands wait from now on: writes, or all but those about connections. A pause replaces the one before.
+  // The commands of this node's clients wait from now on. A pause replaces the one before.
   void pause(PauseMode mode, Instant until, Instant now);
   void unpause();
   void resume_postponed();

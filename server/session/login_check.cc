@@ -4,7 +4,10 @@
 #include <array>
 
 #include "base/ascii.h"
+#include "consensus/protocol.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/keys.h"
+#include "server/commands/trace.h"
 #include "server/resp/error_texts.h"
 #include "server/session/session.h"
 #include "server/session/users/access_guard.h"
@@ -22,7 +25,8 @@ bool concerns_only_this_node(const Invocation& command) {
   const auto has = [&](std::string_view word) {
     return std::ranges::any_of(command.argv, [&](std::string_view one) { return equals_ignoring_case(one, word); });
   };
-  if (spec.session == SessionCommand::kConfig) return !has("SET") || !has("NOTIFY-KEYSPACE-EVENTS");
+  if (spec.session == SessionCommand::kConfig) return !has("SET");
+  if (spec.name == "CLIENT") return !has("PAUSE") && !has("UNPAUSE");
   return spec.name != "SCRIPT" || !has("FLUSH");
 }
 
@@ -98,6 +102,32 @@ bool LoginCheck::follow_users() {
   return true;
 }
 
+// acl.max_staleness takes nothing from a client that needs no login. Nor does it stop the leaderless keyspaces, which
+// were chosen to work in isolation, or the commands with which their clients set up a connection.
+bool LoginCheck::outlasts_staleness_limit(const Invocation& sent) const {
+  if (client_.login.user->name == acl::kDefaultName && is_default_user_passwordless()) return true;
+  const KeyspaceChoices& keyspaces = sink_.hub().keyspaces;
+  const Invocation command = without_prefixes(sent);
+  if (command.spec == nullptr || !command.has_arity()) return false;
+  if (is_safe_without_users(command, true)) {
+    return std::ranges::any_of(keyspaces.by_number,
+                               [](const auto& one) { return consensus::is_convergent(one.second); }) ||
+           std::ranges::any_of(keyspaces.rules, [](const auto& rule) { return consensus::is_convergent(rule.to); });
+  }
+  const KeyPositions keys = key_positions(*command.spec);
+  if (!keys.any()) {
+    constexpr auto kListKeys = std::to_array<std::string_view>({"DBSIZE", "KEYS", "SCAN"});
+    return std::ranges::count(kListKeys, command.spec->name) != 0 &&
+           consensus::is_convergent(client_.selected.keyspace);
+  }
+  size_t leaderless = 0, all = 0;
+  for_each_key(keys, command.argv, [&](std::string_view key) {
+    ++all;
+    leaderless += consensus::is_convergent(keyspaces.keyspace_of(client_.selected, key)) ? 1 : 0;
+  });
+  return all != 0 && leaderless == all && command.spec->place != CommandPlace::kScript;
+}
+
 std::string_view LoginCheck::postpone_until_users_current(const Invocation& command, bool& postponed) {
   Users& users = sink_.hub().users;
   if (users.store == nullptr) return {};
@@ -105,23 +135,26 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
     client_.login.provisional = false;  // There were no users, so a later first one is no reason to check it again.
     return {};
   }
-  // A node that knows of no users answers what concerns only itself, unless that knowledge can expire.
+  // A node that knows of no users answers what concerns only itself.
   const SessionCommand own = command.spec->session;
   const bool is_member = sink_.hub().keyspaces.known,
              logs_in = own == SessionCommand::kAuth || own == SessionCommand::kHello;
   const bool needs_users = logs_in && (is_member || is_non_default_user_login(command));
-  const bool trusts_table = users.loaded() && !users.has_staleness_limit();
-  const bool is_local = concerns_only_this_node(command) && (trusts_table || is_safe_without_users(command, is_member));
+  const bool is_local =
+      concerns_only_this_node(command) && (users.loaded() || is_safe_without_users(command, is_member));
   if (!users.stored() && is_local && !needs_users && !users.store->has_lease()) return {};
   if (!checked_) {
-    const UserStore::Standing standing = users.store->user_table_freshness();
+    UserStore::Standing standing = users.store->user_table_freshness();
+    const bool is_exempt =
+        standing > UserStore::Standing::kStale && users.store->is_only_too_old() && outlasts_staleness_limit(command);
+    if (is_exempt) standing = UserStore::Standing::kStale;
     postponed = standing == UserStore::Standing::kAsking || standing == UserStore::Standing::kOverdue;
     if (postponed) return {};
     if (standing == UserStore::Standing::kOutdated) {
       return is_member ? "CLUSTERDOWN this node cannot tell whether its users are current; the command was not applied"
                        : kNotMemberYet;
     }
-    checked_ = true;
+    checked_ = !is_exempt;
   }
   if (!follow_table()) return "NOAUTH the user of this connection was deleted";
   if (client_.login.provisional) guard_of(client_, sink_).recheck_provisional_login();

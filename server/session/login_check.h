@@ -42,6 +42,7 @@ class LoginCheck {
 
  private:
   bool may_keep_connection_state() const;
+  bool outlasts_staleness_limit(const Invocation& sent) const;
 
   Session& session_;
   ClientState& client_;

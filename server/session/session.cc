@@ -1,6 +1,9 @@
 #include "server/session/session.h"
 
 #include <algorithm>
+#include <array>
+
+#include <algorithm>
 #include <utility>
 
 #include "server/call/exporter.h"
@@ -94,6 +97,15 @@ void Session::deliver(uint64_t sequence, std::string_view bytes, Instant at) {
   if (!processing_) output_.set_aside();
   if (bytes.size() > WorkMemory::kUncountedBytes / 2) recount_replies();
   if (has_work() || upload_.has_begun()) process();
+}
+
+std::pair<uint64_t, uint64_t> Session::commands_under_way() const {
+  constexpr auto kOnlyWait = std::to_array<std::string_view>({"client", "psync", "save", "sync", "wait"});
+  const auto was_last = [this](std::string_view name) { return dispatcher_.last_command_name().starts_with(name); };
+  const bool last_only_waits =
+      !replies_.empty() && (sender_.barrier() == Barrier::Kind::kBlocked ||
+                            (sender_.barrier() == Barrier::Kind::kAlone && std::ranges::any_of(kOnlyWait, was_last)));
+  return {replies_.oldest(), replies_.oldest() + replies_.size() - (last_only_waits ? 1 : 0)};
 }
 
 void Session::kill() {

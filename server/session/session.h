@@ -7,6 +7,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/session/buffers/output_buffer.h"
@@ -128,6 +129,9 @@ class Session {
 
   size_t pending_bytes() const { return output_.size() + replies_.held_bytes(); }
   size_t outstanding_commands() const { return replies_.size(); }
+  // The commands with the sequences from `first` to before `second` are under way. One that only waits, such as BLPOP,
+  // SAVE or CLIENT PAUSE itself, does not count.
+  std::pair<uint64_t, uint64_t> commands_under_way() const;
   size_t input_bytes() const { return input_.size(); }
   // Buffers of this connection.
   size_t memory_bytes() const;

@@ -19,7 +19,7 @@
 namespace cairn::test {
 
 // Thread safety: none.
-class MemorySink final : public server::CommandSink {
+class MemorySink final : public server::CommandSink, private server::ClusterPauses {
  public:
   struct Late {
     server::ReplySlot where;
@@ -29,12 +29,18 @@ class MemorySink final : public server::CommandSink {
   MemorySink() {
     shared.peers = &peers;
     shared.shared = &peers;
+    shared.cluster_pauses = this;
     rows.audience = &peers.audience();
     rows.server = &shared.server;
     server::offer_info_to_scripts(*this);
   }
 
   uint32_t level() const override { return cluster_level; }
+  void set_pause(server::PauseMode mode, Duration time, server::ReplyDone done) override {
+    mode == server::PauseMode::kNone ? shared.unpause() : shared.pause(mode, clock + time, clock);
+    done("+OK\r\n");
+  }
+  std::string answer_peer(std::string_view /*serial*/) override { return {}; }
 
   MemoryRows rows;
   LonePeers peers;

@@ -14,6 +14,7 @@
 #include "server/call/internal_commands.h"
 #include "server/cluster/planner/advice.h"
 #include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/status/config_differences.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
@@ -120,6 +121,12 @@ void add_idle_settings(json& warnings, json& notes, const Users& users) {
   }
 }
 
+void add_config_differences(json& warnings, json& notes, const NodeAdmin& node) {
+  const ConfigDifferences found = compare_configs(node.reported_configs(), node.directory().settings());
+  for (const HealthMessage& m : found.warnings) warnings.push_back(message(m.name, m.error, m.text, m.hint));
+  for (const HealthMessage& m : found.notes) notes.push_back(status_note(m.name, m.text, m.hint));
+}
+
 void add_names_of_blamed(json& messages, const Directory& directory) {
   for (json& one : messages) {
     json names = json::array();
@@ -148,6 +155,7 @@ void cluster(const AdminSources& s, const AdminDone& done) {
   json messages = messages_of(node, advice, ready ? "" : why);
   json notes = notes_of(health, advice);
   add_idle_settings(messages, notes, node.users());
+  add_config_differences(messages, notes, node);
   if (s.tls_findings) add_tls_findings(messages, notes, s.tls_findings());
   if (s.tls != nullptr) add_tls_messages(messages, node, *s.tls);
   add_names_of_blamed(messages, node.directory());

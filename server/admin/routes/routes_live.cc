@@ -21,50 +21,67 @@ std::string as_text(const json& value) {
   return value.dump();
 }
 
+AdminReply config_conflict_reply() {
+  return Problem{.status = 412,
+                 .detail = "the configuration is another one by now",
+                 .hint = "GET /v1/config again; its ETag is what If-Match needs.",
+                 .field = "if-match"}
+      .reply();
+}
+
+AdminReply config_refusal(const Error& error, const json& body) {
+  if (error.code == ErrorCode::kInUse) return config_conflict_reply();
+  if (error.code == ErrorCode::kOutcomeUnknown) return Problem{.status = 504, .detail = error.message}.reply();
+  Problem problem{.status = 400,
+                  .detail = error.message,
+                  .hint = "Nothing was changed.",
+                  .retryable = error.code == ErrorCode::kUnavailable};
+  if (error.message.starts_with("CLUSTERDOWN")) {
+    problem.status = 503;
+    problem.hint += " With scope=node, or `cairnd config set --node`, a node changes without the cluster.";
+  }
+  // The error names the key that is wrong.
+  for (const auto& member : body.items()) {
+    if (problem.field.empty() && error.message.contains("`" + member.key() + "`")) problem.field = member.key();
+  }
+  return problem.reply();
+}
+
 void patch(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const std::string* wanted = call->request.header("if-match");
-  if (wanted != nullptr && *wanted != "*" && *wanted != config_tag(*s.config)) {
-    return done(Problem{.status = 412,
-                        .detail = "the configuration is another one by now",
-                        .hint = "GET /v1/config again; its ETag is what If-Match needs.",
-                        .field = "if-match"}
-                    .reply());
-  }
-  ConfigValues changes;
-  const auto keys = config::key_specs();
+  const std::string* scope = call->text("scope");
+  ConfigRequest request{.values = {},
+                        .only_this_node = scope != nullptr && *scope == "node",
+                        .fails_after_other_change = wanted != nullptr && *wanted != "*"};
+  if (request.fails_after_other_change && *wanted != config_tag(*s.config)) return done(config_conflict_reply());
   for (const auto& [name, value] : call->body.items()) {
-    const bool known = std::any_of(keys.begin(), keys.end(),
-                                   [&, key = std::string_view(name)](const auto& k) { return k.name == key; });
-    if (!known) {
+    if (config::find_key(name) == nullptr) {
       return done(Problem{.status = 400,
                           .detail = fmt::format("there is no key `{}`", name),
                           .hint = "/v1/config lists them.",
                           .field = name}
                       .reply());
     }
-    changes.emplace_back(name, as_text(value));
+    if (value.is_null()) {
+      request.removed.push_back(name);
+    } else {
+      request.values.emplace_back(name, as_text(value));
+    }
   }
-  const auto applied = s.live.apply_config(changes);
-  if (!applied) {
-    // The error names the key that is wrong.
-    const auto wrong = std::find_if(changes.begin(), changes.end(), [&](const auto& change) {
-      return applied.error().message.find("`" + change.first + "`") != std::string::npos;
-    });
-    return done(Problem{.status = 400,
-                        .detail = applied.error().message,
-                        .hint = "Nothing was changed.",
-                        .field = wrong == changes.end() ? "" : wrong->first,
-                        .retryable = applied.error().code == ErrorCode::kUnavailable}
-                    .reply());
-  }
-  json list = json::array();
-  for (const ConfigChange& change : *applied) {
-    audit(s, call->request, "config", change.key);
-    list.push_back({{"key", change.key}, {"before", change.before}, {"after", change.after}});
-  }
-  AdminReply reply = json_reply(list);
-  reply.headers.emplace_back("ETag", config_tag(*s.config));
-  done(std::move(reply));
+  s.live.change_config(request, [&s, call, done](const Result<std::vector<ConfigChange>>& applied) {
+    if (!applied) return done(config_refusal(applied.error(), call->body));
+    json list = json::array();
+    for (const ConfigChange& change : *applied) {
+      audit(s, call->request, "config", change.key);
+      list.push_back({{"key", change.key},
+                      {"before", change.before},
+                      {"after", change.after},
+                      {"scope", change.is_stored ? "cluster" : "node"}});
+    }
+    AdminReply reply = json_reply(list);
+    reply.headers.emplace_back("ETag", config_tag(*s.config));
+    done(std::move(reply));
+  });
 }
 
 void slow_commands(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
@@ -154,19 +171,25 @@ void add_live_routes(RouteTable& table, const AdminSources& s) {
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/CommandFigures"}})",
                     "The commands that clients have sent"}},
        .run = [&s](const CallPointer&, const AdminDone& done) { done(json_reply(command_figures_json(*s.stats))); }});
-  if (s.live.apply_config) {
+  if (s.live.change_config) {
     table.push_back(
         {.method = "PATCH",
          .path = "/v1/config",
          .id = "patchConfig",
-         .summary = "Changes keys of the running node, all or none; If-Match guards against a change in between",
+         .summary = "Stores cluster settings, and changes node settings here; null removes a value; If-Match guards "
+                    "against a change in between",
          .access = Access::kAdmin,
          .runs_on = RunsOn::kRangeLoop,
-         .parameters = {},
+         .parameters = {{.name = "scope",
+                         .kind = ParameterKind::kChoice,
+                         .help = "node: changes only this node, until it restarts or reloads",
+                         .example = "node",
+                         .choices = "cluster|node"}},
          .body = "ConfigChanges",
          .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/ConfigChange"}})",
                       "The values that changed"},
-                     {412, kProblemJson, "Problem", "If-Match names another state of the configuration"}},
+                     {412, kProblemJson, "Problem", "If-Match names another state of the configuration"},
+                     {504, kProblemJson, "Problem", "The change may have taken effect, or has on some nodes"}},
          .run = [&s](const CallPointer& call, const AdminDone& done) { patch(s, call, done); }});
   }
   if (s.live.slow_log != nullptr) {

@@ -148,6 +148,15 @@ class RestoreFinish : Restoration {
     return change_row("the functions", guarded_change(ClusterWideValues::Name::kLibraries, add));
   }
 
+  // One key at a time, because one that does not fit this cluster, such as a zone, must not keep out the others.
+  Result<void> store_setting(const std::string& key, const std::string& value) {
+    const auto set = [&directory = backup_task_.node.admin.directory(), key, value](std::string_view /*row*/) {
+      Result<std::string> row = changed_settings_row(directory, {{key, value}});
+      return row ? row : Error{row.error().code, "ERR " + row.error().message};
+    };
+    return change_row(key, guarded_change(ClusterWideValues::Name::kSettings, set));
+  }
+
   // Sets a cluster-wide parameter of CONFIG SET. Does nothing if `value` is empty.
   Result<void> set_parameter(const char* parameter, ClusterWideValues::Name name, std::string value) {
     const auto set = [value](std::string_view /*row*/) { return Result<std::string>(value); };
@@ -259,6 +268,10 @@ class RestoreFinish : Restoration {
       note(load_libraries());
       using enum ClusterWideValues::Name;
       note(set_parameter("notify-keyspace-events", kEventClasses, saved_row(kEventClasses)));
+      for (const auto& [key, value] : saved_.settings().values) {
+        if (const auto stored = store_setting(key, value); !stored)
+          remarks += "; not restored: " + stored.error().message;
+      }
       if (live_.keyspace() != saved_default_settings())
         remarks += "; default keeps its choices, and the backup has others";
     }

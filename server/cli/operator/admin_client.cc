@@ -17,6 +17,7 @@
 #include "server/cli/parts/service_environment.h"
 #include "server/cluster/wire/address.h"
 #include "server/http/admin_message.h"
+#include "server/http/http_guard.h"
 #include "server/tls/node_tls.h"
 #include "server/tls/tls_context.h"
 #include "server/tls/tls_stream.h"
@@ -143,6 +144,20 @@ bool has_forwarding_failed(const HttpAnswer& answer) {
   if (answer.status != 400 && answer.status != 503) return answer.status == 501;
   const json problem = json::parse(answer.body, nullptr, false);
   return problem.is_object() && problem.value("field", json()) == "on";
+}
+
+// A node without admin.token tells callers on its machine where its generated token is. Any local user could listen on
+// a port and name a file, so only a token file that names this very port is read out.
+std::string generated_token_for(const std::string& address, const HttpAnswer& refusal) {
+  const json problem = json::parse(refusal.body, nullptr, false);
+  const json named = problem.is_object() ? problem.value("token_file", json()) : json();
+  if (!named.is_string() || !config::is_loopback(address)) return {};
+  const std::filesystem::path file = named.get<std::string>();
+  std::error_code unreadable;
+  if (file.filename() != kGeneratedTokenFile || !std::filesystem::is_regular_file(file, unreadable)) return {};
+  const std::string text = config::read_text(file.string()).value_or("");
+  const bool is_for_port = text.ends_with("\nport " + address.substr(address.rfind(':') + 1) + "\n");
+  return is_for_port ? text.substr(0, text.find('\n')) : "";
 }
 
 bool is_retryable_problem(const std::string& body) {
@@ -279,6 +294,11 @@ Result<HttpAnswer> AdminClient::send(const std::string& method, const std::strin
   const HttpCall call{address, method, target, token, body, timeout_s, tls, body_type, login};
   HttpAnswer answer = http_call(call);
   if (answer.failure != HttpAnswer::Failure::kNone) return error_from_connection_failure(call, answer);
+  if (token.empty() && login.empty() && (answer.status == 401 || answer.status == 503)) {
+    AdminClient owner = *this;
+    owner.token = generated_token_for(address, answer);
+    if (!owner.token.empty()) return owner.send(method, path, body, body_type);
+  }
   if (node != 0 && has_forwarding_failed(answer)) {
     const Result<AdminClient> direct = connect_directly();
     if (direct) return direct->with_retries(retries).send(method, path, body, body_type);

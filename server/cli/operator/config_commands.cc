@@ -1,10 +1,13 @@
-// cairnd config get and cairnd config set: the configuration of running nodes.
+// cairnd config get, set and unset: the configuration of a running cluster.
 #include <fmt/format.h>
+
+#include <algorithm>
 
 #include "config/node_config.h"
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/terminal_text.h"
+#include "server/commands/rows/level.h"
 
 namespace cairn::server {
 namespace {
@@ -41,11 +44,11 @@ Result<json> live_changes(const CliInput& input) {
     const config::KeySpec* key = config::find_key(name);
     if (std::string text = config::creation_only_text(name); !text.empty())
       return Error{ErrorCode::kInvalidArgument, std::move(text)};
-    if (key != nullptr && !key->reload) {
+    if (key != nullptr && key->scope == config::KeyScope::kNodeAtStart) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{} cannot change in a running node. Change the file, and restart the node", name)};
     }
-    if (key != nullptr && key->by_file_only) {
+    if (key != nullptr && key->scope == config::KeyScope::kNodeByFile) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{} changes only in the file. Write it there, and send the node SIGHUP", name)};
     }
@@ -73,6 +76,10 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
   for (const auto& change : changes.items()) {
     CAIRN_TRY(const json key, node.get("/v1/config/" + url_text(change.key())));
     const json hidden = change.value() == "" ? "(none)" : "(new)";
+    if (change.value().is_null()) {
+      list.push_back({{"key", change.key()}, {"before", setting_cell(key)}, {"after", "(that of the files)"}});
+      continue;
+    }
     list.push_back({{"key", change.key()},
                     {"before", setting_cell(key)},
                     {"after", key.at("kind") == "secret" ? hidden : change.value()}});
@@ -80,23 +87,48 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
   return list;
 }
 
+// What the cluster stores is sent once. The other keys go to every node, and so do all of them during an upgrade.
+Result<void> send_changes(const OperatorCall& call, const json& changes) {
+  const bool dry_run = call.input.has("--dry-run"), names_node = call.input.has("--node");
+  CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
+  const bool can_store = cluster.at("level") >= kStoredSettingsLevel;
+  json stored = json::object(), of_nodes = json::object();
+  for (const auto& item : changes.items()) {
+    const config::KeySpec* key = config::find_key(item.key());
+    const bool is_shared = (key != nullptr && key->of_cluster()) || item.key().starts_with("requirepass");
+    (can_store && is_shared && !names_node ? stored : of_nodes)[item.key()] = item.value();
+  }
+  const auto send = [&](const json& part, const std::string& path, std::string_view nodes) {
+    const auto change = [&](const AdminClient& node) {
+      return dry_run ? preview_changes(node, part) : node.with_retries(kConfigRetries).call("PATCH", path, part);
+    };
+    return part.empty() ? Result<void>() : call.on_nodes(change, changes_view, nodes);
+  };
+  CAIRN_TRY_VOID(send(stored, "/v1/config", ""));
+  CAIRN_TRY_VOID(send(of_nodes, can_store ? "/v1/config?scope=node" : "/v1/config", "all"));
+  if (dry_run) {
+    call.tell("dry run: nothing was changed");
+  } else if (std::ranges::any_of(of_nodes, [](const json& value) { return !value.is_null(); })) {
+    call.tell("this lasts until a node restarts or reloads; its file is unchanged");
+  }
+  return {};
+}
+
 Result<void> set_live_keys(const OperatorCall& call) {
   CAIRN_TRY(const json changes, live_changes(call.input));
-  const bool dry_run = call.input.has("--dry-run");
   for (const auto& item : changes.items()) {
     const config::KeySpec* key = config::find_key(item.key());
     const bool removes_secret = key != nullptr && key->kind == config::KeyKind::kSecret && item.value() == "";
-    if (removes_secret && !dry_run && !item.key().ends_with("_second"))
+    if (removes_secret && !call.input.has("--dry-run") && !item.key().ends_with("_second"))
       CAIRN_TRY_VOID(call.confirm(fmt::format("this removes the secret {}", item.key())));
   }
-  const auto change = [&](const AdminClient& node) {
-    return dry_run ? preview_changes(node, changes)
-                   : node.with_retries(kConfigRetries).call("PATCH", "/v1/config", changes);
-  };
-  CAIRN_TRY_VOID(call.on_nodes(change, changes_view, "all"));
-  call.tell(dry_run ? "dry run: nothing was changed"
-                    : "this lasts until a node restarts or reloads; its file is unchanged");
-  return {};
+  return send_changes(call, changes);
+}
+
+Result<void> unset_live_keys(const OperatorCall& call) {
+  json changes = json::object();
+  for (const std::string& name : call.input.given.at("key")) changes[name] = nullptr;
+  return send_changes(call, changes);
 }
 
 }  // namespace
@@ -104,12 +136,15 @@ Result<void> set_live_keys(const OperatorCall& call) {
 void add_live_config_commands(CliTable& table) {
   table.push_back(operator_command("config get", "show the values of a running node",
                                    {{"name", "KEY", "default: all"}, kNodesOption}, get_live_keys));
-  table.push_back(operator_command("config set", "change keys on all running nodes",
-                                   {{"setting", "KEY=VALUE", "such as log.level=debug", true, true},
-                                    {"--node", "NODE|all", "only on that node, by number or name; default: all"},
-                                    kDryRunOption,
-                                    kYesOption},
-                                   set_live_keys));
+  const CliArgument one_node{"--node", "NODE|all",
+                             "only on that node, by number or name, until it restarts or reloads"};
+  table.push_back(operator_command(
+      "config set", "change settings of the running cluster",
+      {{"setting", "KEY=VALUE", "such as log.level=debug", true, true}, one_node, kDryRunOption, kYesOption},
+      set_live_keys));
+  table.push_back(operator_command("config unset", "remove stored settings, so that the files apply again",
+                                   {{"key", "KEY", "such as log.level", true, true}, one_node, kDryRunOption},
+                                   unset_live_keys));
 }
 
 }  // namespace cairn::server

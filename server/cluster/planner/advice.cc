@@ -241,7 +241,7 @@ class Adviser {
            fmt::format("node {} is unreachable, and is not known to have the current users. If it is running, it may "
                        "admit clients by older rules, or without a login if it has missed the first users",
                        node.id.value),
-           "Restore its link, or stop it. acl.max_staleness limits how long an isolated node keeps its old rules.");
+           "Restore its link, or stop it. An isolated node keeps its old users only for acl.max_staleness.");
     }
   }
 

@@ -29,6 +29,7 @@ constexpr char kBackupsRow = 'b';
 constexpr char kRedisVersionRow = 'v';  // Only version 0.33 acts on it.
 constexpr char kKeyMovesRow = 'm';
 constexpr char kStandbyRow = 'z';
+constexpr char kSettingsRow = 't', kPauseRow = 'w', kUpgradeRow = 'g';
 constexpr size_t kDecisionsKept = 200;
 
 std::string numbered(char kind, uint64_t id) {
@@ -236,6 +237,15 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
       feeds_.erase({static_cast<uint32_t>(id)});
       if (value) feeds_.emplace(KeyspaceId{static_cast<uint32_t>(id)}, *value);
       return true;
+    case kSettingsRow: {
+      std::optional<StoredSettings> settings = StoredSettings::decode(value.value_or(""));
+      if (!settings) return false;
+      settings_ = std::move(*settings);
+      ++ranges_version_;
+      [[fallthrough]];
+    }
+    case kPauseRow:
+    case kUpgradeRow:
     case kLibrariesRow:
     case kImportsRow:
     case kImportHeartbeatRow:

@@ -17,6 +17,7 @@
 #include "base/types.h"
 #include "server/cluster/state/index_record.h"
 #include "server/cluster/state/keyspace_record.h"
+#include "server/cluster/state/stored_settings.h"
 #include "server/commands/rows/level.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/range_map.h"
@@ -156,6 +157,7 @@ class Directory {
     uint64_t hash = 0;
   };
   const Shared& shared(char key) const;
+  const StoredSettings& settings() const { return settings_; }
   std::map<KeyspaceId, std::string> imports() const;  // the id of the import or restore that each keyspace follows
   // As in RowView. The target of a key move follows that move until the switch, although imports() does not list it.
   uint64_t import_of(KeyspaceId keyspace) const;
@@ -192,6 +194,7 @@ class Directory {
   std::map<KeyspaceId, KnownIndexes> indexes_;
   std::map<KeyspaceId, std::string> feeds_;
   std::map<char, Shared> shared_;
+  StoredSettings settings_;
   std::shared_ptr<const KeyMoves> key_moves_;            // Null: no keys have ever moved.
   std::map<RangeId, NodeId> owners_;                     // of slot_maps_
   mutable std::optional<sharding::RangeMap> range_map_;  // none: a range has changed since it was made

@@ -26,17 +26,16 @@ namespace cairn::server {
 
 struct NodeOptions : config::NodeSettings {
   std::string data_dir;
-  NodeAddresses addresses;          // to advertise
-  std::string cluster_address;      // of the cluster port that it offers to a new cluster; empty: none
-  std::string name;                 // The name that it asks for. Empty: it records neither a name nor `internal`.
-  InternalAddresses internal;       // to advertise
-  bool bootstrap = false;           // create a cluster (bootstrap_check.h); no effect on existing data
-  bool standalone = false;          // with bootstrap: the node is and stays the only member of its cluster
-  uint32_t initial_nodes = 1;       // with bootstrap: the ranges are created once so many have joined
-  bool ranges_named = true;         // with bootstrap: somebody has chosen `ranges`, so `default` never has fewer
-  std::vector<std::string> join;    // peer addresses of members
-  bool asks_for_users = false;      // The first commands wait until group 0 has said whether the cluster has users.
-  Duration follower_staleness = 0;  // reads on followers may be as old as this; 0: linearizable
+  NodeAddresses addresses;        // to advertise
+  std::string cluster_address;    // of the cluster port that it offers to a new cluster; empty: none
+  std::string name;               // The name that it asks for. Empty: it records neither a name nor `internal`.
+  InternalAddresses internal;     // to advertise
+  bool bootstrap = false;         // create a cluster (bootstrap_check.h); no effect on existing data
+  bool standalone = false;        // with bootstrap: the node is and stays the only member of its cluster
+  uint32_t initial_nodes = 1;     // with bootstrap: the ranges are created once so many have joined
+  bool ranges_named = true;       // with bootstrap: somebody has chosen `ranges`, so `default` never has fewer
+  std::vector<std::string> join;  // peer addresses of members
+  bool asks_for_users = false;    // The first commands wait until group 0 has said whether the cluster has users.
   uint64_t large_pending_bytes = 16u << 20;       // proposed and not committed; above it writes above 1 MiB wait
   uint64_t large_commands_bytes = 32u << 20;      // of all connections' commands above 1 MiB, until they are answered
   std::map<std::string, std::string> parameters;  // CONFIG GET

@@ -13,7 +13,7 @@ constexpr size_t kBytesMax = 1u << 20;
 constexpr size_t kVersionMax = 64;
 // These mark the optional parts. NodeFacts, which may come at the same position, begin with none of them.
 constexpr uint8_t kFeedsFollow = 0xff, kWaitsFollow = 0xfe, kStandbyFollows = 0xfd;
-constexpr uint8_t kRoomFollows = 0xf0;
+constexpr uint8_t kRoomFollows = 0xf0, kConfigFollows = 0xf1;
 constexpr uint8_t kCertificateExpired = 1;
 constexpr uint8_t kNoRoom = 1, kDraining = 2, kLogFull = 4, kCertificateEnds = 128;
 constexpr unsigned kPaceShift = 3, kPaceMask = 3, kPeerStepShift = 5, kPeerStepMask = 3;
@@ -120,6 +120,11 @@ void fields(auto& io, HealthReport::Feed& f) {
   io(f.keyspace, f.lag_ms, f.bytes, as_fixed(f.lags), as_fixed(f.has_dropped), f.trouble);
 }
 void fields(auto& io, HealthReport::Wait& wait) { io(wait.range, wait.source); }
+void fields(auto& io, OwnSetting& setting) { io(setting.key, setting.value, setting.origin); }
+void fields(auto& io, ConfigFacts& f) {
+  io(f.own_settings, as_fixed(f.clients_need_login), as_fixed(f.peers_need_secret), f.generated.id, f.generated.holders,
+     f.generated.secret);
+}
 
 void fields(auto& io, HealthReport& report) {
   io.constant(FrameKind::kHealth);
@@ -145,6 +150,7 @@ void fields(auto& io, HealthReport& report) {
     if (io.kReads) report.room.emplace();
     io(report.room->writes, report.room->deletions);
   }
+  if (io.marked(kConfigFollows, report.config.has_value())) io(as_present(report.config));
   if (!io.continues(report.facts.has_value())) return;
   if (io.kReads) report.facts.emplace();
   node_statistics_fields(io, *report.facts, report.tls.client_certificate_expired);

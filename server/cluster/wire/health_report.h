@@ -10,6 +10,7 @@
 
 #include "base/types.h"
 #include "config/settings/tls.h"
+#include "server/cluster/wire/config_facts.h"
 #include "server/cluster/wire/disk_pace.h"
 #include "server/cluster/wire/node_facts.h"
 #include "server/replica/admission/disk_room.h"
@@ -91,7 +92,8 @@ struct HealthReport {
   std::optional<NodeFacts> facts;  // None: the sender does not know its facts yet.
   std::vector<Wait> waits = {};
   Standby standby = {};
-  std::optional<DiskRoom> room = {};  // Unset below kReportedRoomLevel.
+  std::optional<DiskRoom> room = {};       // Unset below kReportedRoomLevel.
+  std::optional<ConfigFacts> config = {};  // Unset below kStoredSettingsLevel.
 
   // Requires: all lists of ranges are ascending.
   std::string encode() const;  // FrameKind::kHealth

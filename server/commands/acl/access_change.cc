@@ -15,8 +15,12 @@ bool clients_need_no_login(const AccessSettings& access) {
   return lets_anybody_in(access.users, !access.node.requirepass.empty());
 }
 
+bool has_admin_logins(const AccessSettings& access) {
+  return access.node.admin_token || has_user_with_admin_api_role(access.users);
+}
+
 bool admin_api_needs_no_login(const AccessSettings& access) {
-  return !access.node.admin_token && !has_user_with_admin_api_role(access.users);
+  return !has_admin_logins(access) && lets_anybody_do_everything(access.users, !access.node.requirepass.empty());
 }
 
 // A token that expires does not count, because it only puts the lockout off.
@@ -64,13 +68,17 @@ bool lets_anybody_in(const UserTable& users, bool node_has_password) {
   return usual.enabled && usual.no_password && !(usual.node_passwords && node_has_password);
 }
 
+bool lets_anybody_do_everything(const UserTable& users, bool node_has_password) {
+  return lets_anybody_in(users, node_has_password) && users.default_user()->unrestricted();
+}
+
 bool has_user_with_admin_api_role(const UserTable& users) {
   return std::ranges::any_of(users.users(), [](const auto& entry) { return entry.second->role != Role::kNone; });
 }
 
 bool begins_to_require_login(const AccessSettings& before, const AccessSettings& after) {
   return (clients_need_no_login(before) && !clients_need_no_login(after)) ||
-         (admin_api_needs_no_login(before) && !admin_api_needs_no_login(after));
+         (admin_api_needs_no_login(before) && has_admin_logins(after));
 }
 
 std::vector<IdleSetting> idle_settings(const AccessSettings& access) {
@@ -81,8 +89,8 @@ std::vector<IdleSetting> idle_settings(const AccessSettings& access) {
   const NodeLocks& node = access.node;
   const bool stored_only = !access.users.default_user()->node_passwords;
   constexpr std::string_view kStoredOnly =
-      "the user 'default' has only stored passwords since its nopass, resetpass, reset or import; change them with ACL "
-      "SETUSER default resetpass >password";
+      "the user 'default' has only stored passwords since CONFIG SET requirepass, or its nopass, resetpass, reset or "
+      "import; change them with CONFIG SET requirepass";
   add("requirepass", stored_only && !node.requirepass.empty(), kStoredOnly);
   add("requirepass_second", stored_only && !node.requirepass_second.empty(), kStoredOnly);
   add("client.tls_auth", node.asks_client_certificates && !node.client_tls_port, "`client.tls_listen` is off");
@@ -105,7 +113,7 @@ Result<std::vector<std::string>> check_access_change(const AccessSettings& befor
     }
     remarks.emplace_back("the ports of clients are now open: every client gets in without a password");
   }
-  if (admin_api_needs_no_login(after) && !admin_api_needs_no_login(before)) {
+  if (admin_api_needs_no_login(after) && has_admin_logins(before)) {
     if (!intent.may_open)
       return access_change_error("no user would keep a role, so the admin API would be open. Set admin.token first");
     remarks.emplace_back("the admin API is now open: no user has a role, and admin.token is not set");

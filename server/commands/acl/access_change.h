@@ -49,6 +49,9 @@ struct IdleSetting {
 };
 
 bool lets_anybody_in(const UserTable& users, bool node_has_password);  // Whether the client ports need no login.
+// Whether a client without a login may do everything. Only then may the admin API and the peer port be open too,
+// because they would otherwise be a way around the password or the rules.
+bool lets_anybody_do_everything(const UserTable& users, bool node_has_password);
 bool has_user_with_admin_api_role(const UserTable& users);
 // Whether the client ports or the admin API need a login after the change, and needed none before it.
 bool begins_to_require_login(const AccessSettings& before, const AccessSettings& after);

@@ -13,6 +13,10 @@ inline constexpr uint32_t kReportedRoomLevel = 34;
 inline constexpr uint32_t kIndexRepairsLevel = 34;
 inline constexpr uint32_t kStandbyMetadataLevel = 34;
 inline constexpr uint32_t kLastingTokensLevel = 34;
+inline constexpr uint32_t kStoredSettingsLevel = 34;
+inline constexpr uint32_t kGeneratedSecretLevel = 34;
+inline constexpr uint32_t kClusterPauseLevel = 34;
+inline constexpr uint32_t kPrimaryZoneLevel = 34;
 
 inline constexpr uint32_t kBuildLevel = 34;  // This build knows all levels up to this one.
 

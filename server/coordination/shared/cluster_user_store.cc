@@ -49,10 +49,10 @@ ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& sh
     : DataPlanePart(part), shared_(shared), hub_(hub) {
   hub.users.store = this;
   hub.users.starts = node_.options.asks_for_users;
-  shared.followed = [this] {
+  shared.add_follower([this] {
     reload_users_from_directory();
     confirm_own_users();
-  };
+  });
 }
 
 void ClusterUserStore::reload_users_from_directory() {
@@ -75,7 +75,10 @@ void ClusterUserStore::reload_users_from_directory() {
   if (behind_) return;
   if (table.revoke_deleted_databases(by_number_, hub_.keyspaces.successors)) revoke_deleted_database_rules();
   hub_.users.adopt(std::make_shared<const acl::UserTable>(std::move(table)));
-  loop_.run_later([this] { hub_.follow_users(); });
+  loop_.run_later([this] {
+    hub_.follow_users();
+    if (hub_.users.has_staleness_limit()) user_table_freshness();  // The first users begin the lease.
+  });
 }
 
 // Every node attempts this update, and only one of them changes the row.
@@ -226,7 +229,7 @@ UserStore::Standing ClusterUserStore::user_table_freshness() {
   if (!std::exchange(ticking_, true)) loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (has_lease() && hub_.users.loaded()) return Standing::kCurrent;
   if (!stale_) return Standing::kAsking;
-  if (!is_user_table_outdated()) return Standing::kStale;
+  if (may_have_newest_users() && !is_only_too_old()) return Standing::kStale;
   return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
 }
 
@@ -243,7 +246,7 @@ void ClusterUserStore::renew_lease_or_mark_stale() {
   if (stale_) hub_.resume_postponed();
 }
 
-// A node without users and without acl.max_staleness asks for no lease. If it is cut off from the system range's
+// A node without users asks for no lease. If it is cut off from the system range's
 // leader, only the reports of its peers can tell it that the first users were created.
 void ClusterUserStore::note_version_of_peer(uint64_t version) {
   if (version == 0 || hub_.users.stored() || !hub_.users.loaded()) return;
@@ -257,9 +260,12 @@ bool ClusterUserStore::has_peer_with_newer_users() const {
   });
 }
 
-bool ClusterUserStore::is_user_table_outdated() const {
-  return !knows_directory_ || !hub_.users.loaded() || has_peer_with_newer_users() ||
-         hub_.users.exceeds_staleness_limit(loop_.now());
+bool ClusterUserStore::may_have_newest_users() const {
+  return knows_directory_ && hub_.users.loaded() && !has_peer_with_newer_users();
+}
+
+bool ClusterUserStore::is_only_too_old() const {
+  return may_have_newest_users() && hub_.users.exceeds_staleness_limit(loop_.now());
 }
 
 UsersFacts ClusterUserStore::version_and_staleness() const {

@@ -22,6 +22,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
 
   Standing user_table_freshness() override;
   bool has_lease() const override { return shared_.has_lease(); }
+  bool is_only_too_old() const override;
   void edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) override;
 
   UsersFacts version_and_staleness() const;
@@ -42,7 +43,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
                            // current.
   void renew_lease_or_mark_stale();
-  bool is_user_table_outdated() const;
+  bool may_have_newest_users() const;
   bool has_peer_with_newer_users() const;
 
   SystemRowStore& shared_;

@@ -88,7 +88,7 @@ void SystemRowStore::reload_settings_from_directory() {
   hub_.keyspace_times.forget_if(is_deleted);
   if (!std::exchange(hub_.keyspaces, std::move(choices)).known) loop_.run_later([this] { hub_.resume_postponed(); });
   import_watch_.on_settings_reloaded();
-  followed();
+  for (const std::function<void()>& follow : followers_) follow();
 }
 
 void SystemRowStore::await_system_index_applied(LogIndex index, std::function<void(bool)> done, Duration waited) {

@@ -36,8 +36,8 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   Duration longest_wait() const;
   ImportFenceUpdater& import_watch() { return import_watch_; }
   void reload_settings_from_directory();
-  // This hook runs at the end of reload_settings_from_directory(), if the directory is fully loaded.
-  std::function<void()> followed = [] {};
+  // `follow` runs at the end of reload_settings_from_directory(), if the directory is fully loaded.
+  void add_follower(std::function<void()> follow) { followers_.push_back(std::move(follow)); }
   // `done` gets true when this node has applied the system range up to `index`, perhaps in this call. It gets false if
   // that takes more than a second.
   void await_system_index_applied(LogIndex index, std::function<void(bool)> done, Duration waited = 0);
@@ -71,6 +71,7 @@ class SystemRowStore final : DataPlanePart, public ClusterWideValues {
   ImportFenceUpdater import_watch_{*this, ranges_, *this, hub_};
   // When the changes and requests began, the oldest first. One that has ended has expired, or has kNever.
   std::deque<std::weak_ptr<Instant>> waits_;
+  std::vector<std::function<void()>> followers_;
   Instant lease_end_ = 0;
   bool asking_ = false, failed_ = false;
   FunctionLibraries libraries_;

@@ -237,6 +237,7 @@ void NodeHealthMonitor::broadcast_report(Instant now) {
   }
   own_.tls = own_tls_;
   if (state_.level() >= kReportedRoomLevel) own_.room = reported_room_;
+  if (state_.level() >= kStoredSettingsLevel) own_.config = own_config_;
   own_.standby = standby_.own_report();
   own_at_ = now;
   next_survey_ = now + kReportEvery;
@@ -291,6 +292,12 @@ void NodeHealthMonitor::extend_peer_report_validity(Instant now) {
 // nodes have finished this one.
 void NodeHealthMonitor::set_and_broadcast_tls_status(TlsFacts facts) {
   if (std::exchange(own_tls_, facts) != facts && own_at_ != 0) broadcast_report(loop_.now());
+}
+
+void NodeHealthMonitor::set_and_broadcast_config(ConfigFacts facts) {
+  if (own_config_ == facts) return;
+  own_config_ = std::move(facts);
+  if (own_at_ != 0) broadcast_report(loop_.now());
 }
 
 void NodeHealthMonitor::greet(NodeId node) {
@@ -366,6 +373,12 @@ std::optional<TlsFacts> NodeHealthMonitor::tls_status_of(NodeId node) const {
   const auto found = peers_.find(node);
   const bool current = found != peers_.end() && found->second.incarnation >= state_.peer(node).incarnation;
   return current ? std::optional(found->second.report.tls) : std::nullopt;
+}
+
+std::optional<ConfigFacts> NodeHealthMonitor::config_of(NodeId node) const {
+  if (node == state_.identity.node) return own_config_;
+  const auto found = peers_.find(node);
+  return found != peers_.end() ? found->second.report.config : std::nullopt;
 }
 
 uint32_t NodeHealthMonitor::supported_format_level(NodeId node) const {

@@ -65,6 +65,9 @@ class NodeHealthMonitor : NodePart {
   // What the node's newest process has last reported about TLS.
   std::optional<TlsFacts> tls_status_of(NodeId node) const;
   void set_and_broadcast_tls_status(TlsFacts facts);
+  // What the node has last reported about its configuration, however old that is.
+  std::optional<ConfigFacts> config_of(NodeId node) const;
+  void set_and_broadcast_config(ConfigFacts facts);
 
  private:
   struct Peer {
@@ -138,6 +141,7 @@ class NodeHealthMonitor : NodePart {
   HealthReport own_;
   std::optional<NodeFacts> own_facts_;
   TlsFacts own_tls_;
+  std::optional<ConfigFacts> own_config_;
   DiskRoom reported_room_;
   Instant own_at_ = 0;
   uint64_t round_ = 0;  // Counts the reports that were sent.

@@ -93,10 +93,16 @@ void setname(const ConnectionCall& call) {
   if (set_client_name(call, call.argv[2])) call.reply.ok();
 }
 
-void unpause(const ConnectionCall& call) {
-  call.hub.unpause();
-  call.reply.ok();
+// A plain client sees one server, so the pause is one of the cluster. So is that of a cluster client, because every
+// node forwards writes to the keys of every other one.
+void set_pause(const ConnectionCall& call, PauseMode mode, Duration time) {
+  if (call.hub.cluster_pauses == nullptr) return call.reply.error(kLoadingError);
+  call.answer_later([&pauses = *call.hub.cluster_pauses, mode, time](ReplyDone done) {
+    pauses.set_pause(mode, time, std::move(done));
+  });
 }
+
+void unpause(const ConnectionCall& call) { set_pause(call, PauseMode::kNone, 0); }
 
 void setinfo(const ConnectionCall& call) {
   const bool name = equals_ignoring_case(call.argv[2], "LIB-NAME");
@@ -236,9 +242,7 @@ void pause(const ConnectionCall& call) {
     return call.reply.error("ERR timeout is not an integer or out of range");
   }
   if (ms < 0) return call.reply.error("ERR timeout is negative");
-  const Instant now = call.sink.now();
-  call.hub.pause(mode, now + static_cast<Duration>(ms) * kMillisecond, now);
-  call.reply.ok();
+  set_pause(call, mode, static_cast<Duration>(ms) * kMillisecond);
 }
 
 void reply(const ConnectionCall& call) {
@@ -289,6 +293,8 @@ std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now
   RespWriter reply(errors, 2);
   if (!read_words(words, argv) || argv.size() < 2) return {};
   if (equals_ignoring_case(argv[1], "LIST")) return listed_clients(hub, argv, reply).value_or("");
+  if (equals_ignoring_case(argv[1], "PAUSE"))
+    return argv.size() == 3 && hub.cluster_pauses != nullptr ? hub.cluster_pauses->answer_peer(argv[2]) : "";
   if (equals_ignoring_case(argv[1], "UNBLOCK")) {
     int64_t id = 0;
     const bool named = argv.size() > 2 && parse_integer(argv[2], id) && hub.unblock;

@@ -1,4 +1,4 @@
-// CONFIG: the parameters of this node, and the few of the cluster and of the selected keyspace.
+// CONFIG: the settings of the cluster and of this node, and the size limit of the selected keyspace.
 #include <set>
 
 #include "base/ascii.h"
@@ -70,21 +70,26 @@ std::string take_limit(const ConnectionCall& call, const std::string& name, std:
   return call.hub.size_limits->objection_to(keyspace, change.applied_to(call.hub.size_limits->limit_of(keyspace)));
 }
 
-// Changes what the system range keeps: first the limit, which it may refuse, and then the classes of events.
-void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit,
-                std::optional<uint32_t> events) {
-  call.answer_later([&hub = call.hub, keyspace = call.client.selected.keyspace, limit, events](const ReplyDone& done) {
-    const auto store_events = [&hub, events, done](std::string_view reply) {
-      if (reply.starts_with('-')) return done(reply);
-      if (!events) return done("+OK\r\n");
-      const auto text = [events](std::string_view /*present*/) {
-        return Result<std::string>(event_classes_text(*events));
-      };
-      hub.shared->change(ClusterWideValues::Name::kEventClasses, text,
-                         [done](std::string_view stored) { done(stored.starts_with('-') ? stored : "+OK\r\n"); });
-    };
-    limit ? hub.size_limits->change_limit(keyspace, *limit, store_events) : store_events({});
-  });
+// Changes what the system range keeps: first the limit, which it may refuse, then the classes of events, and then the
+// other settings.
+void set_shared(const ConnectionCall& call, const std::optional<SizeLimitChange>& limit, std::optional<uint32_t> events,
+                const Parameters::Storing& others) {
+  call.answer_later(
+      [&hub = call.hub, keyspace = call.client.selected.keyspace, limit, events, others](const ReplyDone& reply_to) {
+        const auto done = [others, reply_to](std::string_view reply) {
+          others && !reply.starts_with('-') ? others(reply_to) : reply_to(reply);
+        };
+        const auto store_events = [&hub, events, done](std::string_view reply) {
+          if (reply.starts_with('-')) return done(reply);
+          if (!events) return done("+OK\r\n");
+          const auto text = [events](std::string_view /*present*/) {
+            return Result<std::string>(event_classes_text(*events));
+          };
+          hub.shared->change(ClusterWideValues::Name::kEventClasses, text,
+                             [done](std::string_view stored) { done(stored.starts_with('-') ? stored : "+OK\r\n"); });
+        };
+        limit ? hub.size_limits->change_limit(keyspace, *limit, store_events) : store_events({});
+      });
 }
 
 void set(const ConnectionCall& call) {
@@ -122,11 +127,11 @@ void set(const ConnectionCall& call) {
     if (limit->applied_to(present) == present) limit.reset();
   }
   // A transaction cannot wait for the system range. It is refused before any parameter has changed.
-  if ((limit || events) && call.late == nullptr) return set_shared(call, limit, events);
-  if (const auto done = changes.empty() ? Result<void>() : call.hub.parameters().set(changes); !done) {
-    return call.reply.error("ERR " + done.error().message);
-  }
-  limit || events ? set_shared(call, limit, events) : call.reply.ok();
+  if ((limit || events) && call.late == nullptr) return set_shared(call, limit, events, nullptr);
+  const Result<Parameters::Storing> others =
+      changes.empty() ? Parameters::Storing() : call.hub.parameters().set(changes, call.late != nullptr);
+  if (!others) return call.reply.error("ERR " + others.error().message);
+  limit || events || *others ? set_shared(call, limit, events, *others) : call.reply.ok();
 }
 
 void resetstat(const ConnectionCall& call) {

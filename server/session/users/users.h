@@ -47,6 +47,8 @@ class UserStore {
   virtual Standing user_table_freshness() = 0;
   // Whether the table is known to be current. Unlike user_table_freshness(), this never asks the system range.
   virtual bool has_lease() const = 0;
+  // Whether nothing but acl.max_staleness speaks against the table.
+  virtual bool is_only_too_old() const = 0;
   // Applies all of the edit or nothing. `done` gets an error, or +OK once no node begins a command under the earlier
   // table. The edited table must pass acl::check_access_change().
   virtual void edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent = {}) = 0;
@@ -65,18 +67,17 @@ class Users {
   // Another node has users, and this one has none. Its table counts as not loaded until the next adopt().
   void mark_first_users_missed();
 
-  // acl.max_staleness also limits the knowledge that there are no users, because the first ones may be created at any
-  // time. The limit 0 means none.
+  // acl.max_staleness applies only to stored users, because a cluster without them has no login to revoke. The limit 0
+  // means none.
   void set_staleness_limit(Duration limit) { staleness_limit_ = limit; }
-  bool has_staleness_limit() const { return staleness_limit_.load(std::memory_order_relaxed) != 0; }
+  bool has_staleness_limit() const { return stored() && staleness_limit_.load(std::memory_order_relaxed) != 0; }
   void note_confirmed(Instant now) { confirmed_at_.store(now, std::memory_order_relaxed); }
   // A table that was not confirmed since the node started may be of any age. Thread safety: any thread.
   bool exceeds_staleness_limit(Instant now) const;
 
-  // Whether commands must ask the UserStore first. It is false if the cluster was known to have no stored users, and
-  // that knowledge has no time limit.
-  bool in_doubt() const { return stored_ || starts || missed_ || has_staleness_limit(); }
-  bool stored() const { return stored_; }
+  // Whether commands must ask the UserStore first. It is false if the cluster was known to have no stored users.
+  bool in_doubt() const { return stored() || starts || missed_; }
+  bool stored() const { return stored_.load(std::memory_order_relaxed); }
   // False: the table is only the built-in one, which lets everybody in, and the cluster may have users. A node that
   // starts adopts a table only from its own file, or once the system range has confirmed it.
   bool loaded() const { return (generation_ > 1 || !starts) && !missed_; }
@@ -93,7 +94,8 @@ class Users {
  private:
   Table table_;
   uint64_t generation_ = 1;
-  bool stored_ = false, missed_ = false;
+  bool missed_ = false;
+  std::atomic<bool> stored_ = false;
   std::atomic<Duration> staleness_limit_ = 0;
   std::atomic<Instant> confirmed_at_ = 0;  // When the table was last known to be current. 0: never.
 };

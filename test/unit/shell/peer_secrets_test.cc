@@ -100,7 +100,7 @@ TEST_CASE("a change of the secret holds for connections from then on") {
   pair.first.transport.call(pair.second.address, "hello",
                             [&](const auto& answer) { refused = answer.error().message; });
   pair.run_until([&] { return !refused.empty(); });
-  CHECK(refused == pair.second.address + ": hung up: another peer.secret or version?");
+  CHECK(refused.starts_with(pair.second.address + ": hung up: another peer.secret or version?"));
   CHECK(pair.second.lines ==
         std::vector<std::string>{"a peer connection from 127.0.0.1 was refused: another peer.secret"});
   pair.first.secrets.set("new", "");

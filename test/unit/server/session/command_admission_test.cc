@@ -15,6 +15,7 @@ struct MemoryUserStore final : UserStore {
   explicit MemoryUserStore(SessionHub& owner) : hub(owner) {}
   Standing user_table_freshness() override { return state; }
   bool has_lease() const override { return state == Standing::kCurrent; }
+  bool is_only_too_old() const override { return only_too_old; }
   void edit_user_table(Edit change, ReplyDone done, const acl::Intent& /*intent*/) override {
     auto table = std::make_shared<acl::UserTable>(*hub.users.table());
     REQUIRE(change(*table).has_value());
@@ -24,6 +25,7 @@ struct MemoryUserStore final : UserStore {
   }
   SessionHub& hub;
   Standing state = Standing::kCurrent;
+  bool only_too_old = false;
 };
 
 struct CountingTracer final : Tracer {

@@ -1,0 +1,37 @@
+#include "server/cluster/state/stored_settings.h"
+
+#include "base/fields.h"
+#include "server/cluster/state/directory.h"
+#include "server/commands/rows/level.h"
+#include "server/commands/rows/level_message.h"
+
+namespace cairn::server {
+
+void fields(auto& io, StoredSettings& settings) {
+  io.constant(uint8_t{1});
+  io(settings.version, settings.values);
+}
+
+std::string StoredSettings::encode() const { return version == 0 ? std::string() : to_bytes(*this); }
+
+std::optional<StoredSettings> StoredSettings::decode(std::string_view row) {
+  return row.empty() ? StoredSettings() : from_bytes<StoredSettings>(row);
+}
+
+Result<void> check_stored_settings(const Directory& /*directory*/, const StoredSettings& /*next*/) { return {}; }
+
+Result<std::string> changed_settings_row(const Directory& directory, const SettingChanges& changes) {
+  StoredSettings next = directory.settings();
+  for (const auto& [key, value] : changes) {
+    next.values.erase(key);
+    if (value) next.values.emplace(key, *value);
+  }
+  if (next == directory.settings()) return next.encode();
+  if (directory.level() < kStoredSettingsLevel)
+    return Error{ErrorCode::kUnsupported, level_too_low("storing a setting", kStoredSettingsLevel)};
+  ++next.version;
+  CAIRN_TRY_VOID(check_stored_settings(directory, next));
+  return next.encode();
+}
+
+}  // namespace cairn::server

@@ -1,0 +1,22 @@
+// Words what the status says about nodes whose configurations differ. Pure.
+#pragma once
+
+#include <map>
+#include <vector>
+
+#include "server/cluster/planner/cluster_health.h"
+#include "server/cluster/state/stored_settings.h"
+#include "server/cluster/wire/config_facts.h"
+
+namespace cairn::server {
+
+struct ConfigDifferences {
+  std::vector<HealthMessage> warnings;  // A port is open although clients need a login.
+  // Files change one node at a time, and each step of that waits for a healthy cluster. So these do not count for it.
+  std::vector<HealthMessage> notes;
+};
+
+// `nodes` lacks the members that have not reported. Nothing is assumed about them.
+ConfigDifferences compare_configs(const std::map<NodeId, ConfigFacts>& nodes, const StoredSettings& stored);
+
+}  // namespace cairn::server
