@@ -5,8 +5,8 @@
 #include <map>
 
 #include "server/cluster/planner/client_origins.h"
-#include "server/cluster/planner/loop_relief.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/node/duties/loop_relief.h"
 #include "server/node/duties/node_part.h"
 
 namespace cairn::sharding {

@@ -4,9 +4,9 @@
 #include <catch2/catch.hpp>
 
 #include "base/random.h"
-#include "server/cluster/planner/loop_relief.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/cluster/wire/range_facts.h"
+#include "server/node/duties/loop_relief.h"
 #include "server/replica/commit/origin_counts.h"
 
 using namespace cairn;

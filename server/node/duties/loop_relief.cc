@@ -1,4 +1,4 @@
-#include "server/cluster/planner/loop_relief.h"
+#include "server/node/duties/loop_relief.h"
 
 namespace cairn::server {
 namespace {
