@@ -94,10 +94,6 @@ KeyspaceFacts NodeAdmin::system_keyspace() const {
           .chosen = {}};
 }
 
-KeyspaceId NodeAdmin::keyspace_of(KeyspaceId selected, std::string_view key) const {
-  return keyspace_choices().keyspace_of({.keyspace = selected}, key);
-}
-
 // ---- data ----
 
 std::vector<RangeId> NodeAdmin::local_ranges() const {

@@ -118,8 +118,6 @@ class NodeAdmin : NodePart {
   std::vector<WriteBlock> write_blocks() const;
   KeyspaceFacts keyspace(KeyspaceId id = {}) const;
   KeyspaceFacts system_keyspace() const;
-  // The keyspace to which the prefix rules give the key, for a client that has selected `selected`.
-  KeyspaceId keyspace_of(KeyspaceId selected, std::string_view key) const;
 
   // ---- its data ----
   std::vector<RangeId> local_ranges() const;

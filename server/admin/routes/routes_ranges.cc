@@ -8,6 +8,7 @@
 #include "server/admin/node_names.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
+#include "server/call/keyspace_choices.h"
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
@@ -256,7 +257,7 @@ void ranges(const AdminSources& s, const CallPointer& call, const AdminDone& don
   if (!named && *keyspace != "system") return done(no_keyspace("keyspace").reply());
   const std::string* key = call->text("key");
   if (key == nullptr) return range_list(s, call, done);
-  const KeyspaceId holder = s.node->keyspace_of(named.value_or(KeyspaceId{}), *key);
+  const KeyspaceId holder = s.node->keyspace_choices().keyspace_of({.keyspace = named.value_or(KeyspaceId{})}, *key);
   const std::optional<RangeId> id = s.node->directory().range_map().locate({holder, sharding::key_slot(*key)}, *key);
   if (!id) return done(Problem{.status = 503, .detail = "the ranges are not created yet"}.reply());
   one_range(s, *id, done);

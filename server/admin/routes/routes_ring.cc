@@ -5,6 +5,7 @@
 #include "server/admin/admin_api.h"
 #include "server/admin/node_names.h"
 #include "server/admin/replica_calls.h"
+#include "server/call/keyspace_choices.h"
 #include "server/cluster/state/replication_rules.h"
 #include "server/node/node_admin.h"
 #include "sharding/hash_ring.h"
@@ -73,7 +74,7 @@ json ring_ranges_json(const Directory& directory, KeyspaceId keyspace, const sha
 
 // A prefix rule may store the key in another keyspace than the one that the caller has named.
 json ring_key_json(const NodeAdmin& node, KeyspaceId selected, std::string_view key) {
-  const KeyspaceId keyspace = node.keyspace_of(selected, key);
+  const KeyspaceId keyspace = node.keyspace_choices().keyspace_of({.keyspace = selected}, key);
   json out = {{"keyspace", is_default(keyspace) ? "default" : node.directory().keyspace(keyspace).name}};
   if (!is_ordered(keyspace)) out["slot"] = sharding::key_slot(key);
   if (const auto range = node.directory().range_map().locate({keyspace, sharding::key_slot(key)}, key))

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "server/admin/data_routes.h"
 #include "server/admin/replica_calls.h"
+#include "server/call/keyspace_choices.h"
 #include "server/commands/generic/scan.h"
 #include "server/coordination/clients/admin_command_runner.h"
 #include "server/node/node_admin.h"
@@ -91,7 +92,8 @@ std::expected<std::shared_ptr<KeyReader>, Problem> KeyReader::open(const AdminSo
   const auto named = directory.keyspace_named(call->body.at("keyspace").get<std::string>());
   if (!named || (!is_default(*named) && directory.keyspace(*named).number == 0))
     return std::unexpected(no_keyspace("keyspace"));
-  return std::make_shared<KeyReader>(sources, std::move(call), std::move(done), sources.node->keyspace_of(*named, key));
+  return std::make_shared<KeyReader>(sources, std::move(call), std::move(done),
+                                     sources.node->keyspace_choices().keyspace_of({.keyspace = *named}, key));
 }
 
 KeyReader::KeyReader(const AdminSources& sources, CallPointer call, AdminDone done, KeyspaceId keyspace)
