@@ -199,8 +199,9 @@ constexpr KeySpec kKeys[] = {
     {"cluster.moves_per_node", KeyKind::kCount, "[1, 64]",
      "replicas of one keyspace's ranges that the planner moves to and from a node at once", NUMBER(node.moves.per_node),
      1, 64, kCluster},
-    {"cluster.primary_zone", KeyKind::kText, "a zone",
-     "zone that leads the ranges and holds their majorities, unless a keyspace names its own zones",
+    {"cluster.primary_zone", KeyKind::kText, "ZONE,...",
+     "zone that leads the ranges, and with two zones holds their majorities; further ones lead while it cannot; only "
+     "`cairnd config set` sets it, and no file",
      TEXT(node.primary_zone), 0, 0, kCluster},
     {"cluster.probation_time", KeyKind::kDuration, "[1s, 10m]",
      "how long a node leads no range after slow or broken links or repeated absences; each relapse doubles it",

@@ -236,6 +236,13 @@ Result<void> validate(const NodeConfig& config) {
   if (!config.admin_token.empty() && config.admin_token.size() < kTokenMin) {
     return invalid(origin("admin.token"), "`admin.token` is too short; allowed: 16 characters or more");
   }
+  // Placement follows only the stored value, so that it does not depend on which node leads.
+  if (const std::string from = origin("cluster.primary_zone");
+      !config.node.primary_zone.empty() && from != kStored && from != kRuntime) {
+    return invalid(from,
+                   "`cluster.primary_zone` is only stored in the cluster: remove it here, and run `cairnd config set "
+                   "cluster.primary_zone=ZONE` once the nodes run");
+  }
   const std::pair<std::string_view, bool> alone[] = {
       {"requirepass", config.node.requirepass.empty() && !config.sessions.second_password.empty()},
       {"peer.secret", config.peer_secret.empty() && !config.peer_secret_second.empty()}};

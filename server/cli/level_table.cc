@@ -25,6 +25,7 @@ constexpr auto kGatedFeatures = std::to_array<GatedFeature>({
     {kStoredSettingsLevel, "[cluster settings](../operating/configuration.md#change-a-running-cluster) are stored"},
     {kGeneratedSecretLevel, "a password also closes the peer port of nodes without `peer.secret`"},
     {kClusterPauseLevel, "CLIENT PAUSE pauses the cluster"},
+    {kPrimaryZoneLevel, "keyspaces follow the cluster's [primary zone](../operating/two-data-centers.md)"},
 });
 static_assert(std::ranges::is_sorted(kGatedFeatures, {}, &GatedFeature::level));
 static_assert(kGatedFeatures.back().level == kBuildLevel);

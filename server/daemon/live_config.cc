@@ -10,6 +10,8 @@
 #include <utility>
 
 #include "config/text.h"
+#include "server/cluster/state/primary_zone.h"
+#include "server/commands/rows/level.h"
 #include "server/observe/logging.h"
 
 namespace cairn::server {
@@ -137,6 +139,10 @@ Result<std::vector<ConfigChange>> LiveConfig::apply_config(const ConfigValues& c
     if (config::value_text(tried, *key) == config::value_text(with_stored(next), *key))
       continue;  // its origin stays, too
     if (std::string text = config::creation_only_text(name); !text.empty()) return invalid(std::move(text));
+    if (name == kPrimaryZoneKey) {
+      return invalid("`" + name + "` can only be stored for all nodes, outside a transaction. That needs level " +
+                     std::to_string(kStoredSettingsLevel));
+    }
     if (key->scope == config::KeyScope::kNodeAtStart)
       return invalid("`" + name + "` cannot change while the node runs: change the file and restart");
     if (key->scope == config::KeyScope::kNodeByFile)
