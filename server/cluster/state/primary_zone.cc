@@ -24,7 +24,7 @@ std::vector<std::string> parse_primary_zones(const Directory& directory, std::st
 }  // namespace
 
 std::vector<std::string> stored_primary_zones(const Directory& directory) {
-  const auto stored = directory.settings().values.find(kPrimaryZoneKey);
+  const auto stored = directory.settings().values.find(std::string(kPrimaryZoneKey));
   if (stored == directory.settings().values.end()) return {};
   return parse_primary_zones(directory, stored->second);
 }

@@ -2,6 +2,7 @@
 
 #include "base/fields.h"
 #include "server/cluster/state/directory.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/commands/rows/level.h"
 #include "server/commands/rows/level_message.h"
 
@@ -18,7 +19,14 @@ std::optional<StoredSettings> StoredSettings::decode(std::string_view row) {
   return row.empty() ? StoredSettings() : from_bytes<StoredSettings>(row);
 }
 
-Result<void> check_stored_settings(const Directory& /*directory*/, const StoredSettings& /*next*/) { return {}; }
+// A primary zone that has lost its nodes since it was set must not block changes of other settings.
+Result<void> check_stored_settings(const Directory& directory, const StoredSettings& next) {
+  const StoredSettings::Values& present = directory.settings().values;
+  const std::string key(kPrimaryZoneKey);
+  const auto zone = next.values.find(key);
+  if (zone == next.values.end() || (present.contains(key) && present.at(key) == zone->second)) return {};
+  return check_primary_zone_value(directory, zone->second);
+}
 
 Result<std::string> changed_settings_row(const Directory& directory, const SettingChanges& changes) {
   StoredSettings next = directory.settings();

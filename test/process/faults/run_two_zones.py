@@ -133,6 +133,8 @@ def mistyped_zones_are_refused(workspace):
                         "keyspace create new --prefix p: --move-keys --yes --leader-zones %s"):
             said_no = cairnd_at(east[0], *(command % zones).split(), code=None)
             expect('no node is in the zone "eats"; the nodes are in east, west' in said_no, "%s: %s" % (command % zones, said_no))
+    expect("for all nodes" in cairnd_at(east[0], "config", "set", "cluster.primary_zone=west", "--node", 1, code=None), "a zone for one node")
+    expect("only stored" in cairnd_at(east[0], "config", "check", "--config", east[0].file, code=2, CAIRN_CLUSTER__PRIMARY_ZONE="west"), "a variable")
     with east[1].client_connection() as client:
         expect("no node is in the zone" in str(client("CONFIG", "SET", "cluster.primary_zone", "eats")), "CONFIG SET takes the zone")
     expect(before == [(one["name"], one["leader_zones"]) for one in get(cluster, "/v1/keyspaces")], "a refused command has changed something")

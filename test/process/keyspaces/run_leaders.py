@@ -3,11 +3,13 @@
 import contextlib
 import itertools
 import json
+import shlex
 
 from harness.cluster import Cluster, expect, wait_for
 from harness.command_line import cairnd_at as cairnd
 from harness.operations import call, get, id_of, wait_whole
 from harness.paced_load import PacedLoad
+from harness.recipes import RECIPES
 from harness.runner import Runner
 
 ZONES = ["east", "west", "north"]
@@ -112,13 +114,17 @@ def leaders_follow_the_primary_zone(workspace):
     """Among three zones, the primary one leads the system range and every keyspace that names no zones of its own."""
     cluster = start(workspace, {})
     east, west, north = cluster.nodes
-    cairnd(east, "keyspace", "create", "own", "--ranges", 2, "--leader-zones", "west")
+    cairnd(east, "keyspace", "create", "orders", "--ranges", 2, "--leader-zones", "west")
     cairnd(east, "keyspace", "create", "plain", "--ranges", 3)
     for zone, node in (("north", north), ("east", east)):
         cairnd(west, "config", "set", "cluster.primary_zone=" + zone)
         for keyspace in ("default", "plain", "system"):
             await_leader(cluster, node, keyspace)
-        await_leader(cluster, west, "own")
+        await_leader(cluster, west, "orders")
+    cairnd(east, "config", "set", "cluster.primary_zone=north")
+    for line in RECIPES["placement: Preferred leader zones"]:
+        cairnd(east, *shlex.split(line, comments=True)[1:])
+    await_leader(cluster, east, "orders")
 
 
 def wrong_zones_are_refused(workspace):

@@ -27,7 +27,7 @@ ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              "backups: Undo a mistake": "run_undo.py", "backups: Restore a deleted keyspace": "run_undo.py",
              **{"two-data-centers: " + name: "run_two_zones.py" for name in ("Choose the primary zone", "Switch over", "Promote the standby")},
              **{"upgrading: " + name: "run_upgrade.py" for name in ("Hold the level", "Finish the upgrade")},
-             "troubleshooting: I have deleted data": "run_undo.py",
+             "placement: Preferred leader zones": "run_leaders.py", "troubleshooting: I have deleted data": "run_undo.py",
              **{"tls: " + name: "run_tls.py" for name in ("Enable TLS", "Enable TLS on a running cluster", "Renew certificates")}}
 QUIET = {"cluster.ranges": 4, "cluster.balance": False}
 
@@ -193,7 +193,6 @@ def grow_and_shrink(workspace):
     expect(site.holders(2) == [2, 3, 4] and site.json("range show 2")["leader"]["node"] == 4, "the moved range")
     expect("an operator has cancelled" in site.recipe("placement: Rebalancing"), "the decisions")
     site.recipe("placement: Policies")
-    site.recipe("placement: Preferred leader zones")
     wait_for(lambda: all(len(one["replicas"]) == 4 for one in site.json("range list")), "four copies", pause=0.1)
     site.refused("keyspace set default --replication-factor 3", 2, "--yes")
     site.must("keyspace set default --replication-factor 3 --yes")
