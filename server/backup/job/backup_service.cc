@@ -65,10 +65,7 @@ BackupCatalog NodeParts::catalog() const { return BackupCatalog::of(admin.direct
 FlushGuard& BackupService::flush_guard() const { return node_.router.flush_guard(); }
 
 BackupService::BackupService(NodeParts node) : node_(std::move(node)) {
-  node_.shared.followed = [this, others = std::move(node_.shared.followed)] {
-    others();
-    reload_catalog_if_changed();
-  };
+  node_.shared.add_follower([this] { reload_catalog_if_changed(); });
 }
 
 BackupService::~BackupService() { stop(); }
