@@ -7,6 +7,7 @@
 #include "server/cli/operator/operator_call.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/terminal_text.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/commands/rows/level.h"
 
 namespace cairn::server {
@@ -52,8 +53,8 @@ Result<json> live_changes(const CliInput& input) {
       return Error{ErrorCode::kInvalidArgument,
                    fmt::format("{} changes only in the file. Write it there, and send the node SIGHUP", name)};
     }
-    // Secrets are right or wrong only beside the node's others.
-    if (key == nullptr || key->kind != config::KeyKind::kSecret)
+    // Secrets are right or wrong only beside the node's others, and only the cluster knows its zones.
+    if (key == nullptr || (key->kind != config::KeyKind::kSecret && name != kPrimaryZoneKey))
       trial.flags.emplace_back(name, word.substr(equals + 1));
     changes[name] = word.substr(equals + 1);
   }
