@@ -114,6 +114,7 @@ class NewBuildRows:
             ("MSET", name + ":moved:1", 1, name + ":moved:2", 2), ("ACL", "SETUSER", name, "on", ">secret of " + name, "~*", "+@all")))
         expect(not any(isinstance(reply, Error) for reply in replies), "the new build refuses: %.300r" % [r for r in replies if isinstance(r, Error)])
         cairnd_at(node, "keyspace", "create", name, "--ranges", 1, "--prefix", name + ":moved:", "--move-keys", "--yes")
+        wait_for(lambda: not call(node, "GET", "/v1/jobs")[1], "the backup that follows a key move", 60, 0.1)
         cairnd_at(node, "backup", "create")
         ask(node, "SET", name + ":moved:1", "overwritten")
         cairnd_at(node, "backup", "restore", "latest", "--keyspace", name, "--replace", "--yes")

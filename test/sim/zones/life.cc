@@ -628,12 +628,10 @@ class ZonesLife {
             const server::Directory& directory = machine->node()->directory();
             if (server::has_unrecorded_lost_nodes(lost, directory))
               return "the recovery does not end on " + machine->name();
-            const auto is_promoted = [&](KeyspaceId keyspace) {
-              const std::vector<std::string> zones = server::TwoZones(directory).leader_zones(keyspace);
-              return !zones.empty() && zones.front() == zone_of(standby_);
-            };
-            if ((plan_.default_has_primary && !is_promoted({})) ||
-                !is_promoted(directory.keyspace_named("ledger").value_or(keyspace_)))
+            const std::vector<std::string>& own =
+                directory.keyspace(directory.keyspace_named("ledger").value_or(keyspace_)).leader_zones;
+            if ((plan_.default_has_primary && server::TwoZones(directory).leader_zones().at(0) != zone_of(standby_)) ||
+                (!own.empty() && own.front() != zone_of(standby_)))
               return "the standby is not promoted";
           }
           return {};
