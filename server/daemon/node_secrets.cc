@@ -20,6 +20,8 @@ namespace {
 
 constexpr size_t kSecretBytes = 32;
 
+}  // namespace
+
 std::string random_secret() {
   std::array<unsigned char, kSecretBytes> bytes{};
   const bool is_random = RAND_bytes(bytes.data(), bytes.size()) == 1;
@@ -27,7 +29,9 @@ std::string random_secret() {
   return to_hex(bytes);
 }
 
-}  // namespace
+std::string token_file_text(const std::string& token, const std::string& listen_address) {
+  return token + "\nport " + listen_address.substr(listen_address.rfind(':') + 1) + "\n";
+}
 
 NodeSecrets::NodeSecrets(const config::NodeConfig& config)
     : config_(config),
@@ -42,9 +46,7 @@ NodeSecrets::NodeSecrets(const config::NodeConfig& config)
 }
 
 void NodeSecrets::follow(const NodeAdmin& node) {
-  // The command line sends the token only to the port in the second line, so no other server can ask it for this file.
-  const std::string port = config_.admin_listen.substr(config_.admin_listen.rfind(':') + 1);
-  if (!admin_token_.empty()) token_file_.keep(admin_token_ + "\nport " + port + "\n");
+  if (!admin_token_.empty()) token_file_.keep(token_file_text(admin_token_, config_.admin_listen));
 
   SecretView view{.self = node.identity().node,
                   .is_level_high_enough = node.cluster_level() >= kGeneratedSecretLevel,

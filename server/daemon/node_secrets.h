@@ -15,6 +15,10 @@ namespace cairn::server {
 class NodeAdmin;
 class Users;
 
+std::string random_secret();
+// The command line sends a token only to the port in the second line of its file, so no other server can ask for it.
+std::string token_file_text(const std::string& token, const std::string& listen_address);
+
 // Thread safety: on the range loop.
 class NodeSecrets {
  public:

@@ -45,6 +45,14 @@ Users::Table deny_all_user_table() {
 }
 }  // namespace
 
+Users::Table saved_users_of(const std::string& data_dir) {
+  const std::string path = data_dir + "/USERS";
+  if (::access(path.c_str(), F_OK) != 0) return std::make_shared<const acl::UserTable>();
+  const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path);
+  Result<acl::UserTable> table = bytes ? decode_user_file(*bytes) : bytes.error();
+  return table ? std::make_shared<const acl::UserTable>(std::move(*table)) : deny_all_user_table();
+}
+
 Users::Table UserFile::load() {
   const auto exists = [](const std::string& path) { return ::access(path.c_str(), F_OK) == 0; };
   // A directory without an identity may join any cluster, so what it has known of another one does not count.

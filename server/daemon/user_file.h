@@ -11,6 +11,9 @@
 
 namespace cairn::server {
 
+// The users that the node with this data directory has last saved. If the file is damaged, they let nobody in.
+Users::Table saved_users_of(const std::string& data_dir);
+
 // Loads and saves the node's cached copy of the users. Thread safety: one caller at a time. A thread of its own writes
 // the file.
 class UserFile {

@@ -1,6 +1,8 @@
-// The Configuration page: the settings of one node, with their values and where those came from.
+// The Configuration page: the settings of one node, with their values and where those came from. An admin can
+// change those of the cluster.
 import { askJson, explained } from "./api.js";
-import { $, fillTable, holding, make, offerNodes, pathOn, state } from "./page.js";
+import { askFor } from "./asker.js";
+import { $, action, fillTable, holding, make, offerNodes, pathOn, state } from "./page.js";
 import { count, exactSize } from "./text.js";
 
 let settings = []; // These belong to the chosen node.
@@ -20,6 +22,43 @@ function sourceCell(setting) {
   return Object.assign(make("td", isChanged(setting) ? "" : "count", text), { title: setting.origin });
 }
 
+function inputFor({ key, kind, value, allowed }) {
+  const isChoice = kind === "bool" || kind === "choice",
+    input = Object.assign(make(isChoice ? "select" : "input"), { name: "value", ariaLabel: key });
+  if (isChoice) input.append(...allowed.split(" | ").map((choice) => new Option(choice, choice)));
+  input.value = kind === "bytes" ? exactSize(value).replace(/ B$| /, "") : String(value);
+  return input;
+}
+
+function changeSetting(setting) {
+  const input = inputFor(setting);
+  askFor({
+    title: "Change " + setting.key,
+    controls: [holding("label", "", "Value ", input)],
+    text: `Allowed: ${setting.allowed}. The cluster stores the value, and all nodes use it at once.`,
+    button: "Save",
+    act: () => askJson("/v1/config", "PATCH", { [setting.key]: input.value.trim() }),
+  });
+}
+
+function resetSetting({ key }) {
+  askFor({
+    title: "Reset " + key,
+    controls: [],
+    text: "The cluster forgets the stored value. Each node then uses that of its files, or else the default.",
+    button: "Reset",
+    act: () => askJson("/v1/config", "PATCH", { [key]: null }),
+  });
+}
+
+function actionsCell(setting) {
+  const actions = [];
+  if (setting.scope === "cluster") actions.push(["Change", changeSetting]);
+  if (setting.origin === "cluster") actions.push(["Reset", resetSetting]);
+  const buttons = actions.map(([word, act]) => action(word, `${word} ${setting.key}`, () => act(setting), "admin"));
+  return holding("td", "", holding("div", "acts", ...buttons));
+}
+
 function settingRow(setting) {
   const help = setting.help ? [make("small", "", setting.help)] : [];
   return holding(
@@ -29,6 +68,7 @@ function settingRow(setting) {
     holding("td", "wide", valueElement(setting)),
     sourceCell(setting),
     make("td", "count wide", setting.allowed),
+    actionsCell(setting),
   );
 }
 

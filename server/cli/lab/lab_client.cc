@@ -25,7 +25,11 @@ Error lab_unreachable_error(const OperatorCall& call) {
 
 Result<json> send_lab_http_request(const OperatorCall& call, const std::string& method, const std::string& path) {
   const AdminClient& lab = call.client;
-  const HttpAnswer answer = http_call({lab.address, method, path, lab.token, {}, lab.timeout_s});
+  const auto send = [&](const std::string& token) {
+    return http_call({lab.address, method, path, token, {}, lab.timeout_s});
+  };
+  HttpAnswer answer = send(lab.token);
+  if (answer.status == 401 && lab.token.empty()) answer = send(generated_token_for(lab.address, answer));
   json body = json::parse(answer.body, nullptr, false);
   if (body.is_discarded()) return lab_unreachable_error(call);
   if (answer.status == 200) return body;

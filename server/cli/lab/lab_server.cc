@@ -7,6 +7,9 @@
 #include "server/admin/openapi.h"
 #include "server/cli/lab/lab_views.h"
 #include "server/cli/lab/node_calls.h"
+#include "server/cli/lab/rig/demo_logins.h"
+#include "server/daemon/node_secrets.h"
+#include "server/daemon/private_file.h"
 #include "server/http/embedded.h"
 #include "server/http/file_route.h"
 #include "server/http/http_guard.h"
@@ -166,7 +169,8 @@ GuardOptions lab_access_guard_options(const DemoClusterDirectory& files) {
 
 struct LabServer::Parts {
   Parts(LabCluster& rig, DemoClusterDirectory& files, const Say& say)
-      : views(rig),
+      : demo(files),
+        views(rig),
         guard(lab_access_guard_options(files)),
         router(lab_routes(rig, files, views, say), rig.executor()),
         server(rig.loop(),
@@ -174,10 +178,21 @@ struct LabServer::Parts {
 
   void handle(AdminRequest request, AdminDone done) const {
     if (const auto refused = guard.refuse(request, router.open(request.target))) return done(refused->reply());
+    if (!guard.has_token() && !router.open(request.target) && demo_needs_login(demo) &&
+        !equal_in_constant_time(credentials_of(request, "bearer").value_or(""), generated_token)) {
+      const std::string file = (demo.dir() / kGeneratedTokenFile).string();
+      return done(Problem{.status = 401,
+                          .detail = "the nodes need a login, so the lab does too",
+                          .hint = "The token is the first line of the file admin-token in the demo's directory.",
+                          .token_file = file}
+                      .reply());
+    }
     if (closed) return done(Problem{.status = 503, .detail = "the lab is ending"}.reply());
     router.handle(std::move(request), std::move(done));
   }
 
+  const DemoClusterDirectory& demo;
+  const std::string generated_token = random_secret();
   LabStatusCache views;
   HttpGuard guard;
   Router router;
@@ -189,7 +204,12 @@ LabServer::LabServer(LabCluster& rig, DemoClusterDirectory& files, const Say& sa
     : parts_(std::make_unique<Parts>(rig, files, say)) {}
 LabServer::~LabServer() = default;
 
-Result<void> LabServer::listen(const std::string& address) { return parts_->server.listen(address); }
+Result<void> LabServer::listen(const std::string& address) {
+  CAIRN_TRY_VOID(parts_->server.listen(address));
+  if (parts_->guard.has_token()) return {};
+  return write_private_file(parts_->demo.dir().string(), kGeneratedTokenFile,
+                            token_file_text(parts_->generated_token, address));
+}
 
 void LabServer::close() {
   parts_->closed = true;

@@ -146,6 +146,13 @@ bool has_forwarding_failed(const HttpAnswer& answer) {
   return problem.is_object() && problem.value("field", json()) == "on";
 }
 
+bool is_retryable_problem(const std::string& body) {
+  const json problem = json::parse(body, nullptr, false);
+  return problem.is_object() && problem.value("retryable", json()) == true;
+}
+
+}  // namespace
+
 // A node without admin.token tells callers on its machine where its generated token is. Any local user could listen on
 // a port and name a file, so only a token file that names this very port is read out.
 std::string generated_token_for(const std::string& address, const HttpAnswer& refusal) {
@@ -159,13 +166,6 @@ std::string generated_token_for(const std::string& address, const HttpAnswer& re
   const bool is_for_port = text.ends_with("\nport " + address.substr(address.rfind(':') + 1) + "\n");
   return is_for_port ? text.substr(0, text.find('\n')) : "";
 }
-
-bool is_retryable_problem(const std::string& body) {
-  const json problem = json::parse(body, nullptr, false);
-  return problem.is_object() && problem.value("retryable", json()) == true;
-}
-
-}  // namespace
 
 Result<std::string> read_file_or_stdin(const std::string& path) {
   Result<std::string> text = path == "-" ? config::read_text(*stdin) : config::read_text(path);

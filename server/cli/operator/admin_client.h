@@ -62,6 +62,9 @@ Result<std::vector<ClusterMember>> fetch_cluster_members(const AdminClient& aske
 // Returns the id of the member that has this number or name. A number is not checked.
 Result<uint64_t> resolve_node_id(const AdminClient& asked, std::string_view number_or_name);
 
+// The generated token whose file a refusal names, if this user may read it. Otherwise empty.
+std::string generated_token_for(const std::string& address, const HttpAnswer& refusal);
+
 // Reads with config::read_text(). "-" is standard input.
 Result<std::string> read_file_or_stdin(const std::string& path);
 Result<std::string> read_password_file(const std::string& path);     // Returns the first line of the file.

@@ -44,7 +44,7 @@ def press(browser, key, code):
 
 
 def configuration(workspace):
-    """The configuration page shows each node's settings with their source, hides secrets, and can be searched."""
+    """The configuration page shows each node's settings with their source, hides secrets, can be searched, and changes settings."""
     cluster = Cluster(workspace.path, 2, {"cluster.ranges": 1, "peer.secret": "the-peer-secret", "storage.memtable_bytes": "48MiB"})
     cluster.nodes[1].flags += ["--client.max=777", "--log.file=" + MARKUP.replace("/", " ")]
     first, second = cluster.start().nodes
@@ -63,6 +63,18 @@ def configuration(workspace):
         expect("777" in column_of(browser, "settings", "Value") and "memtable" not in browser.text("#settings"), browser.text("#settings"))
         browser.enter("#config-search", "no such words")
         shows(browser, "#no-settings", "No setting matches")
+        browser.enter("#config-search", "client.max")
+        browser.click("#settings [aria-label='Change client.max']")
+        browser.enter("#asker input", "0")
+        browser.click("#asker-yes")
+        shows(browser, "#asker-text", "[1, 1000000]")
+        browser.enter("#asker input", "555")
+        browser.click("#asker-yes")
+        shows(browser, "#settings", "555")
+        expect([get(node, "/v1/config/client.max")["value"] for node in (first, second)] == [555, 555], "a node has not changed")
+        browser.click("#settings [aria-label='Reset client.max']")
+        browser.click("#asker-yes")
+        shows(browser, "#settings", "flag --client.max")
 
 
 def api_reference(workspace):

@@ -11,7 +11,7 @@ TOKEN = "a-token-of-some-length"
 def single(workspace, settings=None):
     node = Node(workspace.sub("node"), free_base(), 1, settings, ["--bootstrap", "--initial-nodes", "1"])
     node.start().wait_ready()
-    wait_for(lambda: ask(node.admin, "POST", "/v1/probe", headers=bearer(settings)).status == 200, "a probe")
+    wait_for(lambda: ask(node.admin, "POST", "/v1/probe", headers=bearer(settings) or node.generated_login()).status == 200, "a probe")
     return node
 
 

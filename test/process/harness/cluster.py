@@ -136,15 +136,23 @@ def free_base(count=1, lab=False):
     raise Failure("no free ports")
 
 
-def http_request(port, method, path, timeout=5.0):
-    """(status, text)."""
+def token_login(path):
+    """Returns the header with the token that a node has generated into this file."""
+    with open(path) as file:
+        return {"Authorization": "Bearer " + file.readline().strip()}
+
+
+def http_request(port, method, path, timeout=5.0, login=None):
+    """(status, text). Like the command line, it logs in with the generated token if the node asks for that."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
     try:
-        connection.request(method, path)
+        connection.request(method, path, headers=login or {})
         reply = connection.getresponse()
-        return reply.status, reply.read().decode()
+        status, text = reply.status, reply.read().decode()
     finally:
         connection.close()
+    token_file = status == 401 and login is None and json.loads(text).get("token_file")
+    return http_request(port, method, path, timeout, token_login(token_file)) if token_file else (status, text)
 
 
 def http_get(port, path, timeout=5.0):
@@ -273,6 +281,9 @@ class Node:
     def wait_ready(self, limit=20.0):
         wait_for(self.ready, "node %d ready" % self.number, limit)
         return self
+
+    def generated_login(self):
+        return token_login(os.path.join(self.directory, "data", "admin-token"))
 
     def client_connection(self, timeout=10.0):
         return Client(self.client, timeout)

@@ -74,15 +74,16 @@ TEST_CASE("a route that the node does not offer is not there, and not described"
 
 TEST_CASE("PATCH of the configuration: all or none, guarded by If-Match") {
   LiveSources live;
-  LiveConfig::Changes seen;
+  ConfigValues seen;
   AdminLiveFixture* fixture = nullptr;
-  live.apply_config = [&](const LiveConfig::Changes& changes) -> Result<std::vector<ConfigChange>> {
-    seen = changes;
-    for (const auto& [key, value] : changes) {
-      if (key == "data_dir") return Error{ErrorCode::kInvalidArgument, "`data_dir` cannot change while the node runs"};
+  live.change_config = [&](const ConfigRequest& request, const ConfigDone& done) {
+    seen = request.values;
+    for (const auto& [key, value] : seen) {
+      if (key == "data_dir")
+        return done(Error{ErrorCode::kInvalidArgument, "`data_dir` cannot change while the node runs"});
     }
     fixture->config.log_level = "debug";
-    return std::vector<ConfigChange>{{"log.level", "info", "debug"}};
+    done(std::vector<ConfigChange>{{"log.level", "info", "debug", true}});
   };
   AdminLiveFixture f(live);
   fixture = &f;
@@ -91,8 +92,9 @@ TEST_CASE("PATCH of the configuration: all or none, guarded by If-Match") {
   const AdminReply done =
       f.ask("PATCH", "/v1/config", {{"log.level", "debug"}, {"client.max", 5}, {"insecure", false}}, tag.c_str());
   CHECK(done.status == 200);
-  CHECK(json::parse(done.body) == json::parse(R"([{"key": "log.level", "before": "info", "after": "debug"}])"));
-  CHECK(seen == LiveConfig::Changes{{"client.max", "5"}, {"insecure", "false"}, {"log.level", "debug"}});
+  CHECK(json::parse(done.body) ==
+        json::parse(R"([{"key": "log.level", "before": "info", "after": "debug", "scope": "cluster"}])"));
+  CHECK(seen == ConfigValues{{"client.max", "5"}, {"insecure", "false"}, {"log.level", "debug"}});
   CHECK(header(done, "ETag") == header(f.ask("GET", "/v1/config"), "ETag"));
   CHECK(header(done, "ETag") != tag);
   CHECK(f.ask("PATCH", "/v1/config", {{"log.level", "warn"}}, tag.c_str()).status == 412);

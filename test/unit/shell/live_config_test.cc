@@ -6,6 +6,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "server/daemon/config_editor.h"
 #include "server/daemon/live_config.h"
 
 using namespace cairn;
@@ -13,7 +14,7 @@ using namespace cairn::server;
 
 namespace {
 
-struct LiveConfigFixture {
+struct LiveConfigFixture : ConfigStore {
   std::string path =
       (std::filesystem::temp_directory_path() / ("cairn-live-" + std::to_string(::getpid()) + ".yaml")).string();
   config::LoadRequest request{path, {{"runtime.spin", "0"}}, {}};
@@ -30,18 +31,44 @@ struct LiveConfigFixture {
       ++applications;
     });
   }
-  ~LiveConfigFixture() { std::filesystem::remove(path); }
+
+  // A cluster of one node. By default it is at the level of the previous release, and stores only passwords.
+  bool stores = false;
+  std::string failure;
+  StoredSettings::Values stored;
+  std::optional<size_t> passwords;
+  bool can_store_settings() const override { return stores; }
+  void store_settings(const SettingChanges& changes, bool /*if_unchanged*/, ReplyDone done) override {
+    if (!failure.empty()) return done(failure);
+    for (const auto& [key, value] : changes) {
+      stored.erase(key);
+      if (value) stored.emplace(key, *value);
+    }
+    live->follow(stored);
+    done("+OK\r\n");
+  }
+  void store_passwords(const acl::PasswordChange& change, ReplyDone done) override {
+    passwords = change.first.value_or("").empty() ? 0 : 1;
+    done("+OK\r\n");
+  }
+  std::optional<size_t> stored_passwords() const override { return passwords; }
+
+  ~LiveConfigFixture() override { std::filesystem::remove(path); }
   void write(const std::string& text) { std::ofstream(path) << text; }
   std::string read() const {
     std::stringstream text;
     text << std::ifstream(path).rdbuf();
     return text.str();
   }
-  std::string set(const Parameters::Changes& changes) {
-    const auto done = live->set(changes);
-    return done ? "OK" : done.error().message;
+  std::string set(const Parameters::Changes& changes, bool can_wait = true) {
+    ConfigEditor editor(*live, *this);
+    const auto storing = editor.set(changes, can_wait);
+    std::string reply = storing ? "OK" : storing.error().message;
+    if (storing && *storing) (*storing)([&](std::string_view text) { reply = text.substr(1, text.size() - 3); });
+    return reply;
   }
-  std::string get(const std::string& name) { return live->list()[name]; }
+  std::map<std::string, std::string> list() { return ConfigEditor(*live, *this).list(); }
+  std::string get(const std::string& name) { return list()[name]; }
 };
 
 std::string related(const std::string& name, const std::string& why) {
@@ -80,8 +107,8 @@ TEST_CASE("CONFIG SET by Redis' names, with its words for what is wrong") {
   CHECK(f.set({{"client.idle_timeout", "1m"}}) == "OK");
   CHECK(f.get("timeout") == "60");
   CHECK(f.set({{"requirepass", "sesame"}}) == "OK");
-  CHECK(f.applied.node.requirepass == "sesame");
-  for (const auto& [name, value] : f.live->list()) CHECK(value.find("sesame") == std::string::npos);
+  CHECK((f.passwords == 1 && f.applied.node.requirepass.empty() && f.get("requirepass") == "(set)"));
+  for (const auto& [name, value] : f.list()) CHECK(value.find("sesame") == std::string::npos);
   for (const char* level : {"debug", "notice", "warning"}) {
     CHECK(f.set({{"loglevel", level}}) == "OK");
     CHECK(f.get("loglevel") == level);
@@ -185,4 +212,46 @@ TEST_CASE("CONFIG REWRITE writes what was changed, and only what reads back") {
   CHECK(f.set({{"maxclients", "80"}}) == "OK");
   CHECK(!f.live->rewrite());
   CHECK(f.read() == flow);
+}
+
+TEST_CASE("a stored value wins over the file, and a value of this node alone wins until the stored one changes") {
+  LiveConfigFixture f;
+  f.stores = true;
+  const auto clients = [&] { return std::pair(f.applied.connections.clients_max, f.applied.origins.at("client.max")); };
+  using Is = std::pair<uint64_t, std::string>;
+  CHECK(f.set({{"maxclients", "60"}, {"runtime.spin", "20us"}}) == "OK");
+  CHECK(f.stored == StoredSettings::Values{{"client.max", "60"}});
+  CHECK(f.live->own_settings() == std::vector<OwnSetting>{{"client.max", "50", f.path + ":3"}});
+  REQUIRE(f.live->reload());
+  CHECK(clients() == Is(60, "cluster"));
+  REQUIRE(f.live->apply_config({{"client.max", "50"}}));
+  CHECK(clients() == Is(50, "runtime"));
+  f.live->follow({{"client.max", "60"}, {"slowlog.max_len", "7"}});
+  CHECK(clients() == Is(50, "runtime"));
+  f.live->follow({{"client.max", "70"}, {"of.a_later_release", "1"}, {"log.level", "trace"}, {"admin.tls", "require"}});
+  CHECK(clients() == Is(70, "cluster"));
+  CHECK((f.applied.log_level == "info" && f.applied.tls.admin_mode == config::AdminTls::kOff));
+  f.live->follow({});
+  CHECK(clients() == Is(50, f.path + ":3"));
+}
+
+TEST_CASE("a setting that cannot be stored changes nothing, except in a transaction, where the status then shows it") {
+  LiveConfigFixture f;
+  f.stores = true;
+  f.failure = "-CLUSTERDOWN no leader\r\n";
+  CHECK(f.set({{"maxclients", "60"}}) == "CLUSTERDOWN no leader");
+  CHECK(f.get("maxclients") == "50");
+  CHECK(f.set({{"maxclients", "60"}}, false) == "OK");
+  CHECK(f.live->own_settings() == std::vector<OwnSetting>{{"client.max", "60", "runtime"}});
+  CHECK(f.set({{"requirepass", "sesame"}}, false).contains("cannot be set in a transaction"));
+  CHECK(!f.passwords);
+}
+
+TEST_CASE("no secret, address or path is a cluster setting, so none of them enters a backup") {
+  for (const config::KeySpec& key : config::key_specs()) {
+    INFO(key.name);
+    const bool describes_machine = key.kind == config::KeyKind::kSecret || key.kind == config::KeyKind::kAddress ||
+                                   key.name.ends_with("file") || key.name.ends_with("dir") || key.name.contains("tls");
+    CHECK(!(describes_machine && key.of_cluster()));
+  }
 }

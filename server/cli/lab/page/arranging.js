@@ -8,28 +8,29 @@ const NODES_MAX = 9;
 export const PLANNER_SECONDS = 180; // So long a busy machine may take to split or move ranges.
 const REST_MS = 1500; // The planner orders one move after the other, so a short time without a job is no rest.
 
+const ONE_NODE = "/v1/config?scope=node"; // An experiment must leave nothing stored.
+
 // A request with `keepalive` outlives the page that has sent it.
 function patchWhileLeaving(node, settings) {
   fetch(`/v1/lab/nodes/${node}/call`, {
     method: "POST",
     keepalive: true,
     headers: { "Content-Type": "application/json", ...(access.token && { Authorization: "Bearer " + access.token }) },
-    body: JSON.stringify({ method: "PATCH", path: "/v1/config", body: JSON.stringify(settings) }),
+    body: JSON.stringify({ method: "PATCH", path: ONE_NODE, body: JSON.stringify(settings) }),
   });
 }
 
 // Changes keys of the configuration on all running nodes until `work` has ended, or the page is closed.
 export async function withSettings(settings, work) {
   const nodes = runningNodes(),
-    usual = {};
-  for (const key of Object.keys(settings)) usual[key] = (await call(nodes[0], "GET", "/v1/config/" + key)).value;
+    usual = Object.fromEntries(Object.keys(settings).map((key) => [key, null]));
   const leave = () => nodes.forEach((node) => patchWhileLeaving(node, usual));
   addEventListener("pagehide", leave);
   try {
-    for (const node of nodes) await call(node, "PATCH", "/v1/config", settings);
+    for (const node of nodes) await call(node, "PATCH", ONE_NODE, settings);
     return await work();
   } finally {
-    for (const node of nodes) await call(node, "PATCH", "/v1/config", usual).catch(unlessRefused);
+    for (const node of nodes) await call(node, "PATCH", ONE_NODE, usual).catch(unlessRefused);
     removeEventListener("pagehide", leave);
   }
 }

@@ -261,7 +261,8 @@ Result<void> DemoClusterDirectory::load_node_config(unsigned i) {
        .admin = on_loopback(port_ + kDemoAdminPorts + i - 1),
        .behind_relay = on_loopback(port_ + kDemoLabPorts + i),
        .tls = !loaded->has_plain_port(),
-       .memory_budget = loaded->node.memory_budget != "auto" ? 0 : std::max(share, config::kMemoryBudgetMin)});
+       .memory_budget = loaded->node.memory_budget != "auto" ? 0 : std::max(share, config::kMemoryBudgetMin),
+       .has_password = !loaded->node.requirepass.empty()});
   return {};
 }
 

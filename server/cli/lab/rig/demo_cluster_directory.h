@@ -38,6 +38,7 @@ struct DemoNode {
   std::string behind_relay;    // In a lab the node listens for peers here, because its relay takes the address `peer`.
   bool tls = false;            // The address `client` needs TLS.
   uint64_t memory_budget = 0;  // The node's share of the default memory budget. 0: its configuration names a budget.
+  bool has_password = false;
 };
 
 std::string on_loopback(unsigned port);

@@ -8,6 +8,7 @@
 #include <csignal>
 
 #include "base/random.h"
+#include "server/cli/lab/rig/demo_logins.h"
 #include "server/cluster/state/identity.h"
 #include "server/daemon/daemon.h"
 #include "server/runtime/background_pool.h"
@@ -237,7 +238,7 @@ Result<std::string> LabCluster::apply_link_fault_change(const LinkChange& change
 
 void LabCluster::call_admin_api_async(const RigNode& node, HttpCall call, std::function<void(HttpAnswer)> done) {
   call.address = node.place.admin;
-  call.token = files_.token();
+  call.token = demo_token_for(files_, node.place);
   runtime_->callers.submit(JobPriority::kHigh, [&loop = executor(), call, done = std::move(done)]() mutable {
     loop.post([answer = http_call(call), done = std::move(done)]() mutable { done(std::move(answer)); });
     return false;
