@@ -35,6 +35,32 @@ std::string encoded_range_descriptor(const sharding::RangeDescriptor& range) {
   return out;
 }
 
+// A new range may get an order before one of its founders has seen it. A blank replica could neither campaign nor take
+// entries, and the range cannot commit anything to make a snapshot from if it needs that founder for its quorum. So the
+// founder begins with the first descriptor, and the order reaches it through the log. That descriptor can be derived as
+// long as no move has replaced a member: the founders have the first ids, and only orders add prefix rules, indexes and
+// a feed. Returns nothing if the replica on `node` is no such founder.
+std::optional<sharding::RangeDescriptor> descriptor_for_late_founder(const sharding::RangeDescriptor& row,
+                                                                     NodeId node) {
+  if (row.generation > 1 || row.order.kind == sharding::RangeOrder::Kind::kNone ||
+      consensus::is_convergent(row.keyspace_id))
+    return std::nullopt;
+  const auto is_founder = [&](const auto& member) { return member.second.value <= row.members.size(); };
+  if (row.last_replica.value != row.members.size() + row.joining.size() ||
+      !std::ranges::all_of(row.members, is_founder) ||
+      std::ranges::count(row.members, node, &sharding::Members::value_type::first) == 0)
+    return std::nullopt;
+  sharding::RangeDescriptor first = row;
+  first.serial = first.index_version = 0;
+  first.order = {};
+  first.joining.clear();
+  first.last_replica = {};
+  first.fenced.clear();
+  first.indexes.clear();
+  first.feed.clear();
+  return first;
+}
+
 bool has_sites_keyspace(const Directory& directory) {
   return std::ranges::any_of(directory.keyspaces(), [](const auto& keyspace) {
     return consensus::protocol_of(keyspace.first) == consensus::Protocol::kSites;
@@ -296,11 +322,13 @@ Result<void> Ranges::create_replica_if_needed(const sharding::RangeDescriptor& r
   const auto grave = tombstones_.find(row.id);
   if (consensus::is_convergent(row.keyspace_id) && (grave != tombstones_.end() || repairs_.log_damaged))
     id = std::max(id, grave != tombstones_.end() ? grave->second : id).next();
-  CAIRN_TRY(const Replica* replica, start_new_replica(row, id));
+  // With a corrupt log, the replica may have been here before, and an empty one must not pass for its rows.
+  const auto first = repairs_.log_damaged ? std::nullopt : descriptor_for_late_founder(row, node_.identity.node);
+  CAIRN_TRY(const Replica* replica, start_new_replica(first ? *first : row, id));
   loop_.note(LogLevel::kInfo, row.id,
              fmt::format("{}replica created, {}", replica->blank() ? "blank " : "", sharding::bounds_text(row)));
   // The preferred leader campaigns first, which avoids split votes in a new range.
-  if (row.is_first() && !replica->convergent() && node_.directory.owner(row.id) == node_.identity.node) {
+  if ((first || row.is_first()) && !replica->convergent() && node_.directory.owner(row.id) == node_.identity.node) {
     loop_.run_after(20 * kMillisecond, [this, id = row.id] {
       Replica* owner = find(id);
       if (owner != nullptr && owner->core().leader().value == 0) owner->step(consensus::Campaign{});

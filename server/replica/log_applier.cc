@@ -181,12 +181,14 @@ bool LogApplier::apply_descriptor_change(const consensus::Entry& entry, const st
   }
   std::string state;
   sharding::encode(state, shape->range);
+  // A blank replica needs a snapshot with a descriptor, so a restart must not lose the first one that is stored.
+  const bool is_first_state = replica_.tablet.state().empty();
   const auto applied = replica_.tablet.apply_state(position, std::move(state));
   if (!applied) return skip_entry_and_fail_replica(applied.error());
   load_descriptor_from_tablet();
   shape_index_ = entry.index;
   merge_flushes_ = 0;
-  if (replica_.shape.order.kind != sharding::RangeOrder::Kind::kMove) replica_.tablet.flush();
+  if (is_first_state || replica_.shape.order.kind != sharding::RangeOrder::Kind::kMove) replica_.tablet.flush();
   replica_.host.status_changed(replica_.self);
   return true;
 }

@@ -81,8 +81,11 @@ void SurvivorCatchUp::send_snapshots(RangeId range, const RangeReport& reports) 
   for (const auto& [node, id] : other_surviving_replicas(*replica, state_)) {
     if (std::ranges::count(reports.unreachable, node) != 0) continue;
     const auto report = std::ranges::find(reports.replicas, node, &ReplicaReport::node);
-    const bool is_behind = report != reports.replicas.end() && report->last != 0 && report->role != "leader" &&
-                           report->commit < comparison.applied.value;
+    // An empty replica is usually blank and cannot lead. That of a founder can, although it has nothing.
+    const bool may_be_founder = replica->shape().generation == 1 && !replica->shape().is_first() &&
+                                std::ranges::count(replica->shape().members, std::pair(node, id)) != 0;
+    const bool is_behind = report != reports.replicas.end() && (report->last != 0 || may_be_founder) &&
+                           report->role != "leader" && report->commit < comparison.applied.value;
     // A full disk must not make a recovery impossible.
     if (is_behind && !data_plane_.snapshots().was_refused_for_room(range, node)) {
       data_plane_.snapshots().want(*replica, {node, id});

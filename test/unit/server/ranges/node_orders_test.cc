@@ -82,6 +82,30 @@ TEST_CASE("a split and a merge need no snapshot, and commands on all keys follow
   CHECK(c.ask(*c.nodes[2], {"DBSIZE"}) == ":0\r\n");
 }
 
+TEST_CASE("a new range starts although one of its founders first sees it with an order") {
+  OperatedCluster c;
+  test::HarnessNode& late = *c.nodes[1];
+  c.h.only_heartbeats_to = late.options.addresses.peer;
+  KeyspaceRecord record;
+  record.name = "new";
+  record.number = record.ranges = 1;
+  record.replication_factor = 2;
+  using consensus::Protocol;
+  record.replication.protocol = GENERATE(Protocol::kRaft, Protocol::kMultiPaxos, Protocol::kZab);
+  REQUIRE(c.submit({.kind = Ask::kCreateKeyspace, .text = record.encode()}).starts_with('+'));
+  const sharding::RangeDescriptor row = c.directory().ranges().rbegin()->second;
+  REQUIRE(row.replica_on(late.node->identity().node).value != 0);
+  REQUIRE(c.ask(*c.nodes[0], {"SELECT", "1"}) == "+OK\r\n");
+  REQUIRE(c.ask(*c.nodes[0], {"FT.CREATE", "i", "SCHEMA", "t", "TAG"}) == "+OK\r\n");
+  c.wait([&] { return c.directory().with_orders().contains(row.id); }, "the order of the index");
+  REQUIRE_FALSE(late.node->replicas().contains(row.id));
+  c.h.only_heartbeats_to.clear();
+  c.restart(late);
+  c.rest();
+  CHECK(c.ask(*c.nodes[0], {"HSET", "key", "t", "tag"}) == ":1\r\n");
+  CHECK(c.ask(*c.nodes[0], {"FT.SEARCH", "i", "@t:{tag}", "LIMIT", "0", "0"}) == "*1\r\n:1\r\n");
+}
+
 TEST_CASE("the right half of a split has its parent's leader and term, without an election") {
   OperatedCluster c;
   test::HarnessNode* leader = c.find_leader({1});
