@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "consensus/quorum_rule.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/node/membership/cluster_join.h"
@@ -18,15 +19,44 @@ namespace cairn::server {
 namespace {
 constexpr Duration kTellSurvivorsEvery = 200 * kMillisecond;
 
-SurvivingReplica describe_surviving_replica(const Replica& replica, NodeId self) {
+// Whether the range has committed a configuration without the member, whose node then removes its replica for good.
+bool has_left_range(const consensus::Member& member, const sharding::RangeDescriptor& shape,
+                    const Directory& directory) {
+  if (const sharding::RangeDescriptor* row = directory.find_range(shape.id))
+    return row->has_removed(member.node, member.replica);
+  const auto* merged = directory.range_map().span_at_start(shape);
+  return merged != nullptr && merged->generation > shape.generation &&
+         directory.find_range(merged->range)->replica_on(member.node).value == 0;
+}
+
+// A replica that has missed a move still asks the former voters. Lost nodes do not count for its quorum, but a node
+// that has survived does, even if its replica is gone. Such an election never ends.
+bool needs_vote_of_removed_replica(const Replica& replica, const NodeState& state) {
+  const uint32_t accept_quorum = replica.shape().accept_quorum;
+  const auto lacks_quorum = [&](const std::vector<consensus::Member>& voters) {
+    size_t surviving = 0, present = 0;
+    for (const consensus::Member& voter : voters) {
+      if (state.given_up(voter.node)) continue;
+      ++surviving;
+      if (!has_left_range(voter, replica.shape(), state.directory)) ++present;
+    }
+    const bool all_count = consensus::can_elect_and_accept(surviving, voters.size(), accept_quorum);
+    return present < surviving &&
+           !consensus::can_elect_and_accept(present, all_count ? voters.size() : surviving, accept_quorum);
+  };
+  const consensus::Configuration& configuration = replica.core().configuration();
+  return !replica.is_elected() && (lacks_quorum(configuration.voters) || lacks_quorum(configuration.outgoing));
+}
+
+SurvivingReplica describe_surviving_replica(const Replica& replica, const NodeState& state) {
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
   SurvivingReplica survivor{State::kUseless, replica.shape()};
   // The operator accepts that acknowledged writes may be lost, so an uncertain replica is good enough.
   const bool has_lost_log = replica.core().suspect() && !replica.core().status().uncertain;
   if (!replica.applier().sound() || has_lost_log) return survivor;
-  if (!configuration.is_voter(self)) {
-    // The lost leader may have made it a voter already, and the other nodes may have dropped their copies for that.
+  if (!configuration.is_voter(state.identity.node) || needs_vote_of_removed_replica(replica, state)) {
+    // It cannot be elected, but the other nodes may have dropped their copies because the lost leader counted on it.
     survivor.state = State::kLearns;
     return survivor;
   }
@@ -154,7 +184,7 @@ void QuorumLossRecovery::tick(Instant now) {
       const bool newer = row != nullptr && row->serial >= replica->shape().serial;
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
     } else if (id != kSystemRange) {
-      replicas.push_back(describe_surviving_replica(*replica, state_.identity.node));
+      replicas.push_back(describe_surviving_replica(*replica, state_));
       replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.
       // A removed replica stays only until its copy is made, so its range must not continue with it.
       if (row != nullptr && row->has_removed(state_.identity.node, replica->id()) && replica->applier().sound())

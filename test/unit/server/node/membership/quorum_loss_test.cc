@@ -145,6 +145,21 @@ TEST_CASE("the plan of a recovery names a learner as an outdated copy if all vot
   cluster.expect_key_and_no_copies();
 }
 
+TEST_CASE("a recovery keeps the rows of a voter that waits for the vote of a removed replica") {
+  FiveNodes cluster(GENERATE(false, true));
+  cluster.h.run_for(kSecond);
+  cluster.stop(*cluster.staying);
+  cluster.order_move();
+  cluster.wait([&] { return !cluster.has_replica(*cluster.leaving); }, "the end of the move");
+  cluster.h.run_for(kSecond);
+  cluster.lose({cluster.leader, cluster.joining});
+  cluster.start(*cluster.staying);
+  cluster.h.run_for(5 * kSecond);
+  for (auto& [address, node] : cluster.h.nodes) REQUIRE(node.node->admin().declare_nodes_lost(cluster.lost));
+  cluster.wait([&] { return cluster.find_leader(cluster.range_of("key")) != nullptr; }, "a leader", 10 * kSecond);
+  cluster.expect_key_and_no_copies();
+}
+
 TEST_CASE("a removed replica leaves a copy while a range that was split from it has no quorum") {
   FiveNodes cluster(GENERATE(false, true));
   cluster.split_and_move_behind_back_of_leaving_node();
