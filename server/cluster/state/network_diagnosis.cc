@@ -230,7 +230,14 @@ bool NetworkDiagnosis::is_cause_of_slow_link(NodeId end, NodeId other, const std
     return view != views.end() && !view->second.on_probation;
   }
   const auto probation = probations_.find(end);
-  return probation != probations_.end() && probation->second.was_slow && on_probation(end);
+  if (probation == probations_.end() || !on_probation(end)) return false;
+  // So is a node whose slowness has followed the load: the leaders have left both ends of its slow link, and now
+  // another link of it turns slow. To wait for most of its links would move all leaders again for each of them.
+  const auto is_slow_link_of_end = [end](const auto& known) {
+    return known.second == Ailment::kSlow && (known.first.first == end || known.first.second == end);
+  };
+  return probation->second.was_slow || (!on_probation(other) && !links_.seen.contains(link(end, other)) &&
+                                        std::ranges::any_of(links_.confirmed, is_slow_link_of_end));
 }
 
 // Returns the slow nodes and the ends of faulty links. With a leader at one end, the replica at the other would never

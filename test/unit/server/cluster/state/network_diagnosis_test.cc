@@ -132,6 +132,29 @@ TEST_CASE("the healthy end of a slow link leaves probation once the other end is
   CHECK(cluster.diagnosis.on_probation({3}));
 }
 
+TEST_CASE("a node is blamed if its next link turns slow after the leaders have left the first one") {
+  DiagnosedCluster cluster(GENERATE(5, 7));
+  cluster.views[{1}].slow = {{2}};
+  cluster.run(5 * kSecond);
+  cluster.heal();
+  cluster.run(2 * kSecond);
+  cluster.views[{3}].slow = {{2}};
+  cluster.run(kSecond);
+  CHECK(cluster.diagnosis.faulty_nodes() == FaultyNodes{{{2}, Ailment::kSlow}});
+  CHECK_FALSE(cluster.diagnosis.on_probation({1}));
+  cluster.run(5 * kSecond);
+  CHECK_FALSE(cluster.diagnosis.on_probation({3}));
+}
+
+TEST_CASE("a leader is not blamed for the links to two slow followers, even if one turns slow later") {
+  DiagnosedCluster cluster(5);
+  cluster.views[{1}].slow = {{2}};
+  cluster.run(2 * kSecond);
+  cluster.views[{1}].slow = {{2}, {3}};
+  cluster.run(10 * kSecond);
+  CHECK(cluster.diagnosis.faulty_nodes().empty());
+}
+
 TEST_CASE("a slow link stays marked during the probation of its ends, even if it recovers at once") {
   DiagnosedCluster cluster(5);
   cluster.first_probation = 30 * kSecond;
