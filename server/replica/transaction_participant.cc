@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "consensus/quorum_rule.h"
 #include "server/call/internal_commands.h"
 #include "server/commands/databases.h"
 #include "server/commands/eviction.h"
@@ -17,6 +18,19 @@
 
 namespace cairn::server {
 namespace {
+
+// After a forced recovery, the range goes on without the quorum that had its last postings. The coordinator's node may
+// not have been told of that yet, so only the newer catalog of the recovery shows that it has checked unique values.
+bool may_have_lost_unique_values(ReplicaState& replica, const indexing::Catalog& catalog) {
+  const std::vector<consensus::Member>& voters = replica.core().configuration().voters;
+  const auto survives = [&](const consensus::Member& voter) { return !replica.host.liveness().given_up(voter.node); };
+  const auto has_unique_field = [](const search::Definition& index) {
+    return std::ranges::any_of(index.fields, &search::Field::unique);
+  };
+  return std::ranges::any_of(catalog.indexes, has_unique_field) &&
+         !consensus::can_elect_and_accept(static_cast<size_t>(std::ranges::count_if(voters, survives)), voters.size(),
+                                          replica.shape.accept_quorum);
+}
 
 // A lock request is dropped when its coordinator has been silent for this long. So a granted lock has at least half of
 // its lease left.
@@ -482,7 +496,10 @@ void TransactionParticipant::advance_script_clock(const TransactionStep& step) {
 // Whether the coordinator used outdated index definitions in a way that may have produced wrong index updates.
 bool TransactionParticipant::used_outdated_indexes(const TransactionStep& step) {
   const auto indexes = runner_.evaluator().current_index_catalog();
-  if (!indexes || numeric_step_argument(step, StepWord::kCatalogVersion) >= indexes->version) return false;
+  if (!indexes) return false;
+  const uint64_t version = numeric_step_argument(step, StepWord::kCatalogVersion);
+  if (version >= indexes->version)
+    return version == indexes->version && may_have_lost_unique_values(replica_, *indexes);
   if (indexes->has_index_with_scope(search::Scope::kGlobal) || indexes->has_index_with_scope(search::Scope::kAsync))
     return true;
   const auto effects = PrepareRequest::decode(step.body).value_or(PrepareRequest()).effects;

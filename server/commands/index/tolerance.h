@@ -22,5 +22,8 @@ bool add_tolerance(search::Definition& index, std::string_view mark);
 // Whether this is the definition from before a recovery, which lacks postings and is being replaced. The successor
 // that FT.ALTER makes has more fields.
 bool awaits_repair(const Catalog& catalog, const search::Definition& index);
+// Returns a copy in which every index awaits its repair, for a node that knows of a recovery before its metadata does.
+// The copy is never stored.
+std::shared_ptr<const Catalog> with_pending_repairs(Catalog catalog);
 
 }  // namespace cairn::server::indexing

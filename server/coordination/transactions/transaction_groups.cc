@@ -7,9 +7,11 @@
 #include "base/plant.h"
 #include "server/call/outcome.h"
 #include "server/call/trace/trace_recorder.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/data_plane_metrics.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/blocking/attempt.h"
+#include "server/commands/index/tolerance.h"
 #include "server/commands/scripting/script_call.h"
 #include "server/commands/transaction.h"
 #include "server/coordination/shared/leased_import.h"
@@ -354,6 +356,9 @@ TransactionEvaluator::Facts TransactionGroups::evaluator_settings_for(KeyspaceId
   facts.keyspace.number = record.number;
   facts.keyspace.feed = node_.directory.feed(keyspace);
   facts.indexes = node_.directory.indexes(keyspace).catalog;
+  // During a recovery, ranges that have lost postings serve before the metadata says that the indexes are built again.
+  if (facts.indexes && has_unrecorded_lost_nodes(node_.identity.given_up, node_.directory))
+    facts.indexes = indexing::with_pending_repairs(*facts.indexes);
   // This gives a script a proper error for a key that a prefix rule assigns to another keyspace. The leaders refuse
   // such a key in any case.
   for (const KeyspaceChoices::Rule& rule : hub_.keyspaces.rules) {

@@ -191,6 +191,34 @@ TEST_CASE_METHOD(Indexed, "a recovery builds global indexes again, because they 
   CHECK((survivors > 0 && survivors < kDocuments));
 }
 
+TEST_CASE_METHOD(Indexed, "a unique index takes no duplicate before a node has the metadata of a recovery") {
+  constexpr int kDocuments = 40;
+  test::HarnessNode& untold = add_node();  // The recovery is not recorded until this node has been told.
+  wait_until_ready();
+  create(client(*nodes[0]), {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"});
+  const std::set lost{nodes[0]->node->identity().node, nodes[1]->node->identity().node};
+  Commands writes;
+  for (int n = 0; n < kDocuments; ++n) writes.push_back({"HSET", "d" + std::to_string(n), "u", std::to_string(n)});
+  cut_link(*nodes[1], *nodes[2]);
+  pipeline(client(*nodes[0]), writes);
+  stop(*nodes[0]);
+  stop(*nodes[1]);
+  h.run_for(5 * kSecond);
+  REQUIRE(nodes[2]->node->admin().declare_nodes_lost(lost));
+  h.run_for(3 * kSecond);
+  test::HarnessNode& origin = GENERATE(false, true) ? untold : *nodes[2];
+  for (int n = 0; n < kDocuments; ++n) {
+    if (ask(*nodes[2], {"EXISTS", "d" + std::to_string(n)}) != ":1\r\n") continue;
+    send(client(origin), {{"HSET", "duplicate" + std::to_string(n), "u", std::to_string(n)}});
+  }
+  h.run_for(3 * kSecond);
+  REQUIRE(untold.node->admin().declare_nodes_lost(lost));
+  h.run_for(15 * kSecond);
+  CHECK(ask(*nodes[2], {"KEYS", "duplicate*"}) == "*0\r\n");
+  CHECK(ask(*nodes[2], {"DBSIZE"}) != ":0\r\n");
+  CHECK(ask(origin, {"HSET", "dnew", "u", "new"}) == ":1\r\n");
+}
+
 TEST_CASE_METHOD(Indexed, "a token remembers that a unique value was taken") {
   Session& session = client(*nodes[0]);
   create(session, {"SCOPE", "GLOBAL"}, {"u", "TAG", "UNIQUE"});
