@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/plant.h"
+#include "server/replica/replica.h"
 
 namespace cairn::server {
 namespace {
@@ -78,7 +79,10 @@ void AntiEntropy::start_due_comparisons() {
 
 void AntiEntropy::start_due_comparison(ConvergentRange& range) {
   Known& known = known_[range.id];
-  if (known.actor != range.copy->actor() || known.epoch != range.replicas.epoch) {
+  const bool follows_restore = range.copy->may_lack_restored_rows() && range.copy->replica().retention().import == 0;
+  const LogIndex restore = follows_restore ? range.copy->fence_index() : known.restore;
+  if (known.actor != range.copy->actor() || known.epoch != range.replicas.epoch || known.restore != restore) {
+    known.restore = restore;
     known.actor = range.copy->actor();
     known.epoch = range.replicas.epoch;
     known.fetched.clear();
@@ -89,9 +93,11 @@ void AntiEntropy::start_due_comparison(ConvergentRange& range) {
   if (fills && has_synced_from_enough_peers(range, known)) return finish_initial_sync(range, known);
   // Compare with one peer at a time. After the first has been merged, the next differs in few leaves.
   const auto busy = [](const auto& peer) { return peer.second.busy; };
-  if (sessions_ >= kSessionsMax || std::ranges::any_of(known.peers, busy)) return;
+  if (std::ranges::any_of(known.peers, busy)) return;
+  if (follows_restore && has_fetched_restored_rows(range, known)) return range.copy->mark_restore_synced(restore);
+  if (sessions_ >= kSessionsMax) return;
   for (const NodeId node : range.replicas.present) {
-    const bool thorough = fills && !known.fetched.contains(node);
+    const bool thorough = (fills || follows_restore) && !known.fetched.contains(node);
     if (node != exchange_.own_node_id() && exchange_.can_reach(node) && loop_.now() >= known.peers[node].next_at)
       return compare_with_peer(range, node, thorough);
   }
@@ -103,8 +109,8 @@ void AntiEntropy::compare_with_peer(ConvergentRange& range, NodeId node, bool th
   ++sessions_;
   start_comparison_session(
       range.id, node, thorough,
-      [this, id = range.id, node, thorough, actor = range.copy->actor(), epoch = range.replicas.epoch](bool ok,
-                                                                                                       bool filled) {
+      [this, id = range.id, node, thorough, actor = range.copy->actor(), epoch = range.replicas.epoch,
+       restore = known_[range.id].restore](bool ok, bool filled) {
         CAIRN_ASSERT_MSG(sessions_ > 0, "each comparison ends once");
         --sessions_;
         const auto known = known_.find(id);
@@ -115,7 +121,8 @@ void AntiEntropy::compare_with_peer(ConvergentRange& range, NodeId node, bool th
         if (ok) peer.filled = filled;
         peer.last_compared = loop_.now();
         peer.first_compared = ok ? std::min(peer.first_compared, loop_.now()) : kNever;
-        if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch)
+        if (ok && thorough && known->second.actor == actor && known->second.epoch == epoch &&
+            known->second.restore == restore)
           known->second.fetched[node] = filled;
         const bool quiet = ok && filled && !peer.suspects && peer.agreed_root == copy->tree().root();
         peer.agreed_root = copy->tree().root();
@@ -145,6 +152,14 @@ bool AntiEntropy::has_synced_from_enough_peers(const ConvergentRange& range, con
   }
   const bool meets_majorities = 2 * filled >= replicas.present.size() && !range.allows_minority_writes();
   return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
+}
+
+// Meanwhile reads may need every replica, so one that can be reached but keeps failing is not awaited for long.
+bool AntiEntropy::has_fetched_restored_rows(const ConvergentRange& range, const Known& known) const {
+  const std::vector<NodeId>& present = range.replicas.present;
+  return has_synced_from_enough_peers(range, known) ||
+         (loop_.now() >= known.since + kWaitsForAll && 2 * (known.fetched.size() + 1) > present.size() &&
+          std::ranges::all_of(present, [this](NodeId node) { return exchange_.can_reach(node); }));
 }
 
 void AntiEntropy::finish_initial_sync(ConvergentRange& range, Known& known) {

@@ -58,6 +58,7 @@ class AntiEntropy : DataPlanePart {
     std::map<NodeId, Peer> peers;
     // `fetched` and `since` are valid only for this writer id of the local replica and this version of the replica set.
     uint64_t actor = 0, epoch = 0;
+    LogIndex restore;  // The fence index of the newest restore that had ended before these fetches began.
     // The peers whose rows were all fetched, and whether each peer's replica was complete.
     std::map<NodeId, bool> fetched;
     Instant since = 0;
@@ -85,6 +86,7 @@ class AntiEntropy : DataPlanePart {
   void compare_with_peer(ConvergentRange& range, NodeId node, bool thorough);
   bool is_filling(const ConvergentRange& range, const Known& known) const;
   bool has_synced_from_enough_peers(const ConvergentRange& range, const Known& known) const;
+  bool has_fetched_restored_rows(const ConvergentRange& range, const Known& known) const;
   void finish_initial_sync(ConvergentRange& range, Known& known);
 
   void start_comparison_session(RangeId id, NodeId peer, bool thorough, Fetched done);

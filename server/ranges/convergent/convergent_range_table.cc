@@ -9,6 +9,7 @@
 #include "base/wait_group.h"
 #include "server/cluster/state/node_state.h"
 #include "server/cluster/state/replication_rules.h"
+#include "server/commands/import.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/replica.h"
 #include "sharding/range_orders.h"
@@ -25,6 +26,17 @@ constexpr Duration kWrittenOffAfter = 5 * kSecond;
 
 uint64_t membership_epoch_of(const sharding::RangeDescriptor& range) {
   return 2 * range.serial + (range.order.kind == sharding::RangeOrder::Kind::kMove ? 0 : 1);
+}
+
+bool reads_minority(Consistency level, const Replication& chosen, size_t replicas) {
+  switch (level) {
+    case Consistency::kOne:
+    case Consistency::kSession: return true;
+    case Consistency::kTwo: return replicas >= 4;
+    case Consistency::kThree: return replicas >= 6;
+    case Consistency::kDefault: return chosen.read_quorum != 0 && 2 * size_t{chosen.read_quorum} <= replicas;
+    default: return false;
+  }
 }
 }  // namespace
 
@@ -163,6 +175,16 @@ Quorum ConvergentRangeTable::quorum_for_consistency(const ConvergentRange& range
                                                     bool reading) const {
   const Replication chosen = range.chosen.value_or(Replication());
   const NodeId self = exchange_.own_node_id();
+  // A read of few replicas could find a key missing that exists both before and after a restore. So it asks enough of
+  // them to meet the writes of the restore, unless it would then fail for lack of replicas.
+  if (reading && range.copy && range.copy->may_lack_restored_rows() &&
+      !is_load(node_.directory.import_of(range.keyspace))) [[unlikely]] {
+    const bool needs_all = range.allows_minority_writes();
+    const Quorum wider(range.replicas, needs_all ? Quorum::kAll : Quorum::kMajority);
+    if ((needs_all || reads_minority(level, chosen, range.replicas.present.size())) &&
+        wider.is_satisfied_by(reachable_replicas(range)))
+      return wider;
+  }
   switch (level) {
     case Consistency::kAll: return {range.replicas, Quorum::kAll};
     case Consistency::kQuorum: return {range.replicas, Quorum::kMajority};

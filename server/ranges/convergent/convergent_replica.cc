@@ -10,6 +10,8 @@
 #include "base/codec.h"
 #include "base/plant.h"
 #include "server/call/convergent_row_steps.h"
+#include "server/cluster/state/node_state.h"
+#include "server/commands/rows/level.h"
 #include "server/commands/rows/row_class.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/replica.h"
@@ -210,7 +212,9 @@ bool ConvergentReplica::load_control_row(RowView& rows) {
   if (control_) return true;
   const RowResult fence = rows.get(kFenceRow);
   if (!fence.value.empty()) {
-    fence_index_ = std::max(fence_index_, Decoder(fence.value).number<LogIndexTag>());
+    Decoder indexes(fence.value);
+    fence_index_ = std::max(fence_index_, indexes.number<LogIndexTag>());
+    if (!indexes.at_end()) synced_fence_index_ = std::max(synced_fence_index_, indexes.number<LogIndexTag>());
     host_.fences().note_fence_index(fence_index_);
     host_.fences().block_writes_if_metadata_lags(replica_, fence_index_);
   }
@@ -246,6 +250,7 @@ void ConvergentReplica::write_control_row(RowView& rows) const {
   if (fence_index_.value == 0) return;
   std::string fence;
   put_varint(fence, fence_index_.value);
+  if (synced_fence_index_.value != 0) put_varint(fence, synced_fence_index_.value);
   rows.put(kFenceRow, fence);
 }
 
@@ -289,6 +294,15 @@ void ConvergentReplica::raise_fence_index(LogIndex index) {
   control_unsaved_ = true;
   host_.fences().note_fence_index(index);
   host_.fences().block_writes_if_metadata_lags(replica_, index);
+}
+
+bool ConvergentReplica::may_lack_restored_rows() const {
+  return fence_index_ > synced_fence_index_ && node_.level() >= kLoadsLevel;
+}
+
+void ConvergentReplica::mark_restore_synced(LogIndex fence_index) {
+  synced_fence_index_ = std::max(synced_fence_index_, fence_index);
+  control_unsaved_ = true;
 }
 
 void ConvergentReplica::persist_control_rows(StepDone done) {

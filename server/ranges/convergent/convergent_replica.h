@@ -61,6 +61,10 @@ class ConvergentReplica : DataPlanePart {
   // replica does not count for a client's write whose coordinator had not reached that index.
   LogIndex fence_index() const { return fence_index_; }
   void raise_fence_index(LogIndex index);  // It takes effect at once, and is stored with the next tick.
+  // A restore writes to a quorum, so this replica may have got its deletions and missed the restored keys. That holds
+  // from the fence until the replica has fetched the rows of the others after the restore.
+  bool may_lack_restored_rows() const;
+  void mark_restore_synced(LogIndex fence_index);
   void persist_control_rows(StepDone done);
 
   using Edit = RowEdit;
@@ -168,7 +172,7 @@ class ConvergentReplica : DataPlanePart {
   std::optional<Control> control_;
   bool loading_ = false;
   Debts debts_;
-  LogIndex fence_index_;
+  LogIndex fence_index_, synced_fence_index_;
   bool control_unsaved_ = false, saving_control_ = false;
   Survey survey_;
   bool surveyed_ = false;

@@ -596,6 +596,25 @@ TEST_CASE("with NOLOOP no replica tells a connection of its own write") {
   CHECK(node.take().contains("invalidate"));
 }
 
+TEST_CASE_METHOD(QuorumNodes, "a replica that has missed restored keys answers no read alone until it has them") {
+  REQUIRE(ask_all(first, {"SET", "k", "old"}) == "+OK\r\n");
+  REQUIRE(ask_all(first, {"DEL", "k"}) == ":1\r\n");
+  h.only_heartbeats_to = third.options.addresses.peer;
+  bool is_stored = false;
+  third.node->data_plane().convergent().store_fence_index(row().id, LogIndex{1}, [&](bool ok) { is_stored = ok; });
+  wait([&] { return is_stored; }, "the fence index");
+  REQUIRE(ask(first, {"SET", "k", "restored"}) == "+OK\r\n");
+  if (GENERATE(false, true)) {
+    restart(third);
+    h.run_for(kSecond);
+  }
+  h.only_heartbeats_to.clear();
+  CHECK(last_reply(*third.session, {{"SELECT", "1"}, {"CAIRN.WITH", "ONE", "GET", "k"}}) == bulk("restored"));
+  h.run_for(15 * kSecond);
+  h.only_heartbeats_to = third.options.addresses.peer;
+  CHECK(ask(third, {"CAIRN.WITH", "ONE", "GET", "k"}, 10 * kMillisecond) == bulk("restored"));
+}
+
 TEST_CASE("a purge sends no invalidation to tracking clients") {
   ConvergentNodes c(3, {.protocol = Protocol::kQuorum}, 3);
   HarnessNode& node = *c.nodes[0];
