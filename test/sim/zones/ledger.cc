@@ -97,18 +97,18 @@ void Ledger::check_history() const {
     throw Violation(fmt::format("the history of {} is not linearizable: {}", result.key, result.explanation));
 }
 
-RangeId Ledger::range_of(const std::string& key) {
-  return counters_have_moved
-             ? RangeId()
-             : cluster_.directory().range_map().locate({keyspace_, sharding::key_slot(key)}).value_or(RangeId());
+void Ledger::note_recovered_ranges() {
+  for (uint64_t i = 0; i < kCounters; ++i) {
+    const std::string key = counter_key(i);
+    ranges_[key] = cluster_.directory().range_map().locate({keyspace_, sharding::key_slot(key)}).value_or(RangeId());
+  }
 }
 
 size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
-  std::map<std::string, RangeId> ranges;
-  for (uint64_t i = 0; i < kCounters; ++i) ranges[counter_key(i)] = range_of(counter_key(i));
   const auto connection = open_connection(machine);
   std::map<std::string, int64_t> values, sent;
-  for (const auto& [key, range] : ranges) values[key] = number_in(connection->require({"GET", key}));
+  for (uint64_t i = 0; i < kCounters; ++i)
+    values[counter_key(i)] = number_in(connection->require({"GET", counter_key(i)}));
 
   size_t lost = 0;
   std::map<RangeId, Instant> first_loss;
@@ -116,10 +116,11 @@ size_t Ledger::check_survivors(SimMachine& machine, Instant safe_before) {
     if (write.kind != OpKind::kIncrement || write.outcome == Outcome::kNotApplied) continue;
     sent[write.key] += std::stoll(write.argument);
     if (!write.result) continue;
-    Instant& lost_at = first_loss.try_emplace(ranges[write.key], kNever).first->second;
+    Instant& lost_at = first_loss.try_emplace(ranges_[write.key], kNever).first->second;
     if (std::stoll(*write.result) > values[write.key]) {
       if (write.returned < safe_before)
-        throw Violation(fmt::format("the recovery has lost {} of range {}", to_string(write), ranges[write.key].value));
+        throw Violation(
+            fmt::format("the recovery has lost {} of range {}", to_string(write), ranges_[write.key].value));
       ++lost;
       lost_at = std::min(lost_at, write.returned);
     } else if (write.invoked > lost_at && !counters_have_moved && !has_rival(history_, write)) {

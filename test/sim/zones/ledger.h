@@ -27,6 +27,8 @@ class Ledger {
   size_t ballast_bytes = 0;          // Each command on a counter comes with a write of this size.
 
   void check_history() const;
+  // Call it when a recovery ends. The planner may soon merge two ranges that have lost different parts of their logs.
+  void note_recovered_ranges();
   // Each range must hold a prefix of its history, with all writes that were acknowledged before `safe_before`. Returns
   // how many acknowledged writes are lost, and begins a new history from the surviving values.
   size_t check_survivors(SimMachine& machine, Instant safe_before);
@@ -43,13 +45,13 @@ class Ledger {
   std::unique_ptr<Connection> open_connection(SimMachine& machine);
   void send(Client& client);
   void receive(Client& client);
-  RangeId range_of(const std::string& key);
 
   Cluster& cluster_;
   const KeyspaceId keyspace_;
   const uint32_t number_;
   std::vector<Client> clients_;
   std::vector<Operation> history_;
+  std::map<std::string, RangeId> ranges_;  // The range of each counter after the recovery.
   uint64_t acknowledged_ = 0;
 };
 

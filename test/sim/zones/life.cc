@@ -618,6 +618,7 @@ class ZonesLife {
   }
 
   void judge_recovery(Instant safe_before) {
+    ledger_->note_recovered_ranges();
     judge_key_move();
     judge_late_change(safe_before);
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
