@@ -72,9 +72,13 @@ bool acl_rules_allow(const AdminSources& sources, const RouteCall& call, Keyspac
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call) {
   if (problem_if_token_required(sources, call)) return false;
   const acl::User* user = acl_user_of(sources, call.request.caller);
-  return user == nullptr || std::ranges::any_of(user->selectors, [](const acl::Selector& one) {
-           return !one.databases() && one.allows_all_keys_with_prefix({}, acl::kReads);
-         });
+  return user == nullptr || may_read_all_keys(*user);
+}
+
+bool may_read_all_keys(const acl::User& user) {
+  return std::ranges::any_of(user.selectors, [](const acl::Selector& one) {
+    return !one.databases() && one.allows_all_keys_with_prefix({}, acl::kReads);
+  });
 }
 
 bool may_read_key(const AdminSources& sources, const RouteCall& call, uint32_t database, std::string_view key) {

@@ -22,6 +22,7 @@ std::optional<Problem> problem_if_acl_denies(const AdminSources& sources, const 
 bool acl_rules_allow(const AdminSources& sources, const RouteCall& call, KeyspaceId keyspace,
                      const EquivalentCommand& command);
 bool may_read_all_keys(const AdminSources& sources, const RouteCall& call);
+bool may_read_all_keys(const acl::User& user);  // Thread safety: any thread.
 bool may_read_key(const AdminSources& sources, const RouteCall& call, uint32_t database, std::string_view key);
 Problem series_error_to_problem(const Error& error);  // Turns an error of TimeSeriesCommandRunner into an HTTP problem.
 

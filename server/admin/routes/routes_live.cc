@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "server/admin/admin_api.h"
 #include "server/admin/config_json.h"
+#include "server/admin/data_routes.h"
 #include "server/admin/keyspace_figures.h"
 #include "server/session/stats/command_stats.h"
 
@@ -69,12 +70,14 @@ void patch(const AdminSources& s, const CallPointer& call, const AdminDone& done
 
 void slow_commands(const AdminSources& s, const CallPointer& call, const AdminDone& done) {
   const uint64_t limit = call->number("limit").value_or(128);
+  const bool with_arguments = acl_rules_allow(s, *call, KeyspaceId{}, {{"SLOWLOG", "GET"}});
   json list = json::array();
   for (const SlowLog::Entry& command : s.live.slow_log->entries()) {
     if (list.size() >= limit) break;
     json arguments = json::array();
-    for (const std::string_view argument : unpack_arguments(command.arguments))
-      arguments.push_back(hex_escaped(argument, "\\"));
+    std::vector<std::string_view> words = unpack_arguments(command.arguments);
+    if (!with_arguments && words.size() > 1) words = {words.front(), "(hidden)"};
+    for (const std::string_view word : words) arguments.push_back(hex_escaped(word, "\\"));
     list.push_back({{"id", command.id},
                     {"at", command.second},
                     {"duration_us", command.us},

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "server/admin/admin_api.h"
+#include "server/admin/data_routes.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/replica_calls.h"
 #include "server/call/internal_commands.h"
@@ -28,7 +29,7 @@ std::string shown_key(std::string_view key) {
   return to_hex(key.substr(0, kBytes)) + (key.size() > kBytes ? "..." : "");
 }
 
-json run_json(std::span<const storage::SstableInfo> tables) {
+json run_json(std::span<const storage::SstableInfo> tables, bool with_keys) {
   uint64_t bytes = 0, entries = 0, tombstones = 0, dead_from_ms = 0;
   uint32_t level = tables.front().level;
   std::string_view smallest = tables.front().smallest, largest = tables.front().largest;
@@ -49,8 +50,8 @@ json run_json(std::span<const storage::SstableInfo> tables) {
           {"bytes", bytes},
           {"entries", entries},
           {"tombstones", tombstones},
-          {"smallest", shown_key(smallest)},
-          {"largest", shown_key(largest)}};
+          {"smallest", with_keys ? shown_key(smallest) : ""},
+          {"largest", with_keys ? shown_key(largest) : ""}};
 }
 
 json next_json(const std::optional<storage::CompactionPlan>& plan, const std::vector<storage::SstableInfo>& tables) {
@@ -75,13 +76,13 @@ json health_json(const storage::TabletHealth& health) {
           {"failures", health.failures}};
 }
 
-json levels_json(const NodeAdmin& node, RangeId range) {
+json levels_json(const NodeAdmin& node, RangeId range, bool with_keys) {
   const auto [stats, shape, tables, next] = node.tablet(range);
   json runs = json::array();
   std::map<uint32_t, std::pair<uint64_t, uint64_t>> levels;  // files, bytes
   for (auto begin = tables.begin(); begin != tables.end();) {
     const auto end = std::find_if(begin, tables.end(), [&](const auto& table) { return table.run != begin->run; });
-    runs.push_back(run_json({begin, end}));
+    runs.push_back(run_json({begin, end}, with_keys));
     begin = end;
   }
   for (const storage::SstableInfo& table : tables) {
@@ -112,7 +113,7 @@ json levels_json(const NodeAdmin& node, RangeId range) {
           {"next", next_json(next, tables)}};
 }
 
-void levels(const AdminSources& s, const std::vector<RangeId>& replicas, const AdminDone& done) {
+void levels(const AdminSources& s, const RouteCall& call, const std::vector<RangeId>& replicas, const AdminDone& done) {
   uint64_t tables = 0;
   for (const RangeId range : replicas) tables += s.node->replica(range)->tablet.sstables;
   if (replicas.size() > 1 && tables > kTablesShown) {
@@ -123,7 +124,7 @@ void levels(const AdminSources& s, const std::vector<RangeId>& replicas, const A
                     .reply());
   }
   json list = json::array();
-  for (const RangeId range : replicas) list.push_back(levels_json(*s.node, range));
+  for (const RangeId range : replicas) list.push_back(levels_json(*s.node, range, may_read_all_keys(s, call)));
   done(json_reply(list));
 }
 
@@ -322,7 +323,11 @@ void add_storage_routes(RouteTable& table, const AdminSources& s) {
        .answers = {{200, kJson, R"({"type": "array", "items": {"$ref": "#/components/schemas/StorageLevels"}})",
                     "Range by range; runs with the newest first"},
                    {404, kProblemJson, "Problem", "No replica of that range is here, or no such keyspace"}},
-       .run = about_replicas(s, &levels)});
+       .run = [&s](const CallPointer& call, const AdminDone& done) {
+         about_replicas(s, [&call](const AdminSources& sources, const auto& replicas, const auto& answer) {
+           levels(sources, *call, replicas, answer);
+         })(call, done);
+       }});
   table.push_back({.method = "GET",
                    .path = "/v1/storage/amplification",
                    .id = "getStorageAmplification",

@@ -304,9 +304,23 @@ def while_loading(workspace):
     wait_for(lambda: read(node, path) == whole and call(node, basic("ada"), "GET", "/v1/users").status == 200, "the file is written anew")
 
 
+def data_in_diagnostics(workspace):
+    """Slow commands and sorted runs show keys and values only to a user whose rules allow that."""
+    node = single(workspace, {**QUIET, "admin.token": TOKEN, "slowlog.slower_than": "1us"})
+    with node.client_connection() as client:
+        client("EVAL", "for i = 1, 1e5 do end return redis.call('SET', KEYS[1], ARGV[1])", 1, "card", VALUE)
+    call(node, ROOT_LOGIN, "POST", "/v1/storage/flush")
+    for rules, sees_value, sees_key in (("", False, False), ("~other* +@read", False, False), ("~* +get", False, True), ("~* +@all", True, True)):
+        set_user(node, "otto", role="operator", password=SECRET, rules=rules)
+        for aim in ("", "?on=all"):
+            slow, levels = (call(node, basic("otto"), "GET", "/v1/" + path + aim).body for path in ("node/slow-commands", "storage/levels"))
+            expect(b"EVAL" in slow and (VALUE.encode() in slow) == (b"card" in slow) == sees_value, "slow commands with %r: %s" % (rules, slow))
+            expect(b"smallest" in levels and (b"card".hex().encode() in levels) == sees_key, "sorted runs with %r: %s" % (rules, levels))
+
+
 def main():
     runner = Runner(__doc__)
-    for check in (every_route, logins_in_a_cluster, audit_log, audit_pipe, imports, while_loading):
+    for check in (every_route, data_in_diagnostics, logins_in_a_cluster, audit_log, audit_pipe, imports, while_loading):
         runner.check("roles_" + check.__name__, check)
     runner.finish()
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from exported_files import loaded, redis_cli, source
 from harness.backup_place import Place
 from harness.cluster import ROOT, Cluster, expect, wait_for
+from harness.logins import SECRET, basic, set_user
 from harness.runner import Runner
 from harness.sample_data import every_type, run_all
 
@@ -82,11 +83,25 @@ def backups(workspace):
     expect("lacks" not in site.run("status", None), "the warning stays")
 
 
+def viewers(workspace):
+    """A viewer learns that a backup lacks keys, and learns their names only with the right to all keys."""
+    site = old_site(workspace)
+    site.run("backup create", 1, "all other keys")
+    set_user(site.asked, "ada", {}, role="admin", password=SECRET)
+    site.login = {"CAIRN_PASSWORD": SECRET}
+    set_user(site.asked, "vera", basic("ada"), role="viewer", password=SECRET)
+    for line in ("backup list", "status", "api GET /v1/backups", "api GET /v1/backup-jobs"):
+        text = site.run(line + " --user vera", None)
+        expect("(hidden) in database 0" in text and not any(name + '"' in text or name + '\\"' in text for name in DAMAGED), text)
+    set_user(site.asked, "vera", basic("ada"), rules="%R~* +@read")
+    names_both(site.run("backup list --user vera"))
+
+
 def main():
     runner = Runner(__doc__)
     if program := os.environ.get("CAIRN_REWRITE"):
         runner.check("rewrite", lambda workspace: make_golden(workspace, program))
-    for check in exports, backups:
+    for check in exports, backups, viewers:
         runner.check("unreadable_keys_" + check.__name__, check)
     runner.finish()
 
