@@ -1,9 +1,12 @@
 #include "server/admin/admin_api.h"
 
 #include "base/version.h"
+#include "server/admin/data_routes.h"
+#include "server/admin/hidden_key_names.h"
 #include "server/admin/local_jobs.h"
 #include "server/admin/node_names.h"
 #include "server/admin/openapi.h"
+#include "server/http/metrics_token.h"
 #include "server/node/node_admin.h"
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
@@ -59,6 +62,16 @@ void describe(const RouteTable& table, Descriptions& texts) {
 AdminDone naming_process(Instant started, AdminDone done) {
   return [started, done = std::move(done)](AdminReply reply) {
     reply.headers.emplace_back("Cairn-Process", std::to_string(started));
+    done(std::move(reply));
+  };
+}
+
+AdminDone hiding_key_names(const Caller& caller, const Route* route, AdminDone done) {
+  if (route == nullptr || caller.user == nullptr || !may_name_keys_in_messages(route->path) ||
+      may_read_all_keys(*caller.user))
+    return done;
+  return [done = std::move(done)](AdminReply reply) {
+    reply.body = without_key_names(std::move(reply.body));
     done(std::move(reply));
   };
 }
@@ -139,13 +152,16 @@ void AdminApi::forward(AdminRequest request, AdminDestination destination, Admin
 void AdminApi::serve(AdminRequest request, AdminDone done) const {
   if (router_->open(request.target)) return router_->handle(std::move(request), std::move(done));
   const Route* route = router_->route_of(request);
+  if (route != nullptr && route->path == "/metrics" && carries_metrics_token(request, guard_.token()))
+    return router_->handle(std::move(request), std::move(done));
   const auto kept = std::make_shared<AdminRequest>(std::move(request));
   const Access needed = route != nullptr ? route->access.least : Access::kViewer;
   logins_.admit(kept, route, needed,
                 [this, kept, route, done = std::move(done)](const std::expected<Caller, Problem>& caller) {
                   if (!caller) return done(caller.error().reply());
                   kept->caller = *caller;
-                  AdminDone noted = audited(*kept, route, naming_process(sources_.started, done));
+                  AdminDone noted =
+                      audited(*kept, route, naming_process(sources_.started, hiding_key_names(*caller, route, done)));
                   router_->handle(std::move(*kept), std::move(noted));
                 });
 }
