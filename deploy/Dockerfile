@@ -30,7 +30,7 @@ RUN apt-get update -q \
  && groupadd --system --gid 637 cairn \
  && useradd --system --uid 637 --gid cairn --home-dir /data --no-create-home --shell /usr/sbin/nologin cairn \
  && install -d -o cairn -g cairn -m 0700 /data /authority /backups \
- && install -d -o cairn -g cairn -m 0755 /client \
+ && install -d -o cairn -g cairn -m 0755 /client /metrics \
  && install -d -o cairn -g cairn -m 0750 /secrets
 COPY --from=build /out/cairnd /usr/local/bin/cairnd
 COPY --from=build /out/share/doc/cairn /usr/share/doc/cairn

@@ -54,11 +54,11 @@ services:
       context: ..
       dockerfile: deploy/Dockerfile
       args: {PACKAGE: "${PACKAGE:-}", TUNED: "${TUNED:-}"}
-    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets", "/authority", "/backups", "/client"]
+    entrypoint: ["cairn-make-config", "/etc/cairn/cairn.yaml", "/secrets", "/authority", "/backups", "/client", "/metrics"]
     healthcheck: {disable: true}
     network_mode: none
     tmpfs: [/data]
-    volumes: ["secrets:/secrets", "authority:/authority", "backups:/backups", "client:/client"]
+    volumes: ["secrets:/secrets", "authority:/authority", "backups:/backups", "client:/client", "metrics:/metrics"]
   node1:
     <<: *node
     hostname: node1
@@ -136,13 +136,12 @@ services:
       secrets: {condition: service_completed_successfully}
     restart: unless-stopped
     command: ["--config.file=/etc/prometheus/prometheus.yaml", "--storage.tsdb.path=/prometheus"]
-    group_add: ["637"]   # to read the admin token
     cap_drop: [ALL]
     ports: ["127.0.0.1:9090:9090"]
     volumes:
       - ./compose/prometheus.yaml:/etc/prometheus/prometheus.yaml:ro
       - ./prometheus-alerts.yaml:/etc/prometheus/alerts.yaml:ro
-      - secrets:/secrets:ro
+      - metrics:/run/cairn:ro
       - prometheus:/prometheus
     networks:
       cairn:
@@ -172,6 +171,7 @@ volumes:
   secrets:
   authority:
   client:   # what an application needs: the file password, and with TLS ca.crt
+  metrics:   # what Prometheus needs: a token that opens only /metrics
   backups:
   prometheus:
   node1:

@@ -6,6 +6,6 @@ rule_files:
 scrape_configs:
   - job_name: cairn
     authorization:
-      credentials_file: cairn-token   # beside this file; deploy/make-secrets writes it
+      credentials_file: cairn-token   # beside this file; `cairnd urls metrics-token` prints it
     static_configs:
       - targets: ["127.0.0.1:8379", "127.0.0.1:8380", "127.0.0.1:8381"]

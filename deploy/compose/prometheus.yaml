@@ -7,6 +7,6 @@ rule_files:
 scrape_configs:
   - job_name: cairn
     authorization:
-      credentials_file: /secrets/token
+      credentials_file: /run/cairn/token
     static_configs:
       - targets: ["172.30.67.11:8379", "172.30.67.12:8379", "172.30.67.13:8379"]

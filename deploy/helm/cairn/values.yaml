@@ -92,7 +92,7 @@ podMonitor:
   enabled: false
   interval: 15s
   labels: {}       # Those that your Prometheus selects its PodMonitors by.
-  tokenSecret: ""  # A Secret whose key token may read metrics. The default is existingSecret, whose token is an admin's.
+  tokenSecret: ""  # Required: a Secret whose key token has what `cairnd urls metrics-token` prints in a pod.
 
 sentinel:
   enabled: false  # true: every pod has a Sentinel port, 26379.

@@ -40,7 +40,7 @@ OTHER_VALUES = {
                "service": {"type": "LoadBalancer", "publishAdmin": True}, "tls": {"enabled": True}, "users": {"secretName": "users"},
                "podMonitor": {"enabled": True, "interval": "30s", "labels": {"team": "metrics"}, "tokenSecret": "viewer"}},
     "own": {"serviceAccount": {"name": "own"}, "podSecurityContext": {"runAsUser": 1_000_680_000, "supplementalGroups": [5]},
-            "affinity": {"podAntiAffinity": {}}, "podMonitor": {"enabled": True}}}
+            "affinity": {"podAntiAffinity": {}}, "podMonitor": {"enabled": True, "tokenSecret": "metrics"}}}
 REFUSED = (("existingSecret=", "existingSecret must name"), ("replicas=0", "replicas"), ("replica=5", "replica"),
            ("tls.secretName=own", "need tls.enabled"), ("tls.peer=off", "peer"), ("config.requirepass=open", "is a secret"),
            ("config.peer.advertise=a:1", "the chart sets peer.advertise"), ("config.cluster.zone=a", "the chart sets cluster.zone"),
@@ -48,7 +48,9 @@ REFUSED = (("existingSecret=", "existingSecret must name"), ("replicas=0", "repl
            ("backup.schedule.every=6h", "needs backup.stores"), ("backup.schedule.keepLast=3", "need backup.schedule.every"),
            ("config.log.levle=warn", "log.levle is no key"), ("config.logs=1", "logs is no key"), ("fullnameOverride=Store", "fullnameOverride"),
            ("podLabels.app\\.kubernetes\\.io/name=other", "app.kubernetes.io/name"), ("affinity.nodeAfinity.a=1", "nodeAfinity"),
-           ("serviceAccount.annotations.a=b", "needs serviceAccount.create"), ("podMonitor.tokenSecret=viewer", "need podMonitor.enabled"))
+           ("serviceAccount.annotations.a=b", "needs serviceAccount.create"), ("podMonitor.tokenSecret=viewer", "need podMonitor.enabled"),
+           ("podMonitor.enabled=true", "needs podMonitor.tokenSecret"),
+           ("podMonitor.enabled=true,podMonitor.tokenSecret=cairn-auth", "other than existingSecret"))
 NOT_OF_KUBERNETES = ("Certificate", "PodMonitor")  # They belong to cert-manager and to the Prometheus Operator.
 
 

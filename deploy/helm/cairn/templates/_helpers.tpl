@@ -131,5 +131,7 @@ securityContext:
   {{- fail "serviceAccount.annotations needs serviceAccount.create" -}}
 {{- else if and (or (.Values.podMonitor).labels (.Values.podMonitor).tokenSecret) (not (.Values.podMonitor).enabled) -}}
   {{- fail "podMonitor.labels and podMonitor.tokenSecret need podMonitor.enabled" -}}
+{{- else if and (.Values.podMonitor).enabled (has (.Values.podMonitor.tokenSecret | default "") (list "" .Values.existingSecret)) -}}
+  {{- fail "podMonitor.enabled needs podMonitor.tokenSecret, a Secret other than existingSecret. Give its key token what `cairnd urls metrics-token` prints in a pod" -}}
 {{- end -}}
 {{- end }}

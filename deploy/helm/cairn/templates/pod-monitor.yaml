@@ -14,7 +14,7 @@ spec:
       path: /metrics
       interval: {{ .Values.podMonitor.interval | default "15s" }}
       authorization:
-        credentials: {name: {{ .Values.podMonitor.tokenSecret | default .Values.existingSecret | quote }}, key: token}
+        credentials: {name: {{ .Values.podMonitor.tokenSecret | quote }}, key: token}
       {{- if .Values.tls.enabled }}
       scheme: https
       tlsConfig:
