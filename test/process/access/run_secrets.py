@@ -116,10 +116,22 @@ def refusals(workspace):
            "the log says %s" % lines)
 
 
+def arguments(workspace):
+    """Secrets that are given as flags hold, and ps does not show them."""
+    flags = ["--bootstrap", "--requirepass=" + OLD_CLIENT, "--peer.secret", OLD_PEER, "--admin.token=" + NEW_CLIENT]
+    node = Node(workspace.path, free_base(), flags=flags).start().wait_ready()
+    with open("/proc/%d/cmdline" % node.process.pid) as f:
+        shown = f.read()
+    expect("--bootstrap" in shown and not any(word in shown for word in WORDS), "ps shows %r" % shown)
+    with node.client_connection() as client:
+        expect(client("AUTH", OLD_CLIENT) == b"OK", "the password of the flag")
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("secrets_rotation", rotation)
     runner.check("secrets_refusals", refusals)
+    runner.check("secrets_arguments", arguments)
     runner.finish()
 
 
