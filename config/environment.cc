@@ -91,6 +91,7 @@ Result<void> set_key_checking_quotes(NodeConfig& config, std::string_view key, c
 }
 
 // systemd and `docker run --env-file` keep a comment that follows a value, and Compose keeps one that follows a tab.
+// Behind a value in quotes, systemd drops the space before the comment.
 // Docker and Compose also keep a carriage return that does not come before a line feed. The other kinds of settings
 // reject such a value when they parse it. The message must not show the value, which may be a secret.
 void report_env_file_leftovers(NodeConfig& config, const KeySpec& key, std::string_view value,
@@ -102,9 +103,9 @@ void report_env_file_leftovers(NodeConfig& config, const KeySpec& key, std::stri
                                     : "If that is intended, set it in the configuration file";
   if (value.contains('\r')) {
     doubt(config, invalid(where, "the value contains a carriage return; save the env file with LF line endings"));
-  } else if (value.contains(" #") || value.contains("\t#")) {
+  } else if (value.contains(" #") || value.contains("\t#") || value.contains("# ")) {
     doubt(config, invalid(where,
-                          "the value includes what looks like a comment ('#' after a space or tab); move the "
+                          "the value includes what looks like a comment ('#' beside a space or tab); move the "
                           "comment to a line of its own. " +
                               otherwise));
   }

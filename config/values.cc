@@ -60,6 +60,16 @@ Result<uint64_t> parse_numeric_setting(KeyKind kind, const std::string& value) {
   return parsed;
 }
 
+// HTTP drops the white space at the end of a header, and allows no control characters in it. So nobody could send a
+// token that ends with a line feed, as a Kubernetes Secret made with `echo` does.
+Result<std::string> token_as_sent(NodeConfig& config, const std::string& value, const std::string& origin) {
+  const std::string token = value.substr(0, value.find_last_not_of(" \t\r\n") + 1);
+  if (token.empty() && !value.empty()) return invalid(origin, "`admin.token` is only white space");
+  if (std::ranges::any_of(token, [](unsigned char c) { return std::iscntrl(c) != 0; }))
+    doubt(config, invalid(origin, "`admin.token` has a line end or a control character, which no request can carry"));
+  return token;
+}
+
 }  // namespace
 
 Result<void> set_key(NodeConfig& config, std::string_view name, const std::string& value, const std::string& origin) {
@@ -74,7 +84,11 @@ Result<void> set_key(NodeConfig& config, std::string_view name, const std::strin
   };
   const std::string small = ascii_lower(value);
   switch (key.kind) {
-    case KeyKind::kSecret: key.text(config, value); break;
+    case KeyKind::kSecret: {
+      CAIRN_TRY(std::string secret, name == "admin.token" ? token_as_sent(config, value, origin) : value);
+      key.text(config, std::move(secret));
+      break;
+    }
     case KeyKind::kText:
       if (visible(value) != value) doubt(config, wrong(", which is not a line of text"));
       key.text(config, value);

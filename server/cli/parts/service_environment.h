@@ -14,13 +14,15 @@ using Variables = std::vector<std::pair<std::string, std::string>>;  // NAME, va
 // The CAIRN_* variables of this process.
 Variables process_environment();
 
-// The NAME=VALUE lines of an environment file as systemd reads it; lines that are none are left out.
-Variables parse_environment_file(std::string_view text);
-
 struct ServiceEnvironment {
   Variables variables;
-  std::string unreadable;  // the environment file, if it is there and this user may not read it
+  std::string unreadable = {};  // the environment file, if it is there and this user may not read it
+  std::string unclear = {};     // An error message about the first line of that file that was left out.
 };
+// Takes the lines NAME=VALUE whose value is bare, or wholly in quotes, and needs no unescaping. systemd gives the
+// service exactly these values. Cairn does not imitate what systemd makes of any other line, because a wrong guess
+// would be a wrong password that nobody notices. Such a line is `unclear`, and sets nothing.
+ServiceEnvironment read_plain_assignments(std::string_view text);
 // Returns the variables in `own`, and those of cairn.env in the folder of `config_file` whose names `own` lacks. A
 // missing file counts as empty.
 ServiceEnvironment service_environment(Variables own, const std::string& config_file);

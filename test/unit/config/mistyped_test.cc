@@ -187,7 +187,7 @@ TEST_CASE("a comment or a carriage return from an env file does not silently bec
   };
   for (const std::string name : {"CAIRN_REQUIREPASS", "CAIRN_PEER__SECRET", "CAIRN_LOG__FILE"}) {
     const std::string where = "environment " + name + ": the value ";
-    for (const char* value : {"hush # for the shop", "hush\t#shop"}) {
+    for (const char* value : {"hush # for the shop", "hush\t#shop", "hush# prod"}) {
       CHECK(refusal(name, value).starts_with(where + "includes what looks like a comment"));
       CHECK(!refusal(name, value).contains("hush"));
     }
@@ -196,6 +196,14 @@ TEST_CASE("a comment or a carriage return from an env file does not silently bec
   }
   CHECK(loaded("data_dir: d\n", {{"CAIRN_REQUIREPASS", "#hush#1 2"}})->node.requirepass == "#hush#1 2");
   CHECK(loaded("data_dir: d\nrequirepass: 'hush #1'\n")->node.requirepass == "hush #1");
+}
+
+TEST_CASE("an admin token is what a request can carry, or is refused") {
+  const std::string token = "0123456789abcdef";
+  for (const char* end : {" ", "\t", "\n", " \n"})
+    CHECK(loaded("data_dir: d\n", {{"CAIRN_ADMIN__TOKEN", token + end}})->admin_token == token);
+  CHECK(refusal_of("data_dir: d\n", {{"CAIRN_ADMIN__TOKEN", token + "\nmore"}}).contains("no request can carry"));
+  CHECK(refusal_of("data_dir: d\n", {{"CAIRN_ADMIN__TOKEN", std::string(16, ' ')}}).contains("only white space"));
 }
 
 TEST_CASE("a misspelt CAIRN_ variable is refused with the nearest name, and unrelated ones are ignored") {

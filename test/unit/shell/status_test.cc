@@ -93,11 +93,26 @@ TEST_CASE("an error of the admin API is printed as one line, with its hint as a 
   CHECK(format_problem_json_for_cli(R"({"detail": 5})").empty());
 }
 
-TEST_CASE("an environment file is read as systemd reads it") {
-  const Variables read = parse_environment_file(
-      "# secrets\n; more\n\nCAIRN_REQUIREPASS=a=b \nCAIRN_ADMIN__TOKEN=\"with blank\"\r\nno variable\nB='x'\nB=y\n");
-  CHECK(read == Variables{{"CAIRN_REQUIREPASS", "a=b"}, {"CAIRN_ADMIN__TOKEN", "with blank"}, {"B", "y"}});
-  CHECK(parse_environment_file("# secrets\rA=1\rB=2\r") == Variables{{"A", "1"}, {"B", "2"}});
+TEST_CASE("the plain lines of an environment file have the values that systemd gives them") {
+  const ServiceEnvironment read = read_plain_assignments(
+      "# secrets\n; more\n\nCAIRN_REQUIREPASS=a=b\"c \nCAIRN_ADMIN__TOKEN=\"with blank\"\r\nB='x'\n B = "
+      "y\nC='a\\b'\nD=\n");
+  CHECK(
+      read.variables ==
+      Variables{
+          {"CAIRN_REQUIREPASS", "a=b\"c"}, {"CAIRN_ADMIN__TOKEN", "with blank"}, {"B", "y"}, {"C", "a\\b"}, {"D", ""}});
+  CHECK(read.unclear.empty());
+  CHECK(read_plain_assignments("# secrets\rA=1\rB=2\r").variables == Variables{{"A", "1"}, {"B", "2"}});
+}
+
+TEST_CASE("any other line of an environment file is named without its value, and sets nothing") {
+  for (const std::string line : {"A=hush\\9", "A= \"hush\" # prod", "A='hush'#prod", "A=\"hush", "A=\"hush\\\"\"",
+                                 "export A=hush", "\uFEFFA=hush", "hush", "# hush\\"}) {
+    INFO(line);
+    const ServiceEnvironment read = read_plain_assignments("B=1\r\n" + line + "\nC=2\n");
+    CHECK(read.variables == Variables{{"B", "1"}, {"C", "2"}});
+    CHECK((read.unclear.starts_with("line 2 ") && !read.unclear.contains("hush")));
+  }
 }
 
 TEST_CASE("the service's variables count where the shell has none") {
