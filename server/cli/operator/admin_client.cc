@@ -43,6 +43,16 @@ Variables without_unneeded_secrets(Variables variables, const CliInput& input, b
   return variables;
 }
 
+// Either may be empty.
+std::pair<std::string, std::string> address_and_config_file(std::string named, const CliInput& input) {
+  std::string file = input.text("--config");
+  const char* variable = std::getenv("CAIRN_ADDRESS");
+  if (named.empty() && file.empty() && variable != nullptr) named = variable;
+  std::error_code none;
+  if (named.empty() && file.empty() && std::filesystem::exists(kServiceFile, none)) file = kServiceFile;
+  return {std::move(named), std::move(file)};
+}
+
 // What listens on all addresses listens here too.
 std::string wildcard_to_loopback(const std::string& address) {
   if (address.starts_with("0.0.0.0:")) return "127.0.0.1" + address.substr(address.rfind(':'));
@@ -112,7 +122,7 @@ Error error_from_http_status(const AdminClient& client, std::string_view method,
     case 401:
       if (!client.login.empty()) return {ErrorCode::kInvalidArgument, client.address + ": " + why};
       why += client.unreadable.empty() ? " Name it with CAIRN_ADMIN__TOKEN, --token-file or --config, or give --user."
-                                       : " " + client.unreadable + " has it, for root to read.";
+                                       : " " + client.unreadable;
       return {ErrorCode::kInvalidArgument, client.address + ": " + why};
     case 400:
     case 403: return {ErrorCode::kInvalidArgument, why};
@@ -218,7 +228,8 @@ std::string format_problem_json_for_cli(const std::string& body) {
       {"/v1/ranges", "`cairnd range list`"},
       {"/v1/nodes", "`cairnd node list`"},
       {"/v1/jobs", "`cairnd job list`"},
-      {"/v1/config", "`cairnd config get`"}};
+      {"/v1/config", "`cairnd config get`"},
+      {"Send requirepass as `password`", "Give the password of clients in CAIRN_PASSWORD"}};
   for (const auto& [route, command] : kCommands) {
     const size_t at = text.rfind(route);
     if (at != std::string::npos && text[at + route.size()] != '/') text.replace(at, route.size(), command);
@@ -226,12 +237,22 @@ std::string format_problem_json_for_cli(const std::string& body) {
   return text;
 }
 
+std::string configured_client_password(const AdminClient& client, const CliInput& input) {
+  const auto [named, file] = address_and_config_file(input.text("--address"), input);
+  if (!named.empty() && !client.tls.context && !config::is_loopback(client.address)) return {};
+  Variables variables = service_environment(process_environment(), file).variables;
+  std::erase_if(variables, [](const auto& variable) {
+    return variable.first.ends_with("_FILE") && variable.first != "CAIRN_REQUIREPASS_FILE";
+  });
+  Variables settings{{"insecure", "true"}};
+  if (file.empty()) settings.emplace_back("data_dir", "/");
+  const auto config =
+      config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings, variables});
+  return config ? config->node.requirepass : "";
+}
+
 Result<AdminClient> AdminClient::from_cli_options(const std::string& address, const CliInput& input, bool with_token) {
-  std::string file = input.text("--config"), named = address;
-  const char* variable = std::getenv("CAIRN_ADDRESS");
-  if (named.empty() && file.empty() && variable != nullptr) named = variable;
-  std::error_code none;
-  if (named.empty() && file.empty() && std::filesystem::exists(kServiceFile, none)) file = kServiceFile;
+  auto [named, file] = address_and_config_file(address, input);
   const std::string as_written = named;
   if (!named.empty()) {
     CAIRN_TRY(named, normalize_admin_address(named));
@@ -245,8 +266,10 @@ Result<AdminClient> AdminClient::from_cli_options(const std::string& address, co
       config::load({file.empty() ? file : std::filesystem::absolute(file).string(), settings,
                     without_unneeded_secrets(std::move(environment.variables), input, with_token && !by_user)});
   if (!config) return Error{ErrorCode::kInvalidArgument, config.error().message};
-  AdminClient client{named.empty() ? wildcard_to_loopback(config->admin_listen) : named,
-                     with_token && !by_user ? config->admin_token : "", environment.unreadable};
+  AdminClient client{
+      named.empty() ? wildcard_to_loopback(config->admin_listen) : named,
+      with_token && !by_user ? config->admin_token : "",
+      environment.unreadable.empty() ? environment.unclear : environment.unreadable + " has it, for root to read."};
   if (with_token) {  // What needs none answers without TLS too.
     CAIRN_TRY(client.tls, tls_settings_for_address(as_written, input, *config));
     CAIRN_TRY(client.login, basic_auth_from_options(input));

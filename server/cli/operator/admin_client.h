@@ -17,7 +17,7 @@ namespace cairn::server {
 struct AdminClient {
   std::string address;
   std::string token = {};
-  std::string unreadable = {};  // The service's environment file, if this user may not read it.
+  std::string unreadable = {};  // Why the service's environment file, or a line of it, was not read.
   int timeout_s = 15;           // This is longer than the 10 s after which a node gives up.
   HttpTls tls = {};
   std::string login = {};         // USER:PASSWORD, which is sent in place of the token.
@@ -69,6 +69,9 @@ Result<std::string> normalize_admin_address(std::string_view text);  // Takes HO
 std::string url_text(std::string_view text);  // Encodes `text` for a part of a path, or for a value in a query.
 // Takes the password from --password-file or CAIRN_PASSWORD. With --user there must be one.
 Result<std::string> password_from_file_or_env(const CliInput& input);
+// Returns the `requirepass` of the configuration that has given `client` its token. It is empty if there is none, if
+// this user may not read it, or if it would cross a network without TLS.
+std::string configured_client_password(const AdminClient& client, const CliInput& input);
 // Makes a context from --cacert, --cert and --key. Without --cacert it trusts `bundle` and the authorities of the
 // machine.
 Result<std::shared_ptr<const TlsContext>> tls_context_from_options(const CliInput& input,

@@ -100,7 +100,8 @@ Result<void> run_command_and_print_trace(const OperatorCall& call) {
   std::string line = "CAIRN.TRACE";
   for (const std::string& word : call.input.given.at("word")) line += " " + quoted_word(word);
   json request = {{"commands", json::array({line})}, {"keyspace", call.input.text("--keyspace", "default")}};
-  CAIRN_TRY(const std::string password, password_from_file_or_env(call.input));
+  CAIRN_TRY(std::string password, password_from_file_or_env(call.input));
+  if (password.empty()) password = configured_client_password(call.client, call.input);
   if (!call.input.has("--user") && !password.empty()) request["password"] = password;
   CAIRN_TRY(const json answer, call.client.call("POST", "/v1/commands", request));
   const json& reply = answer.at("replies").at(0);

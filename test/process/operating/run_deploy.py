@@ -147,6 +147,10 @@ def service(workspace):
         expect(run([BINARY, "status", address], env={"CAIRN_ADMIN__TOKEN": secrets["CAIRN_ADMIN__TOKEN"]}).returncode == 0, "status by address")
         refused = run([BINARY, "status", address], env={})
         expect(refused.returncode == 2 and "admin.token" in refused.stderr, "status without the token: %s" % refused)
+        traced = run([BINARY, "trace", "GET", "user:42", "--config", file], env={})
+        expect("reply: (nil)" in traced.stdout, "trace with the configured password: %s" % traced)
+        traced = run([BINARY, "trace", "GET", "user:42", "--address", address], env={"CAIRN_ADMIN__TOKEN": secrets["CAIRN_ADMIN__TOKEN"] + "\n"})
+        expect(traced.returncode == 2 and "CAIRN_PASSWORD" in traced.stderr, "trace without any password: %s" % traced)
         prometheus(workspace, base + 2000)
     finally:
         process.terminate()
@@ -164,7 +168,7 @@ def nice_values(pid):
 
 
 def prometheus(workspace, admin):
-    """Its configuration is whole with what make-secrets has written, and the token is the right one."""
+    """Its configuration is whole with what make-secrets has written, and the token opens only the metrics."""
     for name in ("prometheus.yaml", "prometheus-alerts.yaml"):
         shutil.copy(os.path.join(DEPLOY, name), workspace.path)
     checked = run(["promtool", "check", "config", os.path.join(workspace.path, "prometheus.yaml")])
@@ -172,7 +176,16 @@ def prometheus(workspace, admin):
     scrape = yaml.safe_load(read("prometheus.yaml"))["scrape_configs"][0]
     with open(os.path.join(workspace.path, scrape["authorization"]["credentials_file"])) as f:
         token = f.read().strip()  # as Prometheus does
-    expect(ask(admin, "GET", "/metrics", headers={"Authorization": "Bearer " + token}).status == 200, "/metrics with that token")
+    opens_only_metrics(admin, token)
+    printed = run([BINARY, "urls", "metrics-token", "--config", os.path.join(workspace.path, "cairn.yaml")], env={})
+    expect(printed.stdout == token + "\n", "cairnd urls metrics-token: %s" % printed)
+
+
+def opens_only_metrics(admin, token):
+    for method, path, status in (("GET", "/metrics", 200), ("GET", "/v1/config", 401), ("GET", "/v1/cluster?on=1", 401), ("POST", "/v1/probe", 401)):
+        answer = ask(admin, method, path, headers={"Authorization": "Bearer " + token})
+        expect(answer.status == status, "%s with the token of Prometheus: %d" % (path, answer.status))
+    expect(ask(admin, "GET", "/metrics", headers={"Authorization": "Bearer " + token[::-1]}).status == 401, "/metrics with a wrong token")
 
 
 def make_secrets(workspace):
@@ -401,7 +414,8 @@ class Service:
 
 
 def run_make_config(workspace, variables, deploy=DEPLOY):
-    return run([os.path.join(deploy, "compose", "make-config"), os.path.join(deploy, "container.yaml"), workspace.sub("secrets"), workspace.sub("authority")],
+    volumes = map(workspace.sub, ("secrets", "authority", "backups", "client", "metrics"))
+    return run([os.path.join(deploy, "compose", "make-config"), os.path.join(deploy, "container.yaml"), *volumes],
                env={**variables, "PATH": os.path.dirname(BINARY) + ":" + os.defpath})
 
 
@@ -431,16 +445,17 @@ def invalid_settings(workspace):
 
 
 def edited_secrets(workspace):
-    """Prometheus gets the token that systemd gives to the node, however an editor has saved the file."""
-    settings, token = (pathlib.Path(workspace.path, name) for name in ("cairn.env", "cairn-token"))
-    for text in ("A=1\r\nCAIRN_ADMIN__TOKEN=a#b\r\n", "A=1\rCAIRN_ADMIN__TOKEN=a#b\rB=2\r", 'CAIRN_ADMIN__TOKEN="a#b" \n', "CAIRN_ADMIN__TOKEN='a#b'"):
-        settings.write_bytes(text.encode())
-        done = run([os.path.join(DEPLOY, "make-secrets"), str(settings)])
-        expect(done.returncode == 0 and token.read_bytes() == b"a#b\n", "%r: %s" % (text, done))
-        token.unlink()
-    settings.write_text("CAIRN_ADMIN__TOKEN=hush # mine\n")
-    done = run([os.path.join(DEPLOY, "make-secrets"), str(settings)])
-    expect(done.returncode == 2 and "followed by a comment" in done.stderr and not token.exists(), "a comment: %s" % done)
+    """The command line has the token that systemd gives to the node, or names the line that it does not understand."""
+    settings, file = pathlib.Path(workspace.path, "cairn.env"), node_file(workspace.path)
+    for text in ("A=1\r\nNAME=%s\r\n", "A=1\rNAME=%s\rB=2\r", 'NAME="%s" \n', "NAME='%s'"):
+        settings.write_bytes((text.replace("NAME", "CAIRN_ADMIN__TOKEN") % "hush#0123456789abcdef").encode())
+        done = run([BINARY, "urls", "token", "--config", file], env={})
+        expect(done.stdout == "hush#0123456789abcdef\n", "%r: %s" % (text, done))
+    for text in ('NAME="%s" #prod\n', "NAME=a\\%s\n", "export NAME=%s\n", "\ufeffNAME=%s\n"):
+        settings.write_bytes((text.replace("NAME", "CAIRN_ADMIN__TOKEN") % "hush0123456789abcdef").encode())
+        for words in (["config", "check", file], ["urls", "token", "--config", file]):
+            done = run([BINARY, *words], env={})
+            expect(done.returncode == 2 and "cairn.env: line 1" in done.stderr and "hush" not in done.stdout + done.stderr, "%r: %s" % (text, done))
 
 
 def autocrlf(workspace):
@@ -494,6 +509,9 @@ def monitoring(services):
     files = mounted("prometheus")
     scrape = yaml.safe_load(files[services["prometheus"]["command"][0].split("=")[1]])
     expect(scrape["scrape_configs"][0]["static_configs"][0]["targets"] == [address["node%d" % i] + ":8379" for i in (1, 2, 3)], "the targets")
+    named = [volume for volume in services["prometheus"]["volumes"] if not volume.startswith("./")]
+    expect(named == ["metrics:/run/cairn:ro", "prometheus:/prometheus"], "Prometheus sees the volumes %s" % named)
+    expect(scrape["scrape_configs"][0]["authorization"]["credentials_file"] == "/run/cairn/token", "the token of Prometheus")
     expect("/etc/prometheus/" + scrape["rule_files"][0] in files, "the alerts")
     files = mounted("grafana")
     source, boards = (yaml.safe_load(files["/etc/grafana/provisioning/%s/cairn.yaml" % kind]) for kind in ("datasources", "dashboards"))
@@ -506,7 +524,7 @@ def compose(workspace):
     """The services of compose.yaml, run as processes, form a cluster that survives a restart and a lost volume."""
     document = yaml.safe_load(read("compose.yaml"))
     services = {name: spec for name, spec in document["services"].items() if name.startswith("node")}
-    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "client", "backups", "prometheus"},
+    expect(len(services) == 3 and set(document["volumes"]) == {*services, "secrets", "authority", "client", "metrics", "backups", "prometheus"},
            "services and volumes")
     # One service builds the image, and the others do not look for it elsewhere.
     expect([name for name, spec in document["services"].items() if "build" in spec] == ["secrets", "example"], "services that build")
@@ -553,6 +571,7 @@ def compose(workspace):
                 expect(client("SET", "k%d" % i, "v%d" % i) == b"OK", "SET")
             expect({row[2][1] for row in client("CLUSTER", "SLOTS")} == {base + 3000 + i for i in range(3)}, "the ports of the slot map")
         expect(ask(base + 2000, "GET", "/v1/cluster").status == 401, "the admin API without the token")
+        opens_only_metrics(base + 2001, read(workspace.sub("metrics"), "token").strip())
 
         def whole():  # a node is ready with a majority of copies; leaders report the last copy up to a second later
             answer = ask(base + 2002, "GET", "/v1/cluster", headers={"Authorization": "Bearer " + made["token"]}).json()
