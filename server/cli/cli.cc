@@ -24,6 +24,7 @@
 #include "server/cli/lab/lab_commands.h"
 #include "server/cli/log_files_check.h"
 #include "server/cli/operator/operator_commands.h"
+#include "server/cli/parts/secret_arguments.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/reference_tables.h"
@@ -34,6 +35,7 @@
 #include "server/daemon/credentials.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/process_fields.h"
+#include "server/http/metrics_token.h"
 #include "server/net/own_addresses.h"
 #include "server/runtime/event_loop.h"
 #include "storage/io/real_file_system.h"
@@ -108,7 +110,8 @@ Result<config::NodeConfig> load_as_service(const std::string& file, const CliInp
   config::LoadRequest asked = request(file, input);
   const ServiceEnvironment environment = service_environment(std::move(asked.environment), file);
   asked.environment = environment.variables;
-  auto config = config::load(asked);
+  auto config =
+      environment.unclear.empty() ? config::load(asked) : Error{ErrorCode::kInvalidArgument, environment.unclear};
   if (!config) {
     std::fprintf(stderr, "%s\n", config.error().message.c_str());
     if (!environment.unreadable.empty()) {
@@ -127,7 +130,8 @@ int run_urls(const CliInput& input) {
   if (!input.has("which")) return print(connection_text(*config));
   const std::string which = input.text("which");
   if (which == "internal" && !config->has_internal_ports()) return wrong_argument("`client.internal_listen` is off");
-  if (which == "token" && config->admin_token.empty()) return wrong_argument("`admin.token` is not set");
+  if (which.ends_with("token") && config->admin_token.empty()) return wrong_argument("`admin.token` is not set");
+  if (which == "metrics-token") return print(metrics_token_of(config->admin_token) + "\n");
   return print((which == "token" ? config->admin_token : client_url(*config, which == "internal")) + "\n");
 }
 
@@ -266,13 +270,18 @@ CliTable all_commands() {
        .takes_settings = true,
        .run = run_start}};
   add_status_commands(table);
-  table.push_back(
-      {"urls",
-       "print how to connect and how to log in to the console, with the secrets",
-       {{"which", "WHICH", "print only this URL, or the admin token", false, false, {"client", "internal", "token"}},
-        {"--config", "FILE", "the node's configuration (/etc/cairn/cairn.yaml)"}},
-       false,
-       run_urls});
+  add_check_command(table);
+  table.push_back({"urls",
+                   "print how to connect and how to log in to the console, with the secrets",
+                   {{"which",
+                     "WHICH",
+                     "print only this URL, the admin token, or the token for Prometheus",
+                     false,
+                     false,
+                     {"client", "internal", "token", "metrics-token"}},
+                    {"--config", "FILE", "the node's configuration (/etc/cairn/cairn.yaml)"}},
+                   false,
+                   run_urls});
   add_node_commands(table);
   add_range_commands(table);
   add_keyspace_commands(table);
@@ -309,7 +318,10 @@ CliTable all_commands() {
 // Libraries throw if, for example, the working directory has been removed or the output cannot be written.
 int run_cli(int argc, char** argv) {
   try {
-    return run_command_line(all_commands(), {argv + std::min(argc, 1), argv + argc});
+    char** argument = argv + std::min(argc, 1);
+    const std::vector<std::string> words(argument, argv + argc);
+    for (const std::string& masked : with_secrets_masked(words)) std::ranges::copy(masked, *argument++);
+    return run_command_line(all_commands(), words);
   } catch (const std::exception& failure) {
     std::fprintf(stderr, "cairnd: %s\n", terminal_text(failure.what()).c_str());
     return kExitRunTime;

@@ -5,6 +5,7 @@
 
 namespace cairn::server {
 
+void add_check_command(CliTable& table);
 void add_node_commands(CliTable& table);
 void add_range_commands(CliTable& table);
 void add_keyspace_commands(CliTable& table);

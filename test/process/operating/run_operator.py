@@ -19,6 +19,7 @@ from harness.runner import Runner
 ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              "installing: As a service: systemd": "run_package.py", "installing: The tarball": "run_package.py",
              "hardware: Hardware requirements": "run_memory_budget.py",
+             "production: Run the check": "run_check.py", "monitoring: Prometheus and Grafana": "run_deploy.py",
              "configuration: Configuration": "run_configuration.py", "migration: From an RDB file": "run_import.py",
              **{"migration: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
              **{"migration: " + name: "run_export.py" for name in ("Export to Redis", "What an export omits")},
