@@ -6,7 +6,7 @@ import socket
 import subprocess
 
 from harness.busy_client import BusyClient, advance_all, stop_all
-from harness.cluster import BINARY, Cluster, Node, expect, free_base, http_get, wait_for, write_config
+from harness.cluster import BINARY, Cluster, Demo, Node, expect, free_base, http_get, wait_for, write_config
 from harness.resp import Client
 from harness.runner import Runner
 
@@ -127,11 +127,20 @@ def arguments(workspace):
         expect(client("AUTH", OLD_CLIENT) == b"OK", "the password of the flag")
 
 
+def demo_arguments(workspace):
+    """The demo writes the secrets of its flags into a directory that only its owner can read."""
+    demo = Demo(workspace.path, 1, ["--admin.token=" + NEW_CLIENT])
+    demo.wait_ready()
+    expect(os.stat(os.path.join(workspace.path, "node1")).st_mode & 0o077 == 0, "others can read the node's configuration")
+    demo.stop()
+
+
 def main():
     runner = Runner(__doc__)
     runner.check("secrets_rotation", rotation)
     runner.check("secrets_refusals", refusals)
     runner.check("secrets_arguments", arguments)
+    runner.check("secrets_demo_arguments", demo_arguments)
     runner.finish()
 
 

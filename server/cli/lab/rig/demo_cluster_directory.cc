@@ -63,6 +63,12 @@ bool is_site_name(std::string_view name) {
          name.find_first_not_of(std::string(kLetters) + "0123456789-_") == std::string_view::npos;
 }
 
+// A node's configuration has the secrets that the demo got as flags.
+void create_private_directory(const fs::path& path, std::error_code& error) {
+  fs::create_directories(path, error);
+  if (!error) fs::permissions(path, fs::perms::owner_all, error);
+}
+
 }  // namespace
 
 std::string on_loopback(unsigned port) { return fmt::format("127.0.0.1:{}", port); }
@@ -155,7 +161,7 @@ Result<void> DemoClusterDirectory::prepare() {
 Result<void> DemoClusterDirectory::write_node_config(unsigned i) const {
   const std::string path = node_config_path(i).string();
   std::error_code error;
-  fs::create_directories(node_config_path(i).parent_path(), error);
+  create_private_directory(node_config_path(i).parent_path(), error);
   if (error) return demo_usage_error(node_config_path(i).parent_path().string() + ": " + error.message());
   YAML::Node root(YAML::NodeType::Map);
   if (resumed_) {
@@ -210,7 +216,8 @@ Result<DemoNode> DemoClusterDirectory::create_config_for_new_node() {
   };
   const std::string site = std::ranges::min_element(nodes_, {}, nodes_in_site)->site;
   std::error_code error;
-  fs::create_directories(node_config_path(number).parent_path(), error);
+  create_private_directory(node_config_path(number).parent_path(), error);
+  if (error) return demo_usage_error(node_config_path(number).parent_path().string() + ": " + error.message());
   Result<void> made = demo_usage_error(node_config_path(number).string() + ": cannot be written");
   try {
     const YAML::Node root = YAML::LoadFile(node_config_path(1).string());
