@@ -152,7 +152,7 @@ void AdminApi::forward(AdminRequest request, AdminDestination destination, Admin
 void AdminApi::serve(AdminRequest request, AdminDone done) const {
   if (router_->open(request.target)) return router_->handle(std::move(request), std::move(done));
   const Route* route = router_->route_of(request);
-  if (route != nullptr && route->path == "/metrics" && carries_metrics_token(request, guard_.token()))
+  if (route != nullptr && route->path == "/metrics" && carries_metrics_token(request, guard_.admin_token()))
     return router_->handle(std::move(request), std::move(done));
   const auto kept = std::make_shared<AdminRequest>(std::move(request));
   const Access needed = route != nullptr ? route->access.least : Access::kViewer;

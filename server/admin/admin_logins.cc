@@ -191,7 +191,7 @@ AdminLogins::Table AdminLogins::user_table() const {
 }
 
 bool AdminLogins::has_valid_admin_token(const AdminRequest& request) const {
-  const std::string& token = guard_.has_token() ? guard_.token() : guard_.options().generated_token;
+  const std::string& token = guard_.admin_token();
   if (!request.login) return equal_in_constant_time(credentials_of(request, "bearer").value_or(""), token);
   if (token.empty() || request.login->kind != HashedLogin::Kind::kToken) return false;
   if (request.login->user == kByGeneratedToken) return !guard_.has_token();
@@ -222,7 +222,7 @@ Problem AdminLogins::login_required_problem(const AdminRequest& request, std::st
         "of the file {} in this node's data directory.",
         kGeneratedTokenFile);
   }
-  if (request.from_loopback && !request.login) problem.token_file = guard_.options().generated_token_file;
+  if (request.from_loopback && !request.login) problem.token_file = guard_.generated_token_file();
   return problem;
 }
 
@@ -300,7 +300,7 @@ std::expected<Caller, Problem> AdminLogins::identify(const AdminRequest& request
   const bool names_login =
       hashed_login_of(request).kind != HashedLogin::Kind::kNone || !request.certificate_name.empty();
   // The login may be that of a user whom this node does not know yet, so it must not be reported as wrong.
-  if (doubt && request.from_loopback && !request.login) doubt->token_file = guard_.options().generated_token_file;
+  if (doubt && request.from_loopback && !request.login) doubt->token_file = guard_.generated_token_file();
   if (doubt && !with_roles && (is_open || names_login)) return std::unexpected(*doubt);
   if (is_open) return Caller{.role = Access::kAdmin};
   const Identified caller = table != nullptr ? authenticate_request(request, *table, sources_.tls) : Identified();

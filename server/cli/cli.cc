@@ -23,6 +23,7 @@
 #include "server/cli/lab/bench/bench_commands.h"
 #include "server/cli/lab/lab_commands.h"
 #include "server/cli/log_files_check.h"
+#include "server/cli/operator/admin_client.h"
 #include "server/cli/operator/operator_commands.h"
 #include "server/cli/parts/secret_arguments.h"
 #include "server/cli/parts/service_environment.h"
@@ -35,6 +36,7 @@
 #include "server/daemon/credentials.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/process_fields.h"
+#include "server/http/http_guard.h"
 #include "server/http/metrics_token.h"
 #include "server/net/own_addresses.h"
 #include "server/runtime/event_loop.h"
@@ -130,9 +132,13 @@ int run_urls(const CliInput& input) {
   if (!input.has("which")) return print(connection_text(*config));
   const std::string which = input.text("which");
   if (which == "internal" && !config->has_internal_ports()) return wrong_argument("`client.internal_listen` is off");
-  if (which.ends_with("token") && config->admin_token.empty()) return wrong_argument("`admin.token` is not set");
-  if (which == "metrics-token") return print(metrics_token_of(config->admin_token) + "\n");
-  return print((which == "token" ? config->admin_token : client_url(*config, which == "internal")) + "\n");
+  if (!which.ends_with("token")) return print(client_url(*config, which == "internal") + "\n");
+  const Result<std::string> token = config->admin_token.empty()
+                                        ? read_password_file(config->data_dir + "/" + std::string(kGeneratedTokenFile))
+                                        : config->admin_token;
+  if (!token)
+    return wrong_argument("`admin.token` is not set, and there is no generated one: " + token.error().message);
+  return print((which == "token" ? *token : metrics_token_of(*token)) + "\n");
 }
 
 int run_config(const CliInput& input, bool show) {

@@ -22,7 +22,7 @@ inline constexpr auto kConnectionCommands = std::to_array<CommandSpec>({
      .summary = "Authenticates the connection", .since = "1.0.0"},
     {.name = "CLIENT", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kClient,
      .summary = "Commands about client connections", .since = "2.4.0",
-     .differs = "Only LIST, UNBLOCK, and KILL by USER or ID reach [other nodes](../using/clients.md#cluster-wide-commands)"},
+     .differs = "Only LIST, PAUSE, UNPAUSE, UNBLOCK, and KILL by USER or ID reach [other nodes](../using/clients.md#cluster-wide-commands)"},
     {.name = "ECHO", .arity = 2, .flags = kLoading | kStale | kFast, .categories = kAclFast | kAclConnection, .session = SessionCommand::kOther,
      .arguments = "message",
      .summary = "Returns its argument", .since = "1.0.0"},
@@ -84,7 +84,7 @@ inline constexpr auto kServerCommands = std::to_array<CommandSpec>({
      .tips = "nondeterministic_output_order", .summary = "Describes the commands of this server", .since = "2.8.13"},
     {.name = "CONFIG", .arity = -2, .flags = 0, .categories = kAclSlow, .session = SessionCommand::kConfig,
      .summary = "Commands about server parameters", .since = "2.0.0",
-     .differs = "Only this node; [configuration](../operating/configuration.md#change-a-running-node). The password is not "
+     .differs = "SET [stores settings](../operating/configuration.md#change-a-running-cluster) for all nodes. The password is not "
                 "shown. `maxmemory` and its policy belong to the [selected keyspace](../using/cache.md)"},
     {.name = "DBSIZE", .arity = 1, .flags = kReadOnly | kFast, .form = CommandForm::kKeyCount, .categories = kAclKeyspace | kAclRead | kAclFast,
      .place = CommandPlace::kEverywhere, .tips = "request_policy:all_shards response_policy:agg_sum",

@@ -143,7 +143,13 @@ Result<std::vector<ConfigChange>> LiveConfig::apply_config(const ConfigValues& c
       return invalid("`" + name + "` changes only in the file: write it there and send SIGHUP");
     next = std::move(tried);
   }
-  return install(std::move(next), changes);
+  ConfigValues requested = changes;
+  for (const config::KeySpec& key : config::key_specs()) {
+    if (std::string value = config::value_text(next, key);
+        std::ranges::count(removed, key.name) != 0 && value != config::value_text(own_, key))
+      requested.emplace_back(key.name, std::move(value));
+  }
+  return install(std::move(next), requested);
 }
 
 // It cannot refuse, or this node would differ from the others. The node that stored the values has checked them.

@@ -35,7 +35,8 @@ class HttpGuard {
   std::optional<Problem> refuse(const AdminRequest& request, bool open) const;
   bool has_token() const { return !options_.token.empty(); }
   const std::string& token() const { return options_.token; }
-  const GuardOptions& options() const { return options_; }
+  const std::string& admin_token() const { return has_token() ? options_.token : options_.generated_token; }
+  const std::string& generated_token_file() const { return options_.generated_token_file; }
   bool carries_token(const AdminRequest& request) const;
   GuardMetrics& metrics() const { return metrics_; }
 

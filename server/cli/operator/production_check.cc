@@ -226,6 +226,9 @@ void judge_keyspaces(CheckReport& report) {
 }
 
 void judge_settings(CheckReport& report) {
+  for (const json& note : report.survey.cluster.at("notes")) {
+    if (note.at("name") == "setting_differs") report.fail(text_at(note, "text"), text_at(note, "hint"));
+  }
   std::set<std::string> keys;
   for (const MemberSurvey& member : report.survey.members) {
     for (const json& setting : member.answer ? member.answer->config : json::array()) {
@@ -238,7 +241,7 @@ void judge_settings(CheckReport& report) {
                                    [](const json& one) { return text_at(one, "origin") == config::kRuntime; });
       },
       fmt::format("a restart would undo the change of {}", fmt::join(keys, ", ")),
-      "Write the value into the configuration file, and reload it.");
+      "Store a cluster setting with `cairnd config set`. Write any other one into the file, and reload it.");
 }
 
 void judge_secrets(CheckReport& report) {
@@ -351,7 +354,7 @@ constexpr auto kProductionChecks = std::to_array<ProductionCheck>({
     {"disk-space", "every node has room for twice its data", judge_disk_space},
     {"disk-speed", "every node syncs its WAL fast enough", judge_disk_speed},
     {"keyspaces", "data has three durable replicas, and caches have a size limit", judge_keyspaces},
-    {"settings", "a restart changes no setting", judge_settings},
+    {"settings", "the nodes agree, and a restart changes no setting", judge_settings},
     {"secrets", "every node has a peer secret and an admin token", judge_secrets},
     {"tls", "clients, nodes and the admin API need TLS", judge_tls},
     {"users", "default is off, applications have no dangerous commands, and people have roles", judge_users},

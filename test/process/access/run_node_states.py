@@ -413,12 +413,11 @@ def first_users_missed(workspace):
 
 
 def first_users_missed_in_isolation(workspace):
-    """A node that hears from nobody stops serving after acl.max_staleness, and the status of the others names it."""
+    """A node that hears from nobody cannot know of the first users, so the reply and the status of the others name it."""
     network = Network(workspace.path, 3, {**QUIET, "acl.max_staleness": "2s", "cluster.wait_for_leader": "1s"}).start()
     first, _, third = network.nodes
     with third.inside():
         number = wait_for(lambda: call(third, {}, "GET", "/v1/cluster").json().get("node"), "the status of a cluster without users")
-        subject = types.SimpleNamespace(node=third, operations=operations_of(third))
     cut_off_third(network, network.nodes[:2])
     with first.inside():
         wait_for(lambda: b"node %d has not confirmed" % number in call(first, {}, "PUT", "/v1/users/ada", NEW_ADMIN).body, "the first admin")
@@ -426,11 +425,7 @@ def first_users_missed_in_isolation(workspace):
         expect(b"has not confirmed" in retry.body, "another password gets %s" % retry.body)
         wait_for(lambda: b"node %d is unreachable, and is not known" % number in call(first, ADMIN, "GET", "/v1/cluster").body, "the warning")
     with third.inside():
-        wait_for(lambda: call(third, {}, "GET", "/v1/cluster").status == 503, "a refusal of the status")
-        check_routes(subject, "isolated without users", knows_users=False)
-    with third.client_connection() as client:
-        for command in ("CONFIG", "SET", "acl.max_staleness", "0"), ("CLIENT", "LIST"), ("CAIRN.WITH", "ONE", "GET", "started"):
-            expect(str(client(*command)).startswith("CLUSTERDOWN this node cannot tell"), "%s is not refused" % command[0])
+        expect(call(third, {}, "PUT", "/v1/users/intruder", NEW_ADMIN).status == 503, "the isolated node changes the cluster")
     third.kill()
     third.start(["env", "CAIRN_ADMIN__TOKEN=" + TOKEN])
     with third.inside():
@@ -449,13 +444,19 @@ def limit_lifted_in_isolation(workspace):
     """Whoever an isolated node admits must not extend the time for which it does so."""
     network = Network(workspace.path, 3, {**QUIET, "acl.max_staleness": "1h"}).start()
     third = network.nodes[2]
-    with third.client_connection() as client:
-        wait_for(lambda: client("CONFIG", "SET", "acl.max_staleness", "2h") == b"OK", "a longer limit on a healthy node")
+
+    def set_limit(limit, scope="node"):
+        return call(third, ADMIN, "PATCH", "/v1/config?scope=" + scope, {"acl.max_staleness": limit})
+
+    with third.inside():
+        add_roles(third)
+        wait_for(lambda: set_limit("2h").status == 200, "a longer limit on a healthy node")
         cut_off_third(network, network.nodes[:2])
         hours = itertools.count(3)
-        wait_for(lambda: "cannot be raised" in str(client("CONFIG", "SET", "acl.max_staleness", "%dh" % next(hours))), "a refusal", pause=0.1)
-        expect("cannot be raised" in str(client("CONFIG", "SET", "acl.max_staleness", "0")), "the limit was removed")
-        expect(client("CONFIG", "SET", "acl.max_staleness", "1h") == b"OK", "a shorter limit is refused")
+        wait_for(lambda: b"cannot be raised" in set_limit("%dh" % next(hours)).body, "a refusal", pause=0.1)
+        expect(b"cannot be raised" in set_limit("0").body and set_limit("0", "cluster").status == 503, "the limit was removed")
+        expect(set_limit("1h").status == 200, "a shorter limit is refused")
+        expect(set_limit("1m").status == 200 and b"cannot be raised" in set_limit(None).body, "the limit of the file came back")
 
 
 def main():

@@ -193,7 +193,7 @@ def demo_and_lab(workspace):
         wait_for(lambda port=port: ask(port + 4000, "GET", "/v1/lab/views").status == 401, "the lab to need a login")
         expect(ask(port + 4000, "POST", "/v1/lab/nodes/1/kill").status == 401 and ask(demo.admin(), "GET", "/v1/nodes").status == 401, "a port is open")
         login = token_login(os.path.join(demo.directory, "admin-token"))
-        expect(ask(port + 4000, "GET", "/v1/lab/views", headers=login).body.count(b'"ready"') == 3, "the lab does not reach its nodes")
+        wait_for(lambda port=port, login=login: ask(port + 4000, "GET", "/v1/lab/views", headers=login).body.count(b'"leads"') == 3, "the lab's nodes")
         cairnd("lab", "pause", "2", "--port", port)
         cairnd("lab", "resume", "2", "--port", port)
         cairnd("status", "--wait", "20s", "--address", "127.0.0.1:%d" % demo.admin())
@@ -202,8 +202,10 @@ def demo_and_lab(workspace):
 
 def revocation_has_a_deadline(workspace):
     """An isolated node stops admitting its users, except for the status, admin.token and the keyspaces that work in isolation."""
-    network = Network(workspace.path, 3, SMALL).start()
-    first, _, third = network.nodes
+    network = Network(workspace.path, 3, SMALL)
+    for node in network.nodes:
+        node.flags.append("--cluster.zone=site%d" % node.number)
+    first, _, third = network.start().nodes
     with first.inside():
         expect(json.loads(http_get(first.admin, "/v1/config/acl.max_staleness"))["value"] == "30s", "the deadline is off by default")
         expect(call(first, {}, "POST", "/v1/keyspaces", {"name": "notes", "number": 3, "consensus": "sites"}).status == 201, "the keyspace")

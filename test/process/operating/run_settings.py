@@ -36,7 +36,7 @@ def other_value(key):
 
 def messages(node):
     status = json.loads(http_get(node.admin, "/v1/cluster"))
-    return {one["name"]: one["message"] for one in status["messages"] + status["notes"]}
+    return {one["name"]: one["text"] for one in status["messages"] + status["notes"]}
 
 
 def every_setting(workspace):

@@ -34,7 +34,8 @@ std::string sync_metrics(double seconds, int count) {
 
 ClusterSurvey ready_survey() {
   ClusterSurvey survey;
-  survey.cluster = {{"status", "ok"}, {"can_lose_one_more_node", true}, {"messages", json::array()}};
+  survey.cluster = {
+      {"status", "ok"}, {"can_lose_one_more_node", true}, {"messages", json::array()}, {"notes", json::array()}};
   for (int id = 1; id <= 5; ++id) {
     const json record = {{"id", id},
                          {"membership", "up"},
@@ -116,6 +117,8 @@ TEST_CASE("production check: each mistake fails its own check and no other, with
       {"keyspaces", "own-disk", item(keyspaces, 0, "durability", "own-disk")},
       {"keyspaces", "no size limit", item(keyspaces, 1, "max_bytes", nullptr)},
       {"keyspaces", "keyspace cache", item(keyspaces, 1, "eviction", "volatile-lru")},
+      {"settings", "of setting_differs",
+       [](auto& s) { s.cluster["notes"].push_back(status_message("setting_differs", "note")); }},
       {"settings", "log.level", set({{"log.level", "debug"}}, "runtime")},
       {"secrets", "node 4: peer.secret", set({{"peer.secret", ""}})},
       {"secrets", "node 4: admin.token", set({{"admin.token", ""}})},
