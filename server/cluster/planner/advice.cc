@@ -188,7 +188,7 @@ class Adviser {
                ? "Range 0 holds no keys: only changes to the cluster would wait. Up to five nodes vote in it, "
                  "from as many zones as there are: add nodes in other zones."
                : "Look for a mistyped cluster.zone in `cairnd node list`, or add nodes in other zones. With two zones, "
-                 "`cairnd keyspace set NAME --leader-zones` puts all majorities into one.");
+                 "`cairnd config set cluster.primary_zone=ZONE` puts all majorities into one.");
     }
   }
 
@@ -257,7 +257,7 @@ class Adviser {
                                   fmt::join(nodes, ", ")));
     }
     note("versions_differ", fmt::format("the nodes run different builds: {}", fmt::join(parts, "; ")),
-         "Upgrade the older ones, one at a time. The level of the cluster rises when all have the newer build.");
+         "Give all nodes the same version, one at a time.");
   }
 
   static std::string crossing_text(const AdviceFacts::Keyspace& keyspace) {

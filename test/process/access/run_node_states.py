@@ -12,7 +12,6 @@ import shutil
 import socket
 import socketserver
 import threading
-import types
 import urllib.parse
 
 from harness.admin_api import TOKEN, ask

@@ -53,30 +53,24 @@ TEST_CASE_METHOD(NodesWithoutUsers, "a login on a node without loaded users wait
   }
 }
 
-TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness also limits a node that has missed the first users") {
+TEST_CASE_METHOD(NodesWithoutUsers, "by default, a deleted user loses an isolated node 30 s after its isolation") {
   const std::vector<std::string> read{"CAIRN.WITH", "ONE", "GET", "k"}, local{"CLIENT", "LIST"};
-  limit_staleness(10 * kSecond);
+  REQUIRE(ask(first, {"ACL", "SETUSER", "eve", "on", ">word", "~*", "+@all"}) == "+OK\r\n");
+  REQUIRE(ask(third, {"AUTH", "eve", "word"}) == "+OK\r\n");
   h.run_for(100 * kSecond);  // An idle node must not count as cut off.
-  REQUIRE(ask(third, read) == "$-1\r\n");
   cut_off(third);
-  create_user("ada");
-  CHECK_THAT(ask(third, local), Catch::StartsWith("$"));
-  h.run_for(12 * kSecond);
-  for (const auto& command : {local, read}) CHECK_THAT(ask(third, command), Catch::StartsWith(kOutdated));
-  h.cut.clear();
-  h.run_for(5 * kSecond);
-  CHECK_THAT(ask(third, {"ACL", "USERS"}), Catch::Contains("ada"));
-}
-
-TEST_CASE_METHOD(NodesWithoutUsers, "acl.max_staleness counts from the isolation of an idle node") {
-  limit_staleness(30 * kSecond);
-  h.run_for(100 * kSecond);
-  cut_off(third);
+  REQUIRE(ask(first, {"ACL", "DELUSER", "eve"}) == ":1\r\n");
   h.run_for(10 * kSecond);
-  CHECK_THAT(ask(third, {"CLIENT", "LIST"}), Catch::StartsWith("$"));
+  CHECK(ask(third, read) == "$-1\r\n");
+  h.run_for(22 * kSecond);
+  for (const auto& command : {local, read, {"AUTH", "eve", "word"}})
+    CHECK_THAT(ask(third, command), Catch::StartsWith(kOutdated));
+  limit_staleness(0);
+  CHECK(ask(third, read) == "$-1\r\n");
 }
 
-TEST_CASE_METHOD(NodesWithoutUsers, "without acl.max_staleness, an isolated node without users keeps serving") {
+TEST_CASE_METHOD(NodesWithoutUsers, "an isolated node keeps serving clients that need no login") {
+  if (GENERATE(false, true)) create_user("bob");
   cut_off(third);
   create_user("ada");
   h.run_for(60 * kSecond);
