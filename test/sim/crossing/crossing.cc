@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "server/cluster/wire/frame_sender.h"
+#include "test/sim/crossing/cluster_pause.h"
 #include "test/sim/crossing/deleted_keyspace.h"
 #include "test/sim/crossing/followed_clients.h"
 #include "test/sim/crossing/planned_reshapes.h"
@@ -68,6 +69,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
     stage.subject().settle();
     stage.subject().audit_rows();
     if (stage.restricted()) revoke_under_faults(stage);
+    if (plan.seed % 3 == 0) pause_while_a_node_is_down(stage);
     if (!stage.convergent() && !stage.has_retention()) live_under_tiny_limit(stage, plan.choices);
     if (!is_default(stage.keyspace())) delete_and_make_again(stage);
   } catch (const Violation& violation) {
