@@ -238,7 +238,7 @@ Result<void> validate(const NodeConfig& config) {
   }
   // Placement follows only the stored value, so that it does not depend on which node leads.
   if (const std::string from = origin("cluster.primary_zone");
-      !config.node.primary_zone.empty() && from != kStored && from != kRuntime) {
+      !config.primary_zone.empty() && from != kStored && from != kRuntime) {
     return invalid(from,
                    "`cluster.primary_zone` is only stored in the cluster: remove it here, and run `cairnd config set "
                    "cluster.primary_zone=ZONE` once the nodes run");

@@ -46,6 +46,12 @@ struct FollowerReadSettings {
   Duration staleness = kSecond;
 };
 
+// The keys `limits.*`.
+struct LimitSettings {
+  uint64_t command_bytes = kDefaultCommandBytesMax;
+  uint64_t value_max = kDefaultValueBytesMax;
+};
+
 struct NodeConfig {
   NodeSettings node;
   ConnectionSettings connections;
@@ -73,13 +79,13 @@ struct NodeConfig {
   std::string admin_hosts;
   bool insecure = false;
   FollowerReadSettings followers;
+  std::string primary_zone;        // It is only shown. Placement reads the stored value.
   uint64_t fixed_cache_bytes = 0;  // 0: the block cache gets what the memory budget leaves.
   std::string log_level = "info";
   std::string log_file;    // empty: standard error
   std::string audit_file;  // empty: there is no audit log
   std::string log_writer = "uring";
-  uint64_t limits_command_bytes = kDefaultCommandBytesMax;
-  uint64_t limits_value_max = kDefaultValueBytesMax;
+  LimitSettings limits;
   RuntimeSettings runtime;
 
   // Key -> where the value came from: "default", "FILE:LINE", "environment CAIRN_...", "flag --...",

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "consensus/ballot_number.h"
+#include "consensus/protocol.h"
 
 namespace cairn::consensus {
 namespace {

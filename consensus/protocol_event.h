@@ -9,9 +9,10 @@
 
 #include "base/types.h"
 #include "consensus/configuration.h"
-#include "consensus/protocol.h"
 
 namespace cairn::consensus {
+
+enum class Protocol : uint8_t;
 
 struct ProtocolEvent {
   // The texts in protocol_event.cc show which members each kind uses.

@@ -213,4 +213,6 @@ std::string quoted(std::string_view key) {
   return text + (key.size() > kShownMax ? "\"..." : "\"");
 }
 
+bool RangeDescriptor::contains_ordered_key(std::string_view key) const { return contains(key_bound(keyspace_id, key)); }
+
 }  // namespace cairn::sharding

@@ -11,7 +11,6 @@
 #include "base/key_place.h"
 #include "base/types.h"
 #include "sharding/downtime.h"
-#include "sharding/key_encoding.h"
 
 namespace cairn::sharding {
 
@@ -91,8 +90,9 @@ struct RangeDescriptor {
   bool contains_slot(uint32_t slot) const { return slot >= first_slot && slot <= last_slot; }
   // `key` counts in an ordered keyspace, whose ranges have all slots.
   bool holds(uint32_t slot, std::string_view key) const {
-    return is_ordered(keyspace_id) ? contains(key_bound(keyspace_id, key)) : contains_slot(slot);
+    return is_ordered(keyspace_id) ? contains_ordered_key(key) : contains_slot(slot);
   }
+  bool contains_ordered_key(std::string_view key) const;
   // In a hash keyspace, this is true of the *sole range*.
   bool has_all_slots() const { return first_slot == 0 && last_slot == 16383; }
   bool overlaps(const RangeDescriptor& other) const {

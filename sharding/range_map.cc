@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
 namespace cairn::sharding {

@@ -21,7 +21,8 @@ struct MoveLimits {
 struct FailureSettings {
   // How long a node is distrusted after a slow or broken link. Each recurrence doubles the time.
   Duration probation_time = 5 * kSecond;
-  bool lease_reads = true;  // False: a leader confirms every read with a quorum, and relies on no clock.
+  bool lease_reads = true;          // False: a leader confirms every read with a quorum, and relies on no clock.
+  Duration follower_staleness = 0;  // Reads on followers may be this old. 0: they are linearizable.
 };
 
 struct NodeSettings {
@@ -46,8 +47,6 @@ struct NodeSettings {
   Duration follow_clients_time = 20 * kSecond;
 
   std::string zone;
-  std::string primary_zone = {};
-  Duration follower_staleness = 0;  // Reads on followers may be this old. 0: they are linearizable.
   // Limits the rate at which this node sends snapshots. 0 means no limit.
   uint64_t snapshot_bytes_per_second = 256u << 20;
 

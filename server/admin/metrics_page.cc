@@ -26,6 +26,7 @@
 #include "server/runtime/event_loop.h"
 #include "server/session/users/users.h"
 #include "server/tls/node_tls.h"
+#include "storage/compaction/options.h"
 
 namespace cairn::server {
 namespace {

@@ -7,6 +7,7 @@
 
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/duties/scrub_scheduler.h"
+#include "storage/compaction/options.h"
 
 namespace cairn::server {
 namespace {

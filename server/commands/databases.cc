@@ -14,6 +14,7 @@
 #include "server/commands/keys.h"
 #include "server/commands/session_commands.h"
 #include "server/resp/number.h"
+#include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
 
 namespace cairn::server {

@@ -22,6 +22,7 @@ class ClusterConfig final : public ConfigStore {
 
   void recall();  // Applies the values of the file. Call it before the node loads its data.
   void tick();
+  ConfigEditor& editor() { return editor_; }
 
   bool can_store_settings() const override;
   void store_settings(const SettingChanges& changes, bool if_unchanged, ReplyDone done) override;
@@ -34,6 +35,7 @@ class ClusterConfig final : public ConfigStore {
   LiveConfig& live_;
   const NodeAdmin& node_;
   SystemRowStore& shared_;
+  ConfigEditor editor_{live_, *this};
   PrivateFile file_;
   StoredSettings known_;  // What `live_` follows.
 };

@@ -56,7 +56,7 @@ Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
 
 config::NodeSettings node_settings(const config::NodeConfig& config) {
   config::NodeSettings settings = config.node;
-  settings.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
+  settings.failures.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
   return settings;
 }
 
@@ -90,8 +90,8 @@ ClientServer::Options client_options(const config::NodeConfig& config) {
   ClientServer::Options options;
   static_cast<config::ConnectionSettings&>(options) = config.connections;
   options.clients_max = std::min(config.connections.clients_max, descriptors_for_clients());
-  options.limits.parser.command_bytes_max = config.limits_command_bytes;
-  options.limits.parser.value_bytes_max = config.limits_value_max;
+  options.limits.parser.command_bytes_max = config.limits.command_bytes;
+  options.limits.parser.value_bytes_max = config.limits.value_max;
   options.socket_threads = config.runtime.socket_threads;
   return options;
 }

@@ -7,6 +7,7 @@
 #include "base/executor.h"
 #include "config/node_config.h"
 #include "server/daemon/certificate_watch.h"
+#include "server/daemon/node_secrets.h"
 #include "server/net/peer_secrets.h"
 #include "server/tls/node_tls.h"
 
@@ -19,14 +20,16 @@ class Credentials {
  public:
   static constexpr Duration kLookEvery = 10 * kSecond;
 
-  // The files are looked at on `reader`, which may wait for a disk.
+  // The files are looked at on `reader`, which may wait for a disk. `config` outlives this.
   Credentials(const config::NodeConfig& config, const Clock& clock, Executor& reader)
       : peer_secrets_(config.peer_secret, config.peer_secret_second),
+        generated_(config),
         tls_(clock),
         watch_(tls_, clock),
         reader_(reader) {}
 
   PeerSecrets& peer_secrets() { return peer_secrets_; }
+  NodeSecrets& generated() { return generated_; }
   const NodeTls& tls() const { return tls_; }
   CertificateWatch& watch() { return watch_; }
 
@@ -41,6 +44,7 @@ class Credentials {
   void schedule_periodic_tls_reload();
 
   PeerSecrets peer_secrets_;
+  NodeSecrets generated_;
   NodeTls tls_;
   CertificateWatch watch_;
   Executor& reader_;

@@ -16,7 +16,6 @@
 #include "server/admin/admin_api.h"
 #include "server/backup/job/backup_service.h"
 #include "server/daemon/cluster_config.h"
-#include "server/daemon/config_editor.h"
 #include "server/daemon/configured_options.h"
 #include "server/daemon/credentials.h"
 #include "server/daemon/live_config.h"
@@ -132,6 +131,13 @@ struct Ending {
   bool has_begun = false;
 };
 
+// The time in which the process reads its data directory.
+struct Loading {
+  const Instant began;
+  const LoadProgress progress;
+  std::atomic<bool> goes_on = true;
+};
+
 struct ScriptThreads {
   BackgroundPool long_runs{kScriptThreads, 0};
   ThreadCoroutines waiting_runs;
@@ -152,7 +158,7 @@ class Daemon {
         admin_loop_(clock_),
         pool_(config.runtime.background_threads, static_cast<double>(config.runtime.background_headroom) / 100,
               processors_of(config)),
-        credentials_(config, clock_, admin_loop_),
+        credentials_(config_, clock_, admin_loop_),
         data_net_(loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
         link_net_(link_loop_, credentials_.peer_secrets(), log_line, &credentials_.tls()),
         node_(environment(), node_options(config, flags, cluster_address)),
@@ -164,18 +170,18 @@ class Daemon {
         http_(
             admin_loop_,
             [this](AdminRequest request, AdminDone done) {
-              if (!loading_ || answers_while_loading(request.target)) {
+              if (!loading_.goes_on || answers_while_loading(request.target)) {
                 return api_.handle(std::move(request), std::move(done));
               }
               done(loading_reply());
             },
             &credentials_.tls(), [](const std::string& line) { log_line(LogLevel::kWarn, line); }),
-        api_(sources(), guard_options(config, secrets_)),
+        api_(sources(), guard_options(config, credentials_.generated())),
         facts_({&data_plane_.router().hub().slow_log, &clients_, &stats_, &live_, &clock_}),
         signals_{.stop{loop_.context(), SIGTERM, SIGINT},
                  .early_stop{admin_loop_.context(), SIGTERM, SIGINT},
                  .hang_up{loop_.context(), SIGHUP}} {
-    data_plane_.router().hub().set_parameters(editor_);
+    data_plane_.router().hub().set_parameters(cluster_config_.editor());
     data_plane_.router().hub().stats = &stats_;
     data_plane_.router().hub().saves = &backups_;
     apply(config_);
@@ -296,14 +302,15 @@ class Daemon {
     Users& users = data_plane_.router().hub().users;
     records_.prepare(users);
     api_.adopt_users(records_.at_start);
-    secrets_.give_to(credentials_.peer_secrets(), users);
+    credentials_.generated().give_to(credentials_.peer_secrets(), users);
     users.changed = [this, &locks = users.locks, last = users.table()](const Users::Table& table) mutable {
       if (table == nullptr) return api_.adopt_users(nullptr);
       log_opened_access({*last, locks}, {*table, locks});
       last = table;
       api_.adopt_users(table);
       records_.file.save(table);
-      if (!loading_) follow_secrets();  // Now, because the OK of a new password promises that all ports are closed.
+      if (!loading_.goes_on)
+        follow_secrets();  // Now, because the OK of a new password promises that all ports are closed.
     };
     return {};
   }
@@ -338,7 +345,7 @@ class Daemon {
   // Opens log and tables, which can take minutes. Meanwhile clients and the admin API are told so.
   Result<void> load(std::vector<LoadedClient>& clients) {
     signals_.early_stop.async_wait([this](const boost::system::error_code& error, int) {
-      if (error || !loading_) return;  // signals_.stop gets it too
+      if (error || !loading_.goes_on) return;  // signals_.stop gets it too
       log_line(LogLevel::kInfo, "stopped while loading data");
       flush_log();
       ::_exit(ending_.exit_code);  // as after a crash: nothing that was acknowledged is lost
@@ -358,20 +365,20 @@ class Daemon {
       records_.prepare(users);
       users.set_staleness_limit(config_.sessions.users_staleness_max);
     };
-    options.parameters = editor_.list();
-    options.progress = [this] { return std::pair(progress_.loaded_bytes(), progress_.total_bytes()); };
+    options.parameters = cluster_config_.editor().list();
+    options.progress = [this] { return std::pair(loading_.progress.loaded_bytes(), loading_.progress.total_bytes()); };
     options.new_session_id = [this] { return data_plane_.router().new_session_id(); };
     LoadingServer server(clock_, std::move(options));
     CAIRN_TRY_VOID(server.start(clients_.listening()));
     Result<void> started = check_migration();
     if (started) started = node_.start();
     clients = server.stop();
-    loading_ = false;
+    loading_.goes_on = false;
     if (!started) {
       for (const LoadedClient& client : clients) ::close(client.fd);
       return started;
     }
-    const Duration took = clock_.now() - began_;
+    const Duration took = clock_.now() - loading_.began;
     if (took >= kSecond) log_line(LogLevel::kInfo, fmt::format("the data were loaded in {} ms", took / kMillisecond));
     return {};
   }
@@ -392,11 +399,12 @@ class Daemon {
   }
 
   AdminReply loading_reply() const {
-    const Duration since = clock_.now() - began_;
+    const Duration since = clock_.now() - loading_.began;
     AdminReply reply =
         Problem{.status = 503,
                 .detail = fmt::format("the node is loading its data: {} of {} MiB of the log in {} s",
-                                      progress_.loaded_bytes() >> 20, progress_.total_bytes() >> 20, since / kSecond),
+                                      loading_.progress.loaded_bytes() >> 20, loading_.progress.total_bytes() >> 20,
+                                      since / kSecond),
                 .hint = "It starts serving automatically when it is done. /livez says whether the process runs."}
             .reply();
     reply.headers.emplace_back("Retry-After", "1");
@@ -451,7 +459,7 @@ class Daemon {
     s.stats = &stats_;
     s.config = &config_;
     s.live.change_config = [this](const ConfigRequest& request, const ConfigDone& done) {
-      editor_.change(request, done);
+      cluster_config_.editor().change(request, done);
     };
     s.live.slow_log = &data_plane_.router().hub().slow_log;
     s.http = &http_.metrics();
@@ -481,7 +489,7 @@ class Daemon {
 
   // On the link loop: a checked connection goes to the loop of its channel.
   void hand_over(PeerSocket socket, const PeerHello& hello) {
-    const bool early = loading_ && early_calls_ && hello.channel == kCallChannel;
+    const bool early = loading_.goes_on && early_calls_ && hello.channel == kCallChannel;
     if (early || hello.channel == static_cast<uint8_t>(Channel::kLink)) {
       link_net_.adopt(std::move(socket), hello);
       return;
@@ -562,7 +570,8 @@ class Daemon {
     node_.reconfigure(node_settings(c));
     data_plane_.router().hub().users.locks = locks_of(c);
     api_.set_node_has_password(!c.node.requirepass.empty());
-    loading_ ? secrets_.give_to(credentials_.peer_secrets(), node_.admin().users()) : follow_secrets();
+    loading_.goes_on ? credentials_.generated().give_to(credentials_.peer_secrets(), node_.admin().users())
+                     : follow_secrets();
     credentials_.report_to(node_.admin());
     data_net_.follow_tls();
     link_loop_.post([this] { link_net_.follow_tls(); });
@@ -609,20 +618,22 @@ class Daemon {
 
   void follow_secrets() {
     const Users& users = node_.admin().users();
-    secrets_.follow(node_.admin());
-    secrets_.give_to(credentials_.peer_secrets(), users);
+    NodeSecrets& secrets = credentials_.generated();
+    secrets.follow(node_.admin());
+    secrets.give_to(credentials_.peer_secrets(), users);
     if (!users.loaded()) return;  // The others would be told that this node lets everybody in.
     ConfigFacts facts{live_.own_settings(),
                       !acl::lets_anybody_do_everything(*users.table(), node_.admin().has_password())};
-    secrets_.add_to(facts);
-    node_.admin().set_reported_config(std::move(facts));
+    secrets.add_to(facts);
+    node_.report_config(std::move(facts));
   }
 
   void follow_cluster() {
     if (ending_.has_begun) return;
     cluster_config_.tick();
     follow_secrets();
-    loop_.run_after(secrets_.is_settled() ? 500 * kMillisecond : 20 * kMillisecond, [this] { follow_cluster(); });
+    loop_.run_after(credentials_.generated().is_settled() ? 500 * kMillisecond : 20 * kMillisecond,
+                    [this] { follow_cluster(); });
   }
 
   void sample() {
@@ -637,9 +648,7 @@ class Daemon {
   const config::NodeConfig& config_;  // of live_: as it is now
   Ending ending_;
   RealClock clock_;
-  const Instant began_ = clock_.now();
-  const LoadProgress progress_{config_.data_dir};
-  std::atomic<bool> loading_ = true;
+  Loading loading_{clock_.now(), LoadProgress(config_.data_dir)};
   SeededRandom random_;
   std::unique_ptr<storage::FileSystem> fs_;  // tasks that loops and pool forget at their end may still close files
   EventLoop loop_, link_loop_, admin_loop_;
@@ -652,7 +661,6 @@ class Daemon {
   PolledReads polled_reads_{clock_, [this] { return pool_.idle(); }};
   std::optional<StartupResponder> early_calls_;
   Credentials credentials_;
-  NodeSecrets secrets_{config_};
   PeerTransport data_net_, link_net_;
   CommandStats stats_;
   MemoryTrimmer memory_{pool_, config_.node.memory_budget_bytes};
@@ -660,7 +668,6 @@ class Daemon {
   Node node_;
   DataPlane& data_plane_ = node_.data_plane();
   ClusterConfig cluster_config_{live_, node_.admin(), data_plane_.system_rows()};
-  ConfigEditor editor_{live_, cluster_config_};
   backup::BackupService backups_{{node_.admin(), data_plane_.cuts(), data_plane_.system_rows(), data_plane_.router(),
                                   loop_, clock_, config_.backup, [this] { return node_.data_plane().leads_system(); },
                                   node_.memory_budget()}};

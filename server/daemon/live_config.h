@@ -8,7 +8,7 @@
 
 #include "config/node_config.h"
 #include "server/cluster/state/stored_settings.h"
-#include "server/cluster/wire/config_facts.h"
+#include "server/cluster/wire/node_facts.h"
 #include "server/runtime/config_change.h"
 
 namespace cairn::server {

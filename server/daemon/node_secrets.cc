@@ -57,7 +57,7 @@ void NodeSecrets::follow(const NodeAdmin& node) {
   }
   // A node that joins a cluster of the previous release must admit its nodes before they can tell it the members.
   if (view.self.value != 0 && !view.is_level_high_enough) view.members.insert(view.self);
-  for (auto& [id, facts] : node.reported_configs()) {
+  for (auto& [id, facts] : reported_configs(node)) {
     if (id != view.self) view.reports.emplace(id, std::move(facts.generated));
   }
   if (const Users& users = node.users(); users.loaded() || !config_.node.requirepass.empty())

@@ -6,7 +6,7 @@
 
 #include "config/node_config.h"
 #include "server/cluster/state/generated_secret.h"
-#include "server/cluster/wire/config_facts.h"
+#include "server/cluster/wire/node_facts.h"
 #include "server/daemon/private_file.h"
 #include "server/net/peer_secrets.h"
 

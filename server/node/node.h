@@ -95,6 +95,7 @@ class Node final : private DataPlaneHost {
 
   // Requires: only settings that may change in a running node differ.
   void reconfigure(const config::NodeSettings& settings);
+  void report_config(ConfigFacts facts) { health_.set_and_broadcast_config(std::move(facts)); }
 
  private:
   // DataPlaneHost

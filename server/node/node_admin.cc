@@ -16,6 +16,7 @@
 #include "server/node/node.h"
 #include "server/ranges/retained_copies.h"
 #include "server/replica/replica.h"
+#include "storage/compaction/options.h"
 #include "storage/compaction/strategy.h"
 #include "storage/io/paced_deleter.h"
 #include "storage/tablet/tablet.h"
@@ -47,15 +48,18 @@ std::vector<PeerView> NodeAdmin::peers() const {
 
 PeerReportFacts NodeAdmin::report_of(NodeId node) const {
   const NodeFacts* facts = health_.last_reported_stats(node);
-  return {state_.has_room(node, now()), health_.clock_offset_ms(node),
-          facts != nullptr ? std::optional(*facts) : std::nullopt, health_.tls_status_of(node),
-          health_.longest_report_interval()};
+  return {state_.has_room(node, now()),
+          health_.clock_offset_ms(node),
+          facts != nullptr ? std::optional(*facts) : std::nullopt,
+          health_.tls_status_of(node),
+          health_.longest_report_interval(),
+          health_.config_of(node)};
 }
 
-std::map<NodeId, ConfigFacts> NodeAdmin::reported_configs() const {
+std::map<NodeId, ConfigFacts> reported_configs(const NodeAdmin& node) {
   std::map<NodeId, ConfigFacts> all;
-  for (const auto& [id, record] : directory().nodes()) {
-    std::optional<ConfigFacts> facts = health_.config_of(id);
+  for (const auto& [id, record] : node.directory().nodes()) {
+    std::optional<ConfigFacts> facts = node.report_of(id).config;
     if (facts && record.membership != Membership::kLost) all.emplace(id, std::move(*facts));
   }
   return all;
@@ -179,8 +183,6 @@ void NodeAdmin::find_busy_keys(std::function<void(BusyKeys)> done) {
 
 void NodeAdmin::set_reported_node_facts(NodeFacts facts) { health_.set_own_facts(std::move(facts)); }
 void NodeAdmin::set_reported_tls_facts(TlsFacts facts) { health_.set_and_broadcast_tls_status(facts); }
-
-void NodeAdmin::set_reported_config(ConfigFacts facts) { health_.set_and_broadcast_config(std::move(facts)); }
 
 void NodeAdmin::confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done) {
   data_plane_.range_router().send_command_to_leader(

@@ -19,9 +19,12 @@
 #include "server/node/duties/node_part.h"
 #include "server/node/duties/upgrade_control.h"
 #include "server/node/footprint.h"
-#include "storage/compaction/options.h"
 #include "storage/rows/compression.h"
 #include "storage/tablet/maintenance/scrub_status.h"
+
+namespace cairn::storage {
+enum class StrategyKind : uint8_t;
+}
 
 namespace cairn::server {
 
@@ -64,8 +67,9 @@ struct PeerReportFacts {
   bool has_room = true;
   std::optional<int64_t> clock_ahead_ms;  // None: the member has not reported lately.
   std::optional<NodeFacts> facts;
-  std::optional<TlsFacts> tls;          // None: the member's newest process has not reported.
-  Duration longest_interval = kSecond;  // So much time may pass between two reports of a healthy member.
+  std::optional<TlsFacts> tls;             // None: the member's newest process has not reported.
+  Duration longest_interval = kSecond;     // So much time may pass between two reports of a healthy member.
+  std::optional<ConfigFacts> config = {};  // However old it is.
 };
 
 struct KeyspaceFacts {
@@ -73,7 +77,7 @@ struct KeyspaceFacts {
   Sharding sharding = Sharding::kHash;
   size_t replication_factor = 0;
   size_t ranges = 0;
-  storage::StrategyKind strategy = storage::kDefaultStrategy;
+  storage::StrategyKind strategy = {};
   storage::Compression compression = storage::kDefaultCompression;
   sharding::Rebalancing rebalancing = sharding::Rebalancing::kFixed;
   uint64_t window_ms = 0;   // The time window of the compaction strategy twcs. 0: the default of one day.
@@ -109,9 +113,8 @@ class NodeAdmin : NodePart {
   const HealthSummary& health() const;
   std::vector<PeerView> peers() const;  // All members, including this node.
   PeerReportFacts report_of(NodeId node) const;
-  std::map<NodeId, ConfigFacts> reported_configs() const;  // Of the members that have reported one, this node too.
-  const RangeFacts* range_facts(RangeId range) const;      // Null: no leader has reported the range.
-  std::vector<Job> jobs() const;                           // The jobs of the cluster, and the snapshots of this node.
+  const RangeFacts* range_facts(RangeId range) const;  // Null: no leader has reported the range.
+  std::vector<Job> jobs() const;                       // The jobs of the cluster, and the snapshots of this node.
   JobHistory& job_history() { return job_history_; }
   UpgradeControl& upgrade() { return upgrade_; }
   Advice advice() const;
@@ -149,7 +152,6 @@ class NodeAdmin : NodePart {
   void find_busy_keys(std::function<void(BusyKeys)> done);  // See Peers::find_busy_keys().
   void set_reported_node_facts(NodeFacts facts);            // The health reports carry these facts to the other nodes.
   void set_reported_tls_facts(TlsFacts facts);  // The health reports carry these TLS facts to the other nodes.
-  void set_reported_config(ConfigFacts facts);  // The same for its configuration.
   // The status of a range as its leader confirms it; none: no leader answered.
   void confirmed_status(RangeId range, std::function<void(std::optional<RangeStatus>)> done);
   // Writes one row outside the users' keys into every range. `done` gets "", or the first error.
@@ -198,5 +200,8 @@ class NodeAdmin : NodePart {
   // When track_open_intent_ages() first saw the prepared writes of each undecided transaction, by transaction id.
   std::map<std::string, Instant> intents_seen_;
 };
+
+// Of the members that have reported one and may still run, including this node.
+std::map<NodeId, ConfigFacts> reported_configs(const NodeAdmin& node);
 
 }  // namespace cairn::server

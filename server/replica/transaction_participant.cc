@@ -14,6 +14,7 @@
 #include "server/commands/scripting/script_call.h"
 #include "server/replica/command_runner.h"
 #include "server/resp/messages.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -94,9 +94,9 @@ bool FollowerReads::fresh(const Key& key, Execution execution, const Replica& re
     index = {replica.applied(), loop_.wall_ms()};
     return true;
   }
-  if (node_.options.follower_staleness == 0) return false;
+  if (node_.options.failures.follower_staleness == 0) return false;
   const auto known = known_.find(key.second);
-  if (known == known_.end() || loop_.now() >= known->second.asked + node_.options.follower_staleness ||
+  if (known == known_.end() || loop_.now() >= known->second.asked + node_.options.failures.follower_staleness ||
       replica.applied() < known->second.index.index) {
     return false;
   }
@@ -139,7 +139,7 @@ void FollowerReads::answered(RangeId range, Instant asked, const Reads& reads, s
     }
     return;
   }
-  if (node_.options.follower_staleness != 0) {
+  if (node_.options.failures.follower_staleness != 0) {
     Known& known = known_[range];
     if (asked >= known.asked) known = {*index, asked};
   }

@@ -124,10 +124,9 @@ class SessionHub {
   Peers* peers = nullptr;         // the node sets these three when it has loaded
   ClusterWideValues* shared = nullptr;
   Exporter* exporter = nullptr;
-  Tracer* tracer = nullptr;                 // Null while the node loads.
-  KeyspaceLimits* size_limits = nullptr;    // Null while the node loads.
-  ClusterPauses* cluster_pauses = nullptr;  // Null while the node loads.
-  SaveCommands* saves = nullptr;            // null: there is no process around the node
+  Tracer* tracer = nullptr;               // Null while the node loads.
+  KeyspaceLimits* size_limits = nullptr;  // Null while the node loads.
+  SaveCommands* saves = nullptr;          // null: there is no process around the node
   // Set by the node. Null in tests that need none of them: then a pause ends when somebody asks.
   std::function<void(Duration, Task)> run_after;
   std::function<void(uint64_t session)> output_ready;
@@ -164,6 +163,8 @@ class SessionHub {
   // The commands of this node's clients wait from now on. A pause replaces the one before.
   void pause(PauseMode mode, Instant until, Instant now);
   void unpause();
+  ClusterPauses* cluster_pauses() const { return pause_.cluster; }  // Null while the node loads.
+  void set_cluster_pauses(ClusterPauses& pauses) { pause_.cluster = &pauses; }
   void resume_postponed();
   void resume(uint64_t id) const;  // Resumes the postponed command of one session, unless the client is gone.
   bool paused() const { return pause_.mode != PauseMode::kNone; }
@@ -183,6 +184,7 @@ class SessionHub {
   struct Pause {
     PauseMode mode = PauseMode::kNone;
     uint64_t number = 0;  // Tells a timer whether its pause is still the current one.
+    ClusterPauses* cluster = nullptr;
   };
   Pause pause_;
 };

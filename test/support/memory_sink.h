@@ -29,7 +29,7 @@ class MemorySink final : public server::CommandSink, private server::ClusterPaus
   MemorySink() {
     shared.peers = &peers;
     shared.shared = &peers;
-    shared.cluster_pauses = this;
+    shared.set_cluster_pauses(*this);
     rows.audience = &peers.audience();
     rows.server = &shared.server;
     server::offer_info_to_scripts(*this);

@@ -12,6 +12,7 @@
 #include "server/cluster/wire/range_facts.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

@@ -13,6 +13,7 @@
 #include "server/node/data_plane/data_plane_facts.h"
 #include "server/node/node_admin.h"
 #include "server/replica/range_status.h"
+#include "storage/compaction/options.h"
 
 namespace cairn::server {
 namespace {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/types.h"
-#include "server/cluster/wire/config_facts.h"
+#include "server/cluster/wire/node_facts.h"
 
 namespace cairn::server {
 

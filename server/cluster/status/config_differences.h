@@ -6,7 +6,7 @@
 
 #include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/state/stored_settings.h"
-#include "server/cluster/wire/config_facts.h"
+#include "server/cluster/wire/node_facts.h"
 
 namespace cairn::server {
 

@@ -10,7 +10,6 @@
 
 #include "base/types.h"
 #include "config/settings/tls.h"
-#include "server/cluster/wire/config_facts.h"
 #include "server/cluster/wire/disk_pace.h"
 #include "server/cluster/wire/node_facts.h"
 #include "server/replica/admission/disk_room.h"

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/types.h"
 #include "server/commands/rows/level.h"
 
 namespace cairn::server {
@@ -83,6 +84,30 @@ struct NodeFacts {
   std::optional<TableIndexFacts> table_indexes = {};
   bool compactions_lag = false;  // See CompactionGauge. It is sent only together with `disk`.
   friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
+};
+
+// A cluster setting for which a node has a value of its own, other than the stored one or else the default.
+struct OwnSetting {
+  std::string key, value;
+  std::string origin;  // A file and line, a flag or a variable. "runtime": it was set for this node alone.
+  friend bool operator==(const OwnSetting&, const OwnSetting&) = default;
+};
+
+// See GeneratedSecret.
+struct SecretFacts {
+  std::string id = {};               // A hash of the secret. Empty: the node has none.
+  std::vector<NodeId> holders = {};  // The members that are known to have stored it, ascending.
+  std::string secret = {};           // Empty once all members have it.
+  friend bool operator==(const SecretFacts&, const SecretFacts&) = default;
+};
+
+// What lets the status compare the configurations of the nodes, and lets them agree on a peer secret.
+struct ConfigFacts {
+  std::vector<OwnSetting> own_settings = {};
+  bool clients_need_login = false;
+  bool peers_need_secret = false;
+  SecretFacts generated = {};
+  friend bool operator==(const ConfigFacts&, const ConfigFacts&) = default;
 };
 
 }  // namespace cairn::server

@@ -6,6 +6,7 @@
 #include "server/commands/rows/row_class.h"
 #include "server/commands/rows/token_row.h"
 #include "server/commands/stream/stream_rows.h"
+#include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/token_keys.h"
 #include "storage/rows/row_page.h"

@@ -7,6 +7,7 @@
 
 #include "base/checksum.h"
 #include "base/codec.h"
+#include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
 #include "sharding/slot.h"
 

@@ -5,6 +5,7 @@
 #include "base/fields.h"
 #include "base/plant.h"
 #include "server/commands/index/global_index_writer.h"
+#include "sharding/key_encoding.h"
 #include "sharding/range_descriptor.h"
 #include "storage/rows/row_page.h"
 

@@ -19,6 +19,7 @@
 #include "server/routing/range_walk.h"
 #include "server/session/hub.h"
 #include "server/session/shared/wording.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 
 namespace cairn::server {

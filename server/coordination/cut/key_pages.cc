@@ -18,6 +18,7 @@
 #include "server/coordination/cut/pinned_view.h"
 #include "server/ranges/convergent/values/key_commands.h"
 #include "server/ranges/convergent/values/versioned_row.h"
+#include "sharding/key_encoding.h"
 
 namespace cairn::server {
 namespace {

@@ -39,7 +39,7 @@ PauseRecord stored_pause(std::string_view row) { return from_bytes<PauseRecord>(
 
 ClusterPause::ClusterPause(const DataPlanePart& part, SystemRowStore& shared, Peers& peers, SessionHub& hub)
     : DataPlanePart(part), shared_(shared), peers_(peers), hub_(hub) {
-  hub.cluster_pauses = this;
+  hub.set_cluster_pauses(*this);
   shared.add_follower([this] { follow_row(); });
 }
 

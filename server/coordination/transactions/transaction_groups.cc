@@ -19,6 +19,7 @@
 #include "server/ranges/ranges.h"
 #include "server/replica/commit/range_clock.h"
 #include "server/session/hub.h"
+#include "sharding/key_encoding.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"
 

@@ -5,6 +5,7 @@
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/node_health_monitor.h"
 #include "server/replica/replica.h"
+#include "sharding/key_encoding.h"
 
 namespace cairn::server {
 namespace {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "consensus/convergent/replica_set.h"
+#include "consensus/protocol.h"
 #include "consensus/protocol_event.h"
 #include "server/cluster/state/keyspace_record.h"
 #include "server/ranges/convergent/convergent_replica.h"

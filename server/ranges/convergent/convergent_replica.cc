@@ -15,6 +15,7 @@
 #include "server/commands/rows/row_class.h"
 #include "server/ranges/convergent/values/versioned_row.h"
 #include "server/replica/replica.h"
+#include "sharding/key_encoding.h"
 #include "sharding/slot.h"
 #include "storage/tablet/tablet.h"
 

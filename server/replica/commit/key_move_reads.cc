@@ -5,6 +5,7 @@
 #include "server/commands/databases.h"
 #include "server/replica/commit/change_log.h"
 #include "server/replica/commit/replica_state.h"
+#include "sharding/key_encoding.h"
 #include "storage/tablet/tablet.h"
 
 namespace cairn::server {

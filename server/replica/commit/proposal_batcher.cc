@@ -11,6 +11,7 @@
 #include "server/commands/fence.h"
 #include "server/commands/key_move/key_move_commands.h"
 #include "server/commands/rows/row_class.h"
+#include "sharding/key_encoding.h"
 #include "sharding/token_keys.h"
 
 namespace cairn::server {

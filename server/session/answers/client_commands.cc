@@ -96,8 +96,8 @@ void setname(const ConnectionCall& call) {
 // A plain client sees one server, so the pause is one of the cluster. So is that of a cluster client, because every
 // node forwards writes to the keys of every other one.
 void set_pause(const ConnectionCall& call, PauseMode mode, Duration time) {
-  if (call.hub.cluster_pauses == nullptr) return call.reply.error(kLoadingError);
-  call.answer_later([&pauses = *call.hub.cluster_pauses, mode, time](ReplyDone done) {
+  if (call.hub.cluster_pauses() == nullptr) return call.reply.error(kLoadingError);
+  call.answer_later([&pauses = *call.hub.cluster_pauses(), mode, time](ReplyDone done) {
     pauses.set_pause(mode, time, std::move(done));
   });
 }
@@ -294,7 +294,7 @@ std::string answer_for_peer(SessionHub& hub, std::string_view words, Instant now
   if (!read_words(words, argv) || argv.size() < 2) return {};
   if (equals_ignoring_case(argv[1], "LIST")) return listed_clients(hub, argv, reply).value_or("");
   if (equals_ignoring_case(argv[1], "PAUSE"))
-    return argv.size() == 3 && hub.cluster_pauses != nullptr ? hub.cluster_pauses->answer_peer(argv[2]) : "";
+    return argv.size() == 3 && hub.cluster_pauses() != nullptr ? hub.cluster_pauses()->answer_peer(argv[2]) : "";
   if (equals_ignoring_case(argv[1], "UNBLOCK")) {
     int64_t id = 0;
     const bool named = argv.size() > 2 && parse_integer(argv[2], id) && hub.unblock;

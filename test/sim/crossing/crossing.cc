@@ -69,7 +69,7 @@ LifeReport run_life(const LifePlan& plan, bool verbose, Coverage& coverage) {
     stage.subject().settle();
     stage.subject().audit_rows();
     if (stage.restricted()) revoke_under_faults(stage);
-    if (plan.seed % 3 == 0) pause_while_a_node_is_down(stage);
+    if (stage.restricted()) pause_while_a_node_is_down(stage);
     if (!stage.convergent() && !stage.has_retention()) live_under_tiny_limit(stage, plan.choices);
     if (!is_default(stage.keyspace())) delete_and_make_again(stage);
   } catch (const Violation& violation) {

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "sharding/key_encoding.h"
 #include "sharding/range_map.h"
 #include "sharding/range_orders.h"
 #include "sharding/slot.h"

@@ -28,6 +28,7 @@
 #include "server/node/node_admin.h"
 #include "server/observe/logging.h"
 #include "server/resp/messages.h"
+#include "storage/compaction/options.h"
 
 namespace cairn::server {
 namespace {

@@ -169,7 +169,7 @@ TEST_CASE("the time behind a follower's slow read does not count as a wait for a
 
 TEST_CASE("bounded staleness: one answer of the leader serves for that time") {
   NodeOptions options = NodeHarness::options("");
-  options.follower_staleness = kSecond;
+  options.failures.follower_staleness = kSecond;
   Three t(options);
   REQUIRE(t.ask(*t.leader, {"SET", "k", "v"}) == "+OK\r\n");
   CHECK(t.ask(*t.follower, {"GET", "k"}) == bulk("v"));

@@ -52,7 +52,6 @@ TEST_CASE("a keyspace follows the primary zone unless it names a zone that some 
   c.name_zones(1, {});
   c.name_zones(2, {"gone", "east"});
   c.name_zones(3, {"gone"});
-  c.settings.primary_zone = "east";
   CHECK(c.zones_of(1).empty());
   REQUIRE(c.store("west, east").empty());
   for (const uint32_t keyspace : {0, 1, 3}) CHECK(c.zones_of(keyspace) == ZoneNames{"west", "east"});
