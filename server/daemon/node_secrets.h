@@ -6,7 +6,7 @@
 
 #include "config/node_config.h"
 #include "server/cluster/state/generated_secret.h"
-#include "server/cluster/wire/config_facts.h"
+#include "server/cluster/wire/node_facts.h"
 #include "server/daemon/private_file.h"
 #include "server/net/peer_secrets.h"
 
@@ -14,6 +14,10 @@ namespace cairn::server {
 
 class NodeAdmin;
 class Users;
+
+std::string random_secret();
+// The command line sends a token only to the port in the second line of its file, so no other server can ask for it.
+std::string token_file_text(const std::string& token, const std::string& listen_address);
 
 // Thread safety: on the range loop.
 class NodeSecrets {
