@@ -265,6 +265,7 @@ TEST_CASE("a hold keeps the level until an operator finishes the upgrade", "[upg
 TEST_CASE("an unreadable order holds the level, and the hold of an earlier upgrade does not", "[upgrade]") {
   PlannedCluster c;
   c.upgrade_nodes(0);
+  CHECK(UpgradeOrder{33, true, 5}.encode() == "\x01\x21\x01\x05");
   REQUIRE(c.directory.apply("g", "\x7f"));
   CHECK(c.level_after(kSecond) == kOldestLevel);
   c.order({kOldestLevel - 1, true});
