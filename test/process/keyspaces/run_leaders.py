@@ -155,9 +155,27 @@ def restore_keeps_the_zones(workspace):
     expect("which no node has" in unmet(fresh), unmet(fresh))
 
 
+def restore_follows_the_primary_zone(workspace):
+    """A keyspace from before the setting follows it when it is restored, and a cluster without that zone does not take the setting."""
+    settings = {"cluster.ranges": 1, "backup.stores": "main=" + workspace.sub("store")}
+    node = start(workspace, settings).nodes[0]
+    cairnd(node, "keyspace", "set", "default", "--leader-zones", "east,west")
+    cairnd(node, "keyspace", "create", "shop", "--ranges", 1, "--leader-zones", "east,west")
+    cairnd(node, "backup", "create")
+    cairnd(node, "config", "set", "cluster.primary_zone=north")
+    cairnd(node, "keyspace", "delete", "shop", "--yes")
+    cairnd(node, "backup", "restore", "latest", "--keyspace", "shop", "--yes")
+    expect(call(node, "GET", "/v1/keyspaces/shop")[1]["leader_zones"] == ["north"], "the restored keyspace keeps the old primary zone")
+    cairnd(node, "backup", "create")
+    for zone, wanted in (("north", ["north"]), ("south", [])):
+        fresh = Cluster(workspace.sub(zone), 1, {**settings, "cluster.zone": zone}).start()
+        told = cairnd(fresh.nodes[0], "backup", "restore", "--yes")
+        expect(get(fresh, "/v1/keyspaces/shop")["leader_zones"] == wanted and ("no node is in the zone" in told) != bool(wanted), told)
+
+
 if __name__ == "__main__":
     runner = Runner(__doc__)
     for check in (leaders_follow_clients, leaders_gather_for_transactions, leaders_take_their_zones, leaders_follow_the_primary_zone,
-                  wrong_zones_are_refused, restore_keeps_the_zones):
+                  wrong_zones_are_refused, restore_keeps_the_zones, restore_follows_the_primary_zone):
         runner.check(check.__name__, check)
     runner.finish()
