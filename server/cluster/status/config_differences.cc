@@ -8,12 +8,14 @@
 #include <set>
 #include <string>
 
+#include "server/commands/rows/level.h"
+
 namespace cairn::server {
 namespace {
 
 constexpr std::string_view kSetOnOneNode = "runtime";
 
-void report_open_ports(const std::map<NodeId, ConfigFacts>& nodes, ConfigDifferences& out) {
+void report_open_ports(const std::map<NodeId, ConfigFacts>& nodes, uint32_t level, ConfigDifferences& out) {
   std::vector<uint64_t> open_to_clients, open_to_peers;
   for (const auto& [id, facts] : nodes) {
     if (!facts.clients_need_login) open_to_clients.push_back(id.value);
@@ -25,7 +27,12 @@ void report_open_ports(const std::map<NodeId, ConfigFacts>& nodes, ConfigDiffere
                                         fmt::join(open_to_clients, ", ")),
                             "CONFIG SET requirepass sets one password for all nodes."});
   }
-  if (!open_to_peers.empty()) {
+  // The upgrade itself is the remedy, and each of its steps waits for a healthy cluster.
+  if (!open_to_peers.empty() && level < kGeneratedSecretLevel) {
+    out.notes.push_back({"peer_port_open", false,
+                         "the nodes admit other nodes without a secret, although clients need a login",
+                         "The peer port closes when the upgrade is finished."});
+  } else if (!open_to_peers.empty()) {
     out.warnings.push_back(
         {"peer_port_open", false,
          fmt::format("node {} still admits other nodes without a secret, although clients need a login",
@@ -74,9 +81,10 @@ void report_setting(const std::map<NodeId, ConfigFacts>& nodes, const std::strin
 
 }  // namespace
 
-ConfigDifferences compare_configs(const std::map<NodeId, ConfigFacts>& nodes, const StoredSettings& stored) {
+ConfigDifferences compare_configs(const std::map<NodeId, ConfigFacts>& nodes, const StoredSettings& stored,
+                                  uint32_t level) {
   ConfigDifferences out;
-  report_open_ports(nodes, out);
+  report_open_ports(nodes, level, out);
   std::set<std::string> keys;
   for (const auto& [id, facts] : nodes) {
     for (const OwnSetting& own : facts.own_settings) keys.insert(own.key);

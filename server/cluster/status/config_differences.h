@@ -1,6 +1,7 @@
 // Words what the status says about nodes whose configurations differ. Pure.
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <vector>
 
@@ -17,6 +18,7 @@ struct ConfigDifferences {
 };
 
 // `nodes` lacks the members that have not reported. Nothing is assumed about them.
-ConfigDifferences compare_configs(const std::map<NodeId, ConfigFacts>& nodes, const StoredSettings& stored);
+ConfigDifferences compare_configs(const std::map<NodeId, ConfigFacts>& nodes, const StoredSettings& stored,
+                                  uint32_t level);
 
 }  // namespace cairn::server

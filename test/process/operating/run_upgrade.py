@@ -6,7 +6,7 @@ import shlex
 import signal
 import threading
 
-from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, wait_for
+from harness.cluster import BINARY, Cluster, Failure, Node, expect, free_base, http_get, wait_for
 from harness.command_line import cairnd_at
 from harness.history import check_history
 from harness.load import Load
@@ -296,6 +296,27 @@ def joins(workspace):
         expect(ask(late.start().wait_ready(), "GET", "key") == b"value" and level_of(late) == LEVEL - 1, "a node that has joined the %s one" % name)
 
 
+def with_a_password(workspace):
+    """A cluster with a password and no other secret stays healthy through the upgrade, and then admits no node without it."""
+    cluster = Cluster(workspace.path, 3, {"cluster.ranges": 2, "requirepass": "word"}, RELEASED).start()
+    first = cluster.nodes[0]
+    for node, binary in ((first, BINARY), (first, RELEASED), *((node, BINARY) for node in cluster.nodes)):
+        node.terminate()
+        node.start(binary=binary)
+        cluster.wait_ready()
+        cairnd_at(node, "status", "--wait", "30s")
+        expect(len(cairnd_at(first, "config", "get", "client.max", "--node", "all").splitlines()) == 3, "the operator does not reach all nodes")
+    expect("peer_port_open" in http_get(first.admin, "/v1/cluster"), "the status does not name the open peer port")
+    cairnd_at(first, "upgrade", "finish")
+    wait_for(lambda: "peer_port_open" not in http_get(first.admin, "/v1/cluster"), "closed peer ports")
+    cluster.kill()
+    cluster.start()
+    joining = ["--join", "127.0.0.1:%d" % first.peer]
+    stranger = Node(workspace.sub("stranger"), free_base(), 5, flags=joining).start()
+    wait_for(lambda: "file peer-secret" in stranger.tail(), "the refusal of a node without the password")
+    Node(workspace.sub("node4"), free_base(), 4, {"requirepass": "word"}, joining).start().wait_ready()
+
+
 def new_cluster(workspace):
     """A new cluster has the latest cluster level from its start."""
     cluster = Cluster(workspace.path).start()
@@ -313,6 +334,7 @@ def main():
     runner.check_with("CAIRND_RELEASED", "hold_roll_back_and_finish", lambda workspace, _: hold_roll_back_and_finish(workspace))
     runner.check_with("CAIRND_RELEASED", "finish_names_a_stopped_node", lambda workspace, _: finish_names_a_stopped_node(workspace))
     runner.check_with("CAIRND_RELEASED", "joins_beside_the_release", lambda workspace, _: joins(workspace))
+    runner.check_with("CAIRND_RELEASED", "upgrade_with_a_password", lambda workspace, _: with_a_password(workspace))
     runner.finish()
 
 
