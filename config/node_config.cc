@@ -274,7 +274,12 @@ Result<void> validate(const NodeConfig& config) {
     return invalid(origin("cluster.sentinel_names"),
                    "`cluster.sentinel_names` is too long; allowed: names, at most 1024 bytes");
   }
-  if (config.sessions.mode == ClientMode::kStandalone && config.node.redirect == RedirectMode::kAlways) {
+  // A value that was stored through another node may contradict this node's file. That must not block all its changes.
+  const std::string mode_from = origin("client.mode"), redirect_from = origin("cluster.redirect");
+  const bool came_from_elsewhere =
+      (mode_from == kStored || redirect_from == kStored) && mode_from != kRuntime && redirect_from != kRuntime;
+  if (config.sessions.mode == ClientMode::kStandalone && config.node.redirect == RedirectMode::kAlways &&
+      !came_from_elsewhere) {
     return invalid(origin("client.mode"),
                    "`client.mode` is standalone, which never redirects clients, but `cluster.redirect` is always");
   }

@@ -251,7 +251,7 @@ std::optional<Problem> AdminForwarder::problem_with_forwarded_request(
     const std::optional<ForwardedRequest>& forwarded) const {
   if (!forwarded)
     return Problem{.status = 501, .detail = "the node cannot read the request", .hint = std::string(kAskDirectly)};
-  if (forwarded->cluster != sources_.node->identity().cluster)
+  if (forwarded->cluster != sources_.node->identity().cluster || sources_.node->identity().node.value == 0)
     return Problem{.status = 503, .detail = "a node of another cluster answers at that node's address"};
   if (served_.size() >= kServedMax)
     return Problem{.status = 503, .detail = "that node is serving too many forwarded requests"};

@@ -128,11 +128,19 @@ Problem explain_users_not_loaded(const AdminSources& sources) {
   return problem;
 }
 
-// Whether the route makes a change that needs the system range. A new route counts as one, unless it is listed here.
-bool changes_cluster(const Route* route) {
-  constexpr auto kWithoutSystemRange =
-      std::to_array<std::string_view>({"/v1/config", "/v1/jobs/", "/v1/node/", "/v1/probe", "/v1/ranges/{id}/transfer",
-                                       "/v1/recovery", "/v1/storage/"});
+bool stores_configuration(const AdminRequest& request) {
+  const nlohmann::json body = nlohmann::json::parse(request.body, nullptr, false);
+  if (!body.is_object() || request.target.ends_with("/v1/config?scope=node")) return false;
+  return std::ranges::any_of(config::key_specs(), [&](const config::KeySpec& key) {
+    return (key.of_cluster() || key.name.starts_with("requirepass")) && body.contains(key.name);
+  });
+}
+
+// Whether the request makes a change that needs the system range. A new route counts as one, unless it is listed here.
+bool changes_cluster(const Route* route, const AdminRequest& request) {
+  if (route != nullptr && route->id == "patchConfig") return stores_configuration(request);
+  constexpr auto kWithoutSystemRange = std::to_array<std::string_view>(
+      {"/v1/jobs/", "/v1/node/", "/v1/probe", "/v1/ranges/{id}/transfer", "/v1/recovery", "/v1/storage/"});
   return route != nullptr && route->method != "GET" && route->access.least > Access::kViewer &&
          std::ranges::none_of(kWithoutSystemRange,
                               [&](std::string_view path) { return route->path.starts_with(path); });
@@ -160,6 +168,11 @@ bool lacks_system_quorum(const NodeAdmin& node) {
   return voters != 0 && 2 * reached <= voters;
 }
 
+// Thread safety: any thread.
+bool are_users_too_old(const AdminSources& sources) {
+  return sources.node->users().exceeds_staleness_limit(RealClock().now());
+}
+
 // An operator needs the status and the recovery just when the system range is down, so acl.max_staleness spares them.
 bool is_needed_in_an_outage(const Route* route) {
   constexpr auto kPaths =
@@ -177,7 +190,8 @@ struct AdminLogins::Admission {
   Admitted done;  // Null once it has been called. Only the admin thread uses this field and the next.
   TimerId limit = 0;
   bool lacks_role = false;  // By the users that the node had when the request arrived.
-  Duration waited = 0;      // Only the range loop uses this field.
+  const bool changes_cluster = server::changes_cluster(route, *request);
+  Duration waited = 0;  // Only the range loop uses this field.
 };
 
 void AdminLogins::adopt(Table table) {
@@ -233,9 +247,10 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
   // In a cluster without users, only the routes of operators and admins ask whether the first ones have been created.
   const bool is_for_viewers = route == nullptr || route->access.least <= Access::kViewer;
   const bool needs_no_check =
-      last != nullptr && (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers));
+      last != nullptr &&
+      (route == nullptr || (last->version() == 0 && confirmed_ && is_for_viewers && !are_users_too_old(sources_)));
   if (needs_no_check || has_valid_admin_token(*request)) return decide_access(*admission, last, std::nullopt);
-  if (last != nullptr && changes_cluster(route) && acl::has_user_with_admin_api_role(*last)) {
+  if (last != nullptr && admission->changes_cluster && acl::has_user_with_admin_api_role(*last)) {
     const Identified caller = authenticate_request(*request, *last, sources_.tls);
     admission->lacks_role = !caller || caller->role < route->access.least;
   }
@@ -243,8 +258,7 @@ void AdminLogins::admit(const std::shared_ptr<const AdminRequest>& request, cons
   if (route == nullptr || (route->runs_on == RunsOn::kAdminThread && route->method == "GET")) {
     admission->limit = sources_.admin_executor->run_after(kRangeLoopAwaited, [this, admission] {
       admission->limit = 0;
-      const bool is_too_old = sources_.node->users().exceeds_staleness_limit(RealClock().now()) && needs_login() &&
-                              !is_needed_in_an_outage(admission->route);
+      const bool is_too_old = are_users_too_old(sources_) && needs_login() && !is_needed_in_an_outage(admission->route);
       decide_access(*admission, user_table(), is_too_old ? std::optional(users_outdated_problem()) : std::nullopt);
     });
   }
@@ -257,7 +271,7 @@ void AdminLogins::await_current_user_table(const std::shared_ptr<Admission>& adm
   const UserStore::Standing standing = users.store->user_table_freshness();
   // Such a request would wait for the system range anyway, and then run for a caller who may have been deleted
   // meanwhile.
-  const bool lacks_lease = standing != kCurrent && users.loaded() && changes_cluster(admission->route);
+  const bool lacks_lease = standing != kCurrent && users.loaded() && admission->changes_cluster;
   const Duration limit = lacks_lease ? kLeaseAwaited : users.stored() ? kUsersAwaited : kFirstUsersAwaited;
   // Callers without the role must not occupy the connections for that long, and kOutdated comes only after a long wait.
   const bool awaits_lease = lacks_lease && !admission->lacks_role && standing != kOutdated;

@@ -72,7 +72,7 @@ bool ClusterConfig::can_store_settings() const {
 void ClusterConfig::store_settings(const SettingChanges& changes, bool if_unchanged, ReplyDone done) {
   const auto change = [this, changes, if_unchanged, seen = known_](std::string_view /*row*/) -> Result<std::string> {
     if (if_unchanged && node_.directory().settings() != seen)
-      return Error{ErrorCode::kInUse, std::string(kChangedMeanwhile)};
+      return Error{ErrorCode::kInUse, "ERR " + std::string(kConfigChangedMeanwhile)};
     Result<std::string> row = changed_settings_row(node_.directory(), changes);
     if (!row) return Error{row.error().code, "ERR " + row.error().message};
     return row;

@@ -16,7 +16,6 @@ Error wrong_config_request(std::string text) { return Error{ErrorCode::kInvalidA
 Error error_of_storing(std::string_view reply, bool has_changed_node) {
   const std::string text(reply.substr(1, reply.find('\r') - 1));
   if (has_changed_node) return {ErrorCode::kOutcomeUnknown, "the settings of this node have changed, but: " + text};
-  if (text == ConfigStore::kChangedMeanwhile) return {ErrorCode::kInUse, text};
   if (text.starts_with("ERR ")) return wrong_config_request(text.substr(text.find(' ') + 1));
   return {text.starts_with("INDETERMINATE") ? ErrorCode::kOutcomeUnknown : ErrorCode::kUnavailable, text};
 }
@@ -73,6 +72,7 @@ config::NodeConfig ConfigEditor::shown_config() const {
   if (const std::optional<size_t> passwords = store_.stored_passwords()) {
     shown.node.requirepass = *passwords > 0 ? "(stored)" : "";
     shown.sessions.second_password = *passwords > 1 ? "(stored)" : "";
+    shown.origins[std::string(kFirstPassword)] = shown.origins[std::string(kSecondPassword)] = config::kStored;
   }
   return shown;
 }

@@ -16,11 +16,9 @@ namespace cairn::server {
 // change. Thread safety: on the range loop.
 class ConfigStore {
  public:
-  static constexpr std::string_view kChangedMeanwhile = "ERR the stored settings have changed meanwhile";
-
   virtual ~ConfigStore() = default;
   virtual bool can_store_settings() const = 0;  // False: the node has not joined, or the level is too low.
-  // With `if_unchanged` it fails with kChangedMeanwhile, unless the cluster still has what this node has now.
+  // With `if_unchanged` it fails with kConfigChangedMeanwhile, unless the cluster still has what this node has now.
   virtual void store_settings(const SettingChanges& changes, bool if_unchanged, ReplyDone done) = 0;
   virtual void store_passwords(const acl::PasswordChange& change, ReplyDone done) = 0;
   // The number of passwords of the user `default`. None: that user takes those of each node's files.
@@ -33,6 +31,7 @@ class ConfigEditor final : public Parameters {
   ConfigEditor(LiveConfig& live, ConfigStore& store) : live_(live), store_(store) {}
 
   void change(const ConfigRequest& request, const ConfigDone& done);  // `done` may run inside this call.
+  config::NodeConfig shown_config() const;
 
   // By Redis' names, and Cairn's own keys by theirs.
   std::map<std::string, std::string> list() const override;
@@ -43,7 +42,6 @@ class ConfigEditor final : public Parameters {
   struct Parts;
   Result<Parts> divide(const ConfigRequest& request) const;
   Storing storing_of(const Parts& parts, bool if_unchanged);
-  config::NodeConfig shown_config() const;
 
   LiveConfig& live_;
   ConfigStore& store_;

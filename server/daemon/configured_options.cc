@@ -57,6 +57,8 @@ Result<std::string> offered_cluster_address(const config::NodeConfig& config) {
 config::NodeSettings node_settings(const config::NodeConfig& config) {
   config::NodeSettings settings = config.node;
   settings.failures.follower_staleness = config.followers.reads == "bounded" ? config.followers.staleness : 0;
+  if (config.sessions.mode == config::ClientMode::kStandalone && settings.redirect == config::RedirectMode::kAlways)
+    settings.redirect = config::RedirectMode::kAuto;  // One of them is stored, and the other is this node's own.
   return settings;
 }
 

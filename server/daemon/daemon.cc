@@ -323,6 +323,10 @@ class Daemon {
     CAIRN_TRY(Identity identity, load_identity(*fs_, config_.data_dir, random_, &fresh));
     CAIRN_TRY(std::vector<PeerHint> peers, load_peers(*fs_, config_.data_dir));
     records_.audit_log.set_node(identity.node);
+    if (identity.node.value != 0 && identity.level_in_force() < kGeneratedSecretLevel) {
+      credentials_.generated().admit_previous_release();
+      credentials_.generated().give_to(credentials_.peer_secrets(), node_.admin().users());
+    }
     const uint32_t level = migrated(identity).level;  // Old builds are refused from the first moment.
     data_net_.set_level(level);
     link_net_.set_level(level);
@@ -461,6 +465,7 @@ class Daemon {
     s.live.change_config = [this](const ConfigRequest& request, const ConfigDone& done) {
       cluster_config_.editor().change(request, done);
     };
+    s.live.shown_config = [this] { return cluster_config_.editor().shown_config(); };
     s.live.slow_log = &data_plane_.router().hub().slow_log;
     s.http = &http_.metrics();
     s.tls = &credentials_.tls();
@@ -619,7 +624,7 @@ class Daemon {
   void follow_secrets() {
     const Users& users = node_.admin().users();
     NodeSecrets& secrets = credentials_.generated();
-    secrets.follow(node_.admin());
+    secrets.follow(node_.admin(), credentials_.peer_secrets());
     secrets.give_to(credentials_.peer_secrets(), users);
     if (!users.loaded()) return;  // The others would be told that this node lets everybody in.
     ConfigFacts facts{live_.own_settings(),

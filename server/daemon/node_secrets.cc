@@ -13,6 +13,7 @@
 #include "server/commands/rows/level.h"
 #include "server/http/http_guard.h"
 #include "server/node/node_admin.h"
+#include "server/observe/logging.h"
 #include "server/session/users/users.h"
 
 namespace cairn::server {
@@ -45,7 +46,7 @@ NodeSecrets::NodeSecrets(const config::NodeConfig& config)
   admin_token_ = text.find('\n') == 2 * kSecretBytes ? text.substr(0, 2 * kSecretBytes) : random_secret();
 }
 
-void NodeSecrets::follow(const NodeAdmin& node) {
+void NodeSecrets::follow(const NodeAdmin& node, const PeerSecrets& peer_secrets) {
   if (!admin_token_.empty()) token_file_.keep(token_file_text(admin_token_, config_.admin_listen));
 
   SecretView view{.self = node.identity().node,
@@ -55,14 +56,20 @@ void NodeSecrets::follow(const NodeAdmin& node) {
   for (const auto& [id, record] : node.directory().nodes()) {
     if (record.membership != Membership::kLost) view.members.insert(id);
   }
-  // A node that joins a cluster of the previous release must admit its nodes before they can tell it the members.
-  if (view.self.value != 0 && !view.is_level_high_enough) view.members.insert(view.self);
   for (auto& [id, facts] : reported_configs(node)) {
     if (id != view.self) view.reports.emplace(id, std::move(facts.generated));
   }
   if (const Users& users = node.users(); users.loaded() || !config_.node.requirepass.empty())
     view.is_protected = !acl::lets_anybody_do_everything(*users.table(), !config_.node.requirepass.empty());
+  if (view.self.value == 0 && peer_secrets.generated().has_met_previous_release) secret_.admit_previous_release();
   secret_.follow(view);
+  const bool is_locked_out = view.self.value != 0 && config_.peer_secret.empty() && config_.node.requirepass.empty() &&
+                             secret_.is_required() && !secret_.has_secret();
+  if (is_locked_out && !std::exchange(has_told_of_lost_file_, true)) {
+    log_line(LogLevel::kError,
+             secret_file_.path() +
+                 " has no secret, so the other nodes may refuse this one. Copy that file from a member, and restart");
+  }
   // A node that cannot write the file still follows the others, but they must not count on it after a restart.
   SecretFacts facts = secret_file_.keep(secret_.encode()) ? secret_.facts(view.members) : facts_;
   quiet_rounds_ = facts == facts_ ? std::min(quiet_rounds_ + 1, kQuietRounds) : 0;
@@ -70,6 +77,8 @@ void NodeSecrets::follow(const NodeAdmin& node) {
 }
 
 void NodeSecrets::give_to(PeerSecrets& peer_secrets, const Users& users) const {
+  peer_secrets.generated().is_in_use = config_.peer_secret.empty();
+  peer_secrets.generated().asks_previous_release = config_.peer_secret.empty() && secret_.is_required();
   if (!config_.peer_secret.empty()) return peer_secrets.set(config_.peer_secret, config_.peer_secret_second);
   // A peer has all rights. So a password admits one only if it gives a client all rights too, or nothing else can yet.
   const acl::User& usual = *users.table()->default_user();

@@ -29,7 +29,8 @@ class NodeSecrets {
   std::string admin_token_file() const { return token_file_.path(); }
 
   // Follows the other nodes and the users, and writes the files. Requires: the node has locked its data directory.
-  void follow(const NodeAdmin& node);
+  void follow(const NodeAdmin& node, const PeerSecrets& peer_secrets);
+  void admit_previous_release() { secret_.admit_previous_release(); }  // The node's data is from such a release.
   // False: the node has recently started or learned of a member, and the members are about to pass the secret on.
   bool is_settled() const { return quiet_rounds_ >= kQuietRounds; }
   void give_to(PeerSecrets& peer_secrets, const Users& users) const;
@@ -44,6 +45,7 @@ class NodeSecrets {
   const std::string fresh_secret_;
   GeneratedSecret secret_;
   SecretFacts facts_;
+  bool has_told_of_lost_file_ = false;
   int quiet_rounds_ = 0;  // The calls of follow() since `facts_` has changed.
 };
 

@@ -33,12 +33,14 @@ std::string PrivateFile::read() {
   if (!has_identity_file(dir_)) return {};
   const Result<std::string> bytes = storage::read_file(*storage::make_real_file_system(), path());
   if (bytes) return written_.emplace(*bytes);
+  is_unreadable_ = true;
   log_line(LogLevel::kWarn, fmt::format("{} cannot be read: {}", path(), bytes.error().message));
   return {};
 }
 
 bool PrivateFile::keep(const std::string& bytes) {
   if (written_ == bytes) return true;
+  if (is_unreadable_) return false;
   const Result<void> done = write_private_file(dir_, name_, bytes);
   if (done) written_ = bytes;
   if (!done && !has_failed_)

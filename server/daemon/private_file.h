@@ -28,6 +28,7 @@ class PrivateFile {
   const std::string dir_, name_;
   std::optional<std::string> written_;  // None: what the file has is not known.
   bool has_failed_ = false;
+  bool is_unreadable_ = false;  // Such a file is never replaced, because it may have the only copy of a secret.
 };
 
 bool has_identity_file(const std::string& data_dir);

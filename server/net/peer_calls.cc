@@ -107,7 +107,9 @@ void PeerTransport::call_any_build(const std::string& address, std::string reque
 }
 
 std::vector<HelloAttempt> PeerTransport::attempts_of(const Call& call) const {
-  return hello_attempts(secrets_.all(), call.asks_any_build ? 0 : level_);
+  std::vector<HelloAttempt> attempts = hello_attempts(secrets_.all(), call.asks_any_build ? 0 : level_);
+  if (level_ == 0 && secrets_.generated().asks_previous_release) attempts.push_back({"", true});
+  return attempts;
 }
 
 void PeerTransport::begin(const std::shared_ptr<Call>& call) {
@@ -134,9 +136,8 @@ void PeerTransport::hello_refused(const std::shared_ptr<Call>& call) {
   if (!call->done) return;  // The call has timed out.
   if (++call->attempt < attempts_of(*call).size()) return connect(call);
   call->finish(Error{ErrorCode::kUnavailable,
-                     call->address +
-                         ": hung up: another peer.secret or version? Without peer.secret, a node needs the same "
-                         "requirepass as the members, or else the secret in a member's file peer-secret"});
+                     call->address + ": hung up: another peer.secret or version? If the cluster has a password and no "
+                                     "peer.secret, set CAIRN_PEER__SECRET_FILE to a member's file peer-secret"});
 }
 
 void PeerTransport::converse(const std::shared_ptr<Call>& call, const ErrorCodeT& connected) {
@@ -185,6 +186,8 @@ void PeerTransport::read_welcome(const std::shared_ptr<Call>& call) {
           PeerWelcome::decode(call->buffer, bound_nonce(call->nonce, call->socket), call->hello.secret);
       if (welcome && welcome->is_old && is_level_refusal(*welcome)) return hello_refused(call);
       if (welcome) call->build = welcome->is_old ? PeerBuild::kOld : PeerBuild::kCurrent;
+      if (welcome && welcome->accepted && welcome->is_old && call->hello.secret.empty())
+        secrets_.generated().has_met_previous_release = true;
       if (welcome && welcome->accepted)
         return call->member.value == 0 ? read_answer(call) : send_admin_request(call, *welcome);
       call->finish(Error{ErrorCode::kUnavailable,

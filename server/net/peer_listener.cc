@@ -144,7 +144,15 @@ void PeerListener::check(const std::shared_ptr<Pending>& pending) {
     hello = PeerHello::decode(pending->buffer, bound_nonce(pending->nonce, pending->socket), known);
     secret = known;
   }
-  if (!hello) return refused(*pending, hello_fault(pending->buffer));
+  if (!hello) {
+    // A founder that has lost its disk has lost the generated secret with it. It must still notice that its old cluster
+    // looks for it, or it would serve an empty one. The worst that a false claim does is to stop a new cluster.
+    const auto claim = secrets_.generated().is_in_use ? PeerHello::decode_unproven(pending->buffer) : std::nullopt;
+    if (claim && claim->channel != kCallChannel && self_.node.value != 0 && claim->cluster != cluster_ &&
+        on_other_cluster)
+      on_other_cluster(*claim);
+    return refused(*pending, hello_fault(pending->buffer));
+  }
   PeerWelcome welcome;
   welcome.from = self_;
   welcome.is_old = hello->is_old;

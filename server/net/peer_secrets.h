@@ -1,6 +1,7 @@
 // What nodes prove to each other: peer.secret, and a second one while it is changed.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -36,10 +37,20 @@ class PeerSecrets {
     return state_->all;
   }
 
+  // What applies only to a node without peer.secret, whose secrets are generated.
+  struct Generated {
+    std::atomic<bool> is_in_use = false;
+    // A cluster of the previous release has no generated secret. So a new node with a password, which admits no peer
+    // without one, still asks such a cluster without one, and notes whether it was admitted.
+    std::atomic<bool> asks_previous_release = false, has_met_previous_release = false;
+  };
+  Generated& generated() const { return state_->generated; }
+
  private:
   struct State {
     std::mutex mutex;
     std::vector<std::string> all;
+    Generated generated;
   };
   std::shared_ptr<State> state_;
 };

@@ -76,9 +76,12 @@ std::string PeerHello::encode(std::string_view acceptor_nonce, std::string_view 
 
 std::optional<PeerHello> PeerHello::decode(std::string_view bytes, std::string_view acceptor_nonce,
                                            std::string_view secret) {
-  const auto body = checked_body(bytes, "connector", acceptor_nonce, secret);
-  if (!body) return std::nullopt;
-  Decoder in(*body);
+  return checked_body(bytes, "connector", acceptor_nonce, secret) ? decode_unproven(bytes) : std::nullopt;
+}
+
+std::optional<PeerHello> PeerHello::decode_unproven(std::string_view bytes) {
+  if (bytes.size() < kProofBytes) return std::nullopt;
+  Decoder in(bytes.substr(0, bytes.size() - kProofBytes));
   const uint32_t magic = in.u32();
   if (!is_known_magic(magic)) return std::nullopt;
   PeerHello hello;

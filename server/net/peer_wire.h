@@ -43,6 +43,8 @@ struct PeerHello {
   // nullopt: malformed, another version, or the wrong secret.
   static std::optional<PeerHello> decode(std::string_view bytes, std::string_view acceptor_nonce,
                                          std::string_view secret);
+  // Does not check the proof, so anybody may have sent it. nullopt: malformed, or another version.
+  static std::optional<PeerHello> decode_unproven(std::string_view bytes);
 };
 
 // The reason of a node that has not joined a cluster: it will have, so nobody has to be told.

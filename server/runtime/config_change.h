@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -26,7 +27,9 @@ struct ConfigChange {
   bool is_stored = false;     // False: only this node has changed.
 };
 
-// kInvalidArgument: the request is wrong. kInUse: another one came first. kUnavailable: it may succeed later.
+inline constexpr std::string_view kConfigChangedMeanwhile = "the stored settings have changed meanwhile";
+
+// The message kConfigChangedMeanwhile: another request came first. kUnavailable: it may succeed later.
 // kOutcomeUnknown: it may have taken effect, or has on some nodes.
 using ConfigDone = std::function<void(const Result<std::vector<ConfigChange>>&)>;
 

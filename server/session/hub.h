@@ -82,8 +82,8 @@ enum class PauseMode : uint8_t { kNone, kWrites, kAll };
 class ClusterPauses {
  public:
   virtual ~ClusterPauses() = default;
-  // Replaces the present pause. `done` gets an error, or +OK once all nodes that answer hold back their clients, and
-  // have finished the commands that they had begun.
+  // With kNone it ends the present pause. `done` gets an error, or +OK once all nodes that answer hold back their
+  // clients, and have finished the commands that they had begun.
   virtual void set_pause(PauseMode mode, Duration time, ReplyDone done) = 0;
   // Answers the question that another node's set_pause() has sent with Peers::ask_about_clients().
   virtual std::string answer_peer(std::string_view serial) = 0;

@@ -41,6 +41,13 @@ bool is_safe_without_users(const Invocation& command, bool is_member) {
          (std::ranges::count(kOfConnection, name) != 0 || (!is_member && std::ranges::count(kOfState, name) != 0));
 }
 
+// Such a command waits for the system range anyway. If it was admitted by outdated users, it would run as soon as the
+// node hears of the revocation, and could give its user access again.
+bool changes_users_or_settings(const Invocation& command) {
+  const bool pauses = command.subcommand != nullptr && command.subcommand->name.ends_with("PAUSE");
+  return (pauses || (command.flags() & (kChangesUsers | kChangesConfig)) != 0) && !concerns_only_this_node(command);
+}
+
 // Whether an AUTH or HELLO names a user other than `default`. Only the system range knows such users.
 bool is_non_default_user_login(const Invocation& login) {
   const Argv argv = login.argv;
@@ -102,10 +109,11 @@ bool LoginCheck::follow_users() {
   return true;
 }
 
-// acl.max_staleness takes nothing from a client that needs no login. Nor does it stop the leaderless keyspaces, which
-// were chosen to work in isolation, or the commands with which their clients set up a connection.
+// acl.max_staleness takes nothing from a client that may do everything without a login. Nor does it stop the leaderless
+// keyspaces, which were chosen to work in isolation, or the commands with which their clients set up a connection.
 bool LoginCheck::outlasts_staleness_limit(const Invocation& sent) const {
-  if (client_.login.user->name == acl::kDefaultName && is_default_user_passwordless()) return true;
+  if (client_.login.user->name == acl::kDefaultName && !client_.login.restricted && is_default_user_passwordless())
+    return true;
   const KeyspaceChoices& keyspaces = sink_.hub().keyspaces;
   const Invocation command = without_prefixes(sent);
   if (command.spec == nullptr || !command.has_arity()) return false;
@@ -135,18 +143,19 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
     client_.login.provisional = false;  // There were no users, so a later first one is no reason to check it again.
     return {};
   }
-  // A node that knows of no users answers what concerns only itself.
+  // A node that knows of no users answers what concerns only itself, unless that knowledge can expire.
   const SessionCommand own = command.spec->session;
   const bool is_member = sink_.hub().keyspaces.known,
              logs_in = own == SessionCommand::kAuth || own == SessionCommand::kHello;
   const bool needs_users = logs_in && (is_member || is_non_default_user_login(command));
-  const bool is_local =
-      concerns_only_this_node(command) && (users.loaded() || is_safe_without_users(command, is_member));
+  const bool trusts_table = users.loaded() && !users.has_staleness_limit();
+  const bool is_local = concerns_only_this_node(command) && (trusts_table || is_safe_without_users(command, is_member));
   if (!users.stored() && is_local && !needs_users && !users.store->has_lease()) return {};
-  if (!checked_) {
-    UserStore::Standing standing = users.store->user_table_freshness();
-    const bool is_exempt =
-        standing > UserStore::Standing::kStale && users.store->is_only_too_old() && outlasts_staleness_limit(command);
+  if (const bool changes = (command.flags() & kAdmin) != 0 && changes_users_or_settings(command);
+      changes || !checked_) {
+    UserStore::Standing standing = changes ? users.store->freshness_for_change() : users.store->user_table_freshness();
+    const bool is_exempt = !changes && standing > UserStore::Standing::kStale && users.store->is_only_too_old() &&
+                           outlasts_staleness_limit(command);
     if (is_exempt) standing = UserStore::Standing::kStale;
     postponed = standing == UserStore::Standing::kAsking || standing == UserStore::Standing::kOverdue;
     if (postponed) return {};

@@ -31,7 +31,7 @@ AdminReply config_conflict_reply() {
 }
 
 AdminReply config_refusal(const Error& error, const json& body) {
-  if (error.code == ErrorCode::kInUse) return config_conflict_reply();
+  if (error.message == kConfigChangedMeanwhile) return config_conflict_reply();
   if (error.code == ErrorCode::kOutcomeUnknown) return Problem{.status = 504, .detail = error.message}.reply();
   Problem problem{.status = 400,
                   .detail = error.message,

@@ -13,8 +13,12 @@ namespace {
 
 using nlohmann::json;
 
+config::NodeConfig shown_config_of(const AdminSources& s) {
+  return s.live.shown_config ? s.live.shown_config() : *s.config;
+}
+
 void configuration(const AdminSources& s, const AdminDone& done) {
-  AdminReply reply = json_reply(config_json(*s.config));
+  AdminReply reply = json_reply(config_json(shown_config_of(s)));
   reply.headers.emplace_back("ETag", config_tag(*s.config));
   done(std::move(reply));
 }
@@ -22,7 +26,7 @@ void configuration(const AdminSources& s, const AdminDone& done) {
 void configuration_key(const AdminSources& s, const std::string& name, const AdminDone& done) {
   const auto keys = config::key_specs();
   const auto key = std::find_if(keys.begin(), keys.end(), [&](const config::KeySpec& k) { return k.name == name; });
-  if (key != keys.end()) return done(json_reply(key_json(*key, *s.config)));
+  if (key != keys.end()) return done(json_reply(key_json(*key, shown_config_of(s))));
   done(Problem{.status = 404, .detail = "no key of that name", .hint = "/v1/config lists them.", .field = "key"}
            .reply());
 }

@@ -6,6 +6,7 @@
 #include "server/client/retry.h"
 #include "server/cluster/backups/restore_conflicts.h"
 #include "server/cluster/planner/index_grants.h"
+#include "server/cluster/state/primary_zone.h"
 #include "server/commands/acl/user_table.h"
 #include "server/commands/index/tolerance.h"
 #include "server/commands/rows/feed.h"
@@ -157,6 +158,24 @@ class RestoreFinish : Restoration {
     return change_row(key, guarded_change(ClusterWideValues::Name::kSettings, set));
   }
 
+  // What this cluster has chosen stays. Otherwise a restore of its own backup would undo a switchover.
+  void restore_settings(std::string& remarks) {
+    std::vector<std::string> restored, kept;
+    for (const auto& [key, value] : saved_.settings().values) {
+      const auto live = live_.settings().values.find(key);
+      if (live != live_.settings().values.end() && live->second == value) continue;
+      if (live != live_.settings().values.end() || (key == kPrimaryZoneKey && !live_.keyspace().leader_zones.empty())) {
+        kept.push_back(key);
+      } else if (const Result<void> stored = store_setting(key, value); !stored) {
+        remarks += "; not restored: " + stored.error().message;
+      } else {
+        restored.push_back(key);
+      }
+    }
+    if (!restored.empty()) remarks += fmt::format("; and the settings {}", fmt::join(restored, ", "));
+    if (!kept.empty()) remarks += fmt::format("; the cluster keeps its own {}", fmt::join(kept, ", "));
+  }
+
   // Sets a cluster-wide parameter of CONFIG SET. Does nothing if `value` is empty.
   Result<void> set_parameter(const char* parameter, ClusterWideValues::Name name, std::string value) {
     const auto set = [value](std::string_view /*row*/) { return Result<std::string>(value); };
@@ -268,10 +287,7 @@ class RestoreFinish : Restoration {
       note(load_libraries());
       using enum ClusterWideValues::Name;
       note(set_parameter("notify-keyspace-events", kEventClasses, saved_row(kEventClasses)));
-      for (const auto& [key, value] : saved_.settings().values) {
-        if (const auto stored = store_setting(key, value); !stored)
-          remarks += "; not restored: " + stored.error().message;
-      }
+      restore_settings(remarks);
       if (live_.keyspace() != saved_default_settings())
         remarks += "; default keeps its choices, and the backup has others";
     }

@@ -4,6 +4,7 @@
 
 #include "base/text.h"
 #include "server/daemon/daemon.h"
+#include "server/http/http_guard.h"
 #include "server/node/membership/restore.h"
 #include "storage/io/real_file_system.h"
 
@@ -19,6 +20,8 @@ int run_restore(const std::string& data_dir, const std::string& name) {
         copy.error().code == ErrorCode::kInvalidArgument || copy.error().code == ErrorCode::kNotFound;
     return asked_wrong ? kExitConfiguration : kExitRunTime;
   }
+  // The generated token would open the original too. The node makes a new one.
+  if (copy->changed) (void)std::remove((data_dir + "/" + std::string(kGeneratedTokenFile)).c_str());
   std::printf("%s %s node %llu of the copy '%s', cluster %s\n", data_dir.c_str(),
               copy->changed ? "is now" : "was already", static_cast<unsigned long long>(copy->identity.node.value),
               name.c_str(), to_hex(copy->identity.cluster).c_str());

@@ -285,6 +285,8 @@ Result<AdminClient> AdminClient::from_cli_options(const std::string& address, co
       named.empty() ? wildcard_to_loopback(config->admin_listen) : named,
       with_token && !by_user ? config->admin_token : "",
       environment.unreadable.empty() ? environment.unclear : environment.unreadable + " has it, for root to read."};
+  if (with_token && !by_user && client.token.empty() && named.empty() && !file.empty())
+    client.token = read_password_file(fmt::format("{}/{}", config->data_dir, kGeneratedTokenFile)).value_or("");
   if (with_token) {  // What needs none answers without TLS too.
     CAIRN_TRY(client.tls, tls_settings_for_address(as_written, input, *config));
     CAIRN_TRY(client.login, basic_auth_from_options(input));

@@ -88,25 +88,42 @@ Result<json> preview_changes(const AdminClient& node, const json& changes) {
   return list;
 }
 
-// What the cluster stores is sent once. The other keys go to every node, and so do all of them during an upgrade.
+// A node of the previous release changes only itself, and cannot remove a value.
+Result<bool> knows_scopes(const AdminClient& node) {
+  CAIRN_TRY(const json key, node.get("/v1/config/log.level"));
+  return key.contains("scope");
+}
+
+Result<json> patch_node(const AdminClient& node, const json& changes) {
+  CAIRN_TRY(const bool is_current, knows_scopes(node));
+  if (!is_current && std::ranges::any_of(changes, &json::is_null))
+    return Error{ErrorCode::kUnsupported, "it runs an older version; send it SIGHUP to return to its files"};
+  return node.with_retries(kConfigRetries).call("PATCH", is_current ? "/v1/config?scope=node" : "/v1/config", changes);
+}
+
+// What the cluster stores is sent once. The other keys go to every node, and so do cluster settings during an upgrade.
 Result<void> send_changes(const OperatorCall& call, const json& changes) {
   const bool dry_run = call.input.has("--dry-run"), names_node = call.input.has("--node");
+  CAIRN_TRY(const bool stores_passwords, knows_scopes(call.client));
   CAIRN_TRY(const json cluster, call.client.get("/v1/cluster"));
-  const bool can_store = cluster.at("level") >= kStoredSettingsLevel;
+  const bool stores_settings = cluster.at("level") >= kStoredSettingsLevel;
   json stored = json::object(), of_nodes = json::object();
   for (const auto& item : changes.items()) {
     const config::KeySpec* key = config::find_key(item.key());
-    const bool is_shared = (key != nullptr && key->of_cluster()) || item.key().starts_with("requirepass");
-    (can_store && is_shared && !names_node ? stored : of_nodes)[item.key()] = item.value();
+    const bool is_stored = item.key().starts_with("requirepass")
+                               ? stores_passwords
+                               : stores_settings && key != nullptr && key->of_cluster();
+    (is_stored && !names_node ? stored : of_nodes)[item.key()] = item.value();
   }
-  const auto send = [&](const json& part, const std::string& path, std::string_view nodes) {
-    const auto change = [&](const AdminClient& node) {
-      return dry_run ? preview_changes(node, part) : node.with_retries(kConfigRetries).call("PATCH", path, part);
-    };
-    return part.empty() ? Result<void>() : call.on_nodes(change, changes_view, nodes);
+  const auto store = [&](const AdminClient& node) {
+    return dry_run ? preview_changes(node, stored)
+                   : node.with_retries(kConfigRetries).call("PATCH", "/v1/config", stored);
   };
-  CAIRN_TRY_VOID(send(stored, "/v1/config", ""));
-  CAIRN_TRY_VOID(send(of_nodes, can_store ? "/v1/config?scope=node" : "/v1/config", "all"));
+  const auto change_node = [&](const AdminClient& node) {
+    return dry_run ? preview_changes(node, of_nodes) : patch_node(node, of_nodes);
+  };
+  if (!stored.empty()) CAIRN_TRY_VOID(call.on_nodes(store, changes_view, ""));
+  if (!of_nodes.empty()) CAIRN_TRY_VOID(call.on_nodes(change_node, changes_view, "all"));
   if (dry_run) {
     call.tell("dry run: nothing was changed");
   } else if (std::ranges::any_of(of_nodes, [](const json& value) { return !value.is_null(); })) {

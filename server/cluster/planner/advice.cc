@@ -228,9 +228,8 @@ class Adviser {
     for (const AdviceFacts::Node& node : facts_.nodes) {
       if (!node.stale_users) continue;
       warn("users_stale",
-           fmt::format("node {} gets no answer from the system range, and keeps using its last known users",
-                       node.id.value),
-           "Restore its link, or a majority of the system range. Until then a change of users does not reach it.");
+           fmt::format("node {} gets no answer from the system range, so its users may be outdated", node.id.value),
+           "Restore its link, or a majority of the system range. After acl.max_staleness it refuses logins.");
     }
   }
 

@@ -29,13 +29,12 @@ GeneratedSecret GeneratedSecret::decode(std::string_view text) {
   std::string word;
   std::getline(lines, state.secret_);
   lines >> word;
-  state.is_required_ = word == kSecretRequired;
+  state.is_required_ = word != kSecretOptional;
   for (uint64_t holder = 0; lines >> holder;) state.holders_.insert(NodeId{holder});
   return state;
 }
 
 std::string GeneratedSecret::encode() const {
-  if (secret_.empty() && !is_required_) return {};
   std::string text = secret_ + "\n";
   text += is_required_ ? kSecretRequired : kSecretOptional;
   for (const NodeId holder : holders_) text += " " + std::to_string(holder.value);
@@ -60,11 +59,9 @@ void GeneratedSecret::adopt_from(const SecretView& view) {
 }
 
 void GeneratedSecret::follow(const SecretView& view) {
+  if (view.self.value != 0 && !view.is_level_high_enough) return admit_previous_release();
+  if (view.is_protected == false) is_required_ = false;
   if (!view.members.contains(view.self)) return;
-  if (!view.is_level_high_enough) {
-    is_required_ = false;
-    return;
-  }
   adopt_from(view);
   if (!secret_.empty()) {
     const std::string id = id_of_secret(secret_);
@@ -78,7 +75,7 @@ void GeneratedSecret::follow(const SecretView& view) {
       return !view.members.contains(holder) || (report != view.reports.end() && report->second.id != id);
     });
   }
-  if (view.is_protected) is_required_ = *view.is_protected && (is_required_ || holders_ == view.members);
+  if (view.is_protected == true && holders_ == view.members) is_required_ = true;
 }
 
 SecretFacts GeneratedSecret::facts(const std::set<NodeId>& members) const {

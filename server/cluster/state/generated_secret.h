@@ -16,7 +16,7 @@
 namespace cairn::server {
 
 struct SecretView {
-  NodeId self;                                 // 0: the node has not joined, or does not know the members yet.
+  NodeId self;                                 // 0: the node has not joined.
   std::set<NodeId> members = {};               // Without those that were declared lost.
   std::map<NodeId, SecretFacts> reports = {};  // What other members have last reported.
   bool is_level_high_enough = false;           // False: some member may run a release that knows no such secret.
@@ -31,12 +31,14 @@ class GeneratedSecret {
  public:
   // For a new data directory.
   static GeneratedSecret of_new_node(bool has_password);
-  // The first line of the text is the secret, so it can serve as another node's secret file.
+  // The first line of the text is the secret, so it can serve as another node's secret file. If the text is missing or
+  // damaged, the node admits no peer without a secret until it knows that it may.
   static GeneratedSecret decode(std::string_view text);
   std::string encode() const;
 
   // The caller must store the result durably before it reports facts().
   void follow(const SecretView& view);
+  void admit_previous_release() { is_required_ = false; }
   SecretFacts facts(const std::set<NodeId>& members) const;
   bool is_required() const { return is_required_; }
   bool has_secret() const { return !secret_.empty(); }

@@ -77,7 +77,11 @@ bool has_user_with_admin_api_role(const UserTable& users) {
 }
 
 bool begins_to_require_login(const AccessSettings& before, const AccessSettings& after) {
+  const auto is_wide_open = [](const AccessSettings& access) {
+    return lets_anybody_do_everything(access.users, !access.node.requirepass.empty());
+  };
   return (clients_need_no_login(before) && !clients_need_no_login(after)) ||
+         (is_wide_open(before) && !is_wide_open(after)) ||
          (admin_api_needs_no_login(before) && has_admin_logins(after));
 }
 

@@ -63,8 +63,13 @@ void ClusterPause::set_pause(PauseMode mode, Duration time, ReplyDone done) {
     return done(mode == PauseMode::kNone ? "+OK\r\n" : error_reply(needs_level("CLIENT PAUSE", kClusterPauseLevel)));
   const auto serial = std::make_shared<uint64_t>();
   const auto change = [this, mode, time, serial](std::string_view row) -> Result<std::string> {
-    *serial = stored_pause(row).serial + 1;
-    return to_bytes(PauseRecord{*serial, mode, loop_.wall_ms() + time / kMillisecond});
+    const PauseRecord present = stored_pause(row);
+    PauseRecord next{present.serial + 1, mode, loop_.wall_ms() + time / kMillisecond};
+    // Another tool may rely on the present pause, so a second one can only make it longer or stricter.
+    if (mode != PauseMode::kNone && present.mode != PauseMode::kNone && present.until_ms > loop_.wall_ms())
+      next = {next.serial, std::max(mode, present.mode), std::max(next.until_ms, present.until_ms)};
+    *serial = next.serial;
+    return to_bytes(next);
   };
   shared_.change(ClusterWideValues::Name::kPause, change,
                  [this, mode, serial, done = std::move(done)](std::string_view reply) {

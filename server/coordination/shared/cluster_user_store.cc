@@ -39,7 +39,7 @@ bool may_repeat_closing_change(const acl::UserTable& before, const acl::UserTabl
     return old != nullptr && old->role != acl::Role::kNone && old->password_hashes != entry.second->password_hashes;
   };
   if (std::ranges::any_of(after.users(), has_role_and_new_password)) return true;
-  if (acl::lets_anybody_in(after, /*node_has_password=*/false))
+  if (acl::lets_anybody_do_everything(after, /*node_has_password=*/false))
     return after.version() == before.version() && acl::has_user_with_admin_api_role(after);
   return after.version() == before.version() || after.default_user() != before.default_user();
 }
@@ -233,6 +233,11 @@ UserStore::Standing ClusterUserStore::user_table_freshness() {
   return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
 }
 
+UserStore::Standing ClusterUserStore::freshness_for_change() {
+  if (const Standing standing = user_table_freshness(); standing != Standing::kStale) return standing;
+  return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
+}
+
 // A node that has never had the directory waits as long as a command waits for a leader. Under acl.max_staleness even
 // an idle node renews its lease, or the limit would count from its last command.
 void ClusterUserStore::renew_lease_or_mark_stale() {
@@ -246,7 +251,7 @@ void ClusterUserStore::renew_lease_or_mark_stale() {
   if (stale_) hub_.resume_postponed();
 }
 
-// A node without users asks for no lease. If it is cut off from the system range's
+// A node without logins asks for no lease. If it is cut off from the system range's
 // leader, only the reports of its peers can tell it that the first users were created.
 void ClusterUserStore::note_version_of_peer(uint64_t version) {
   if (version == 0 || hub_.users.stored() || !hub_.users.loaded()) return;

@@ -21,6 +21,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub);
 
   Standing user_table_freshness() override;
+  Standing freshness_for_change() override;
   bool has_lease() const override { return shared_.has_lease(); }
   bool is_only_too_old() const override;
   void edit_user_table(Edit edit, ReplyDone done, const acl::Intent& intent) override;

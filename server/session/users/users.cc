@@ -22,7 +22,7 @@ void Users::mark_first_users_missed() {
 bool Users::exceeds_staleness_limit(Instant now) const {
   const Duration limit = staleness_limit_;
   const Instant confirmed_at = confirmed_at_;
-  return stored() && limit != 0 && (confirmed_at == 0 || now > confirmed_at + limit);
+  return has_staleness_limit() && (confirmed_at == 0 || now > confirmed_at + limit);
 }
 
 }  // namespace cairn::server

@@ -45,6 +45,8 @@ class UserStore {
 
   virtual ~UserStore() = default;
   virtual Standing user_table_freshness() = 0;
+  // The same, but never kStale. It is for a change that outlasts the command, which a deleted user must not make.
+  virtual Standing freshness_for_change() = 0;
   // Whether the table is known to be current. Unlike user_table_freshness(), this never asks the system range.
   virtual bool has_lease() const = 0;
   // Whether nothing but acl.max_staleness speaks against the table.
@@ -67,16 +69,22 @@ class Users {
   // Another node has users, and this one has none. Its table counts as not loaded until the next adopt().
   void mark_first_users_missed();
 
-  // acl.max_staleness applies only to stored users, because a cluster without them has no login to revoke. The limit 0
-  // means none.
-  void set_staleness_limit(Duration limit) { staleness_limit_ = limit; }
-  bool has_staleness_limit() const { return stored() && staleness_limit_.load(std::memory_order_relaxed) != 0; }
+  // acl.max_staleness applies only if there is a login to revoke: a stored user, or this node's `requirepass`, which
+  // `locks` must have before this call. The limit 0 means none.
+  void set_staleness_limit(Duration limit) {
+    staleness_limit_ = limit;
+    has_node_password_ = !locks.requirepass.empty();
+  }
+  bool has_staleness_limit() const {
+    return (stored() || has_node_password_.load(std::memory_order_relaxed)) &&
+           staleness_limit_.load(std::memory_order_relaxed) != 0;
+  }
   void note_confirmed(Instant now) { confirmed_at_.store(now, std::memory_order_relaxed); }
   // A table that was not confirmed since the node started may be of any age. Thread safety: any thread.
   bool exceeds_staleness_limit(Instant now) const;
 
-  // Whether commands must ask the UserStore first. It is false if the cluster was known to have no stored users.
-  bool in_doubt() const { return stored() || starts || missed_; }
+  // Whether commands must ask the UserStore first. It is false if the cluster was known to have no logins.
+  bool in_doubt() const { return stored() || starts || missed_ || has_staleness_limit(); }
   bool stored() const { return stored_.load(std::memory_order_relaxed); }
   // False: the table is only the built-in one, which lets everybody in, and the cluster may have users. A node that
   // starts adopts a table only from its own file, or once the system range has confirmed it.
@@ -95,7 +103,7 @@ class Users {
   Table table_;
   uint64_t generation_ = 1;
   bool missed_ = false;
-  std::atomic<bool> stored_ = false;
+  std::atomic<bool> stored_ = false, has_node_password_ = false;
   std::atomic<Duration> staleness_limit_ = 0;
   std::atomic<Instant> confirmed_at_ = 0;  // When the table was last known to be current. 0: never.
 };

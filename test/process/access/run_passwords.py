@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """However a password is set, it closes the client ports, the admin API and the peer port, and locks out neither the operator nor a node."""
 import concurrent.futures
+import contextlib
+import http.client
 import json
 import os
+import shutil
 import signal
 import socket
 import stat
@@ -50,6 +53,13 @@ WAYS = [("file", {"requirepass": SECRET}, lambda nodes: None, "default"),
         ("default_without_rights", {}, by_other_user("-@all"), "app"),
         ("patch", {}, lambda nodes: expect(call(nodes[1], {}, "PATCH", "/v1/config", {"requirepass": SECRET}).status == 200, "PATCH"), "default"),
         ("command_line", {}, lambda nodes: cairnd_at(nodes[2], "config", "set", "requirepass=" + SECRET), "default")]
+
+
+def isolate(network, node):
+    for other in network.nodes:
+        if other is not node:
+            network.cut(other, node)
+            network.cut(node, other)
 
 
 def status_of(node):
@@ -156,6 +166,7 @@ def replaced_and_removed(workspace):
                           (["requirepass_second="], ["new-password"]),
                           (["requirepass=third-password"], ["third-password"])):
         cairnd_at(first, "config", "set", *change)
+        expect(("(set)" in cairnd_at(second, "config", "get", "requirepass_second")) == (len(valid) == 2), "config get hides a rotation")
         expect(accepted() == valid, "after %s, the passwords are %s" % (change, accepted()))
     second.process.send_signal(signal.SIGHUP)
     wait_for(lambda: "configuration reloaded" in log_of(second), "the reload")
@@ -166,6 +177,62 @@ def replaced_and_removed(workspace):
     cairnd_at(first, "config", "set", "requirepass=", "--yes")
     expect(ask(second.admin, "GET", "/v1/cluster").status == 200, "the admin API stays closed")
     Node(workspace.sub("node3"), free_base(), 3, SMALL, ["--join", "127.0.0.1:%d" % second.peer]).start().wait_ready()
+
+
+def lost_files(workspace):
+    """A founder without its disk stops instead of serving an empty cluster. A member without the secret admits no stranger."""
+    cluster = Cluster(workspace.path, 3, SMALL).start()
+    first, second, third = cluster.nodes
+    wait_for_secret(cluster.nodes)
+    by_command("CONFIG", "SET", "requirepass", SECRET)(cluster.nodes)
+    third.terminate()
+    os.remove(os.path.join(third.directory, "data", "peer-secret"))
+    third.start()
+    wait_for(lambda: "Copy that file from a member" in log_of(third), "the remedy")
+    expect_closed(workspace, third, [], "without-secret")
+    third.terminate()
+    shutil.copy(os.path.join(second.directory, "data", "peer-secret"), os.path.join(third.directory, "data"))
+    third.start().wait_ready()
+    first.kill()
+    shutil.rmtree(os.path.join(first.directory, "data"))
+    first.flags = ["--bootstrap"]
+    expect(first.start().process.wait(20) == 2 and "has created a new cluster" in log_of(first), "the emptied founder goes on")
+    first.process = None
+
+
+def revoked_in_isolation(workspace):
+    """A deleted admin changes nothing through a node that is cut off, and a replaced password of the files ends there too."""
+    network = Network(workspace.path, 3, {**SMALL, "cluster.wait_for_leader": "8s"}).start()
+    first, _, third = network.nodes
+    with first.inside():
+        set_user(first, "ada", {}, role="admin", password=SECRET)
+        set_user(first, "eve", basic("ada"), role="admin", password=SECRET, rules="~* &* +@all")
+    eve = third.client_connection(30)
+    expect(eve("AUTH", "eve", SECRET) == b"OK", "AUTH")
+    isolate(network, third)
+    with first.inside():
+        wait_for(lambda: call(first, basic("ada"), "DELETE", "/v1/users/eve").status < 300, "the deletion")
+    with third.inside():
+        wait_for(lambda: b"users_stale" in call(third, basic("ada"), "GET", "/v1/cluster").body, "a node that knows of its isolation")
+        patch = http.client.HTTPConnection("127.0.0.1", third.admin, timeout=30)
+        patch.request("PATCH", "/v1/config", json.dumps({"requirepass": "by-eve"}), {**basic("eve"), "Content-Type": "application/json"})
+    eve.send("ACL", "SETUSER", "eve2", "on", "nopass", "+@all")
+    network.heal()
+    expect(patch.getresponse().status in (401, 503), "the deleted admin has set a password")
+    with contextlib.suppress(ConnectionError):
+        expect(isinstance(eve.read(), Error), "the deleted user has created another")
+    with first.client_connection() as client:
+        expect(client("ACL", "USERS") == [b"ada", b"default"], "the users are not as they were")
+
+    network = Network(workspace.sub("files"), 3, {**SMALL, "acl.max_staleness": "2s"}).start()
+    for node in network.nodes:
+        with node.inside():
+            by_reload([node])
+    third = network.nodes[2]
+    with third.client_connection() as client:
+        expect(client("AUTH", SECRET) == b"OK" and client("CAIRN.WITH", "ONE", "GET", "started") == b"yes", "the password of the files")
+        isolate(network, third)
+        wait_for(lambda: str(client("CAIRN.WITH", "ONE", "GET", "started")).startswith("CLUSTERDOWN this node cannot tell"), "the deadline")
 
 
 def token_goes_only_to_its_node(workspace):
@@ -183,7 +250,7 @@ def token_goes_only_to_its_node(workspace):
 def demo_and_lab(workspace):
     """The lab can end nodes and send them requests, so a password closes it too, whether it is set at the start or later."""
     for name, arguments in ("at_start", ["--requirepass=" + SECRET]), ("later", []):
-        port = free_base(3, lab=True)
+        port = free_base(5, lab=True)
         demo = Demo(workspace.sub(name), 3, ["--lab", *arguments], port)
         demo.wait_ready()
         if not arguments:
@@ -196,7 +263,8 @@ def demo_and_lab(workspace):
         wait_for(lambda port=port, login=login: ask(port + 4000, "GET", "/v1/lab/views", headers=login).body.count(b'"leads"') == 3, "the lab's nodes")
         cairnd("lab", "pause", "2", "--port", port)
         cairnd("lab", "resume", "2", "--port", port)
-        cairnd("status", "--wait", "20s", "--address", "127.0.0.1:%d" % demo.admin())
+        cairnd("lab", "add", "--port", port)
+        wait_for(lambda demo=demo: len(json.loads(http_get(demo.admin(), "/v1/nodes"))) == 4, "the lab's new node")
         demo.stop()
 
 
@@ -213,8 +281,7 @@ def revocation_has_a_deadline(workspace):
         set_user(first, "eve", {}, role="admin", password=SECRET, rules="~* &* +@all")
     with third.client_connection() as eve, third.inside():
         wait_for(lambda: eve.pipeline([("AUTH", "eve", SECRET), ("SELECT", 3), ("SET", "note", "a"), ("SELECT", 0)]) == [b"OK"] * 4, "a write")
-        for other in network.nodes[:2]:
-            network.cut(other, third), network.cut(third, other)
+        isolate(network, third)
         wait_for(lambda: str(eve("CAIRN.WITH", "ONE", "GET", "started")).startswith("CLUSTERDOWN this node cannot tell"), "the deadline")
         expect(call(third, basic("eve"), "GET", "/v1/users").status == 503, "an admin keeps the admin API")
         expect(call(third, basic("eve"), "GET", "/v1/cluster").status == 200, "the status is refused")
@@ -230,7 +297,8 @@ def main():
     runner = Runner(__doc__)
     for name, *way in WAYS:
         runner.check("passwords_by_" + name, closes_every_port(*way))
-    for check in (while_a_node_is_down, replaced_and_removed, token_goes_only_to_its_node, demo_and_lab, revocation_has_a_deadline):
+    for check in (while_a_node_is_down, replaced_and_removed, lost_files, revoked_in_isolation, token_goes_only_to_its_node, demo_and_lab,
+                  revocation_has_a_deadline):
         runner.check("passwords_" + check.__name__, check)
     runner.finish()
 

@@ -95,6 +95,9 @@ def differences(workspace):
 
     wrong = call(first, {}, "PATCH", "/v1/config", {"client.max": 9, "client.mode": "standalone", "cluster.redirect": "always"})
     expect(wrong.status == 400 and settings_of(second)["client.max"]["value"] == 500, wrong.body)
+    idle = call(first, {}, "PATCH", "/v1/config", {"client.tls_user": "cn"})
+    expect(idle.status == 400 and b"has no effect" in idle.body, idle.body)
+    expect(call(third, {}, "PATCH", "/v1/config?scope=node", {"slowlog.max_len": 5}).status == 200, "a change of one node")
     tag = ask(first.admin, "GET", "/v1/config").headers["etag"]
     cairnd_at(second, "config", "set", "client.max=501")
     expect(call(first, {"If-Match": tag}, "PATCH", "/v1/config", {"client.max": 9}).status == 412, "a change through another node went unnoticed")
@@ -122,9 +125,11 @@ def in_backups(workspace):
     store = workspace.sub("store")
     settings = {**SMALL, "backup.stores": "main=" + store, "storage.compression": "none"}
     old, new = (Cluster(workspace.sub(name), 1, settings).start().nodes[0] for name in ("old", "new"))
-    cairnd_at(old, "config", "set", "client.idle_timeout=5m")
+    cairnd_at(old, "config", "set", "client.idle_timeout=5m", "client.max=500")
+    cairnd_at(new, "config", "set", "client.max=900")
     cairnd_at(old, "backup", "create")
-    cairnd_at(new, "backup", "restore", "latest", "--yes")
+    expect("keeps its own client.max" in cairnd_at(new, "backup", "restore", "latest", "--yes"), "the result does not name the difference")
+    expect(settings_of(new)["client.max"]["value"] == 900, "the restore has replaced a setting")
     expect(settings_of(new)["client.idle_timeout"]["value"] == "5m", "the setting is lost")
     for name in "peer-secret", "admin-token":
         with open(os.path.join(old.directory, "data", name), "rb") as file:
@@ -149,6 +154,7 @@ def client_pause(workspace):
         expect(tool("CLIENT", "UNPAUSE") == b"OK", "the end of the pause")
         expect(all(isinstance(writer.read(), int) for writer in writers for _ in range(200)), "a write has failed")
     expect(tool("CLIENT", "PAUSE", 600_000, "WRITE") == b"OK", "the pause")
+    expect(writers[0]("CLIENT", "PAUSE", 1, "WRITE") == b"OK", "a second, shorter pause")
     cluster.nodes[2].terminate()
     late = cluster.nodes[2].start().wait_ready().client_connection()
     late.send("INCR", "counter")

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The level of a cluster rises only when every node runs this build, and then keeps the released build out.
 CAIRND_RELEASED names the cairnd of the previous release; `scripts/endure 1 upgrade` builds it and sets that."""
+import itertools
 import os
 import shlex
 import signal
@@ -300,21 +301,25 @@ def with_a_password(workspace):
     """A cluster with a password and no other secret stays healthy through the upgrade, and then admits no node without it."""
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 2, "requirepass": "word"}, RELEASED).start()
     first = cluster.nodes[0]
-    for node, binary in ((first, BINARY), (first, RELEASED), *((node, BINARY) for node in cluster.nodes)):
+    joining = ["--join", "127.0.0.1:%d" % first.peer]
+    for node, binary in itertools.chain(((first, BINARY), (first, RELEASED)), ((node, BINARY) for node in cluster.nodes)):
         node.terminate()
         node.start(binary=binary)
         cluster.wait_ready()
         cairnd_at(node, "status", "--wait", "30s")
-        expect(len(cairnd_at(first, "config", "get", "client.max", "--node", "all").splitlines()) == 3, "the operator does not reach all nodes")
+        expect(len(cairnd_at(first, "config", "get", "client.max", "--node", "all").splitlines()) == len(cluster.nodes), "the operator is locked out")
+        if node is first and binary == RELEASED:
+            cluster.nodes.append(Node(workspace.sub("node4"), free_base(), 4, {"requirepass": "word"}, joining).start().wait_ready())
+            cluster.nodes[3].terminate()
+            cluster.nodes[3].start(binary=RELEASED).wait_ready()
     expect("peer_port_open" in http_get(first.admin, "/v1/cluster"), "the status does not name the open peer port")
     cairnd_at(first, "upgrade", "finish")
     wait_for(lambda: "peer_port_open" not in http_get(first.admin, "/v1/cluster"), "closed peer ports")
     cluster.kill()
     cluster.start()
-    joining = ["--join", "127.0.0.1:%d" % first.peer]
     stranger = Node(workspace.sub("stranger"), free_base(), 5, flags=joining).start()
     wait_for(lambda: "file peer-secret" in stranger.tail(), "the refusal of a node without the password")
-    Node(workspace.sub("node4"), free_base(), 4, {"requirepass": "word"}, joining).start().wait_ready()
+    Node(workspace.sub("node6"), free_base(), 6, {"requirepass": "word"}, joining).start().wait_ready()
 
 
 def new_cluster(workspace):

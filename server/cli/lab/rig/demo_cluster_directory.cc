@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "config/memory_budget.h"
+#include "server/cli/lab/rig/demo_logins.h"
 #include "server/cli/parts/service_environment.h"
 #include "server/daemon/process_fields.h"
 #include "server/tls/certs_folder.h"
@@ -228,6 +229,8 @@ Result<DemoNode> DemoClusterDirectory::create_config_for_new_node() {
     set_yaml_dotted_key(root, "peer.listen", on_loopback(port + kDemoPeerPorts));
     set_yaml_dotted_key(root, "admin.listen", on_loopback(port + kDemoAdminPorts));
     if (!site.empty()) set_yaml_dotted_key(root, "cluster.zone", site);
+    if (const std::string secret = demo_peer_secret(*this); !secret.empty())
+      set_yaml_dotted_key(root, "peer.secret", secret);
     if (std::ofstream(node_config_path(number)) << root << "\n" << std::flush) made = load_node_config(number);
   } catch (const YAML::Exception& e) {
     made = demo_usage_error(node_config_path(1).string() + ": " + e.what());

@@ -12,4 +12,7 @@ bool demo_needs_login(const DemoClusterDirectory& files);
 // The token with which the demo asks one of its nodes. Empty: it needs none.
 std::string demo_token_for(const DemoClusterDirectory& files, const DemoNode& node);
 
+// The peer secret that a new node of the demo needs. Empty: it needs none.
+std::string demo_peer_secret(const DemoClusterDirectory& files);
+
 }  // namespace cairn::server

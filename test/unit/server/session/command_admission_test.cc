@@ -14,6 +14,7 @@ using Currency = ClusterWideValues::Currency;
 struct MemoryUserStore final : UserStore {
   explicit MemoryUserStore(SessionHub& owner) : hub(owner) {}
   Standing user_table_freshness() override { return state; }
+  Standing freshness_for_change() override { return state; }
   bool has_lease() const override { return state == Standing::kCurrent; }
   bool is_only_too_old() const override { return only_too_old; }
   void edit_user_table(Edit change, ReplyDone done, const acl::Intent& /*intent*/) override {

@@ -85,6 +85,13 @@ TEST_CASE_METHOD(NodesWithoutUsers, "setting the first password answers OK only 
     CHECK(ask(first, close) == "+OK\r\n");
     CHECK_FALSE(server::acl::lets_anybody_in(*third.node->admin().users().table(), false));
   }
+  SECTION("and so does taking the rights of clients without a login") {
+    cut_off(third);
+    h.run_for(5 * kSecond);
+    for (int tries = 0; tries < 2; ++tries)
+      CHECK_THAT(ask(first, {"ACL", "SETUSER", "default", "-@read"}),
+                 Catch::StartsWith("-INDETERMINATE the change is stored"));
+  }
   SECTION("with an isolated node, also if it has the users from before") {
     if (GENERATE(false, true)) create_user("ada");
     cut_off(third);
