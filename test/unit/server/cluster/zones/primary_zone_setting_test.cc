@@ -26,6 +26,9 @@ struct ClusterInZones {
       REQUIRE(directory.apply(node_row_key(node.id), node.encode()));
       facts.nodes[node.id] = {.reachable = true, .zone = node.zone};
     }
+    std::string row;
+    sharding::encode(row, sharding::make_slot_range(RangeId{1}, "default", {}, 0, 16383, {{NodeId{1}, ReplicaId{1}}}));
+    REQUIRE(directory.apply(range_row_key({1}), row));
     facts.self = {1};
     facts.directory = &directory;
     facts.settings = &settings;
