@@ -65,7 +65,7 @@ groups:
           summary: "A keyspace is at its size limit, and refuses writes with OOM"
           action: "`cairnd status` names it. Delete keys, raise its limit, or let it evict."
       - alert: CairnWritesBlocked
-        expr: max by (job, name) (cairn_status_messages{name=~"import_blocks_writes|restore_blocks_writes|prefix_rule_pending|clients_paused"}) > 0
+        expr: max by (job, name) (cairn_status_messages{name=~"import_blocks_writes|restore_blocks_writes|keyspace_partial|prefix_rule_pending|clients_paused"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:

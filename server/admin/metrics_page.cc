@@ -120,6 +120,7 @@ void add_status_messages(MetricsText& page, const NodeAdmin& node) {
                            "primary_zone_unmet",
                            "import_blocks_writes",
                            "restore_blocks_writes",
+                           "keyspace_partial",
                            "prefix_rule_pending",
                            "clients_paused",
                            "flushes_lag"})

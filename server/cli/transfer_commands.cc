@@ -15,6 +15,7 @@
 #include "server/cli/parts/sigint_message.h"
 #include "server/cli/parts/terminal_text.h"
 #include "server/cli/source_options.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 #include "server/daemon/daemon.h"
 #include "server/resp/number.h"
@@ -246,6 +247,13 @@ Result<int> abort_imports(Transfer& job) {
   return kExitClean;
 }
 
+Result<int> accept_partial_keyspace(Transfer& job, std::string_view database) {
+  CAIRN_TRY(const std::string reply, job.target.send_and_await_reply(0, {"CAIRN.IMPORT", "ACCEPT", database}));
+  CAIRN_TRY_VOID(transfer::flatten_reply(reply));
+  fmt::print("keyspace {} is open, with the keys that it has\n", terminal_text(database));
+  return kExitClean;
+}
+
 // Existing keys are expected when an import of commands resumes. But whether this file has commands is known only after
 // all of it is read.
 Result<void> check_file_can_be_imported(Transfer& job, Existing existing, bool is_dry_run) {
@@ -255,7 +263,12 @@ Result<void> check_file_can_be_imported(Transfer& job, Existing existing, bool i
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0) return {};
   for (const auto& [from, to] : job.plan.databases) {
-    if (is_dry_run && all->contains(to) && !all->at(to).import.empty())
+    const std::string id = all->contains(to) ? all->at(to).import : "";
+    if (id == kPartialLoadId && existing != Existing::kReplace) {
+      return Error{ErrorCode::kInUse,
+                   fmt::format("a recovery has left database {} of the cluster partial. Give --existing replace", to)};
+    }
+    if (is_dry_run && !id.empty() && id != kPartialLoadId)
       return Error{ErrorCode::kInUse, fmt::format("database {} of the cluster follows another import", to)};
   }
   const auto tell = [](std::string_view line) { fmt::print(stderr, "{}\n", line); };
@@ -295,6 +308,7 @@ Result<void> write_file_without_undo(Transfer& job, Existing existing, transfer:
 
 Result<int> run_import_command(const CliInput& input, Transfer& job) {
   if (input.has("--abort")) return abort_imports(job);
+  if (input.has("--accept-partial")) return accept_partial_keyspace(job, input.text("--accept-partial"));
   if (input.has("--from") && !input.has("--scan")) return replicate_from_live_redis(input, job);
   if (input.has("--scan")) {
     CAIRN_TRY(transfer::Scanned scanned,
@@ -367,7 +381,9 @@ Result<int> compare_source_with_cluster(const CliInput& input, Transfer& job) {
 }
 
 Result<void> check_transfer_option_conflicts(const CliInput& input) {
-  if (int{input.has("file")} + int{input.has("--from")} + int{input.has("--abort")} != 1)
+  if (int{input.has("file")} + int{input.has("--from")} + int{input.has("--abort")} +
+          int{input.has("--accept-partial")} !=
+      1)
     return transfer_usage_error("name one source: a file, or --from");
   const auto needs = [&](std::string_view option, bool good, std::string_view what) -> Result<void> {
     return good || !input.has(option) ? Result<void>()
@@ -458,7 +474,9 @@ void add_transfer_commands(CliTable& table) {
        {"--switch", "", "catch up with --from, pause its writes, and end the import"},
        {"--pause", "SECONDS", "time that --switch may take; 0: you have stopped the writes; default: 300"},
        {"--scan", "", "copy --from once, by SCAN and DUMP; nothing may write to it"},
-       {"--abort", "", "end all unfinished imports, and undo those that are still loading"}},
+       {"--abort", "", "end all unfinished imports, and undo those that are still loading"},
+       {"--accept-partial", "DATABASE",
+        "open a keyspace that a recovery has left with part of a restore or an import"}},
       run_import_command));
   table.push_back(make_transfer_cli_command(
       "verify", "compare an RDB file or a running Redis with a cluster; exit code 1 if they differ", {},

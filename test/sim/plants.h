@@ -134,6 +134,7 @@ inline std::vector<std::string_view> plants() {
           "abandoned-import-keeps-partial-data",
           "lagging-node-misses-load",
           "follower-lags-in-load",
+          "recovery-serves-partial-load",
           "users-without-lease",
           "moved-rows-keep-versions",
           "deadline-counts-queueing",

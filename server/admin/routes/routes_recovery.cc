@@ -50,6 +50,9 @@ json range_loss_json(const NodeAdmin& node, const RangeLoss& loss) {
           {"survivors", survivors},
           {"outdated", loss.outdated_copy_ms ? json::array({node.identity().node.value}) : json::array()},
           {"outdated_until_ms", loss.outdated_copy_ms.value_or(0)},
+          {"load", loss.load == LoadState::kNone      ? "none"
+                   : loss.load == LoadState::kPartial ? "partial"
+                                                      : "complete"},
           {"applied_here_until_ms", here ? json(here->tablet.applied.time_ms) : json(nullptr)}};
 }
 

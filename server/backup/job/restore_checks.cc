@@ -3,6 +3,8 @@
 #include "server/backup/job/restore_prefixes.h"
 #include "server/backup/job/restore_room.h"
 #include "server/commands/databases.h"
+#include "server/commands/dump/load_marks.h"
+#include "server/commands/import.h"
 
 namespace cairn::server::backup {
 namespace {
@@ -60,7 +62,10 @@ class RestoreChecks : Restoration {
 
   Result<void> check_existing(KeyspaceId saved, KeyspaceId live) {
     if (live == kCursorKeyspace) return restore_rejected_error("SCAN needs the keyspace {}", name_of(saved));
-    if (live_.import_of(live) != 0)
+    const bool is_partial = live_.import_of(live) == import_number(kPartialLoadId);
+    if (is_partial && !order_.replace)
+      return restore_rejected_error("a recovery has left the keyspace {} partial. Give --replace", name_of(saved));
+    if (live_.import_of(live) != 0 && !is_partial)
       return restore_rejected_error("the keyspace {} follows an import; `cairnd import --abort` ends that",
                                     name_of(saved));
     // Applications SELECT a keyspace by number, so the number must match. An unsharded `default` owns the low numbers

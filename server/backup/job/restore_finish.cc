@@ -7,6 +7,7 @@
 #include "server/cluster/backups/restore_conflicts.h"
 #include "server/cluster/planner/index_grants.h"
 #include "server/commands/acl/user_table.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/index/tolerance.h"
 #include "server/commands/rows/feed.h"
 #include "server/commands/scripting/function_libraries.h"
@@ -32,6 +33,7 @@ class RestoreFinish : Restoration {
   // After a failed verification the job is undone or ends at once, so that a new leader cannot finish it as successful.
   Result<CatalogEdit> prove() {
     const BackupJob& job = backup_task_.job;
+    CAIRN_TRY_VOID(mark_end_of_load(backup_task_));
     // An undo puts the keys with these prefixes into other databases than they came from, so the counts would differ.
     // They would also if it has skipped a key.
     const bool can_compare = !is_undo() || (job.replacement.prefixes.empty() && job.restored.census.unreadable == 0);
@@ -146,6 +148,20 @@ class RestoreFinish : Restoration {
     };
     if (saved_row(ClusterWideValues::Name::kLibraries).empty()) return {};
     return change_row("the functions", guarded_change(ClusterWideValues::Name::kLibraries, add));
+  }
+
+  Result<void> open_partial_keyspaces() {
+    if (LoadMarks::partial_keyspaces_in(live_.shared(kLoadMarksRow).bytes).empty()) return {};
+    std::vector<KeyspaceId> restored;
+    for (const uint64_t database : backup_task_.job.restored.targets) {
+      if (const auto id = keyspace_of_database(live_, database)) restored.push_back(*id);
+    }
+    const auto open = [restored](std::string_view row) -> Result<std::string> {
+      LoadMarks marks = LoadMarks::decode(row);
+      for (const KeyspaceId id : restored) marks.open_if_reloaded(id);
+      return marks.encode();
+    };
+    return change_row("the partial keyspaces", guarded_change(ClusterWideValues::Name{kLoadMarksRow}, open));
   }
 
   // One key at a time, because one that does not fit this cluster, such as a zone, must not keep out the others.
@@ -264,6 +280,7 @@ class RestoreFinish : Restoration {
     } else if (!gaps.empty()) {
       remarks += "; it " + describe_completeness(gaps);
     }
+    note(open_partial_keyspaces());
     if (is_whole_backup()) {
       note(load_libraries());
       using enum ClusterWideValues::Name;

@@ -125,6 +125,19 @@ Result<void> store_fence_in_ranges(BackupTask& backup_task) {
   return {};
 }
 
+Result<void> mark_end_of_load(BackupTask& backup_task) {
+  if (!backup_task.job.restored.is_hidden) return {};
+  const auto mark = [id = backup_task.job.restore_write_fence().import](const NodeParts& node, auto done) {
+    node.shared.store_fence(id, [done](std::string_view reply) {
+      if (reply.starts_with('-')) return done(Error{ErrorCode::kUnavailable, std::string(first_line_of(reply))});
+      done(true);
+    });
+  };
+  CAIRN_TRY_VOID(outlast_unavailable_ranges(backup_task, "the end of the writes cannot be recorded",
+                                            [&] { return backup_task.on_loop<bool>(mark); }));
+  return {};
+}
+
 Result<uint64_t> count_keys_in_targets(BackupTask& backup_task) {
   CAIRN_TRY(const Census counted,
             outlast_unavailable_ranges(backup_task, "the present keys cannot be counted", [&]() -> Result<Census> {

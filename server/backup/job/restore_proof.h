@@ -15,6 +15,8 @@ Result<void> verify_restored_keys(BackupTask& backup_task, uint64_t now_ms);
 Result<void> check_no_import_behind_fence(BackupTask& backup_task);
 // Takes a snapshot of the fenced keyspaces, whose only purpose is that each range stores the fence index.
 Result<void> store_fence_in_ranges(BackupTask& backup_task);
+// Lets a recovery tell which ranges have all that the restore or its undo has written. Requires: the writes are over.
+Result<void> mark_end_of_load(BackupTask& backup_task);
 // Counts the keys that the databases of the restore have behind its fence.
 Result<uint64_t> count_keys_in_targets(BackupTask& backup_task);
 

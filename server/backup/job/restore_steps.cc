@@ -120,6 +120,7 @@ Result<CatalogEdit> empty_keyspaces_for_undo(BackupTask& backup_task) {
     if (reply.starts_with('-'))
       return restore_rejected_error("database {} cannot be emptied: {}", database, first_line_of(reply));
   }
+  if (!backup_task.job.order.replace) CAIRN_TRY_VOID(mark_end_of_load(backup_task));
   return CatalogEdit([now_ms = backup_task.node.clock.wall_ms()](BackupCatalog& catalog) {
     if (!catalog.job) return;
     catalog.job->order.replace ? catalog.job->restart_after_keyspaces_emptied() : catalog.finish_undo({}, now_ms);

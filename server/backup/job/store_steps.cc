@@ -10,6 +10,7 @@
 #include "server/backup/job/retention_steps.h"
 #include "server/backup/reading.h"
 #include "server/cluster/backups/restore_conflicts.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
 #include "server/node/node_admin.h"
@@ -62,8 +63,13 @@ std::vector<NodeId> holders_worth_asking(const CutPart& part, const std::vector<
 Result<Cut> without_loading_keyspaces(Cut cut, const Directory* directory) {
   if (directory == nullptr)
     return Error{ErrorCode::kUnavailable, "the leader has dropped the snapshot, because its disk is full"};
+  const RestoreFence replaced =
+      RestoreFence::of_row(directory->shared(static_cast<char>(ClusterWideValues::Name::kBackups)).bytes);
   for (const auto& [keyspace, import] : directory->imports()) {
     if (!is_load(import_number(import)) || !directory->keyspaces().contains(keyspace)) continue;
+    // A partial keyspace may have later writes that exist nowhere else, so the safety backup of its restore keeps it.
+    if (import == kPartialLoadId && std::ranges::count(replaced.databases, directory->keyspace(keyspace).number) != 0)
+      continue;
     std::erase_if(cut.parts, [&](const CutPart& part) {
       return part.range.id != kSystemRange && part.range.keyspace_id == keyspace;
     });

@@ -60,6 +60,9 @@ void correct_plan_for_node(json& plan, uint64_t node, const json& plan_of_node) 
       if (known->second->value(list, std::set<uint64_t>()).contains(node)) nodes.insert(node);
       range[list] = nodes;
     }
+    if (const std::string load = known->second->value("load", "none");
+        load == "complete" || range.value("load", "none") == "none")
+      range["load"] = load;
     const auto copy_ms = [](const json& loss) { return loss.value("outdated_until_ms", uint64_t{0}); };
     range["outdated_until_ms"] = std::max(copy_ms(range), copy_ms(*known->second));
   }
@@ -74,6 +77,7 @@ std::string confirmation_text(const OperatorCall& call, const json& plan) {
     text += fmt::format("; {} all keys", empty == 1 ? "1 range loses" : fmt::format("{} ranges lose", empty));
   if (const size_t old = effect.outdated; old != 0)
     text += fmt::format("; {} back to an outdated copy", old == 1 ? "1 range goes" : fmt::format("{} ranges go", old));
+  text += effect.partial_text();
   const std::string lost = lost_nodes_text(plan);
   return lost.empty() ? text : text + "; " + lost;
 }

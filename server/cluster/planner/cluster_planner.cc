@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/plant.h"
+#include "server/cluster/backups/partial_loads.h"
 #include "server/cluster/planner/leader_zones.h"
 #include "server/cluster/state/primary_zone.h"
 #include "server/cluster/zones/standby_marks.h"
@@ -274,6 +275,23 @@ void add_promotion_of_standby_zone(const PlannerFacts& facts, SystemRows& step) 
   step.events.push_back(fmt::format("zone {} becomes the primary zone of the cluster", *zone));
 }
 
+// The new leader has appended an entry, so its last index is already one that the lost leader may have used.
+std::optional<LogIndex> first_lost_system_index(const PlannerFacts& facts) {
+  if (facts.group0 == nullptr) return std::nullopt;
+  const std::vector<consensus::Member>& voters = facts.group0->configuration.voters;
+  const auto is_lost = [&](const consensus::Member& voter) { return facts.given_up->contains(voter.node); };
+  if (2 * static_cast<size_t>(std::ranges::count_if(voters, is_lost)) < voters.size()) return std::nullopt;
+  return facts.group0->last_index;
+}
+
+// A large step is applied in parts, and the ranges open with the row of the cluster. So these rows come first.
+void close_partial_keyspaces(const PlannerFacts& facts, std::span<const RecoveredRange> ranges, SystemRows& step) {
+  const LoadJudge judge(*facts.directory, first_lost_system_index(facts), facts.wall_ms);
+  const LoadJudge::Verdict verdict = judge.close_partial_keyspaces(ranges);
+  step.rows.insert(step.rows.begin(), verdict.rows.begin(), verdict.rows.end());
+  step.events.insert(step.events.end(), verdict.events.begin(), verdict.events.end());
+}
+
 // Counts, for each node, how many observers reach it. The observers are this node and its reachable peers, and `alive`
 // is set to their number.
 std::map<NodeId, size_t> count_peers_reaching_each_node(const PlannerFacts& facts, size_t& alive) {
@@ -301,10 +319,13 @@ PlannedStep Planner::plan_next_step(const PlannerFacts& facts) {
   // This waits for no other node. A dead one could not even be removed, and an old one is refused by the handshake.
   if (directory.has_old_level()) return plan_level(directory, kBuildLevel);
   if (facts.given_up != nullptr && has_unrecorded_lost_nodes(*facts.given_up, directory)) {
-    DirectoryChange change = facts.has_unapplied_writes ? DirectoryChange() : recovery_.plan_recovery_step(facts);
+    std::vector<RecoveredRange> recovered;
+    DirectoryChange change =
+        facts.has_unapplied_writes ? DirectoryChange() : recovery_.plan_recovery_step(facts, &recovered);
     if (change.empty()) return {};
     SystemRows step = encode_change_with_slot_maps(std::move(change), facts);
     add_promotion_of_standby_zone(facts, step);
+    close_partial_keyspaces(facts, recovered, step);
     return step;
   }
   const std::optional<consensus::ChangeConfig> members = next_system_membership_change(facts);

@@ -82,6 +82,8 @@ class Rebuild {
     return std::move(edits_.change);
   }
 
+  const std::vector<RecoveredRange>& recovered() const { return recovered_; }
+
  private:
   using Source = std::pair<NodeId, const SurvivingReplica*>;
 
@@ -96,6 +98,8 @@ class Rebuild {
             !directory_.keyspaces().contains(shape.keyspace_id))
           continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
+        auto& fence = fences_[{shape.id, shape.generation}];
+        fence = std::max(fence, {state == HeldAs::kLeads, shape.fence_index});
         if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
         if (state != HeldAs::kLeads) continue;
         if (row == nullptr || contradicts_stored_descriptor(shape, *row) || was_moving(shape, *row))
@@ -148,6 +152,9 @@ class Rebuild {
       });
       const RangeDescriptor& range = newer != newer_.end() ? **newer : backed_.at(span.range);
       if (newer != newer_.end()) adopt_leader_view(range);
+      recovered_.push_back(
+          {keyspace, fences_.at({range.id, range.generation}).second,
+           !has_quorums_without_lost_nodes(sharding::nodes_of(range.members), *facts_.given_up, range.accept_quorum)});
       RangeDescriptor before = gap;
       before.end_key = range.start_key;
       gap.start_key = range.end_key;
@@ -194,6 +201,8 @@ class Rebuild {
       gap.start_key = piece.end_key;
       if (!is_ordered(gap.keyspace_id)) gap.first_slot = piece.last_slot + 1;
       piece.id = cluster.last_range = cluster.last_range.next();
+      recovered_.push_back({.keyspace = piece.keyspace_id, .fence_index = {}, .is_new = true});
+      if (newest != sources.end()) recovered_.back().fence_index = newest->second->shape.fence_index;
       newest != sources.end() ? begin_with_outdated_rows(std::move(piece), *newest) : begin_empty(std::move(piece));
     }
   }
@@ -270,6 +279,9 @@ class Rebuild {
   std::map<RangeId, RangeDescriptor> backed_;  // The descriptors of the ranges that have a surviving replica.
   std::vector<const RangeDescriptor*> newer_;  // The leaders' views that contradict the stored descriptors.
   uint64_t last_generation_ = 1;               // The highest that a survivor has reported.
+  // By range and generation: whether a leader has reported it, and the fence index of that leader or the best follower.
+  std::map<std::pair<RangeId, uint64_t>, std::pair<bool, LogIndex>> fences_;
+  std::vector<RecoveredRange> recovered_;
 };
 }  // namespace
 
@@ -367,7 +379,8 @@ bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) 
   return std::ranges::includes(led, followed);
 }
 
-DirectoryChange QuorumLossPlanner::plan_recovery_step(const PlannerFacts& facts) {
+DirectoryChange QuorumLossPlanner::plan_recovery_step(const PlannerFacts& facts,
+                                                      std::vector<RecoveredRange>* recovered) {
   std::erase_if(held_, [&](const auto& entry) { return facts.given_up->contains(entry.first); });
   for (const auto& [id, record] : facts.directory->nodes()) {
     if (!facts.given_up->contains(id) && !held_.contains(id) && !has_no_replica_yet(id, facts)) return {};
@@ -376,7 +389,10 @@ DirectoryChange QuorumLossPlanner::plan_recovery_step(const PlannerFacts& facts)
   if (!surviving_ranges_are_stable(*facts.directory) && facts.now < all_told_at_ + kElectionsAwaited) return {};
   all_told_at_ = kNever;
   const Held held = std::exchange(held_, {});
-  return Rebuild(facts, held).run();
+  Rebuild rebuild(facts, held);
+  DirectoryChange change = rebuild.run();
+  if (recovered != nullptr) *recovered = rebuild.recovered();
+  return change;
 }
 
 void plan_shrinking_quorumless_ranges(const Directory& directory, RangeChangeOrders& edits) {

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "server/cluster/backups/partial_loads.h"
 #include "server/cluster/planner/planner_facts.h"
 
 namespace cairn::server {
@@ -39,6 +40,7 @@ struct RangeLoss {
   std::string bounds;
   // Set if the asked node has only an outdated copy of the range: the time of the newest write in it.
   std::optional<uint64_t> outdated_copy_ms = {};
+  LoadState load = LoadState::kNone;  // As far as the asked node can tell.
 };
 struct Losses {
   // The ranges that can no longer elect a leader or accept writes, the system range first.
@@ -60,8 +62,9 @@ class QuorumLossPlanner {
  public:
   void told(NodeId node, std::vector<SurvivingReplica> replicas) { held_[node] = std::move(replicas); }
   // Rebuilds the rows of the ranges from what the survivors hold. An empty change means that it still waits for
-  // survivors, or for their elections. Requires: has_unrecorded_lost_nodes().
-  DirectoryChange plan_recovery_step(const PlannerFacts& facts);
+  // survivors, or for their elections. Requires: has_unrecorded_lost_nodes(). `recovered` gets all ranges of the
+  // result.
+  DirectoryChange plan_recovery_step(const PlannerFacts& facts, std::vector<RecoveredRange>* recovered = nullptr);
 
  private:
   bool surviving_ranges_are_stable(const Directory& directory) const;

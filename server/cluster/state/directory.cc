@@ -9,6 +9,7 @@
 #include "server/cluster/state/key_move.h"
 #include "server/cluster/state/restore_fence.h"
 #include "server/cluster/wire/address.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 #include "sharding/slot.h"
 
@@ -254,6 +255,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kBackupsRow:
     case kRedisVersionRow:
     case kStandbyRow:
+    case kLoadMarksRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;
@@ -404,9 +406,13 @@ const sharding::RangeMap& Directory::range_map() const {
 Imports Directory::imports() const {
   Imports all = decode_imports(shared(kImportsRow).bytes);
   const RestoreFence fence = RestoreFence::of_row(shared(kBackupsRow).bytes);
-  if (fence.databases.empty()) return all;
-  for (const auto& [id, record] : keyspaces_) {
-    if (id != kCursorKeyspace && std::ranges::count(fence.databases, record.number) != 0) all[id] = fence.import;
+  if (!fence.databases.empty()) {
+    for (const auto& [id, record] : keyspaces_) {
+      if (id != kCursorKeyspace && std::ranges::count(fence.databases, record.number) != 0) all[id] = fence.import;
+    }
+  }
+  for (const KeyspaceId id : LoadMarks::partial_keyspaces_in(shared(kLoadMarksRow).bytes)) {
+    if (std::string& import = all[id]; !is_load(import_number(import))) import = kPartialLoadId;
   }
   return all;
 }

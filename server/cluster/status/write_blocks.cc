@@ -10,6 +10,7 @@
 #include "base/units.h"
 #include "server/cluster/backups/backup_catalog.h"
 #include "server/cluster/state/directory.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 
 namespace cairn::server {
@@ -38,6 +39,10 @@ class WriteBlockFinder {
     std::vector<KeyspaceId> imported, loaded, undone, restored;
     for (const auto& [id, import] : directory_.imports()) {
       if (!directory_.keyspaces().contains(id)) continue;
+      if (import == kPartialLoadId) {
+        add_partial_keyspace(id);
+        continue;
+      }
       (import.starts_with(kRestoreIdPrefix) ? restored
        : import.starts_with(kUndoIdPrefix)  ? undone
        : import.starts_with(kLoadIdPrefix)  ? loaded
@@ -113,6 +118,16 @@ class WriteBlockFinder {
 
   void add(Reason reason, std::vector<KeyspaceId> keyspaces, const char* name, std::string text, std::string hint) {
     blocks_.push_back({reason, std::move(keyspaces), {name, false, std::move(text), std::move(hint)}});
+  }
+  void add_partial_keyspace(KeyspaceId id) {
+    add(Reason::kImport, {id}, "keyspace_partial",
+        fmt::format("a recovery has left keyspace {} with only part of a restore or an import, so reads and writes "
+                    "get LOADING",
+                    name_of(id)),
+        fmt::format("Restore it again with `--replace`, or import the RDB file again with `--existing replace`. "
+                    "`cairnd import --accept-partial {} --to HOST:PORT`, with a client address of this cluster, opens "
+                    "it with the keys that it has.",
+                    directory_.keyspace(id).number));
   }
   std::string name_of(KeyspaceId id) const { return is_default(id) ? "default" : directory_.keyspace(id).name; }
   std::string names_of(const std::vector<KeyspaceId>& ids) const {

@@ -7,6 +7,7 @@
 #include "server/call/outcome.h"
 #include "server/cluster/state/node_state.h"
 #include "server/commands/databases.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 #include "server/coordination/clients/local_session.h"
 #include "server/coordination/cut/consistent_cut_coordinator.h"
@@ -21,6 +22,11 @@ constexpr Duration kImportLook = 200 * kMillisecond, kImportReportEvery = 5 * kS
 
 bool needs_importer(const std::string& id) {
   return !id.starts_with(kUndoIdPrefix) && name_in_import_id(id).starts_with(kFileImportPrefix);
+}
+
+LogIndex applied_system_index(Ranges& ranges) {
+  const Replica* system = ranges.find(kSystemRange);
+  return system != nullptr ? system->applied() : LogIndex();
 }
 
 std::string undo_command(std::initializer_list<std::string_view> words) {
@@ -56,15 +62,35 @@ std::vector<uint64_t> ImportSupervisor::databases_of(const std::string& id) cons
   return {numbers.begin(), numbers.end()};
 }
 
+// A load first marks its keyspaces with an index that no earlier snapshot can have stored. So a range that has this
+// fence index also has all earlier writes of the load. Each load does this once more after its last write.
 void ImportSupervisor::store_fence(const std::string& id, const ReplyDone& done) {
-  const std::vector<uint64_t> databases = databases_of(id);
-  if (databases.empty()) return done("+OK\r\n");  // An import may change its id before it has a keyspace.
-  cuts_.take_cluster_snapshot(
-      [this, done](const Result<Cut>& cut) {
-        if (cut) cuts_.release(cut->id);
-        done(cut ? "+OK\r\n" : error_reply("TRYAGAIN the keyspace cannot be closed: " + cut.error().message));
-      },
-      {.only = databases});
+  const auto store_in_ranges = [this, id, done] {
+    const std::vector<uint64_t> databases = databases_of(id);
+    if (databases.empty()) return done("+OK\r\n");  // An import may change its id before it has a keyspace.
+    cuts_.take_cluster_snapshot(
+        [this, done](const Result<Cut>& cut) {
+          if (cut) cuts_.release(cut->id);
+          done(cut ? "+OK\r\n" : error_reply("TRYAGAIN the keyspace cannot be closed: " + cut.error().message));
+        },
+        {.allowed_gaps = CutScope::Gaps::kAbsentReplicas, .only = databases});
+  };
+  if (!is_load(import_number(id))) return store_in_ranges();
+  const auto marked = std::make_shared<LogIndex>();
+  const auto mark = [this, id, marked](std::string_view row) -> Result<std::string> {
+    LoadMarks marks = LoadMarks::decode(row);
+    std::erase_if(marks.last_loads, [this](const auto& one) { return node_.directory.deleted(one.first); });
+    for (const auto& [keyspace, followed] : node_.directory.imports()) {
+      if (followed != id || !node_.directory.keyspaces().contains(keyspace)) continue;
+      *marked = applied_system_index(ranges_).next();
+      marks.last_loads[keyspace] = {*marked, loop_.wall_ms()};
+    }
+    return marks.encode();
+  };
+  hub_.shared->change(ClusterWideValues::Name{kLoadMarksRow}, mark, [=, this](std::string_view reply) {
+    if (reply.starts_with('-')) return done(reply);
+    applied_system_index(ranges_) >= *marked ? store_in_ranges() : done(error_reply(kFenceUnknown));
+  });
 }
 
 void ImportSupervisor::tick(Instant now) {
@@ -155,7 +181,14 @@ void ImportSupervisor::continue_undo() {
         undo_->pass = Pass::kEnd;
         continue_undo();
       });
-    case Pass::kEnd: return rename_import(undo.id, "");
+    case Pass::kEnd:
+      if (is_renaming_) return;
+      undo.is_waiting = true;
+      return store_fence(undo.id, [this, id = undo.id](std::string_view reply) {
+        if (!undo_ || undo_->id != id || undo_->pass != Pass::kEnd) return;
+        undo_->is_waiting = false;
+        if (!reply.starts_with('-')) rename_import(id, "");
+      });
   }
 }
 

@@ -1,6 +1,9 @@
 #include "server/coordination/shared/import_fence_updater.h"
 
+#include "consensus/quorum_rule.h"
+#include "server/cluster/planner/quorum_loss_planner.h"
 #include "server/cluster/state/node_state.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/fence.h"
 #include "server/commands/import.h"
 #include "server/coordination/shared/leased_import.h"
@@ -9,6 +12,18 @@
 #include "server/replica/replica.h"
 
 namespace cairn::server {
+namespace {
+// The survivors of a range elect a leader before the recovery has decided whether its keyspace is partial.
+bool awaits_verdict_of_recovery(const Replica& replica, const NodeState& node) {
+  if (!has_unrecorded_lost_nodes(node.identity.given_up, node.directory) || node.level() < kLoadsLevel) return false;
+  const std::vector<consensus::Member>& voters = replica.core().configuration().voters;
+  const auto survives = [&](const consensus::Member& voter) { return !node.given_up(voter.node); };
+  const auto surviving = static_cast<size_t>(std::ranges::count_if(voters, survives));
+  if (consensus::can_elect_and_accept(surviving, voters.size(), replica.shape().accept_quorum)) return false;
+  return replica.shape().fence_index.value != 0 ||
+         LoadMarks::decode(node.directory.shared(kLoadMarksRow).bytes).last_loads.contains(replica.keyspace());
+}
+}  // namespace
 
 uint64_t ImportFenceUpdater::active_import_id(KeyspaceId keyspace) { return leased_import(keyspace, hub_); }
 
@@ -21,6 +36,7 @@ uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
   if (const auto rumor = rumored_.find(replica.keyspace());
       rumor != rumored_.end() && !has_applied_system_index(rumor->second))
     return fence_of_lagging_node(import, node_.level());
+  if (awaits_verdict_of_recovery(replica, node_)) return fence_of_lagging_node(import, node_.level());
   const auto confirmed = confirmed_.find(replica.range());
   const bool is_confirmed = confirmed != confirmed_.end() && confirmed->second == replica.core().term();
   // An eventually consistent replica needs no confirmation, because the coordinator of each write checks

@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "consensus/quorum_rule.h"
+#include "server/call/cut_steps.h"
+#include "server/cluster/backups/partial_loads.h"
 #include "server/node/data_plane/data_plane.h"
 #include "server/node/duties/planner_driver.h"
 #include "server/node/membership/cluster_join.h"
@@ -48,6 +50,19 @@ bool needs_vote_of_removed_replica(const Replica& replica, const NodeState& stat
   return !replica.is_elected() && (lacks_quorum(configuration.voters) || lacks_quorum(configuration.outgoing));
 }
 
+// The fence index that the replica has once it has applied its whole log, as a survivor does.
+LogIndex final_fence_index(const Replica& replica) {
+  LogIndex fence_index = replica.shape().fence_index;
+  for (LogIndex index = replica.applied().next(); const consensus::Entry* entry = replica.core().held_entry(index);
+       index = index.next()) {
+    const auto data =
+        entry->type == consensus::EntryType::kData ? DataEntry::decode(entry->payload.view()) : std::nullopt;
+    if (const auto mark = data ? decode_snapshot_marker(data->operations) : std::nullopt; mark && mark->fence.is_stored)
+      fence_index = std::max(fence_index, mark->fence.index);
+  }
+  return fence_index;
+}
+
 SurvivingReplica describe_surviving_replica(const Replica& replica, const NodeState& state) {
   using State = SurvivingReplica::State;
   const consensus::Configuration& configuration = replica.core().configuration();
@@ -56,6 +71,7 @@ SurvivingReplica describe_surviving_replica(const Replica& replica, const NodeSt
   const bool has_lost_log = replica.core().suspect() && !replica.core().status().uncertain;
   if (!replica.applier().sound() || has_lost_log) return survivor;
   if (!configuration.is_voter(state.identity.node) || needs_vote_of_removed_replica(replica, state)) {
+    survivor.shape.fence_index = final_fence_index(replica);
     // It cannot be elected, but the other nodes may have dropped their copies because the lost leader counted on it.
     survivor.state = State::kLearns;
     return survivor;
@@ -111,6 +127,34 @@ Replica* find_replica_with_keys_of(DataPlane& data_plane, const sharding::RangeD
   }
   return nullptr;
 }
+
+// Returns the lowest fence index among the rows with which this node would continue the range. None: it has no rows.
+std::optional<LogIndex> local_fence_index_of(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
+  if (consensus::is_convergent(row.keyspace_id)) {
+    if (data_plane.ranges().find(row.id) == nullptr) return std::nullopt;
+    return data_plane.convergent().synced_fence_index(row.id);
+  }
+  if (const Replica* replica = find_replica_with_keys_of(data_plane, row)) return final_fence_index(*replica);
+  std::optional<LogIndex> lowest;
+  for (const auto& [tablet, copy] : data_plane.ranges().retained_copies().all()) {
+    if (copy.overlaps(row)) lowest = std::min(lowest.value_or(copy.fence_index), copy.fence_index);
+  }
+  if (!lowest && data_plane.ranges().find(row.id) != nullptr) return LogIndex();
+  return lowest;
+}
+
+// A range of which this node has nothing is left to the plans of its survivors.
+void add_load_states(Losses& losses, const PlannerFacts& facts, DataPlane& data_plane) {
+  const bool loses_system = !losses.ranges.empty() && losses.ranges.front().range == kSystemRange;
+  const LoadJudge judge(*facts.directory, loses_system ? std::optional(facts.group0->last_index.next()) : std::nullopt,
+                        facts.wall_ms);
+  for (RangeLoss& loss : losses.ranges) {
+    const sharding::RangeDescriptor* row = facts.directory->find_range(loss.range);
+    if (row == nullptr) continue;
+    const std::optional<LogIndex> fence_index = local_fence_index_of(data_plane, *row);
+    if (fence_index || loss.survivors.empty()) loss.load = judge.state_of({row->keyspace_id, fence_index});
+  }
+}
 }  // namespace
 
 Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, std::string_view zone,
@@ -145,6 +189,7 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
     if (has_replica || loss.outdated_copy_ms)
       loss.survivors.insert(std::ranges::upper_bound(loss.survivors, self), self);
   }
+  add_load_states(losses, facts, data_plane_);
   losses.named = std::move(lost);
   return losses;
 }
@@ -155,6 +200,7 @@ Result<void> QuorumLossRecovery::declare_nodes_permanently_lost(const std::set<N
   CAIRN_TRY_VOID(save_identity(*env_.fs, state_.options.data_dir, identity));
   state_.identity = std::move(identity);
   joining_.update_peers();
+  data_plane_.options_changed();  // This renews the fences: ranges that may have part of a load now refuse commands.
   for (const NodeId id : lost) {
     loop_.note(LogLevel::kWarn, fmt::format("the operator has permanently abandoned node {}", id.value));
     data_plane_.liveness_changed(id, false);
@@ -183,6 +229,8 @@ void QuorumLossRecovery::tick(Instant now) {
       using State = SurvivingReplica::State;
       const bool newer = row != nullptr && row->serial >= replica->shape().serial;
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
+      if (state_.level() >= kLoadsLevel)
+        replicas.back().shape.fence_index = data_plane_.convergent().synced_fence_index(id);
     } else if (id != kSystemRange) {
       replicas.push_back(describe_surviving_replica(*replica, state_));
       replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.

@@ -3,6 +3,7 @@
 
 #include "consensus/protocol.h"
 #include "server/commands/databases.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 #include "server/commands/rows/level_message.h"
 #include "server/resp/messages.h"
@@ -12,6 +13,7 @@ namespace cairn::server {
 namespace {
 constexpr size_t kImportIdBytesMax = 128;
 constexpr std::string_view kRestoreWrites = "-ERR a restore writes to the keyspace\r\n";
+constexpr ClusterWideValues::Name kLoadMarks{kLoadMarksRow};
 
 // `edit` returns an error, or nothing.
 void edit_cluster_import_table(SessionHub& hub, std::function<std::string(Imports&)> edit, ReplyDone done) {
@@ -59,6 +61,16 @@ bool follows_restore(const SessionHub& hub, KeyspaceId keyspace) {
   return followed != hub.keyspaces.imports.end() && followed->second.starts_with(kRestoreIdPrefix);
 }
 
+bool follows_import(const SessionHub& hub, KeyspaceId keyspace, std::string_view id) {
+  const auto followed = hub.keyspaces.imports.find(keyspace);
+  return followed != hub.keyspaces.imports.end() && followed->second == id;
+}
+
+// Only an import with an undo log may load a partial keyspace again. The undo of any other would empty it.
+bool has_undo_log(std::string_view id) {
+  return id.starts_with(kLoadIdPrefix) && id.substr(kLoadIdPrefix.size()).starts_with(kMergingImportPrefix);
+}
+
 // A restore may have raised its fence while the import took the keyspace. The import has written nothing there, so it
 // leaves without an undo, which would delete the restored keys.
 void leave_if_restore_has_begun(SessionHub& hub, KeyspaceId keyspace, const std::string& id, const ReplyDone& done) {
@@ -95,6 +107,8 @@ void assign_database_to_import(CommandSink& sink, const std::string& id, const s
   if (replays && std::ranges::count(hub.keyspaces.rules, keyspace, &KeyspaceChoices::Rule::from) != 0)
     return done("-ERR a keyspace cannot follow an import while a prefix rule gives some of its keys to another\r\n");
   if (follows_restore(hub, keyspace)) return done(kRestoreWrites);
+  if (follows_import(hub, keyspace, kPartialLoadId) && !has_undo_log(id))
+    return done("-ERR a recovery has left the keyspace partial; `cairnd status` says what to do\r\n");
   const auto edit = [=](Imports& imports) {
     return imports.emplace(keyspace, id).first->second == id ? "" : "ERR the keyspace follows another import";
   };
@@ -118,20 +132,54 @@ ReplyDone storing_fence_first(SessionHub& hub, const std::string& id, ReplyDone 
   };
 }
 
+// The last fence of a load tells a recovery which ranges have all its writes.
+void finish_load(SessionHub& hub, const std::string& id, const std::string& new_id, const ReplyDone& done) {
+  const auto open = [&hub, id](std::string_view row) -> Result<std::string> {
+    LoadMarks marks = LoadMarks::decode(row);
+    for (const auto& [keyspace, followed] : hub.keyspaces.imports) {
+      if (followed == id) marks.open_if_reloaded(keyspace);
+    }
+    return marks.encode();
+  };
+  const ReplyDone rename = [&hub, id, new_id, done](std::string_view reply) {
+    reply.starts_with('-') ? done(reply) : rename_or_end_import(hub, id, new_id, done);
+  };
+  hub.shared->store_fence(id, [&hub, id, open, rename](std::string_view reply) {
+    const bool may_open = has_undo_log(id) && !LoadMarks::partial_keyspaces_in(hub.shared->value(kLoadMarks)).empty();
+    reply.starts_with('-') || !may_open ? rename(reply) : hub.shared->change(kLoadMarks, open, rename);
+  });
+}
+
+// This succeeds for a keyspace that is open, because the command may be sent twice.
+void accept_partial_keyspace(CommandSink& sink, const std::string& database, ReplyDone done) {
+  const std::optional<Selection> selected = find_selection(sink, database);
+  if (!selected) return done(error_reply(kNoSuchDatabase));
+  const auto accept = [&hub = sink.hub(), keyspace = selected->keyspace](std::string_view row) -> Result<std::string> {
+    LoadMarks marks = LoadMarks::decode(row);
+    if (marks.partial.erase(keyspace) != 0 && !follows_import(hub, keyspace, kPartialLoadId))
+      return Error{ErrorCode::kInUse, "ERR a restore or an import is loading the keyspace"};
+    return marks.encode();
+  };
+  sink.hub().shared->change(kLoadMarks, accept, std::move(done));
+}
+
 void change_import(CommandSink& sink, const std::vector<std::string>& words, ReplyDone done) {
   SessionHub& hub = sink.hub();
   const std::string &action = words[1], &id = words[2];
-  if (equals_ignoring_case(action, "END")) return rename_or_end_import(hub, id, "", std::move(done));
+  if (equals_ignoring_case(action, "ACCEPT")) return accept_partial_keyspace(sink, words[2], std::move(done));
+  const bool is_loading = id.starts_with(kLoadIdPrefix);
+  if (equals_ignoring_case(action, "END"))
+    return is_loading ? finish_load(hub, id, "", done) : rename_or_end_import(hub, id, "", std::move(done));
   if (equals_ignoring_case(action, "ABORT"))
     return rename_or_end_import(hub, id, import_id_after_abort(id), std::move(done));
   if (equals_ignoring_case(action, "FOLLOW")) {
     const bool is_claim = id.starts_with(kClaimIdPrefix) && sink.level() >= kLoadsLevel;
-    if (is_claim || id.starts_with(kLoadIdPrefix) || id.starts_with(kFileImportPrefix))
+    if (is_claim || is_loading || id.starts_with(kFileImportPrefix))
       done = storing_fence_first(hub, id, std::move(done));
     return assign_database_to_import(sink, id, words[3], done);
   }
-  if (words[3].starts_with(kLoadIdPrefix) && !id.starts_with(kLoadIdPrefix))
-    done = storing_fence_first(hub, words[3], std::move(done));
+  if (is_loading && !words[3].starts_with(kLoadIdPrefix)) return finish_load(hub, id, words[3], done);
+  if (words[3].starts_with(kLoadIdPrefix) && !is_loading) done = storing_fence_first(hub, words[3], std::move(done));
   rename_or_end_import(hub, id, words[3], std::move(done));
 }
 }  // namespace
@@ -151,12 +199,14 @@ void answer_import(const ConnectionCall& call) {
       });
     });
   }
-  if (!is("FOLLOW", 4) && !is("RENAME", 4) && !is("END", 3) && !is("ABORT", 3) && !is("AS", 3))
+  if (!is("FOLLOW", 4) && !is("RENAME", 4) && !is("END", 3) && !is("ABORT", 3) && !is("AS", 3) && !is("ACCEPT", 3))
     return call.reply.error(kSyntaxError);
   const auto is_odd = [](std::string_view word) { return word.empty() || word.size() > kImportIdBytesMax; };
   if (std::ranges::any_of(argv.subspan(2), is_odd)) return call.reply.error("ERR an import's id has 1 to 128 bytes");
   if (std::ranges::any_of(argv.subspan(2), [](std::string_view id) { return id.starts_with(kRestoreIdPrefix); }))
     return call.reply.error("ERR that is the id of a restore, which `cairnd job cancel` ends");
+  if (std::ranges::count(argv.subspan(2), kPartialLoadId) != 0)
+    return call.reply.error("ERR that is the id of a partial keyspace, which CAIRN.IMPORT ACCEPT opens");
   if (is("AS", 3)) {
     call.client.import = import_number(argv[2]);
     return call.reply.ok();

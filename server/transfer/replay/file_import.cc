@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <random>
 
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/import.h"
 #include "server/transfer/replay/import_progress.h"
@@ -175,6 +176,19 @@ class UndoLogWriter final : public Sink {
   std::vector<Key> keys_;  // These keys of `database_` are not in the log yet.
 };
 
+// Returns all databases of the partial keyspaces that the plan writes to.
+Result<std::set<uint64_t>> fetch_partial_databases(Target& target, const Plan& plan) {
+  CAIRN_TRY(const auto all, ImportProgress::fetch_database_imports(target));
+  std::set<uint64_t> keyspaces, databases;
+  for (const uint64_t number : databases_with_keys_of(plan)) {
+    if (all.contains(number) && all.at(number).import == kPartialLoadId) keyspaces.insert(all.at(number).keyspace);
+  }
+  for (const auto& [number, database] : all) {
+    if (keyspaces.contains(database.keyspace)) databases.insert(number);
+  }
+  return databases;
+}
+
 std::string make_file_run_name(const Plan& plan) {
   std::random_device chance;
   return fmt::format("{}-{:08x}{:08x}", digest_text_of(plan), chance(), chance());
@@ -189,8 +203,9 @@ Result<void> FileImport::await_other_imports(Target& target, const Plan& plan,
   const std::set<uint64_t> wanted = databases_with_keys_of(plan);
   for (;;) {
     CAIRN_TRY(const auto all, ImportProgress::fetch_database_imports(target));
-    const auto taken = std::ranges::find_if(
-        all, [&](const auto& one) { return wanted.contains(one.first) && !one.second.import.empty(); });
+    const auto taken = std::ranges::find_if(all, [&](const auto& one) {
+      return wanted.contains(one.first) && !one.second.import.empty() && one.second.import != kPartialLoadId;
+    });
     if (taken == all.end()) return {};
     const std::string& id = taken->second.import;
     const std::string_view name = name_in_import_id(id);
@@ -203,9 +218,8 @@ Result<void> FileImport::await_other_imports(Target& target, const Plan& plan,
   }
 }
 
-Result<std::set<uint64_t>> FileImport::fetch_own_databases() {
+Result<std::set<uint64_t>> FileImport::fetch_own_databases(std::set<uint64_t> own) {
   CAIRN_TRY(const auto all, ImportProgress::fetch_database_imports(target_));
-  std::set<uint64_t> own;
   for (const auto& [number, database] : all) {
     if (database.import == id_) own.insert(number);
   }
@@ -213,14 +227,24 @@ Result<std::set<uint64_t>> FileImport::fetch_own_databases() {
   return Error{ErrorCode::kInUse, "the import was aborted"};
 }
 
-// The keyspaces are only read-only at first, because the kind of the undo depends on whether they have keys.
+// The keyspaces are only read-only at first, because the kind of the undo depends on whether they have keys. A
+// partial keyspace is unreadable throughout, so it joins later, and counts as one with keys.
 Result<void> FileImport::begin(const ReadFile& read_file) {
   id_ = fmt::format("{}{}", kFileImportPrefix, run_);
   target_.send_as_import(id_);
-  for (const uint64_t number : databases_with_keys_of(plan_))
-    CAIRN_TRY_VOID(call_import(target_, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(number)}));
-  CAIRN_TRY(const std::set<uint64_t> own, fetch_own_databases());
+  CAIRN_TRY(const std::set<uint64_t> partial, fetch_partial_databases(target_, plan_));
+  const auto follow = [&](bool is_partial) -> Result<void> {
+    for (const uint64_t number : databases_with_keys_of(plan_)) {
+      if (partial.contains(number) == is_partial)
+        CAIRN_TRY_VOID(call_import(target_, {"CAIRN.IMPORT", "FOLLOW", id_, std::to_string(number)}));
+    }
+    return {};
+  };
+  CAIRN_TRY_VOID(follow(false));
+  CAIRN_TRY(const std::set<uint64_t> own, fetch_own_databases(partial));
+  if (!partial.empty()) log_database_ = *own.begin();
   for (const uint64_t number : own) {
+    if (log_database_) break;
     CAIRN_TRY(const std::string size, target_.send_and_await_reply(number, {"DBSIZE"}));
     if (size != ":0\r\n") log_database_ = *own.begin();
   }
@@ -228,6 +252,7 @@ Result<void> FileImport::begin(const ReadFile& read_file) {
   const std::string load = log_database_ ? merging_id() : fmt::format("{}{}{}", kLoadIdPrefix, kFileImportPrefix, run_);
   CAIRN_TRY_VOID(call_import(target_, {"CAIRN.IMPORT", "RENAME", id_, load}));
   target_.send_as_import(id_ = load);
+  CAIRN_TRY_VOID(follow(true));
   CAIRN_TRY_VOID(fetch_own_databases());
   if (!log_database_) return {};
   UndoLogWriter log(target_, plan_, existing_, clock_, *log_database_, UndoLogPage::key_of_log(id_));

@@ -31,7 +31,7 @@ class FileImport {
   Result<void> await_undo();
 
  private:
-  Result<std::set<uint64_t>> fetch_own_databases();
+  Result<std::set<uint64_t>> fetch_own_databases(std::set<uint64_t> own = {});  // Adds them to `own`.
   Result<void> choose_key_of_log();
   std::string merging_id() const;
 

@@ -7,6 +7,7 @@
 #include <random>
 #include <set>
 
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/import.h"
 #include "server/commands/key_access.h"
 #include "sharding/slot.h"
@@ -45,7 +46,7 @@ Result<ImportProgress::Aborted> ImportProgress::abort_all_imports(Target& target
   Aborted aborted;
   for (const auto& [number, database] : all) {
     const std::string& id = database.import;
-    if (id.empty() || !ids.insert(id).second) continue;
+    if (id.empty() || id == kPartialLoadId || !ids.insert(id).second) continue;
     const bool undoes = id.starts_with(kLoadIdPrefix) ||
                         (id.starts_with(kFileImportPrefix) && !id.starts_with(kCompleteFileImportPrefix));
     CAIRN_TRY_VOID(
@@ -100,6 +101,12 @@ Result<void> ImportProgress::check_keyspace_empty_and_unclaimed(uint64_t databas
   const auto own = databases_.find(database);
   if (own == databases_.end() || own->second.import == id_) return {};  // An unused number gets a new keyspace.
   if (own->second.import == claim_id_of(database)) return {};           // attach_database() counts its keys.
+  if (own->second.import == kPartialLoadId) {
+    return Error{ErrorCode::kInUse,
+                 fmt::format("a recovery has left database {0} of the cluster partial, and an import of commands needs "
+                             "an empty keyspace. Open it with `cairnd import --accept-partial {0}`, and flush it",
+                             database)};
+  }
   if (!own->second.import.empty()) {
     return Error{
         ErrorCode::kInUse,

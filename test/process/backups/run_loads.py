@@ -12,7 +12,9 @@ from harness import s3_mock
 from harness.admin_api import ask
 from harness.backup_place import SECRET, Place, credentials, expect_equal, strings
 from harness.cluster import BINARY, expect, wait_for
-from harness.command_line import cairnd
+from harness.command_line import cairnd, cairnd_at
+from harness.operations import call
+from harness.recovery import lose
 from harness.resp import Error
 from harness.runner import Runner
 from harness.sample_data import SMALL_PIECES, every_type, to
@@ -400,12 +402,44 @@ def another_user_stays_outside(workspace):
             expect(replies[1] == b"OK" and is_loading(replies[3]), "after %s: %s" % (login[0], replies))
 
 
+def a_recovery_during_a_load(workspace):
+    """The dry run and the status name the partial keyspaces. A restore, an import or the operator's word opens each."""
+    site = Place(workspace, "site", "main=" + workspace.sub("store"), 3)
+    names = ("restored", "imported", "accepted")
+    for name in names:
+        site.run("keyspace create %s --ranges 2" % name)
+    numbers = restored, imported, accepted = [site.number(name) for name in names]
+    site.send([("SELECT", imported), *strings(20)])
+    file = workspace.sub("files") + "/dump.rdb"
+    cairnd("export", file, "--for", "cairn", "--from", "127.0.0.1:%d" % site.asked.client)
+    site.send([("SELECT", restored), *strings(20), ("SELECT", accepted), *strings(20)])
+    site.run("backup create")
+    for number in numbers:
+        expect(site.call("CAIRN.IMPORT", "FOLLOW", "load:running", number) == b"OK", "the load does not begin")
+    lost = lose(site, site.nodes[1:]).split("=")[1]
+    wait_for(lambda: call(site.asked, "POST", "/v1/recovery?lost=" + lost)[0] == 200, "a plan")
+    site.run("recover --dry-run --lost " + lost, 0, "the keyspaces accepted, imported, restored, which will answer LOADING")
+    site.run("recover --yes --lost " + lost)
+    wait_for(lambda: "--accept-partial %d" % accepted in cairnd_at(site.asked, "status", code=None), "the remedy in the status")
+    cairnd("import", "--abort", to(site.asked))
+    cairnd("import", file, to(site.asked), code=1, says="Give --existing replace")
+    site.run("backup restore --keyspace restored --yes", 1, "Give --replace")
+    expect(site.call("SET", "open", 1) == b"OK", "another keyspace is closed")
+    remedies = (lambda: site.run("backup restore --keyspace restored --replace --yes"),
+                lambda: cairnd("import", file, to(site.asked), "--existing", "replace"),
+                lambda: cairnd("import", "--accept-partial", str(accepted), to(site.asked)))
+    for number, remedy in zip(numbers, remedies):
+        expect(is_loading(site.call("DBSIZE", database=number)), "database %d is open too early" % number)
+        remedy()
+        expect(site.call("DBSIZE", database=number) == 20, "database %d stays closed" % number)
+
+
 def main():
     runner = Runner(__doc__)
     for check in (a_cancelled_restore, keys_of_a_deleted_keyspace, a_lost_safety_backup, indexes_come_before_writes, buckets_and_feeds,
                   interrupted_imports, a_large_key_comes_back, a_killed_importer, an_import_before_the_fence, a_write_before_the_fence,
                   an_abort_at_the_end, a_rule_for_the_undo_log, an_undo_above_maxmemory, a_stray_key_that_does_not_fit,
-                  series_with_rules_are_not_replaced, another_user_stays_outside):
+                  series_with_rules_are_not_replaced, another_user_stays_outside, a_recovery_during_a_load):
         runner.check("loads_" + check.__name__, check)
     runner.finish()
 

@@ -13,6 +13,7 @@
 #include "sharding/range_orders.h"
 #include "test/sim/modes.h"
 #include "test/sim/stays/cluster.h"
+#include "test/sim/zones/late_import.h"
 #include "test/sim/zones/ledger.h"
 #include "test/sim/zones/witness.h"
 
@@ -42,7 +43,7 @@ struct ZonesPlan {
   bool reshapes = false, switches_in_disaster = false, primary_keeps_running = false, outdates_standby = false;
   bool moves_keys = false, converts = false;  // The disaster strikes during the move of a prefix, or a conversion.
   LateChange late_change = LateChange::kNone;
-  bool default_has_primary = true;
+  bool default_has_primary = true, imports = false;
   bool uses_setting = false;  // The operator names the primary in cluster.primary_zone, and not in each keyspace.
 
   ZonesPlan(uint64_t seed, const Aim& aim) {
@@ -69,6 +70,7 @@ struct ZonesPlan {
     moves_keys = aim.choose("key-move", random.chance(0.3)) && write_quorum == 0 && !switches_in_disaster;
     converts = moves_keys && random.chance(0.5);
     choose_late_change(random, aim);
+    imports = outdates_standby && !moves_keys && random.chance(0.5);
     uses_setting = aim.choose("primary-setting", random.chance(0.7)) && default_has_primary;
   }
 
@@ -432,6 +434,7 @@ class ZonesLife {
     }
     set_link(standby_, true);
     if (plan_.moves_keys && !moves_first) begin_key_move();
+    if (plan_.imports) import_ = std::make_unique<LateImport>(cluster_, *any_of(primary_));
     pass(random().chance(0.6) ? 8 * kSecond : kReplaceAfter + 8 * kSecond);
     set_link(standby_, false);
     // A standby that has lost its votes in the system range cannot be promoted until it has one again.
@@ -439,6 +442,8 @@ class ZonesLife {
       const auto knows = [&](SimMachine* machine) { return knows_standby_voter(machine); };
       return std::ranges::all_of(standby_, knows) ? "" : "the standby gets no vote in the system range";
     });
+    if (import_ && random().chance(0.7))
+      return void(cluster_.poll_until([&] { return import_->is_known_to(*standby_.front()); }, 5 * kSecond));
     // The standby gets the metadata first. The worst moment for a key move is before it has any of the data.
     const auto knows_last_switch = [this](SimMachine* machine) {
       return machine->node()->directory().key_moves().switches == cluster_.directory().key_moves().switches;
@@ -658,6 +663,7 @@ class ZonesLife {
     ledger_->note_recovered_ranges();
     judge_key_move();
     judge_late_change(safe_before);
+    if (import_) count(import_->check_survivors(*any_of(standby_), safe_before) ? "partial import" : "whole import");
     for (const auto& [range, decision] : cluster_.directory().decisions()) {
       // The target of a failed key move has never served a client.
       if (plan_.moves_keys && cluster_.directory().find_range(range) == nullptr) continue;
@@ -710,6 +716,7 @@ class ZonesLife {
   KeyspaceId keyspace_;
   std::unique_ptr<Ledger> ledger_;
   std::unique_ptr<Witness> witness_;
+  std::unique_ptr<LateImport> import_;
   bool is_reshaping_ = false;
   LifeReport report_;
 };
