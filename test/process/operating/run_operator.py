@@ -20,7 +20,8 @@ ELSEWHERE = {"installing: Several nodes on one machine": "run_deploy.py",
              "installing: As a service: systemd": "run_package.py", "installing: The tarball": "run_package.py",
              "hardware: Hardware requirements": "run_memory_budget.py",
              "production: Run the check": "run_check.py", "monitoring: Prometheus and Grafana": "run_deploy.py",
-             "configuration: Configuration": "run_configuration.py", "migration: From an RDB file": "run_import.py",
+             "configuration: Configuration": "run_configuration.py", "configuration: Rotate a password or the peer secret": "run_passwords.py",
+             "migration: From an RDB file": "run_import.py",
              **{"migration: " + name: "run_following.py" for name in ("From append-only files", "From a running server", "Without PSYNC")},
              **{"migration: " + name: "run_export.py" for name in ("Export to Redis", "What an export omits")},
              **{"security: " + name: "run_roles.py" for name in ("Admin roles", "Import users from Redis")},
@@ -154,7 +155,7 @@ def daily(workspace):
     expect(site.recipe("compaction: Reclaim disk space").count("4 ranges with") == 3, "a compaction on every node")
     expect("lcs" in site.recipe("compaction: Inspect the trees"), "the strategy")
     expect(site.recipe("troubleshooting: Data corruption").count("done: ") == 3, "a scrub on every node")
-    expect(site.recipe("configuration: Change a running node").count("128.0 MiB (") == 3, "the value on every node")
+    expect(site.recipe("configuration: Change a running cluster").count("128.0 MiB (") == 3, "the value on every node")
     site.recipe("troubleshooting: Troubleshooting")
     expect(site.json("node log-level") == {"level": "debug", "returns_to": "info"}, "the log level")
     expect("COMMANDS/S" in site.recipe("hot-keys: Hot keys", {"redis-cli": lambda: None}), "the load of each range")
@@ -165,8 +166,10 @@ def daily(workspace):
         expect(site.must(line).strip(), line)
     site.stop(3)
     site.says("add a node, and then run `cairnd node decommission 3`")
-    site.refused("config set log.level=warn", 1, "failed on node 3")
-    expect(site.json("config get log.level --node 2")[0]["answer"]["value"] == "warn", "the value on the nodes that answer")
+    site.must("config set log.level=warn")
+    expect(site.json("config get log.level --node 2")[0]["answer"]["value"] == "warn", "the stored value on the nodes that answer")
+    site.refused("config set runtime.spin=10us", 1, "failed on node 3")
+    expect(site.json("config get runtime.spin --node 2")[0]["answer"]["value"] == "10us", "the value on the nodes that answer")
 
 
 def grow_and_shrink(workspace):

@@ -406,6 +406,11 @@ void change_keyspace(const AdminSources& s, const std::string& name, const json&
   KeyspaceRecord named;
   apply_keyspace_settings_json(body, named);
   if (const auto mistake = check_prefixes_and_leader_zones(named)) return done(mistake->reply());
+  if (is_default(*id) && body.contains("leader_zones") && named.leader_zones.empty() &&
+      !stored_primary_zones(s.node->directory()).empty()) {
+    return done(conflict_reply("the keyspace default follows cluster.primary_zone", "leader_zones",
+                               "`cairnd config unset cluster.primary_zone` removes that for all keyspaces."));
+  }
   // A client may send back the zones that it has read, which name the lost zone after a promotion.
   if (named.leader_zones != s.node->directory().keyspace(*id).leader_zones) {
     if (auto refusal = unknown_zone_reply(s.node->directory(), named.leader_zones)) return done(std::move(*refusal));
