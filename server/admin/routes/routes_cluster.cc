@@ -124,8 +124,8 @@ void add_idle_settings(json& warnings, json& notes, const Users& users) {
 void add_config_differences(json& warnings, json& notes, const NodeAdmin& node) {
   const ConfigDifferences found =
       compare_configs(reported_configs(node), node.directory().settings(), node.cluster_level());
-  for (const HealthMessage& m : found.warnings) warnings.push_back(message(m.name, m.error, m.text, m.hint));
-  for (const HealthMessage& m : found.notes) notes.push_back(status_note(m.name, m.text, m.hint));
+  for (const auto& m : found.warnings) warnings.push_back(message(m.name, false, m.text, m.hint));
+  for (const auto& m : found.notes) notes.push_back(status_note(m.name, m.text, m.hint));
 }
 
 void add_names_of_blamed(json& messages, const Directory& directory) {

@@ -22,19 +22,19 @@ void report_open_ports(const std::map<NodeId, ConfigFacts>& nodes, uint32_t leve
     if (facts.clients_need_login && !facts.peers_need_secret) open_to_peers.push_back(id.value);
   }
   if (!open_to_clients.empty() && open_to_clients.size() < nodes.size()) {
-    out.warnings.push_back({"password_differs", false,
+    out.warnings.push_back({"password_differs",
                             fmt::format("node {} serves all keys without the password that other nodes require",
                                         fmt::join(open_to_clients, ", ")),
                             "CONFIG SET requirepass sets one password for all nodes."});
   }
   // The upgrade itself is the remedy, and each of its steps waits for a healthy cluster.
   if (!open_to_peers.empty() && level < kGeneratedSecretLevel) {
-    out.notes.push_back({"peer_port_open", false,
+    out.notes.push_back({"peer_port_open",
                          "the nodes admit other nodes without a secret, although clients need a login",
                          "The peer port closes when the upgrade is finished."});
   } else if (!open_to_peers.empty()) {
     out.warnings.push_back(
-        {"peer_port_open", false,
+        {"peer_port_open",
          fmt::format("node {} still admits other nodes without a secret, although clients need a login",
                      fmt::join(open_to_peers, ", ")),
          "The port closes once every member has the generated secret. Start or remove the nodes "
@@ -53,7 +53,7 @@ void report_setting(const std::map<NodeId, ConfigFacts>& nodes, const std::strin
       in_effect[own->value].push_back(id.value);
       if (own->origin != kSetOnOneNode) continue;
       out.notes.push_back(
-          {"setting_not_stored", false,
+          {"setting_not_stored",
            fmt::format("{} is {} on node {} only until it restarts or reloads", key, own->value, id.value),
            fmt::format("Store it with `cairnd config set`, or end it with `cairnd config unset {} --node {}`.", key,
                        id.value)});
@@ -68,13 +68,12 @@ void report_setting(const std::map<NodeId, ConfigFacts>& nodes, const std::strin
     return fmt::format("{}", fmt::join(parts, "; "));
   };
   if (in_effect.size() > 1) {
-    out.notes.push_back({"setting_differs", false, fmt::format("{} is {}", key, listed(in_effect)),
+    out.notes.push_back({"setting_differs", fmt::format("{} is {}", key, listed(in_effect)),
                          fmt::format("`cairnd config set {}=VALUE` gives all nodes one value.", key)});
   }
   if (!overruled.empty()) {
     out.notes.push_back(
-        {"setting_overruled", false,
-         fmt::format("{} is stored as {}, but {}", key, stored_value->second, listed(overruled)),
+        {"setting_overruled", fmt::format("{} is stored as {}, but {}", key, stored_value->second, listed(overruled)),
          fmt::format("The stored value applies. Remove the other one, or run `cairnd config unset {}`.", key)});
   }
 }

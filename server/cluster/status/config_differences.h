@@ -3,18 +3,21 @@
 
 #include <cstdint>
 #include <map>
+#include <string>
 #include <vector>
 
-#include "server/cluster/planner/cluster_health.h"
 #include "server/cluster/state/stored_settings.h"
 #include "server/cluster/wire/node_facts.h"
 
 namespace cairn::server {
 
 struct ConfigDifferences {
-  std::vector<HealthMessage> warnings;  // A port is open although clients need a login.
+  struct Message {
+    std::string name, text, hint;
+  };
+  std::vector<Message> warnings;  // A port is open although clients need a login.
   // Files change one node at a time, and each step of that waits for a healthy cluster. So these do not count for it.
-  std::vector<HealthMessage> notes;
+  std::vector<Message> notes;
 };
 
 // `nodes` lacks the members that have not reported. Nothing is assumed about them.
