@@ -304,7 +304,8 @@ def with_a_password(workspace):
     joining = ["--join", "127.0.0.1:%d" % first.peer]
     for node, binary in itertools.chain(((first, BINARY), (first, RELEASED)), ((node, BINARY) for node in cluster.nodes)):
         node.terminate()
-        node.start(binary=binary)
+        node.binary = binary
+        node.start()
         cluster.wait_ready()
         cairnd_at(node, "status", "--wait", "30s")
         expect(len(cairnd_at(first, "config", "get", "client.max", "--node", "all").splitlines()) == len(cluster.nodes), "the operator is locked out")
