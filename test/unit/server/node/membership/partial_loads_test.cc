@@ -31,6 +31,7 @@ struct LoadedCluster : TestCluster {
     Words command{"CAIRN.IMPORT"};
     command.insert(command.end(), words.begin(), words.end());
     insist(*node.session, command);
+    h.run_for(kMillisecond);  // The replicas get their new fence in the next turn of the loop.
   }
   void write_keys(HarnessNode& node, const std::string& id) {
     import(node, {"FOLLOW", id, "0"});
