@@ -262,7 +262,9 @@ Result<void> check_file_can_be_imported(Transfer& job, Existing existing, bool i
   if (!all || std::ranges::none_of(*all, follows)) return job.check(existing);
   CAIRN_TRY_VOID(job.check(Existing::kReplace));
   if (job.plan.commands != 0) return {};
-  for (const auto& [from, to] : job.plan.databases) {
+  std::set<uint64_t> written = job.plan.diverted;
+  for (const auto& [from, to] : job.plan.databases) written.insert(to);
+  for (const uint64_t to : written) {
     const std::string id = all->contains(to) ? all->at(to).import : "";
     if (id == kPartialLoadId && existing != Existing::kReplace) {
       return Error{ErrorCode::kInUse,

@@ -231,7 +231,7 @@ Result<void> LiveConfig::rewrite() {
   if (auto fresh = config::load(request_)) {
     own_.origins = fresh->origins;
     loaded_ = std::move(*fresh);
-    make_effective(with_stored(own_));
+    config_ = with_stored(own_);
   }
   return {};
 }

@@ -56,7 +56,8 @@ LoadState LoadJudge::state_of(const RecoveredRange& range) const {
   if (last == marks_.last_loads.end()) return LoadState::kNone;
   if (!range.fence_index)
     return wall_ms_ < last->second.time_ms + kRecentLoadMs ? LoadState::kPartial : LoadState::kNone;
-  return *range.fence_index >= last->second.fence_index ? LoadState::kComplete : LoadState::kPartial;
+  return *range.fence_index >= last->second.fence_index && !range.may_lack_loaded_rows ? LoadState::kComplete
+                                                                                       : LoadState::kPartial;
 }
 
 LoadJudge::Verdict LoadJudge::close_partial_keyspaces(std::span<const RecoveredRange> ranges) const {

@@ -20,7 +20,8 @@ struct RecoveredRange {
   KeyspaceId keyspace;
   std::optional<LogIndex> fence_index;  // None: there are no rows.
   bool has_lost_quorum = true;
-  bool is_new = false;  // It begins empty or from an outdated copy.
+  bool is_new = false;                // It begins empty or from an outdated copy.
+  bool may_lack_loaded_rows = false;  // See SurvivingReplica.
 };
 
 class LoadJudge {

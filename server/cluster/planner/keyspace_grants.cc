@@ -15,7 +15,9 @@
 #include "server/cluster/state/retention_rules.h"
 #include "server/cluster/wire/requests.h"
 #include "server/commands/databases.h"
+#include "server/commands/dump/load_marks.h"
 #include "server/commands/fence.h"
+#include "server/commands/import.h"
 #include "sharding/crowding.h"
 #include "sharding/placement.h"
 #include "sharding/ring_order.h"
@@ -202,6 +204,9 @@ class KeyspaceGrant {
       return keyspace_request_error("{}", why);
     if (directory_.key_moves().is_unfinished(id))
       return keyspace_request_error("{}", directory_.key_moves().running_job_text());
+    if (directory_.import_of(id) == import_number(kPartialLoadId))
+      return keyspace_request_error(
+          "a recovery has left it partial; open it first with `cairnd import --accept-partial`");
     if (is_closed(id))
       return keyspace_request_error(
           "it follows an import or a restore; `cairnd import --abort` or `cairnd job cancel` ends that");

@@ -24,6 +24,7 @@ constexpr Duration kElectionsAwaited = 30 * kSecond;
 // avoid reusing one.
 constexpr uint64_t kIdsSkipped = 1000;
 constexpr uint8_t kHasAppliedIndex = 0x80;  // This bit of an encoded state says that the index follows.
+constexpr uint8_t kMayLackLoadedRows = 0x40;
 
 std::vector<NodeId> without_lost_nodes(std::vector<NodeId> nodes, const std::set<NodeId>& lost) {
   std::erase_if(nodes, [&](NodeId node) { return lost.contains(node); });
@@ -90,7 +91,7 @@ class Rebuild {
   void look_at_replicas(ClusterRecord& cluster) {
     cluster.last_range = edits_.allocate_range_id();
     for (const auto& [node, replicas] : held_) {
-      for (const auto& [state, shape, applied] : replicas) {
+      for (const auto& [state, shape, applied, may_lack_loaded_rows] : replicas) {
         cluster.last_range = std::max({cluster.last_range, shape.id, shape.order.other});
         cluster.last_keyspace = std::max(cluster.last_keyspace, serial_of(shape.keyspace_id));
         last_generation_ = std::max(last_generation_, shape.generation);
@@ -99,7 +100,7 @@ class Rebuild {
           continue;
         const RangeDescriptor* row = directory_.find_range(shape.id);
         auto& fence = fences_[{shape.id, shape.generation}];
-        fence = std::max(fence, {state == HeldAs::kLeads, shape.fence_index});
+        fence = std::max(fence, {state == HeldAs::kLeads, shape.fence_index, !may_lack_loaded_rows});
         if (row != nullptr && row->generation == shape.generation) backed_[shape.id] = *row;
         if (state != HeldAs::kLeads) continue;
         if (row == nullptr || contradicts_stored_descriptor(shape, *row) || was_moving(shape, *row))
@@ -152,9 +153,12 @@ class Rebuild {
       });
       const RangeDescriptor& range = newer != newer_.end() ? **newer : backed_.at(span.range);
       if (newer != newer_.end()) adopt_leader_view(range);
-      recovered_.push_back(
-          {keyspace, fences_.at({range.id, range.generation}).second,
-           !has_quorums_without_lost_nodes(sharding::nodes_of(range.members), *facts_.given_up, range.accept_quorum)});
+      const auto& [leads, fence_index, has_loaded_rows] = fences_.at({range.id, range.generation});
+      recovered_.push_back({.keyspace = keyspace,
+                            .fence_index = fence_index,
+                            .has_lost_quorum = !has_quorums_without_lost_nodes(sharding::nodes_of(range.members),
+                                                                               *facts_.given_up, range.accept_quorum),
+                            .may_lack_loaded_rows = !has_loaded_rows});
       RangeDescriptor before = gap;
       before.end_key = range.start_key;
       gap.start_key = range.end_key;
@@ -279,8 +283,9 @@ class Rebuild {
   std::map<RangeId, RangeDescriptor> backed_;  // The descriptors of the ranges that have a surviving replica.
   std::vector<const RangeDescriptor*> newer_;  // The leaders' views that contradict the stored descriptors.
   uint64_t last_generation_ = 1;               // The highest that a survivor has reported.
-  // By range and generation: whether a leader has reported it, and the fence index of that leader or the best follower.
-  std::map<std::pair<RangeId, uint64_t>, std::pair<bool, LogIndex>> fences_;
+  // By range and generation: whether a leader has reported it, the fence index of that leader or the best follower, and
+  // whether it has the rows behind that fence.
+  std::map<std::pair<RangeId, uint64_t>, std::tuple<bool, LogIndex, bool>> fences_;
   std::vector<RecoveredRange> recovered_;
 };
 }  // namespace
@@ -288,7 +293,8 @@ class Rebuild {
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas) {
   std::string out, shape;
   for (const SurvivingReplica& replica : replicas) {
-    put_u8(out, static_cast<uint8_t>(replica.state) | (replica.applied.value != 0 ? kHasAppliedIndex : 0));
+    put_u8(out, static_cast<uint8_t>(replica.state) | (replica.applied.value != 0 ? kHasAppliedIndex : 0) |
+                    (replica.may_lack_loaded_rows ? kMayLackLoadedRows : 0));
     if (replica.applied.value != 0) put_varint(out, replica.applied.value);
     shape.clear();
     sharding::encode(shape, replica.shape);
@@ -301,11 +307,11 @@ std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view b
   std::vector<SurvivingReplica> replicas;
   for (Decoder in(bytes); !in.at_end();) {
     const uint8_t first = in.u8();
-    const auto state = static_cast<HeldAs>(first & ~kHasAppliedIndex);
+    const auto state = static_cast<HeldAs>(first & ~(kHasAppliedIndex | kMayLackLoadedRows));
     const LogIndex applied{(first & kHasAppliedIndex) != 0 ? in.varint() : 0};
     auto shape = sharding::decode_range_descriptor(in.bytes());
     if (!shape || state > HeldAs::kLearns) return std::nullopt;
-    replicas.push_back({state, std::move(*shape), applied});
+    replicas.push_back({state, std::move(*shape), applied, (first & kMayLackLoadedRows) != 0});
   }
   return replicas;
 }
@@ -361,7 +367,7 @@ bool has_unrecorded_lost_nodes(const std::set<NodeId>& given_up, const Directory
 bool QuorumLossPlanner::surviving_ranges_are_stable(const Directory& directory) const {
   std::set<RangeId> followed, led, seen;
   for (const auto& [node, replicas] : held_) {
-    for (const auto& [state, shape, applied] : replicas) {
+    for (const auto& [state, shape, applied, may_lack_loaded_rows] : replicas) {
       if (state == HeldAs::kRetained) continue;
       // The vote of a moving range can pass from one survivor to another between their reports. Then neither report
       // shows a voter, and the range would begin empty.

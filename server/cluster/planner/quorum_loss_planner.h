@@ -28,6 +28,7 @@ struct SurvivingReplica {
   // The range as this replica knows it. `members` are the voters, and `joining` are all other replicas.
   sharding::RangeDescriptor shape;
   LogIndex applied = {};
+  bool may_lack_loaded_rows = false;  // It is leaderless, and has not caught up with the load behind its fence index.
 };
 std::string encode_survivors(const std::vector<SurvivingReplica>& replicas);
 std::optional<std::vector<SurvivingReplica>> decode_survivors(std::string_view bytes);

@@ -48,6 +48,7 @@ bool may_repeat_closing_change(const acl::UserTable& before, const acl::UserTabl
 ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& shared, SessionHub& hub)
     : DataPlanePart(part), shared_(shared), hub_(hub) {
   hub.users.store = this;
+  hub.users.set_staleness_limit(hub.settings.users_staleness_max);
   hub.users.starts = node_.options.asks_for_users;
   shared.add_follower([this] {
     reload_users_from_directory();

@@ -10,14 +10,21 @@
 #include "server/coordination/shared/system_row_store.h"
 #include "server/ranges/ranges.h"
 #include "server/replica/replica.h"
+#include "sharding/range_orders.h"
 
 namespace cairn::server {
 namespace {
 // The survivors of a range elect a leader before the recovery has decided whether its keyspace is partial.
 bool awaits_verdict_of_recovery(const Replica& replica, const NodeState& node) {
   if (!has_unrecorded_lost_nodes(node.identity.given_up, node.directory) || node.level() < kLoadsLevel) return false;
-  const std::vector<consensus::Member>& voters = replica.core().configuration().voters;
-  const auto survives = [&](const consensus::Member& voter) { return !node.given_up(voter.node); };
+  // The only voter of a leaderless replica is the replica itself.
+  std::vector<NodeId> voters;
+  if (replica.convergent()) {
+    voters = sharding::nodes_of(replica.shape().members);
+  } else {
+    std::ranges::transform(replica.core().configuration().voters, std::back_inserter(voters), &consensus::Member::node);
+  }
+  const auto survives = [&](NodeId voter) { return !node.given_up(voter); };
   const auto surviving = static_cast<size_t>(std::ranges::count_if(voters, survives));
   if (consensus::can_elect_and_accept(surviving, voters.size(), replica.shape().accept_quorum)) return false;
   return replica.shape().fence_index.value != 0 ||

@@ -132,7 +132,7 @@ Replica* find_replica_with_keys_of(DataPlane& data_plane, const sharding::RangeD
 std::optional<LogIndex> local_fence_index_of(DataPlane& data_plane, const sharding::RangeDescriptor& row) {
   if (consensus::is_convergent(row.keyspace_id)) {
     if (data_plane.ranges().find(row.id) == nullptr) return std::nullopt;
-    return data_plane.convergent().synced_fence_index(row.id);
+    return data_plane.convergent().fence_of(row.id).first;
   }
   if (const Replica* replica = find_replica_with_keys_of(data_plane, row)) return final_fence_index(*replica);
   std::optional<LogIndex> lowest;
@@ -152,7 +152,11 @@ void add_load_states(Losses& losses, const PlannerFacts& facts, DataPlane& data_
     const sharding::RangeDescriptor* row = facts.directory->find_range(loss.range);
     if (row == nullptr) continue;
     const std::optional<LogIndex> fence_index = local_fence_index_of(data_plane, *row);
-    if (fence_index || loss.survivors.empty()) loss.load = judge.state_of({row->keyspace_id, fence_index});
+    const bool may_lack_rows =
+        consensus::is_convergent(row->keyspace_id) && data_plane.convergent().fence_of(row->id).second;
+    if (fence_index || loss.survivors.empty())
+      loss.load = judge.state_of(
+          {.keyspace = row->keyspace_id, .fence_index = fence_index, .may_lack_loaded_rows = may_lack_rows});
   }
 }
 }  // namespace
@@ -230,7 +234,8 @@ void QuorumLossRecovery::tick(Instant now) {
       const bool newer = row != nullptr && row->serial >= replica->shape().serial;
       replicas.push_back({replica->leads() ? State::kLeads : State::kUseless, newer ? *row : replica->shape()});
       if (state_.level() >= kLoadsLevel)
-        replicas.back().shape.fence_index = data_plane_.convergent().synced_fence_index(id);
+        std::tie(replicas.back().shape.fence_index, replicas.back().may_lack_loaded_rows) =
+            data_plane_.convergent().fence_of(id);
     } else if (id != kSystemRange) {
       replicas.push_back(describe_surviving_replica(*replica, state_));
       replicas.back().applied = replica->core().last_index();  // A copy of it would apply its whole log.

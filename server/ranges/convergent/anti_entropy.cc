@@ -154,11 +154,13 @@ bool AntiEntropy::has_synced_from_enough_peers(const ConvergentRange& range, con
   return all || (meets_majorities && (all_reached || loop_.now() >= known.since + kWaitsForAll));
 }
 
-// Meanwhile reads may need every replica, so one that can be reached but keeps failing is not awaited for long.
+// A restore writes to a majority, so only a majority has all its rows, even if the other replicas are lost. Meanwhile
+// reads may need every replica, so one that can be reached but keeps failing is not awaited for long.
 bool AntiEntropy::has_fetched_restored_rows(const ConvergentRange& range, const Known& known) const {
   const std::vector<NodeId>& present = range.replicas.present;
+  if (2 * (known.fetched.size() + 1) <= present.size()) return false;
   return has_synced_from_enough_peers(range, known) ||
-         (loop_.now() >= known.since + kWaitsForAll && 2 * (known.fetched.size() + 1) > present.size() &&
+         (loop_.now() >= known.since + kWaitsForAll &&
           std::ranges::all_of(present, [this](NodeId node) { return exchange_.can_reach(node); }));
 }
 

@@ -174,9 +174,10 @@ void ConvergentRanges::store_fence_index(RangeId range, LogIndex fence_index, st
   copy->persist_control_rows([done = std::move(done)](std::string_view error) { done(error.empty()); });
 }
 
-LogIndex ConvergentRanges::synced_fence_index(RangeId range) {
+std::pair<LogIndex, bool> ConvergentRanges::fence_of(RangeId range) {
   const ConvergentReplica* copy = parts_->ranges.local_replica_of(range);
-  return copy == nullptr || copy->may_lack_restored_rows() ? LogIndex() : copy->fence_index();
+  if (copy == nullptr) return {};
+  return {copy->fence_index(), copy->may_lack_restored_rows()};
 }
 
 // ---- commands ----

@@ -41,8 +41,8 @@ class ConvergentRanges {
   // Raises the fence index of the local replica (docs/design/backups.md#fencing). `done` gets true once that is
   // durable, maybe inside this call.
   void store_fence_index(RangeId range, LogIndex fence_index, std::function<void(bool ok)> done);
-  // The fence index of the local replica, or 0 while that may lack rows that were restored behind the fence.
-  LogIndex synced_fence_index(RangeId range);
+  // The fence index of the local replica, and whether that may lack rows that were restored behind the fence.
+  std::pair<LogIndex, bool> fence_of(RangeId range);
 
   // ---- commands ----
   // Checks a command of this node's clients, and may change its consistency. Returns the error that refuses it, or

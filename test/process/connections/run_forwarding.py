@@ -8,6 +8,7 @@ import socket
 import threading
 
 from harness.cluster import FIXED_LEADERS, Cluster, expect, expect_in_time, http_get, metrics, slot_of, wait_for
+from harness.logins import call
 from harness.resp import Client, Error
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -102,7 +103,8 @@ def unknown_outcome(workspace):
     cluster = Cluster(workspace.path, 3).start()
     leader = cluster.leader_of("k")
     told, closed = (node.client_connection() for node in cluster.nodes if node is not leader)
-    closed("CONFIG", "SET", "client.close_if_indeterminate", "true")
+    closing = next(node for node in cluster.nodes if node.client == closed.port)
+    expect(call(closing, {}, "PATCH", "/v1/config?scope=node", {"client.close_if_indeterminate": True}).status == 200, "the setting of one node")
     expect([told("INCR", "k"), closed("INCR", "k")] == [1, 2], "both nodes forward")
     leader.process.send_signal(signal.SIGSTOP)
     for client in (told, closed):

@@ -259,7 +259,7 @@ def needs_a_token_beside_a_password(workspace):
     node = single(workspace, {"requirepass": "the-password"})
     for what in ("list", "count", "value", "delete"):
         body = json.dumps({"keyspace": "default", **({"key": "a"} if what in ("value", "delete") else {})})
-        wait_for(lambda: ask(node.admin, "POST", "/v1/keys/" + what, body, {"Content-Type": "application/json"}).status == 403, "the refusal", 5)
+        wait_for(lambda: ask(node.admin, "POST", "/v1/keys/" + what, body, {"Content-Type": "application/json"}).status == 401, "the refusal", 5)
 
 
 def main():

@@ -12,7 +12,7 @@ from harness.runner import Runner
 
 COMMANDS = {"move": ("range", "move", 7, "--from", 1, "--to", 4), "split": ("range", "split", 7), "merge": ("range", "merge", 7)}
 CONFIG_SET = ("config", "set", "log.level=warn")
-ONE_NODE = ("GET /v1/nodes", 200, [{"id": 1, "self": True}])
+STORES_SETTINGS = (("GET /v1/config/log.level", 200, {"scope": "cluster"}), ("GET /v1/cluster", 200, {"level": 34}))
 
 
 @contextlib.contextmanager
@@ -84,11 +84,11 @@ def retries_by_the_flag(_):
     with scripted_node(order("split", 409, detail="no leader of range 7 is known just now")) as node:
         cairnd(*COMMANDS["split"], node, code=1, says="just now")
     early = ("PATCH /v1/config", 400, {"detail": "too early", "retryable": True})
-    with scripted_node(ONE_NODE, early, ("PATCH /v1/config", 200, [])) as node:
+    with scripted_node(*STORES_SETTINGS, early, ("PATCH /v1/config", 200, [])) as node:
         cairnd(*CONFIG_SET, node)
-    with scripted_node(ONE_NODE, *[early] * 21) as node:
+    with scripted_node(*STORES_SETTINGS, *[early] * 21) as node:
         cairnd(*CONFIG_SET, node, code=2, says="too early")
-    with scripted_node(ONE_NODE, ("PATCH /v1/config", 400, {"detail": "the cluster is not ready for it", "retryable": False})) as node:
+    with scripted_node(*STORES_SETTINGS, ("PATCH /v1/config", 400, {"detail": "the cluster is not ready for it", "retryable": False})) as node:
         cairnd(*CONFIG_SET, node, code=2)
 
 

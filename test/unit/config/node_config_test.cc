@@ -231,6 +231,10 @@ TEST_CASE("every key is in order, can be set by its environment variable, and ac
       if (key.name.starts_with("client.internal_") && key.name != port) flags.emplace_back(port, address);
     }
     const auto config = load({"", flags, {{name, value}}});
+    if (key.name == "cluster.primary_zone") {
+      CHECK((!config && config.error().message.contains("is only stored in the cluster")));
+      continue;
+    }
     REQUIRE(config);
     CHECK(config->origins.at(std::string(key.name)) ==
           (key.name == "data_dir" ? "flag --data_dir" : "environment " + name));

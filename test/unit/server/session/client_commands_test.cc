@@ -136,10 +136,8 @@ TEST_CASE("CLIENT PAUSE does not delay errors for malformed commands") {
   CHECK(h({"CLIENT", "FOO"}).starts_with("-ERR unknown subcommand"));
   CHECK(h({"CLIENT", "ID", "x"}) == err("wrong number of arguments for 'client|id' command"));
   CHECK(h({"PING"}).empty());
-  CHECK(a({"CLIENT", "UNPAUSE"}).empty());  // it waits, too
-  h.sink.shared.unpause();
+  CHECK(a({"CLIENT", "UNPAUSE"}) == kOk);  // It does not wait, because no restart would end the pause.
   CHECK(h.take() == "+PONG\r\n");
-  CHECK(a.take() == kOk);
 }
 
 TEST_CASE("EXEC before AUTH gets the error text of Redis") {
