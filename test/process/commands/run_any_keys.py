@@ -314,9 +314,9 @@ def shown(workspace):
     expect(json.loads(transactions_text(node, "--json")) == answer, "--json")
     with node.client_connection() as client:
         expect(client("CONFIG", "SET", "requirepass", "a password") == b"OK", "a password")
-    guarded = get(cluster, "/v1/transactions")
-    figures = [own(node), guarded["together"], *(one["figures"] for one in guarded["nodes"])]
-    expect(all(one["hot_locks"] is None for one in figures) and "no keys are shown" in transactions_text(node), "keys without a token: %s" % figures)
+    statuses = [ask(one.admin, "GET", path).status for one in cluster.nodes for path in ("/v1/transactions", "/v1/node/transactions")]
+    expect(set(statuses) == {401}, "keys without a token: %s" % statuses)
+    expect("\\xff" in transactions_text(node), "the node's owner sees no keys")
 
 
 def stay(workspace):

@@ -48,7 +48,7 @@ def configuration(workspace):
     cluster = Cluster(workspace.path, 2, {"cluster.ranges": 1, "peer.secret": "the-peer-secret", "storage.memtable_bytes": "48MiB"})
     cluster.nodes[1].flags += ["--client.max=777", "--log.file=" + MARKUP.replace("/", " ")]
     first, second = cluster.start().nodes
-    with console_of(workspace, first) as browser:
+    with console_of(workspace, first, allowed=["400 (Bad Request)"]) as browser:
         browser.click("footer a[href='#configuration']")
         shows(browser, "#n-settings", "%d settings" % len(get(first, "/v1/config")))
         values = {row["Setting"].split()[0]: row["Value"] for row in rows_of(browser, "settings")}

@@ -337,7 +337,7 @@ def password_needs_a_token(workspace):
     """With a client password but no admin.token, the route that runs commands is refused."""
     node = single(workspace, {"requirepass": "the-password"})
     answer = post(node, "/v1/commands", {"commands": ["PING"], "password": "the-password"})
-    expect(answer.status == 403 and "admin.token" in answer.json()["hint"], "a password without a token: %s" % answer.body)
+    expect(answer.status == 401 and "admin-token" in answer.json()["hint"], "a password without a token: %s" % answer.body)
 
 
 def main():

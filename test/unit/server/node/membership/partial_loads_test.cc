@@ -146,6 +146,26 @@ TEST_CASE_METHOD(LoadedCluster, "a survivor that has keys of a load but not its 
   CHECK(read_keys() == loading);
 }
 
+TEST_CASE_METHOD(LoadedCluster, "a leaderless survivor that is still fetching the rows of a load answers LOADING") {
+  server::KeyspaceRecord record{.strategy = {}, .name = "carts", .number = 2, .ranges = 1};
+  record.replication.protocol = consensus::Protocol::kQuorum;
+  REQUIRE_THAT(submit({.kind = server::Request::Kind::kCreateKeyspace, .text = record.encode()}),
+               !Catch::StartsWith("-"));
+  h.run_for(3 * kSecond);
+  const server::Directory& directory = system_leader.node->directory();
+  const RangeId range = directory.range_map().spans(directory.keyspace_named("carts").value()).front().range;
+  import(system_leader, {"FOLLOW", kLoad, "2"});
+  const auto may_lack_rows = [&] { return survivor.node->data_plane().convergent().fence_of(range).second; };
+  send(*system_leader.session, {{"CAIRN.IMPORT", "END", kLoad}});
+  wait([&] { return survivor.node->directory().imports().empty(); }, "the end of the load");
+  REQUIRE(may_lack_rows());
+  CHECK(lose_majority() == std::set<std::string>{"carts"});
+  REQUIRE(survivor.node->admin().declare_nodes_lost(lost));
+  wait([&] { return !has_unrecorded_lost_nodes(lost, survivor.node->directory()); }, "the recovery");
+  h.run_for(2 * kSecond);
+  CHECK_THAT(last_reply(client(survivor), {{"SELECT", "2"}, {"GET", "k"}}), Catch::StartsWith("-LOADING"));
+}
+
 TEST_CASE_METHOD(LoadedCluster, "a survivor that has the whole of a load or its undo serves it") {
   const bool is_undone = GENERATE(false, true);
   write_keys(system_leader, kLoad);
