@@ -154,14 +154,24 @@ TEST_CASE_METHOD(LoadedCluster, "a leaderless survivor that is still fetching th
   h.run_for(3 * kSecond);
   const server::Directory& directory = system_leader.node->directory();
   const RangeId range = directory.range_map().spans(directory.keyspace_named("carts").value()).front().range;
-  import(system_leader, {"FOLLOW", kLoad, "2"});
-  const auto may_lack_rows = [&] { return survivor.node->data_plane().convergent().fence_of(range).second; };
-  send(*system_leader.session, {{"CAIRN.IMPORT", "END", kLoad}});
-  wait([&] { return survivor.node->directory().imports().empty(); }, "the end of the load");
-  REQUIRE(may_lack_rows());
+  // The survivor gets the fence of a restore, and then neither its rows nor its metadata.
+  cut_off(survivor);
+  server::ConvergentRanges& leaderless = survivor.node->data_plane().convergent();
+  const LogIndex fence{survivor.node->replicas().at(server::kSystemRange)->applied().value + 100};
+  bool is_stored = false;
+  leaderless.store_fence_index(range, fence, [&](bool ok) { is_stored = ok; });
+  wait([&] { return is_stored; }, "the fence index");
   CHECK(lose_majority() == std::set<std::string>{"carts"});
   REQUIRE(survivor.node->admin().declare_nodes_lost(lost));
-  wait([&] { return !has_unrecorded_lost_nodes(lost, survivor.node->directory()); }, "the recovery");
+  bool has_claimed_rows = false;
+  wait(
+      [&] {
+        const bool goes_on = has_unrecorded_lost_nodes(lost, survivor.node->directory());
+        has_claimed_rows = has_claimed_rows || (goes_on && !leaderless.fence_of(range).second);
+        return !goes_on;
+      },
+      "the recovery");
+  CHECK_FALSE(has_claimed_rows);
   h.run_for(2 * kSecond);
   CHECK_THAT(last_reply(client(survivor), {{"SELECT", "2"}, {"GET", "k"}}), Catch::StartsWith("-LOADING"));
 }
