@@ -21,6 +21,13 @@ namespace {
 
 constexpr size_t kSecretBytes = 32;
 
+std::string read_secret_file(PrivateFile& file, const std::string& data_dir) {
+  std::string text = file.read();
+  if (text.empty() && has_identity_file(data_dir))
+    log_line(LogLevel::kInfo, file.path() + " is missing or empty, and will be written anew");
+  return text;
+}
+
 }  // namespace
 
 std::string random_secret() {
@@ -39,10 +46,10 @@ NodeSecrets::NodeSecrets(const config::NodeConfig& config)
       token_file_(config.data_dir, kGeneratedTokenFile),
       secret_file_(config.data_dir, "peer-secret"),
       fresh_secret_(random_secret()),
-      secret_(GeneratedSecret::decode(secret_file_.read())) {
+      secret_(GeneratedSecret::decode(read_secret_file(secret_file_, config.data_dir))) {
   if (!has_identity_file(config.data_dir)) secret_ = GeneratedSecret::of_new_node(!config.node.requirepass.empty());
   if (!config.admin_token.empty()) return;
-  const std::string text = token_file_.read();
+  const std::string text = read_secret_file(token_file_, config.data_dir);
   admin_token_ = text.find('\n') == 2 * kSecretBytes ? text.substr(0, 2 * kSecretBytes) : random_secret();
 }
 

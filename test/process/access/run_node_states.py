@@ -345,7 +345,8 @@ def without_users(workspace):
     cluster.kill()
     start_listening(second)
     wait_loaded(second)
-    expect(call(second, {}, "GET", "/v1/cluster").status == call(second, {}, "PATCH", "/v1/config", {"client.max": 500}).status == 200, "a lone node")
+    expect(call(second, {}, "GET", "/v1/cluster").status == call(second, {}, "PATCH", "/v1/config?scope=node", {"client.max": 500}).status == 200,
+           "a lone node")
     second.kill()
     os.remove(data_file(second, "NO_USERS"))
     second.start(["env", "CAIRN_ADMIN__TOKEN=" + TOKEN])

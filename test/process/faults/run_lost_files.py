@@ -19,7 +19,7 @@ KEYS = ["order:%d" % number for number in range(100)]
 
 # Every kind of file in a data directory.
 KINDS = ("IDENTITY", "SEGMENTS", "NO_USERS", "PEERS", "LOCK", "RESERVE", "SCRUB", "log/0/*.log", "shard-0/CURRENT", "shard-0/MANIFEST-*",
-         "shard-0/ROWS", "sst/*.sst")
+         "shard-0/ROWS", "sst/*.sst", "admin-token", "peer-secret")
 
 
 def data_path(node, name):
