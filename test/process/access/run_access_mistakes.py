@@ -53,8 +53,8 @@ def passwords(workspace):
 
     wait_for(lambda: "OK" in says(node, ("AUTH", "old"), ("ACL", "SETUSER", "default", "resetpass", ">old")), "a stored password")
     for key, value in (("requirepass", "new"), ("requirepass", "old"), ("requirepass_second", "new"), ("client.tls_auth", "required")):
-        expect("has no effect" in says(node, ("AUTH", "old"), ("CONFIG", "SET", key, value)), "CONFIG SET " + key)
-        expect(b"has no effect" in call(node, ROOT_LOGIN, "PATCH", "/v1/config", {key: value}).body, "PATCH of " + key)
+        expect(b"has no effect" in call(node, ROOT_LOGIN, "PATCH", "/v1/config?scope=node", {key: value}).body, "PATCH of " + key)
+    expect("has no effect" in says(node, ("AUTH", "old"), ("CONFIG", "SET", "client.tls_auth", "required")), "CONFIG SET")
     reload(node, {"requirepass": "new"}, "warning configuration: `requirepass` has no effect")
     expect(b"`requirepass` has no effect" in call(node, ROOT_LOGIN, "GET", "/v1/cluster").body, "the status")
 

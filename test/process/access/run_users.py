@@ -268,7 +268,7 @@ def logins(workspace):
     """`requirepass` and stored users decide logins on all nodes, and a node that restarts is never open or out of date."""
     cluster = Cluster(workspace.path, 3, QUIET).start()
     nodes, admin = cluster.nodes, Client(cluster.ports()[0])
-    answers(admin, ("CONFIG SET requirepass own", b"OK"))
+    expect(call(nodes[0], "PATCH", "/v1/config?scope=node", {"requirepass": "own"})[0] == 200, "a password of one node")
     set_user(admin, "root on >%s +@all ~* &*" % SECRET)
     set_user(admin, "app on >%s +@all ~app:*" % SECRET)
     answers(Client(nodes[1].client), ("ACL WHOAMI", b"default"))
@@ -278,7 +278,8 @@ def logins(workspace):
     answers(Client(nodes[1].client), ("GET k", "NOAUTH"), ("AUTH own", "WRONGPASS"), ("AUTH stored", b"OK"))
     set_user(admin, "default resetpass")
     answers(Client(nodes[0].client), ("AUTH own", "WRONGPASS"))
-    answers(admin, ("CONFIG SET requirepass other", "ACL SETUSER default"))
+    answers(admin, ("CONFIG SET requirepass other", b"OK"))
+    answers(Client(nodes[1].client), ("AUTH own", "WRONGPASS"), ("AUTH other", b"OK"))
     set_user(admin, "default nopass off")
     for node in nodes:
         answers(Client(node.client), ("GET k", "NOAUTH"), ("AUTH default x", "WRONGPASS"), ("HELLO 3", "NOAUTH"), ("GET k", "NOAUTH"),

@@ -6,6 +6,7 @@ import socket
 import time
 
 from harness.cluster import Cluster, Node, client_fields, cpu_seconds, expect, expect_in_time, free_base, info, metrics, wait_for
+from harness.operations import call
 from harness.resp import Client, Error, encode
 from harness.runner import Runner
 from harness.stopwatch import Stopwatch
@@ -284,7 +285,7 @@ def http(workspace):
 
 
 def reload(workspace):
-    """SIGHUP and CONFIG SET apply all changes or none, and CONFIG REWRITE keeps the file's comments."""
+    """SIGHUP and CONFIG SET apply all changes or none, and CONFIG REWRITE writes the node's own settings and keeps the comments."""
     node = single_ready(workspace, {"client.max": 100})
     with open(node.file) as f:
         text = f.read()
@@ -304,11 +305,12 @@ def reload(workspace):
             f.write("# kept\n" + text)
         expect(isinstance(client("CONFIG", "SET", "maxclients", "300", "timeout", "x"), Error), "half a CONFIG SET")
         expect(value("maxclients") == b"200", "all or nothing")
-        expect(client("CONFIG", "SET", "maxclients", "300", "slowlog-max-len", "5") == b"OK", "CONFIG SET")
+        expect(client("CONFIG", "SET", "slowlog-max-len", "5") == b"OK", "CONFIG SET")
+        expect(call(node, "PATCH", "/v1/config?scope=node", {"client.max": 300})[0] == 200, "a setting of this node")
         expect(client("CONFIG", "REWRITE") == b"OK", "CONFIG REWRITE")
     with open(node.file) as f:
         text = f.read()
-    expect(text.startswith("# kept\n") and "max: 300" in text and "max_len: 5" in text, "the file: %s" % text)
+    expect(text.startswith("# kept\n") and "max: 300" in text and "max_len" not in text, "the file: %s" % text)
     node.terminate()
     node.start()
     node.wait_ready()

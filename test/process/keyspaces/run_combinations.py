@@ -197,15 +197,15 @@ def flexible_quorum(workspace):
 
 
 def commands_of_the_page(workspace):
-    """Each command of the manual's page makes a keyspace that stores a key."""
+    """After each command of the manual's page, the keyspace that it makes or changes stores a key."""
     cluster = Cluster(workspace.path)
     in_zones(cluster, ["east", "east", "west"])
-    lines = re.findall(r"^cairnd (keyspace create .*)$", PAGE.read_text().replace("\\\n", ""), re.M)
+    lines = re.findall(r"^cairnd ((?:keyspace create|config set) .*)$", PAGE.read_text().replace("\\\n", ""), re.M)
     expect(len(lines) >= 5, "the page has only the commands %s" % lines)
     for words in map(shlex.split, lines):
         done = subprocess.run([BINARY, *words, "--address", "127.0.0.1:%d" % cluster.nodes[0].admin], capture_output=True, text=True, timeout=60)
         expect(done.returncode == 0, str(done))
-        keyspace = get(cluster, "/v1/keyspaces/" + words[2])
+        keyspace = get(cluster, "/v1/keyspaces/" + (words[2] if words[0] == "keyspace" else "default"))
         expect(send(cluster.nodes[1], keyspace, [("SET", "key", "value", "EX", 600), ("GET", "key")]) == [b"OK", b"value"], words[2])
 
 

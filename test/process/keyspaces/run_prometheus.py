@@ -93,13 +93,13 @@ def searches_from_disk(workspace):
 
 def needs_the_token(workspace):
     """With a client password, the routes for series are closed to requests without admin.token."""
-    for number, (settings, status) in enumerate((({}, 403), ({"admin.token": TOKEN}, 401))):
+    for number, settings in enumerate(({}, {"admin.token": TOKEN})):
         node = Node(workspace.sub(str(number)), free_base(), 1, {"requirepass": "a-password", **settings}, ["--bootstrap", "--initial-nodes", "1"])
         node.start().wait_ready()
         for method, target in (("POST", PATH + "write"), ("POST", PATH + "read"), ("GET", "/v1/keyspaces/default/series?filter=a=b"),
                                ("GET", "/v1/keyspaces/default/series/plot?key=a")):
             answer = ask(node.admin, method, target, snappy(b"") if method == "POST" else None, HEADERS)
-            expect(answer.status == status, "%s answers %d" % (target, answer.status))
+            expect(answer.status == 401, "%s answers %d" % (target, answer.status))
 
 
 def survives_kills(workspace):

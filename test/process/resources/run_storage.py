@@ -51,7 +51,7 @@ def strategy_of_the_keyspace(workspace):
             wait_for(lambda: shown(other) == (strategy, "keyspace"), "%s on node %d" % (strategy, other.number))
 
     # The configuration is only what holds without a choice.
-    answer = ask(cluster.nodes[1].admin, "PATCH", "/v1/config", json.dumps({"storage.compaction_strategy": "twcs"}), JSON)
+    answer = ask(cluster.nodes[1].admin, "PATCH", "/v1/config?scope=node", json.dumps({"storage.compaction_strategy": "twcs"}), JSON)
     expect(answer.status == 200, "PATCH /v1/config answers %d" % answer.status)
     expect(shown(cluster.nodes[1]) == ("stcs", "keyspace"), "the configuration has overruled the keyspace")
 
