@@ -165,11 +165,13 @@ async function mayChange(path, body) {
   return wasAsked;
 }
 
-// False: the operator has not yet read what the job will change.
+// False: the operator has not yet read what the job will change. One line has the size of the keyspace, which changes
+// with every write, so only a new line asks again: by the text, a busy keyspace could never be confirmed. An edit of
+// the form removes the lines.
 async function moveKeys(path, body) {
   const { effect, consequences } = await askJson(path + "?dry_run=true", "POST", body),
     lines = [sentence(effect) + ".", ...consequences, `Choose ${$("keyspace-yes").textContent} again to begin.`],
-    wasShown = $("keyspace-effects").textContent === lines.join("");
+    wasShown = $("keyspace-effects").childElementCount === lines.length;
   $("keyspace-effects").replaceChildren(...lines.map((line) => make("p", "", line)));
   if (wasShown) await ask(path, "POST", body);
   return wasShown;
