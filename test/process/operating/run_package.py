@@ -13,6 +13,7 @@ import subprocess
 import time
 
 from harness.cluster import BINARY, ROOT, Skipped, expect, need_root, wait_for
+from harness.admin_api import ask
 from harness.machine import ENVIRONMENT, Machine, Switch, System, archives, must
 from harness.network import Namespace
 from harness.resp import Client
@@ -135,6 +136,13 @@ def command(machine, password, *words):
             return client(*words)
 
 
+def refuses_strangers(machine):
+    with machine.network.inside(), Client(6379) as client:
+        expect(str(client("GET", "installed")).startswith("NOAUTH"), "a client without the password")
+        for method, target in (("GET", "/v1/cluster"), ("GET", "/v1/config"), ("DELETE", "/v1/keyspaces/default")):
+            expect(ask(8379, method, target).status == 401, "%s %s without the token" % (method, target))
+
+
 def rights(machine):
     """What the unit gives the process beyond its sandbox."""
     pid = machine.must("systemctl", "show", "--value", "-p", "MainPID", "cairn").strip()
@@ -170,6 +178,8 @@ def serve(machines):
     expect("3 of 3 nodes reachable" in status.stdout, "status: %s" % status.stdout)
     print("  " + status.stdout.rstrip().replace("\n", "\n  "), flush=True)
     machines[2].must("cairnd", "health", "--config", FILE)
+    for machine in machines:
+        refuses_strangers(machine)
     rights(machines[0])
     reload(machines[0], password)
 
