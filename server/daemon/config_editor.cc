@@ -126,7 +126,9 @@ std::map<std::string, std::string> ConfigEditor::list() const {
 Result<Parameters::Storing> ConfigEditor::set(const Changes& changes, bool can_wait) {
   const config::NodeConfig& config = live_.current();
   ConfigRequest request;
-  for (const auto& [name, value] : changes) {
+  for (const auto& asked : changes) {
+    const std::string& name = asked.first;
+    const std::string& value = asked.second;
     const auto failed = [&](const std::string& why) {
       return wrong_config_request("CONFIG SET failed (possibly related to argument '" + name + "') - " + why);
     };
