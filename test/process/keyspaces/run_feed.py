@@ -402,7 +402,8 @@ def full_disk(workspace):
 
         def is_full():
             disk.fill()
-            ask(door, "SET", "feed:ballast:%d" % chance.getrandbits(32), chance.randbytes(100_000))  # No flush makes this smaller.
+            # No flush makes random bytes smaller. Values of one size would leave a remainder, in which small writes fit.
+            ask(door, "SET", "feed:ballast:%d" % chance.getrandbits(32), chance.randbytes(100_000 >> chance.randrange(8)))
             return metrics(holder.admin)["cairn_disk_has_room"] == 0 and not cluster.ranges_led_by(holder)
         wait_for(is_full, "a full disk", 60, 0.05)
         keys = ["k%d" % i for i in range(100)]
