@@ -394,6 +394,12 @@ def demo_contracts(workspace):
     demo.process.kill()
     demo.process.wait()
     wait_for(lambda: all(gone(p) for p in pids), "the end of all nodes after kill -9 of the demo", 10)
+
+    def is_closed(number):
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", number)) != 0
+    # The kernel can close the listeners of a process a moment after its main thread has ended.
+    wait_for(lambda: all(is_closed(port + offset + i) for offset in (0, 1000, 2000) for i in range(3)), "the ports are free", 10)
     # Each file is complete.
     nodes = []
     for i in range(3):
