@@ -81,6 +81,24 @@ bool LoginCheck::follow_table() {
   return true;
 }
 
+void LoginCheck::doubt_login() {
+  if (!client_.of_node) client_.login.provisional = served_provisionally_ = true;
+}
+
+// As in Redis, a login outlasts a change of its password. But an isolated node also accepts logins after that change,
+// and those must not outlast the isolation. Returns false if the connection ends. It has to, if it may have begun to
+// listen or to wait.
+bool LoginCheck::recheck_login() {
+  if (!client_.login.provisional) return true;
+  const std::shared_ptr<const acl::User> before = client_.login.user;
+  const bool was_served = served_provisionally_ && client_.authenticated;
+  guard_of(client_, sink_).recheck_provisional_login();
+  served_provisionally_ = client_.login.provisional;
+  if (!was_served || (client_.authenticated && client_.login.user->name == before->name)) return true;
+  client_.closing = true;
+  return false;
+}
+
 // Subscriptions and CAIRN.IMPORT AS outlast the command whose rights were checked.
 bool LoginCheck::may_keep_connection_state() const {
   constexpr auto kImportAs = std::to_array<std::string_view>({"CAIRN.IMPORT", "AS", "id"});
@@ -91,7 +109,7 @@ bool LoginCheck::may_keep_connection_state() const {
 bool LoginCheck::follow_users() {
   if (client_.closing) return false;
   const std::shared_ptr<const acl::User> before = client_.login.user;
-  const bool exists = follow_table();
+  const bool exists = follow_table() && (!served_provisionally_ || recheck_login());
   const acl::User& user = *client_.login.user;
   const bool same = user.encoded_selectors == before->encoded_selectors;
   if (exists && !client_.login.restricted && same) return false;
@@ -166,8 +184,7 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
     checked_ = !is_exempt;
   }
   if (!follow_table()) return "NOAUTH the user of this connection was deleted";
-  if (client_.login.provisional) guard_of(client_, sink_).recheck_provisional_login();
-  return {};
+  return recheck_login() ? "" : "NOAUTH the login of this connection was revoked";
 }
 
 std::string LoginCheck::check_acl_and_log_denial(const Invocation& sent) {

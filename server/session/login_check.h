@@ -33,6 +33,8 @@ class LoginCheck {
   // Looks up the connection's user in the newest table of users. Returns false if its user was deleted; commands that
   // are under way then get their replies, and the connection ends.
   bool follow_table();
+  // The node has admitted this connection while it did not know that the cluster requires a login.
+  void doubt_login();
   // Sets `postponed`, which makes the command wait, until the node knows its users. Returns why the command is refused,
   // or nothing.
   std::string_view postpone_until_users_current(const Invocation& command, bool& postponed);
@@ -41,6 +43,7 @@ class LoginCheck {
   std::string check_acl_and_log_denial(const Invocation& sent);
 
  private:
+  bool recheck_login();
   bool may_keep_connection_state() const;
   bool outlasts_staleness_limit(const Invocation& sent) const;
 
@@ -49,6 +52,7 @@ class LoginCheck {
   CommandSink& sink_;
   CommandSender& sender_;
   bool checked_ = false;
+  bool served_provisionally_ = false;  // Commands have run under a login that is not confirmed yet.
 };
 
 }  // namespace cairn::server

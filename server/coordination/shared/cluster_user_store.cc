@@ -14,6 +14,7 @@
 #include "server/resp/error_texts.h"
 #include "server/resp/messages.h"
 #include "server/session/hub.h"
+#include "server/session/session.h"
 
 namespace cairn::server {
 namespace {
@@ -52,6 +53,7 @@ ClusterUserStore::ClusterUserStore(const DataPlanePart& part, SystemRowStore& sh
   hub.users.starts = node_.options.asks_for_users;
   shared.add_follower([this] {
     reload_users_from_directory();
+    doubt_logins_if_late();
     confirm_own_users();
   });
 }
@@ -174,6 +176,17 @@ void ClusterUserStore::record_confirmations(std::set<NodeId> confirmed, uint64_t
   shared_.change(ClusterWideValues::Name::kOpenNodes, change, std::move(done));
 }
 
+// A node without logins holds no lease, so it cannot tell when it has missed the closing change. But it is late if
+// others have confirmed that change before it. Strangers may have connected meanwhile, and would stay logged in.
+void ClusterUserStore::doubt_logins_if_late() {
+  const OpenNodes open = open_nodes();
+  if (!open.contains(node_.identity.node) || hub_.users.table()->version() < open.users_version) return;
+  if (open.nodes == members_that_may_run(node_.directory) || late_for_version_ == open.users_version) return;
+  late_for_version_ = open.users_version;
+  for (Session* session : hub_.in_order()) session->login().doubt_login();
+  loop_.run_later([this] { hub_.follow_users(); });
+}
+
 // A node that was away during the closing change confirms it by itself. It first leaves time for the node that made the
 // change, which records all other confirmations in one write.
 void ClusterUserStore::confirm_own_users() {
@@ -218,6 +231,7 @@ bool ClusterUserStore::try_renew_lease() {
   if (behind_ || !hub_.users.loaded()) shared_.reload_settings_from_directory();
   if (!hub_.users.loaded()) return false;
   hub_.users.note_confirmed(loop_.now());
+  if (stale_) loop_.run_later([this] { hub_.follow_users(); });  // This confirms the logins of the outage.
   unanswered_ = 0;
   stale_ = hub_.users.starts = false;
   return true;

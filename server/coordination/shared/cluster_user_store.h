@@ -39,6 +39,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   OpenNodes open_nodes() const;  // Omits the nodes that are no members any more.
   void record_all_nodes_as_open(uint64_t users_version, ReplyDone done);
   void record_confirmations(std::set<NodeId> confirmed, uint64_t users_version, ReplyDone done);
+  void doubt_logins_if_late();
   void confirm_own_users();
   void reply_when_nodes_require_login(OpenNodes open, Instant deadline, ReplyDone done);
   bool try_renew_lease();  // True: this node holds a lease which guarantees that its copy of the cluster's metadata is
@@ -56,7 +57,8 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   // For how long the system range has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;
   Instant used_at_ = 0;
-  bool confirming_ = false;  // This node is removing itself from the OpenNodes.
+  uint64_t late_for_version_ = 0;  // The last closing change that this node has learned of too late.
+  bool confirming_ = false;        // This node is removing itself from the OpenNodes.
 };
 
 }  // namespace cairn::server

@@ -11,6 +11,11 @@
 namespace cairn::server {
 namespace {
 
+// Whether the node's table may lack a change that a client was told of.
+bool may_be_outdated(const Users& users) {
+  return users.store == nullptr || users.starts || (users.in_doubt() && !users.store->has_lease());
+}
+
 class ConnectionContext final : public acl::AccessContext {
  public:
   ConnectionContext(const KeyspaceChoices& keyspaces, const Selection& selection)
@@ -84,12 +89,12 @@ void AccessGuard::begin() {
   named != nullptr && named->enabled ? switch_user(named, true)
                                      : switch_user(usual, usual->enabled && usual->accepts_any_password(passwords_));
   login.password_hash.clear();
-  login.provisional = users_.store == nullptr || users_.starts || (users_.in_doubt() && !users_.store->has_lease());
+  login.provisional = may_be_outdated(users_);
 }
 
 bool AccessGuard::log_in(std::string_view name, std::string_view password) {
   if (!log_in_with_hash(name, acl::sha256_hex_of_secret(password))) return false;
-  client_.login.provisional = users_.store == nullptr || users_.starts;
+  client_.login.provisional = may_be_outdated(users_);
   return true;
 }
 
@@ -119,7 +124,7 @@ void AccessGuard::recheck_provisional_login() {
     const std::string name = login.user->name, hash = login.password_hash;
     if (hash.empty() || !log_in_with_hash(name, hash)) begin();
   }
-  login.provisional = false;
+  login.provisional = may_be_outdated(users_);
 }
 
 std::optional<acl::Denial> AccessGuard::find_denial(const acl::User& user, const Invocation& command,

@@ -32,8 +32,8 @@ class AccessGuard {
   bool log_in(std::string_view name, std::string_view password);
   // Takes the connection's user from the newest table. Returns false if the user was deleted.
   bool refresh_user_from_table();
-  // Call this once the table is known to be current. It checks again a login that was made under a possibly outdated
-  // table of users, and resets the connection's user if that fails.
+  // Checks again a login that was made under a possibly outdated table of users, and resets the connection's user if
+  // that fails. The login stays provisional until it has passed under a table that is known to be current.
   void recheck_provisional_login();
 
   std::optional<acl::Denial> find_denial(const acl::User& user, const Invocation& command,

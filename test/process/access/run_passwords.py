@@ -10,6 +10,7 @@ import signal
 import socket
 import stat
 
+from harness import strangers
 from harness.admin_api import ask
 from harness.cluster import Cluster, Demo, Node, expect, free_base, http_get, token_login, wait_for
 from harness.command_line import cairnd, cairnd_at
@@ -17,9 +18,9 @@ from harness.logins import SECRET, basic, call, set_user
 from harness.network import Network
 from harness.resp import Client, Error
 from harness.runner import Runner
+from harness.strangers import REFUSALS, log_of
 
 SMALL = {"cluster.ranges": 1, "cluster.balance": False, "cluster.wait_for_leader": "1s"}
-REFUSALS = ("NOAUTH", "NOPERM", "CLUSTERDOWN", "LOADING")
 
 
 def by_command(*words):
@@ -75,32 +76,18 @@ def wait_for_secret(nodes):
 
 
 def guarded_operations(node):
-    paths = json.loads(http_get(node.admin, "/v1/openapi.json"))["paths"]
-    return [(method.upper(), path.format(**{one["name"]: one["example"] for one in operation["parameters"]}).replace(" ", "%20"))
-            for path, methods in paths.items() for method, operation in methods.items() if operation["x-role"] != "open"]
-
-
-def log_of(node):
-    with open(os.path.join(node.directory, "log"), errors="replace") as file:
-        return file.read()
+    return strangers.guarded_operations(json.loads(http_get(node.admin, "/v1/openapi.json")))
 
 
 def expect_closed(workspace, node, operations, state):
     for port in node.client, node.client + 3000:
         try:
             with Client(port) as client:
-                replies = client.pipeline([("GET", "card"), ("SET", "card", "x"), ("CONFIG", "GET", "*"), ("CAIRN.WITH", "ONE", "GET", "card")])
+                strangers.expect_commands_refused(client, state)
         except ConnectionRefusedError:
             expect(port != node.client and state != "serving", "%s: port %d does not listen" % (state, port))
-            continue
-        expect(all(isinstance(reply, Error) and reply.startswith(REFUSALS) for reply in replies), "%s: a stranger gets %s" % (state, replies))
-    for method, path in operations:
-        for suffix in "", "&on=all":
-            status = ask(node.admin, method, path + "?nosuch=1" + suffix).status
-            expect(status in (401, 503), "%s: %s %s%s answers a stranger with %d" % (state, method, path, suffix, status))
-    stranger = Node(workspace.sub("stranger-%d-%s" % (node.number, state)), free_base(), 9, SMALL, ["--join", "127.0.0.1:%d" % node.peer]).start()
-    wait_for(lambda: "file peer-secret" in log_of(stranger), "%s: the refusal of a node without a secret, with its remedy" % state)
-    stranger.kill()
+    strangers.expect_requests_refused(node.admin, operations, state)
+    strangers.expect_join_refused(workspace.sub("stranger-%d-%s" % (node.number, state)), "127.0.0.1:%d" % node.peer, state)
 
 
 def closes_every_port(settings, set_password, user):
@@ -235,6 +222,45 @@ def revoked_in_isolation(workspace):
         wait_for(lambda: str(client("CAIRN.WITH", "ONE", "GET", "started")).startswith("CLUSTERDOWN this node cannot tell"), "the deadline")
 
 
+def read_until_closed(client):
+    replies = []
+    with contextlib.suppress(ConnectionError):
+        while True:
+            replies.append(client.read())
+    return replies
+
+
+def login_at_an_isolated_node(before, login):
+    def check(workspace):
+        """A node that misses a new password cannot know it. Whoever logs in there meanwhile is out once the node is back."""
+        network = Network(workspace.path, 3, SMALL).start()
+        first, _, third = network.nodes
+        with first.client_connection() as operator, third.inside():
+            for command in before:
+                expect(operator(*command) == b"OK", "%s has failed" % (command,))
+            isolate(network, third)
+            wait_for(lambda: operator("SET", "card", "4111") == b"OK", "a leader on the connected side")
+            confirmed = b"OK" if login else "INDETERMINATE"
+            wait_for(lambda: operator("CONFIG", "SET", "requirepass", SECRET)[:len(confirmed)] == confirmed, "the new password")
+            reader, subscriber, watcher, friend = (third.client_connection(20) for _ in range(4))
+            expect(not before or friend("AUTH", "app", "app-password") == b"OK", "a valid login is refused")
+            for client in reader, subscriber, watcher:
+                expect(not login or client(*login) == b"OK", "the isolated node knows the new password")
+                expect(client("PING") == b"PONG", "the isolated node refuses its clients")
+            expect(str(reader("GET", "card")).startswith("CLUSTERDOWN"), "the isolated node serves a key with a leader")
+            subscriber.send("SUBSCRIBE", "news")
+            expect(subscriber.read()[0] == b"subscribe" and watcher("MONITOR") == b"OK", "the listeners")
+            network.heal()
+            wait_for(lambda: third.client_connection().pipeline([("AUTH", SECRET), ("GET", "card")]) == [b"OK", b"4111"], "the return of the node")
+            with third.client_connection() as owner:
+                expect(owner.pipeline([("AUTH", SECRET), ("PUBLISH", "news", "secret")]) == [b"OK", 0], "a stranger is subscribed")
+            for name, client in ("reader", reader), ("subscriber", subscriber), ("monitor", watcher):
+                expect("secret" not in str(read_until_closed(client)), "the %s has seen a message" % name)
+            expect(operator("GET", "card") == b"4111", "a connection from before the password has lost its login")
+            expect(not before or friend("GET", "card") == b"4111", "a login that is still valid has ended")
+    return check
+
+
 def token_goes_only_to_its_node(workspace):
     """The command line does not send a node's generated token to another port that names its file."""
     node = Cluster(workspace.path, 1, {**SMALL, "requirepass": SECRET}).start().nodes[0]
@@ -297,6 +323,11 @@ def main():
     runner = Runner(__doc__)
     for name, *way in WAYS:
         runner.check("passwords_by_" + name, closes_every_port(*way))
+    runner.check("passwords_first_missed_in_isolation", login_at_an_isolated_node([], None))
+    add_user = ("ACL", "SETUSER", "app", "on", ">app-password", "~*", "+@all")
+    runner.check("passwords_first_missed_beside_users", login_at_an_isolated_node([add_user], None))
+    runner.check("passwords_replaced_in_isolation",
+                 login_at_an_isolated_node([add_user, ("CONFIG", "SET", "requirepass", "old-password")], ("AUTH", "old-password")))
     for check in (while_a_node_is_down, replaced_and_removed, lost_files, revoked_in_isolation, token_goes_only_to_its_node, demo_and_lab,
                   revocation_has_a_deadline):
         runner.check("passwords_" + check.__name__, check)
