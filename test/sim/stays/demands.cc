@@ -227,7 +227,7 @@ bool Demands::keeps_failing(size_t node, Window window) const {
   if (samples_of(node, window).empty()) return true;
   bool failed[3] = {};
   for (const Exchange& exchange : load_.exchanges()) {
-    if (exchange.node == node && exchange.work == Exchange::Work::kPlain && exchange.failed() &&
+    if (exchange.node == node && exchange.work == Exchange::Work::kPlain && counts_as_failure(exchange) &&
         window.has(exchange.ended))
       failed[(exchange.ended - window.from) * std::size(failed) / (window.to - window.from)] = true;
   }
