@@ -23,6 +23,7 @@ from typing import Any
 import yaml
 
 from checkout import clone_with_autocrlf, git
+from harness import strangers
 from harness.admin_api import ask
 from harness.browser import Browser
 from harness.cluster import ROOT, Skipped, Workspace, expect, expect_in_time, wait_for
@@ -179,6 +180,8 @@ class Engine:
         """Meanwhile this thread's sockets are in the engine's network, which leads nowhere else."""
         network = Namespace("-m")
         self.prefix = [*network.prefix, "-m", "env", "--chdir=%s" % self.project]
+        # Podman keeps the addresses of its containers there. Those of a run that was killed would stay taken.
+        self.must("mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/containers")
         service = subprocess.Popen([*self.prefix, "podman", "system", "service", "--time=0", "unix://" + self.socket],
                                    env=self.environment, stderr=subprocess.DEVNULL)
         try:
@@ -237,6 +240,17 @@ class Deployment:
             with self.client(node) as client:
                 expect(all(client("GET", "k%d" % i) == b"%d" % self.round for i in range(KEYS)), "the data through node %d" % (node + 1))
 
+    def refuses_strangers(self, state: str, nodes: tuple[int, ...] = (0, 1, 2)) -> None:
+        """On the published ports, and on those that other containers reach."""
+        operations = strangers.guarded_operations(self.get("/v1/openapi.json", 8379 + nodes[0]))
+        for node in nodes:
+            inner = "172.30.68.%d" % (11 + node)
+            for host, port in ("127.0.0.1", 6379 + node), ("127.0.0.1", 9379 + node), (inner, 6379), (inner, 9379):
+                with Client(port, host=host) as client:
+                    strangers.expect_commands_refused(client, state)
+            strangers.expect_requests_refused(8379 + node, operations, state)
+            strangers.expect_join_refused(os.path.join(self.engine.folder, "stranger-%d-%s" % (node, state)), "172.30.67.%d:7379" % (11 + node), state)
+
 
 class Writer:
     """The example application, in a container or on the host."""
@@ -289,22 +303,22 @@ def one_command(deployment: Deployment) -> None:
     deployment.engine.shell("cd ..\n" + documented(MANUAL, "Docker and Compose")[0].replace("cairnd status", "cairnd status --wait 60"))
     deployment.log_in()
     deployment.wait_names()
-    with Client(6379) as client:
-        expect(str(client("GET", "a")).startswith("NOAUTH"), "a client without the password")
-    expect(ask(8379, "GET", "/v1/cluster").status == 401, "the admin API without the token")
+    deployment.refuses_strangers("generated")
     expect("3 of 3" in deployment.engine.compose("exec", "-T", "node2", "cairnd", "status"), "cairnd status in a container")
     deployment.write(0)
     deployment.check()
 
 
+def crash_and_await_restart(engine: Engine, node: str) -> None:
+    first = int(engine.inspect(node, "State.Pid"))
+    expect(first > 1, node + " runs")
+    os.kill(first, signal.SIGKILL)
+    wait_for(lambda: int(engine.inspect(node, "State.Pid")) not in (0, first), "the engine starts %s again" % node, 30, 0.2)
+
+
 def kill(deployment: Deployment) -> None:
     """The engine restarts a killed node, and the cluster takes writes while another container is down."""
-    def pid() -> int:
-        return int(deployment.engine.must("podman", "inspect", "--format", "{{.State.Pid}}", "cairn-node1-1"))
-    first = pid()
-    expect(first > 1, "node1 runs")
-    os.kill(first, signal.SIGKILL)
-    wait_for(lambda: pid() not in (0, first), "the engine starts node1 again", 30, 0.2)
+    crash_and_await_restart(deployment.engine, "node1")
     deployment.wait_whole()
     deployment.engine.compose("kill", "node2")
     wait_for(lambda: ask(8379, "POST", "/v1/probe", headers={"Authorization": "Bearer " + deployment.token}).status == 200, "writes without node2")
@@ -434,10 +448,16 @@ def lost_volume(deployment: Deployment) -> None:
 
 
 def own_password(deployment: Deployment) -> None:
-    """A password in cairn.env replaces the generated one."""
+    """A password in cairn.env replaces the generated one, and closes every port, also of a node that restarts alone."""
     (deployment.engine.project / "cairn.env").write_text("CAIRN_REQUIREPASS=a-password-of-my-own\n")
     deployment.up()
     expect(deployment.password == "a-password-of-my-own", "the password of cairn.env")
+    deployment.refuses_strangers("own")
+    deployment.engine.compose("stop", "node1", "node2")
+    crash_and_await_restart(deployment.engine, "node3")
+    wait_for(lambda: "paths" in deployment.get("/v1/openapi.json", 8381), "the isolated node", 30, 0.2)
+    deployment.refuses_strangers("isolated", (2,))
+    deployment.up()
     deployment.check()
 
 

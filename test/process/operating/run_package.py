@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import time
 
+from harness import strangers
 from harness.cluster import BINARY, ROOT, Skipped, expect, need_root, wait_for
 from harness.admin_api import ask
 from harness.machine import ENVIRONMENT, Machine, Switch, System, archives, must
@@ -136,11 +137,34 @@ def command(machine, password, *words):
             return client(*words)
 
 
-def refuses_strangers(machine):
-    with machine.network.inside(), Client(6379) as client:
-        expect(str(client("GET", "installed")).startswith("NOAUTH"), "a client without the password")
-        for method, target in (("GET", "/v1/cluster"), ("GET", "/v1/config"), ("DELETE", "/v1/keyspaces/default")):
-            expect(ask(8379, method, target).status == 401, "%s %s without the token" % (method, target))
+def refuses_strangers(workspace, machine, token, state):
+    with machine.network.inside():
+        for port in 6379, 9379:
+            with Client(port) as client:
+                strangers.expect_commands_refused(client, state)
+        openapi = ask(8379, "GET", "/v1/openapi.json", headers={"Authorization": "Bearer " + token}).json()
+        strangers.expect_requests_refused(8379, strangers.guarded_operations(openapi), state)
+        strangers.expect_join_refused(workspace.sub("stranger-%s-%s" % (machine.address, state)), machine.address + ":7379", state)
+
+
+def every_password_closes_all_ports(workspace, machines, password, token):
+    """With the generated password, with one that is set later, and on a node that has restarted without the others."""
+    for machine in machines:
+        refuses_strangers(workspace, machine, token, "generated")
+    expect(command(machines[0], password, "CONFIG", "SET", "requirepass", "later") == b"OK", "CONFIG SET requirepass")
+    for machine in machines:
+        refuses_strangers(workspace, machine, token, "replaced")
+        machine.must("systemctl", "stop", "cairn")
+    machines[2].must("systemctl", "start", "--no-block", "cairn")
+    with machines[2].network.inside():
+        wait_for(lambda: ask(8379, "GET", "/v1/version", headers={"Authorization": "Bearer " + token}).status == 200, "the isolated node")
+    refuses_strangers(workspace, machines[2], token, "isolated")
+    for machine in machines[:2]:
+        machine.must("systemctl", "start", "--no-block", "cairn")
+    with machines[1].network.inside():
+        wait_for(lambda: command(machines[1], "later", "GET", "installed") == b"yes", "the later password after a restart", 30)
+        with Client(6379) as client:
+            expect(str(client("AUTH", password)).startswith("WRONGPASS"), "the restart has brought back the password of cairn.env")
 
 
 def rights(machine):
@@ -165,7 +189,7 @@ def reload(machine, password):
     machine.must("cp", "/tmp/good", FILE)
 
 
-def serve(machines):
+def serve(workspace, machines):
     secrets = None
     for number, machine in enumerate(machines, 1):
         secrets = set_up(machine, number, secrets)
@@ -178,10 +202,9 @@ def serve(machines):
     expect("3 of 3 nodes reachable" in status.stdout, "status: %s" % status.stdout)
     print("  " + status.stdout.rstrip().replace("\n", "\n  "), flush=True)
     machines[2].must("cairnd", "health", "--config", FILE)
-    for machine in machines:
-        refuses_strangers(machine)
     rights(machines[0])
     reload(machines[0], password)
+    every_password_closes_all_ports(workspace, machines, password, re.search("CAIRN_ADMIN__TOKEN=(.*)", secrets).group(1))
 
 
 def remove(machine):
@@ -238,7 +261,7 @@ def package(workspace, release=None):
     try:
         for number in (1, 2, 3):
             machines.append(Machine(system, workspace.sub("machine%d" % number), switch, "10.0.0.%d" % number))
-        serve(machines)
+        serve(workspace, machines)
         remove(machines[2])
         machines[2].must("sh", "-ec", BY_HAND, "sh", machines[2].address)  # as before there was a package
     finally:
