@@ -104,8 +104,9 @@ bool CommandDispatcher::handle_held() {
 
 void CommandDispatcher::stop_blocking() {
   may_block_ = false;
-  if (sender_.barrier() == Barrier::Kind::kBlocked)
-    sink_.unblock(client_.id, admission_.client_ended() ? Unblock::kClosed : Unblock::kTimeout);
+  if (sender_.barrier() != Barrier::Kind::kBlocked) return;
+  if (!admission_.client_ended()) return sender_.unblock_for_shutdown();
+  sink_.unblock(client_.id, Unblock::kClosed);
 }
 
 std::string CommandDispatcher::last_command_name() const {

@@ -41,6 +41,10 @@ bool CommandSender::deliver(uint64_t sequence, std::string_view bytes, Instant a
   accounts_.unblocked(replies_.trace(sequence), bytes);
   if (bytes.starts_with('-') && bytes.substr(1).starts_with(kClientClosed))
     client_.closing = true;  // The commands pipelined after it expect it to have got an element.
+  if (ended.ends_without_reply && bytes.starts_with("-UNBLOCKED")) {
+    client_.closing = true;
+    bytes = {};
+  }
   return replies_.deliver(sequence, bytes, at);
 }
 

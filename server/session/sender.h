@@ -34,6 +34,7 @@ struct Barrier {
   Rewrite rewrite = {};
   // The error for a blocked command that is being withdrawn because its user has lost a right.
   std::string denial = {};
+  bool ends_without_reply = false;  // The blocked command is being withdrawn because the node stops.
 };
 
 // What CAIRN.TRACE and CAIRN.WITH in front of the current command ask for.
@@ -86,6 +87,7 @@ class CommandSender {
   void send_blocking_command(const CommandSpec& spec, Argv argv);
   // Withdraws the blocked command, and answers it with `error`. An element that was popped already is still delivered.
   void unblock_with_acl_error(std::string_view error);
+  void unblock_for_shutdown();
   void send_swapdb(const CommandSpec& spec, Argv argv);
   void send_script(const CommandSpec& spec, Argv argv);
   void send_publish(const CommandSpec& spec, Argv argv);

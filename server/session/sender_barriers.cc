@@ -48,6 +48,16 @@ void CommandSender::unblock_with_acl_error(std::string_view error) {
   sink_.unblock(client_.id, Unblock::kError);
 }
 
+// A wait with a timeout ends early, which its client cannot tell from a timeout. But no client expects nil from a wait
+// without one. As in Redis, its connection closes, so that the library reconnects and waits at another node.
+void CommandSender::unblock_for_shutdown() {
+  CAIRN_ASSERT(barrier_.kind == Barrier::Kind::kBlocked);
+  const std::vector<std::string_view> argv(barrier_.words.begin(), barrier_.words.end());
+  const std::optional<Wait> wait = parse_blocking_wait(*barrier_.spec, argv);
+  barrier_.ends_without_reply = wait && wait->timeout_ms == 0;
+  sink_.unblock(client_.id, barrier_.ends_without_reply ? Unblock::kError : Unblock::kTimeout);
+}
+
 bool CommandSender::set_barrier_or_hold(const CommandSpec& spec, Argv argv) {
   if (!replies_.empty() && barrier_.kind == Barrier::Kind::kNone) {
     barrier_ = {Barrier::Kind::kHeld, &spec, {argv.begin(), argv.end()}};

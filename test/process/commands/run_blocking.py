@@ -2,6 +2,7 @@
 """Blocked clients on three nodes: they get what redis-server gives them, keep their order through changes of leader, and
 neither lose an element nor get one twice while leaders are killed."""
 import collections
+import contextlib
 import itertools
 import random
 import socket
@@ -140,9 +141,15 @@ def leader_changes(workspace):
         leader = cluster.leader_of("a")
         others = [node.client for node in cluster.nodes if node is not leader]
         clients = [block_in_own_millisecond(others[i % 2], "BLPOP a 0") for i in range(6)]
-        reader, own = block(others[0], "XREAD BLOCK 0 STREAMS s $"), block(leader.client, "BLPOP a 0")
+        reader, own = block(others[0], "XREAD BLOCK 0 STREAMS s $"), block(leader.client, "BLPOP a 100")
+        endless = [block(leader.client, command) for command in ("BLPOP a 0", "BLPOP a b c 0", "XREAD BLOCK 0 STREAMS s $")]
+        for client in endless:
+            client.send("SET", "behind", 1)
         getattr(leader, end)()
         expect(end == "kill" or own.read() is None, "a node that stops answers its blocked clients")
+        for client in endless:
+            with contextlib.suppress(ConnectionError):
+                expect(False, "a wait without a timeout has ended with %r" % client.read())
         for port in others:
             wait_for(lambda: Client(port)("INCR", "probe") in range(99), "a new leader")
         wait_for(lambda: info(cluster.leader_of("a").client, "clients")["waiters_at_leaders"] == "7", "all clients wait again")
@@ -150,6 +157,7 @@ def leader_changes(workspace):
         replies = [client.read() for client in clients]
         expect(replies == [[b"a", b"%d" % i] for i in range(6)], "after %s: %r" % (end, replies))
         expect(reader.read() == [[b"s", [[b"%d-0" % number, [b"f", b"v"]]]]], "XREAD after " + end)
+        expect(Client(others[0])("EXISTS", "behind") == 0, "a command has run behind a wait that got no reply")
         leader.start()
         cluster.wait_ready().wait_caught_up(lag=0)
 
