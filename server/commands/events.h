@@ -26,6 +26,8 @@ enum EventClass : uint32_t {
   kNewKeyEvent = 1u << 12,       // n
   kKeyMissEvent = 1u << 13,      // m
 };
+// To send one of these, a command has to read a key before it overwrites it.
+inline constexpr uint32_t kEventsOfOldRow = kNewKeyEvent | kExpiredEvent;
 std::optional<uint32_t> parse_event_classes(std::string_view letters);  // None: a letter is unknown.
 std::string event_classes_text(uint32_t classes);                       // Returns the letters as CONFIG GET shows them.
 

@@ -40,10 +40,8 @@ std::string event_classes_text(uint32_t classes) {
   return letters;
 }
 
-// With the class `n` a command reads a key before it overwrites it, and so notices that the key has expired.
 uint32_t event_classes_needed_by_feed(const sharding::RangeDescriptor& range) {
-  const uint32_t classes = Feed::decode(range.feed).classes;
-  return classes | ((classes & kExpiredEvent) != 0 ? kNewKeyEvent : 0U);
+  return Feed::decode(range.feed).classes;
 }
 
 void send_feed_event(EvalContext& ctx, EventClass event_class, std::string_view event, std::string_view key) {

@@ -54,7 +54,7 @@ bool has_cross_range_rename(const Notices& notices, TransactionReadCache& rows) 
 }  // namespace
 
 bool TransactionEvaluator::Facts::needs_old_rows() const {
-  return (audience->events() & kNewKeyEvent) != 0 || !keyspace.feed.empty() ||
+  return (audience->events() & kEventsOfOldRow) != 0 || !keyspace.feed.empty() ||
          (indexes && indexes->has_index_with_scope(search::Scope::kGlobal));
 }
 
@@ -182,7 +182,7 @@ bool TransactionEvaluator::suspend_until_rows_fetched() {
 
 TransactionEvaluator::Result TransactionEvaluator::run_and_distribute_effects() {
   events = audience->events();
-  if (facts_.lacks_old_rows) events &= ~kNewKeyEvent;  // The event may have been switched on since the attempt began.
+  if (facts_.lacks_old_rows) events &= ~kEventsOfOldRow;  // They may have been switched on since the attempt began.
   if (!range->feed.empty()) events |= event_classes_needed_by_feed(*range);
   Result result = Result::kDone;
   for (ptrdiff_t running = -1; result == Result::kDone && running != std::ranges::count(refusals_, Refusal::kNone);) {
