@@ -86,6 +86,23 @@ KeyState KeyAccess::load() {
   return state;
 }
 
+// Thousands of fields may share a deadline, and their deletion takes many log entries. A due field is deleted before it
+// counts as absent, because a later leader with a slower clock would otherwise show it again.
+KeyState KeyAccess::load_to_read_fields(Argv names) {
+  const KeyState state = load_expiring(0);
+  if (state != KeyState::kFound || !has_due_fields(ctx_, meta_)) return state;
+  bool needs_rows = false, names_due_field = false;
+  for (const std::string_view name : names) {
+    const std::optional<uint64_t> expiry_ms = FieldExpiries(ctx_, *this).find_expiry_ms(name);
+    needs_rows = needs_rows || !expiry_ms;
+    names_due_field = names_due_field || (expiry_ms && *expiry_ms != 0 && *expiry_ms <= ctx_.rows.expired_by_ms());
+  }
+  if (needs_rows) return KeyState::kNeedsRows;
+  if (!names_due_field) return state;
+  const Asking counted_already(ctx_, false);
+  return load();
+}
+
 KeyState KeyAccess::peek() {
   const RowResult row = ctx_.rows.get(meta_key_);
   if (row.state != RowState::kFound) return row.state == RowState::kAbsent ? KeyState::kAbsent : KeyState::kNeedsRows;
@@ -115,7 +132,7 @@ KeyState KeyAccess::load_expiring(size_t fields_max) {
     notify(ctx_, kExpiredEvent, "expired", user_key_);
     return missed();
   }
-  if (!has_due_fields(ctx_, meta_)) return KeyState::kFound;
+  if (!has_due_fields(ctx_, meta_) || fields_max == 0) return KeyState::kFound;
   if (!FieldExpiries(ctx_, *this).delete_due(fields_max)) return KeyState::kNeedsRows;
   return found_ ? peek() : missed();
 }

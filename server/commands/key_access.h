@@ -56,6 +56,8 @@ class KeyAccess {
   KeyState load();
   // The same, but it deletes at most so many fields. Others may still be due.
   KeyState load_expiring(size_t fields_max);
+  // The same as load() for a command that reads only these fields of a hash. Due fields stay unless it names one.
+  KeyState load_to_read_fields(Argv names);
   // Reads the meta row of a key that the command does not hold, and so writes nothing.
   KeyState peek();
   bool found() const { return found_; }
@@ -196,13 +198,13 @@ inline Answered load_text(EvalContext& ctx, KeyAccess& key, std::string_view& te
   const Answered answered = load_string(ctx, key);
   return answered ? answered : go_on(ctx, key.read_text(text));
 }
-// Whether a key that is overwritten may have to be read: for its element rows, or for the event `new`.
+// Whether a key that is overwritten may have to be read: for its element rows, or for an event.
 inline bool may_need_old_row(EvalContext& ctx, const KeyAccess& key) {
-  return notifies(ctx, kNewKeyEvent) || ctx.rows.may_be_exploded(key.meta_key());
+  return notifies(ctx, kEventsOfOldRow) || ctx.rows.may_be_exploded(key.meta_key());
 }
 // Before a key is overwritten: goes on without reading where that is possible.
 inline Answered load_to_overwrite(EvalContext& ctx, KeyAccess& key) {
-  if (!may_need_old_row(ctx, key) || (!notifies(ctx, kNewKeyEvent) && key.unmarked())) return std::nullopt;
+  if (!may_need_old_row(ctx, key) || (!notifies(ctx, kEventsOfOldRow) && key.unmarked())) return std::nullopt;
   return load_key(ctx, key);
 }
 

@@ -11,14 +11,17 @@ namespace {
 
 using Value = std::optional<std::string_view>;
 
+Answered load_hash_to_read(EvalContext& ctx, KeyAccess& key, Argv names) {
+  return go_on_with_hash(ctx, key, key.load_to_read_fields(names));
+}
+
 Answered load_value(EvalContext& ctx, KeyAccess& key, std::string_view name, Value& text) {
   if (const Answered answered = load_hash(ctx, key)) return answered;
   return find_text(ctx, key, name, text);
 }
 
 // Goes on with the number of its bytes, or none.
-Answered load_size(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<uint64_t>& size) {
-  if (const Answered answered = load_hash(ctx, key)) return answered;
+Answered find_size(EvalContext& ctx, KeyAccess& key, std::string_view name, std::optional<uint64_t>& size) {
   std::optional<ElementValue> value;
   const Answered answered = find_value(ctx, key, name, value);
   if (value) size = value->size();
@@ -83,7 +86,8 @@ EvalStatus evaluate_hmset(EvalContext& ctx, Argv argv) { return set_pairs(ctx, a
 EvalStatus evaluate_hsetnx(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   std::optional<uint64_t> size;
-  if (const Answered answered = load_size(ctx, key, argv[2], size)) return *answered;
+  if (const Answered answered = load_hash(ctx, key)) return *answered;
+  if (const Answered answered = find_size(ctx, key, argv[2], size)) return *answered;
   if (size) return answer(ctx, 0);
   if (const Answered answered = set_field(ctx, key, argv[2], argv[3], "hset")) return *answered;
   return answer(ctx, 1);
@@ -119,27 +123,30 @@ EvalStatus evaluate_hincrbyfloat(EvalContext& ctx, Argv argv) {
 EvalStatus evaluate_hget(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   Value value;
-  if (const Answered answered = load_value(ctx, key, argv[2], value)) return *answered;
+  if (const Answered answered = load_hash_to_read(ctx, key, argv.subspan(2))) return *answered;
+  if (const Answered answered = find_text(ctx, key, argv[2], value)) return *answered;
   return answer(ctx, value);
 }
 
 EvalStatus evaluate_hexists(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   std::optional<uint64_t> size;
-  if (const Answered answered = load_size(ctx, key, argv[2], size)) return *answered;
+  if (const Answered answered = load_hash_to_read(ctx, key, argv.subspan(2))) return *answered;
+  if (const Answered answered = find_size(ctx, key, argv[2], size)) return *answered;
   return answer(ctx, size ? 1 : 0);
 }
 
 EvalStatus evaluate_hstrlen(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
   std::optional<uint64_t> size;
-  if (const Answered answered = load_size(ctx, key, argv[2], size)) return *answered;
+  if (const Answered answered = load_hash_to_read(ctx, key, argv.subspan(2))) return *answered;
+  if (const Answered answered = find_size(ctx, key, argv[2], size)) return *answered;
   return answer(ctx, static_cast<int64_t>(size.value_or(0)));
 }
 
 EvalStatus evaluate_hmget(EvalContext& ctx, Argv argv) {
   KeyAccess key(ctx, argv[1], ctx.slot);
-  if (const Answered answered = load_hash(ctx, key)) return *answered;
+  if (const Answered answered = load_hash_to_read(ctx, key, argv.subspan(2))) return *answered;
   Fields& fields = fields_scratch();
   if (!key.exploded()) {
     if (const Answered answered = inline_fields(ctx, key, fields)) return *answered;

@@ -28,10 +28,11 @@ inline bool decode_fields(std::string_view payload, std::vector<HashField>& fiel
 }
 
 // Goes on with a hash or an absent key.
-inline Answered load_hash(EvalContext& ctx, KeyAccess& key) {
-  Answered answered = load_key(ctx, key);
+inline Answered go_on_with_hash(EvalContext& ctx, const KeyAccess& key, KeyState loaded) {
+  Answered answered = go_on(ctx, loaded);
   if (!answered && key.found() && key.meta().type() != ValueType::kHash) answered = fail(ctx, kWrongType);
   return answered;
 }
+inline Answered load_hash(EvalContext& ctx, KeyAccess& key) { return go_on_with_hash(ctx, key, key.load()); }
 
 }  // namespace cairn::server

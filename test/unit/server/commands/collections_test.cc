@@ -133,6 +133,29 @@ TEST_CASE("hash fields expire to the millisecond, and the key is deleted with it
   CHECK(rows_of(h) == 0);
 }
 
+TEST_CASE("a read of live hash fields leaves the expired ones to be deleted later, and never shows one") {
+  SessionHarness h;
+  h.sink.rows.cold = GENERATE(false, true);
+  const auto run = [&](const std::string& line) { return h(words_of(line)); };
+  run("HSET h a 10 b 20 live 30 later 40");
+  run("HPEXPIRE h 100 FIELDS 2 a b");
+  run("HPEXPIRE h 101 FIELDS 1 later");
+  h.sink.rows.now += 100;
+  const auto rows_before = rows_of(h);
+  CHECK(run("HGET h live") == test::bulk("30"));
+  CHECK(run("HMGET h later live") == request({"40", "30"}));
+  CHECK(run("HEXISTS h none") == ":0\r\n");
+  CHECK(run("HSTRLEN h later") == ":2\r\n");
+  CHECK(rows_of(h) == rows_before);
+  const auto [line, reply] = GENERATE(table<std::string, std::string>({{"HGET h a", "$-1\r\n"},
+                                                                       {"HMGET h live b", "*2\r\n$2\r\n30\r\n$-1\r\n"},
+                                                                       {"HEXISTS h a", ":0\r\n"},
+                                                                       {"HSTRLEN h b", ":0\r\n"},
+                                                                       {"HSETNX h a 1", ":1\r\n"}}));
+  CHECK(run(line) == reply);
+  CHECK(rows_of(h) < rows_before);
+}
+
 std::string with_footer(std::string value) {
   put_u16(value, 9);
   put_u64(value, rdb::compute_crc64(value));
