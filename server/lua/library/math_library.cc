@@ -9,12 +9,13 @@ namespace {
 // The generator is POSIX's lrand48, so that a seed gives the numbers that it gives in Redis.
 uint64_t rand48_state_from_seed(uint32_t seed) { return uint64_t{seed} << 16 | 0x330E; }
 
+// In Redis the generator runs on from one script to the next, so the ids that scripts draw do not repeat. A new state
+// of lrand48 for each run would repeat them, so a script without a seed draws from the host's larger generator.
 double next_random_fraction() {
-  uint64_t value =
-      run_state.random ? *run_state.random : rand48_state_from_seed(static_cast<uint32_t>(meter.host->random()));
-  value = (value * 0x5DEECE66D + 0xB) & ((uint64_t{1} << 48) - 1);
-  run_state.random = value;
-  return static_cast<double>((value >> 17) % INT32_MAX) / INT32_MAX;
+  std::optional<uint64_t>& seeded = run_state.random;
+  if (seeded) seeded = (*seeded * 0x5DEECE66D + 0xB) & ((uint64_t{1} << 48) - 1);
+  const uint64_t value = seeded ? *seeded >> 17 : meter.host->random() >> 33;
+  return static_cast<double>(value % INT32_MAX) / INT32_MAX;
 }
 
 int math_random(lua_State* state) {
