@@ -3,6 +3,7 @@
 #include "server/commands/blocking/wait_request.h"
 #include "server/commands/databases.h"
 #include "server/commands/generic/scan.h"
+#include "server/commands/info/command_info.h"
 #include "server/commands/inner_commands.h"
 #include "server/commands/key_access.h"
 #include "server/commands/messages/publish.h"
@@ -141,6 +142,11 @@ EvalStatus evaluate_pubsub(EvalContext& ctx, Argv argv) {
   return ctx.rows.work.spend(examined) ? EvalStatus::kDone : EvalStatus::kNeedsRows;
 }
 
+void reply_with_command_table(const Invocation& command, RespWriter& reply) {
+  const std::string_view subcommand = command.subcommand != nullptr ? command.subcommand->name : "";
+  subcommand == "HELP" ? answer_help(*command.spec, reply) : answer_command(subcommand, command.argv, reply);
+}
+
 // The figures are those of the node that runs the script.
 EvalStatus evaluate_info(EvalContext& ctx, Argv argv, bool is_standalone) {
   const RowView& rows = ctx.rows;
@@ -210,6 +216,8 @@ EvalStatus evaluate_keyless(EvalContext& ctx, const CommandSpec& spec, Argv argv
   if (spec.session == SessionCommand::kWait) return evaluate_wait(ctx, argv);
   if (name == "TIME") {
     reply_with_script_time(ctx);
+  } else if (name == "COMMAND") {
+    reply_with_command_table(look_up(argv), ctx.reply);
   } else if (name == "PING" && argv.size() > 2) {
     ctx.reply.error("ERR wrong number of arguments for 'ping' command");
   } else if (name == "PING" || name == "ECHO") {

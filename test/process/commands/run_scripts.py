@@ -30,6 +30,7 @@ SCENES = [
          "NUMSUB one none", "numsub", "CHANNELS t*", "CHANNELS a b", "NUMPAT", "SHARDCHANNELS", "SHARDNUMSUB shard one"))],
     ["a 1 MULTI", "a 1 RANDOMKEY", "a 1 SET k 1", "a 1 KEYS *", "a 1 SCAN 0", "a 1 SCAN x", "a 1 DBSIZE", "a 1 RANDOMKEY",
      "a 1 MEMORY USAGE none", "a 1 MEMORY USAGE k x", "a 1 SELECT 1", "a 1 DBSIZE", "a 1 MEMORY USAGE k", "a 1 EXEC"],
+    ['a 1 EVAL "return redis.pcall(unpack(ARGV))" 0 COMMAND ' + words for words in ("GETKEYS MSET a 1 b 2", "LIST FILTERBY PATTERN getran*")],
     ["a 1 WATCH k", """b 1 EVAL "return redis.call('set', 'k', 1)" 0""", "a 1 MULTI", "a 1 GET k", "a 1 EXEC"],
     ["a 0 BLPOP q 0", """b 1 EVAL "redis.call('rpush', 'q', 1, 2) return redis.call('lpop', 'q')" 0""", "a 1"],
     ["a 1 MSET a 1 b 2", """b 1 EVAL "redis.call('set', 'c', 3) redis.call('del', 'a') local k = redis.call('keys', '*')
