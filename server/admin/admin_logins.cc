@@ -128,17 +128,24 @@ Problem explain_users_not_loaded(const AdminSources& sources) {
   return problem;
 }
 
-bool stores_configuration(const AdminRequest& request) {
+// With such a setting, an admin who was deleted could keep a way into an isolated node beyond its return.
+bool decides_access(std::string_view key) {
+  constexpr auto kBeginnings =
+      std::to_array<std::string_view>({"admin.", "client.tls_", "peer.secret", "peer.tls", "requirepass"});
+  return std::ranges::any_of(kBeginnings, [&](std::string_view beginning) { return key.starts_with(beginning); });
+}
+
+bool stores_settings_or_changes_access(const AdminRequest& request) {
   const nlohmann::json body = nlohmann::json::parse(request.body, nullptr, false);
-  if (!body.is_object() || request.target.ends_with("/v1/config?scope=node")) return false;
-  return std::ranges::any_of(config::key_specs(), [&](const config::KeySpec& key) {
-    return (key.of_cluster() || key.name.starts_with("requirepass")) && body.contains(key.name);
-  });
+  const bool is_for_one_node = request.target.ends_with("/v1/config?scope=node");
+  return body.is_object() && std::ranges::any_of(config::key_specs(), [&](const config::KeySpec& key) {
+           return ((key.of_cluster() && !is_for_one_node) || decides_access(key.name)) && body.contains(key.name);
+         });
 }
 
 // Whether the request makes a change that needs the system range. A new route counts as one, unless it is listed here.
 bool changes_cluster(const Route* route, const AdminRequest& request) {
-  if (route != nullptr && route->id == "patchConfig") return stores_configuration(request);
+  if (route != nullptr && route->id == "patchConfig") return stores_settings_or_changes_access(request);
   constexpr auto kWithoutSystemRange = std::to_array<std::string_view>(
       {"/v1/jobs/", "/v1/node/", "/v1/probe", "/v1/ranges/{id}/transfer", "/v1/recovery", "/v1/storage/"});
   return route != nullptr && route->method != "GET" && route->access.least > Access::kViewer &&

@@ -194,7 +194,7 @@ auto CommandAdmission::recheck_held_command(const Barrier& held) -> Verdict {
 }
 
 [[gnu::always_inline]] inline auto CommandAdmission::check_users_are_current(const Invocation& command) -> Verdict {
-  if (!hub_.users.in_doubt() && !client_.login.provisional) return kRun;
+  if (!hub_.users.in_doubt() && !client_.login.provisional && (command.flags() & kAdmin) == 0) return kRun;
   const std::string_view error = login_.postpone_until_users_current(command, postponed_);
   if (postponed_) return kWait;
   return error.empty() ? kRun : record_refusal(kUnavailable, error);

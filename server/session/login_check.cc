@@ -42,7 +42,8 @@ bool is_safe_without_users(const Invocation& command, bool is_member) {
 }
 
 // Such a command waits for the system range anyway. If it was admitted by outdated users, it would run as soon as the
-// node hears of the revocation, and could give its user access again.
+// node hears of the revocation, and could give its user access again. That holds for a cluster without logins too,
+// whose first password the node may have missed.
 bool changes_users_or_settings(const Invocation& command) {
   const bool pauses = command.subcommand != nullptr && command.subcommand->name.ends_with("PAUSE");
   return (pauses || (command.flags() & (kChangesUsers | kChangesConfig)) != 0) && !concerns_only_this_node(command);
@@ -157,7 +158,8 @@ bool LoginCheck::outlasts_staleness_limit(const Invocation& sent) const {
 std::string_view LoginCheck::postpone_until_users_current(const Invocation& command, bool& postponed) {
   Users& users = sink_.hub().users;
   if (users.store == nullptr) return {};
-  if (!users.in_doubt()) {
+  const bool changes = (command.flags() & kAdmin) != 0 && changes_users_or_settings(command);
+  if (!users.in_doubt() && !changes) {
     client_.login.provisional = false;  // There were no users, so a later first one is no reason to check it again.
     return {};
   }
@@ -169,8 +171,7 @@ std::string_view LoginCheck::postpone_until_users_current(const Invocation& comm
   const bool trusts_table = users.loaded() && !users.has_staleness_limit();
   const bool is_local = concerns_only_this_node(command) && (trusts_table || is_safe_without_users(command, is_member));
   if (!users.stored() && is_local && !needs_users && !users.store->has_lease()) return {};
-  if (const bool changes = (command.flags() & kAdmin) != 0 && changes_users_or_settings(command);
-      changes || !checked_) {
+  if (changes || !checked_) {
     UserStore::Standing standing = changes ? users.store->freshness_for_change() : users.store->user_table_freshness();
     const bool is_exempt = !changes && standing > UserStore::Standing::kStale && users.store->is_only_too_old() &&
                            outlasts_staleness_limit(command);

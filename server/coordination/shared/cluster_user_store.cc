@@ -233,7 +233,7 @@ bool ClusterUserStore::try_renew_lease() {
   hub_.users.note_confirmed(loop_.now());
   if (stale_) loop_.run_later([this] { hub_.follow_users(); });  // This confirms the logins of the outage.
   unanswered_ = 0;
-  stale_ = hub_.users.starts = false;
+  stale_ = change_waits_ = hub_.users.starts = false;
   return true;
 }
 
@@ -249,15 +249,17 @@ UserStore::Standing ClusterUserStore::user_table_freshness() {
 }
 
 UserStore::Standing ClusterUserStore::freshness_for_change() {
-  if (const Standing standing = user_table_freshness(); standing != Standing::kStale) return standing;
+  const Standing standing = user_table_freshness();
+  change_waits_ = standing != Standing::kCurrent;
+  if (standing != Standing::kStale) return standing;
   return unanswered_ < node_.options.wait_for_leader ? Standing::kOverdue : Standing::kOutdated;
 }
 
 // A node that has never had the directory waits as long as a command waits for a leader. Under acl.max_staleness even
 // an idle node renews its lease, or the limit would count from its last command.
 void ClusterUserStore::renew_lease_or_mark_stale() {
-  ticking_ =
-      hub_.users.has_staleness_limit() || (hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor));
+  ticking_ = hub_.users.has_staleness_limit() || change_waits_ ||
+             (hub_.users.in_doubt() && (stale_ || loop_.now() < used_at_ + kLeaseKeptFor));
   if (!ticking_) return;
   loop_.run_after(kLeaseTick, [this] { renew_lease_or_mark_stale(); });
   if (try_renew_lease() || (stale_ && unanswered_ >= node_.options.wait_for_leader)) return;

@@ -54,6 +54,7 @@ class ClusterUserStore final : DataPlanePart, public UserStore {
   std::map<uint32_t, KeyspaceId> by_number_;  // The keyspaces for which the user table was made.
   bool behind_ = false;  // The node has started with a newer user table than its copy of the cluster's metadata has.
   bool knows_directory_ = false, mending_ = false, ticking_ = false, stale_ = false;
+  bool change_waits_ = false;  // A change of users or settings needs the lease, even in a cluster without logins.
   // For how long the system range has not answered. It grows by ticks, so a pause of the process does not count.
   Duration unanswered_ = 0;
   Instant used_at_ = 0;

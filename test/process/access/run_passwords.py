@@ -201,6 +201,8 @@ def revoked_in_isolation(workspace):
         wait_for(lambda: call(first, basic("ada"), "DELETE", "/v1/users/eve").status < 300, "the deletion")
     with third.inside():
         wait_for(lambda: b"users_stale" in call(third, basic("ada"), "GET", "/v1/cluster").body, "a node that knows of its isolation")
+        for key in "requirepass_second", "peer.secret_second":
+            expect(call(third, basic("eve"), "PATCH", "/v1/config?scope=node", {key: "by-eve"}).status == 503, "the deleted admin has set " + key)
         patch = http.client.HTTPConnection("127.0.0.1", third.admin, timeout=30)
         patch.request("PATCH", "/v1/config", json.dumps({"requirepass": "by-eve"}), {**basic("eve"), "Content-Type": "application/json"})
     eve.send("ACL", "SETUSER", "eve2", "on", "nopass", "+@all")
@@ -259,6 +261,19 @@ def login_at_an_isolated_node(before, login):
             expect(operator("GET", "card") == b"4111", "a connection from before the password has lost its login")
             expect(not before or friend("GET", "card") == b"4111", "a login that is still valid has ended")
     return check
+
+
+def stranger_at_an_isolated_node(workspace):
+    """A node that has missed the first password lets a stranger change nothing that would give access after its return."""
+    network = Network(workspace.path, 3, {**SMALL, "cluster.wait_for_leader": "8s"}).start()
+    first, _, third = network.nodes
+    isolate(network, third)
+    with first.client_connection(30) as operator, third.client_connection(30) as stranger, third.inside():
+        wait_for(lambda: "has not confirmed" in str(operator("CONFIG", "SET", "requirepass", SECRET)), "the reply that names the absent node")
+        expect(call(third, {}, "PATCH", "/v1/config?scope=node", {"peer.secret_second": "by-a-stranger"}).status == 503, "a stranger has set a secret")
+        stranger.send("ACL", "SETUSER", "stranger", "on", "nopass", "+@all")
+        network.heal()
+        expect(b"OK" not in read_until_closed(stranger) and operator("ACL", "USERS") == [b"default"], "a stranger has created a user")
 
 
 def token_goes_only_to_its_node(workspace):
@@ -328,8 +343,8 @@ def main():
     runner.check("passwords_first_missed_beside_users", login_at_an_isolated_node([add_user], None))
     runner.check("passwords_replaced_in_isolation",
                  login_at_an_isolated_node([add_user, ("CONFIG", "SET", "requirepass", "old-password")], ("AUTH", "old-password")))
-    for check in (while_a_node_is_down, replaced_and_removed, lost_files, revoked_in_isolation, token_goes_only_to_its_node, demo_and_lab,
-                  revocation_has_a_deadline):
+    for check in (while_a_node_is_down, replaced_and_removed, lost_files, revoked_in_isolation, stranger_at_an_isolated_node,
+                  token_goes_only_to_its_node, demo_and_lab, revocation_has_a_deadline):
         runner.check("passwords_" + check.__name__, check)
     runner.finish()
 
