@@ -167,7 +167,8 @@ void FollowerReads::applied(RangeId range) {
 LogIndex FollowerReads::lifted_fence_of(const Replica& replica) const {
   const Replica* system = ranges_.find(kSystemRange);
   const LogIndex fence = replica.shape().fence_index;
-  const bool knows_fence = system != nullptr && node_.directory_loaded && system->applied() >= fence;
+  const bool knows_fence =
+      system != nullptr && node_.directory_loaded && node_.directory.fence_index_at(system->applied()) >= fence;
   return knows_fence && read_fence_error(replica.retention().import).empty() ? fence : LogIndex{};
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/codec.h"
 #include "base/plant.h"
 #include "server/call/peers.h"
 #include "server/cluster/backups/backup_catalog.h"
@@ -16,6 +17,7 @@ namespace {
 // A range without any survivor cannot show whether it had the load. Later than this, it counts as an ordinary loss.
 // Otherwise an import of years ago would decide whether the other ranges of its keyspace serve.
 constexpr uint64_t kRecentLoadMs = uint64_t{24} * 3'600'000;
+constexpr uint64_t kLostEntriesMax = uint64_t{1} << 32U;  // No survivor lacks more entries of the system range.
 constexpr char kRowOfImports = static_cast<char>(ClusterWideValues::Name::kImports);
 
 // An import cannot go on or be undone without one of its keyspaces, which may have held its undo log.
@@ -80,6 +82,12 @@ LoadJudge::Verdict LoadJudge::close_partial_keyspaces(std::span<const RecoveredR
   if (!closed.empty()) verdict.rows.emplace_back(std::string(1, kRowOfImports), encode_imports(imports));
   if (std::string row = marks.encode(); row != directory_.shared(kLoadMarksRow).bytes)
     verdict.rows.emplace_back(std::string(1, kLoadMarksRow), std::move(row));
+  // This row opens the ranges that wait for a lost fence, so it comes after those that close their keyspaces.
+  if (first_lost_ && directory_.level() >= kLoadsLevel) {
+    LogIndex highest = directory_.fence_index_at({});
+    for (const RecoveredRange& range : ranges) highest = std::max(highest, range.fence_index.value_or(LogIndex()));
+    put_varint(verdict.rows.emplace_back(std::string(1, kFenceBaseRow), "").second, highest.value + kLostEntriesMax);
+  }
   return verdict;
 }
 

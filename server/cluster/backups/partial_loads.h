@@ -26,7 +26,7 @@ struct RecoveredRange {
 
 class LoadJudge {
  public:
-  // `first_lost` is the first index of the system range whose entry the survivors may have lost. None: it lost nothing.
+  // `first_lost` is the lowest fence index whose entry of the system range may be lost. None: that range lost nothing.
   LoadJudge(const Directory& directory, std::optional<LogIndex> first_lost, uint64_t wall_ms);
 
   struct Verdict {

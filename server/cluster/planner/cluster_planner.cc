@@ -275,18 +275,19 @@ void add_promotion_of_standby_zone(const PlannerFacts& facts, SystemRows& step) 
   step.events.push_back(fmt::format("zone {} becomes the primary zone of the cluster", *zone));
 }
 
-// The new leader has appended an entry, so its last index is already one that the lost leader may have used.
-std::optional<LogIndex> first_lost_system_index(const PlannerFacts& facts) {
+// The new leader's log has grown since the takeover, by indexes that the lost leader may have used for a fence.
+std::optional<LogIndex> first_lost_fence_index(const PlannerFacts& facts) {
   if (facts.group0 == nullptr) return std::nullopt;
   const std::vector<consensus::Member>& voters = facts.group0->configuration.voters;
   const auto is_lost = [&](const consensus::Member& voter) { return facts.given_up->contains(voter.node); };
   if (2 * static_cast<size_t>(std::ranges::count_if(voters, is_lost)) < voters.size()) return std::nullopt;
-  return facts.group0->last_index;
+  const LogIndex latest = facts.directory->fence_index_at(facts.group0->last_index);
+  return facts.fence_index_at_takeover.value != 0 ? std::min(facts.fence_index_at_takeover, latest) : latest;
 }
 
 // A large step is applied in parts, and the ranges open with the row of the cluster. So these rows come first.
 void close_partial_keyspaces(const PlannerFacts& facts, std::span<const RecoveredRange> ranges, SystemRows& step) {
-  const LoadJudge judge(*facts.directory, first_lost_system_index(facts), facts.wall_ms);
+  const LoadJudge judge(*facts.directory, first_lost_fence_index(facts), facts.wall_ms);
   const LoadJudge::Verdict verdict = judge.close_partial_keyspaces(ranges);
   step.rows.insert(step.rows.begin(), verdict.rows.begin(), verdict.rows.end());
   step.events.insert(step.events.end(), verdict.events.begin(), verdict.events.end());

@@ -222,7 +222,7 @@ class KeyMoveStart {
     // range for an ordinary one, and delete expired keys or the chunks of values that have arrived only in part.
     for (auto& [id, row] : change_.ranges) {
       if (row->keyspace_id == move_.target && facts_.group0 != nullptr)
-        row->fence_index = facts_.group0->last_index.next();
+        row->fence_index = directory_.fence_index_at(facts_.group0->last_index.next());
     }
   }
 

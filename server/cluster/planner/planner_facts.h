@@ -58,6 +58,7 @@ struct PlannerFacts {
   std::function<NodeId(RangeId)> leader_of = [](RangeId) { return NodeId{}; };
   // The nodes that the operator has declared lost on this node. Null: none.
   const std::set<NodeId>* given_up = nullptr;
+  LogIndex fence_index_at_takeover;  // See Identity.
   const FactsByRange* ranges = nullptr;
   uint64_t ranges_version = 0;  // This number rises when `ranges` changes.
   const WorkloadHistory* traffic = nullptr;

@@ -256,6 +256,7 @@ bool Directory::apply(std::string_view key, std::optional<std::string_view> valu
     case kRedisVersionRow:
     case kStandbyRow:
     case kLoadMarksRow:
+    case kFenceBaseRow:
     case kEventClassesRow:
       shared_[key.front()] = {std::string(value.value_or("")), hash64(value.value_or(""))};
       return true;
@@ -423,6 +424,11 @@ uint64_t Directory::import_of(KeyspaceId keyspace) const {
   const Imports all = imports();
   const auto found = all.find(keyspace);
   return found != all.end() ? import_number(found->second) : 0;
+}
+
+LogIndex Directory::fence_index_at(LogIndex system_index) const {
+  const std::string& row = shared(kFenceBaseRow).bytes;
+  return {system_index.value + (row.empty() ? 0 : Decoder(row).varint())};
 }
 
 const Directory::Shared& Directory::shared(char key) const {

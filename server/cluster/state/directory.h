@@ -161,6 +161,9 @@ class Directory {
   std::map<KeyspaceId, std::string> imports() const;  // the id of the import or restore that each keyspace follows
   // As in RowView. The target of a key move follows that move until the switch, although imports() does not list it.
   uint64_t import_of(KeyspaceId keyspace) const;
+  // Returns the fence index that stands for this index of the system range. A forced recovery can shorten that log, so
+  // it adds a large number to all later fence indexes. Otherwise they would be below those that the ranges have stored.
+  LogIndex fence_index_at(LogIndex system_index) const;
   const KeyMoves& key_moves() const;  // The reference is valid until the next row is applied.
   const NodeRecord* node_by_uuid(std::string_view uuid) const;
   // The name that is recorded for a node that asks for `wanted`. If another member has that name, it is

@@ -97,6 +97,7 @@ Result<Identity> load_identity(storage::FileSystem& fs, const std::string& data_
   identity.is_migrating = fields.contains("migrating");
   std::istringstream given_up(fields["given_up"]);
   for (uint64_t id = 0; given_up >> id;) identity.given_up.insert({id});
+  identity.fence_index_at_takeover = {number(fields, "takeover").value_or(0)};
   return identity;
 }
 
@@ -115,6 +116,8 @@ Result<void> save_identity(storage::FileSystem& fs, const std::string& data_dir,
     for (const NodeId node : identity.given_up) text += fmt::format(" {}", node.value);
     text += "\n";
   }
+  if (identity.fence_index_at_takeover.value != 0)
+    text += fmt::format("takeover {}\n", identity.fence_index_at_takeover.value);
   text += fmt::format("crc {:08x}\n", crc32c(text));
   return storage::write_file_atomic(fs, path_of(data_dir), text);
 }

@@ -26,6 +26,8 @@ struct Identity {
                             // copy and refused for good; 0: no
   uint32_t level = 0;       // of the cluster; a build below it neither starts nor is a peer; 0: none was recorded
   std::set<NodeId> given_up;  // see quorum_loss_planner.h
+  // The first fence index that this node's log of the system range lacked when its last recovery began. 0: not known.
+  LogIndex fence_index_at_takeover;
   // The migration has raised `level` to keep old builds out, and the cluster has yet to record that level.
   bool is_migrating = false;
 

@@ -13,6 +13,7 @@
 namespace cairn::server {
 
 inline constexpr char kLoadMarksRow = 'l';
+inline constexpr char kFenceBaseRow = 'j';  // See Directory::fence_index_at().
 // A partial keyspace follows this load whenever it follows no other. Nobody writes under this id.
 inline constexpr std::string_view kPartialLoadId = "load:partial";
 

@@ -24,9 +24,9 @@ bool needs_importer(const std::string& id) {
   return !id.starts_with(kUndoIdPrefix) && name_in_import_id(id).starts_with(kFileImportPrefix);
 }
 
-LogIndex applied_system_index(Ranges& ranges) {
+LogIndex present_fence_index(Ranges& ranges, const Directory& directory) {
   const Replica* system = ranges.find(kSystemRange);
-  return system != nullptr ? system->applied() : LogIndex();
+  return directory.fence_index_at(system != nullptr ? system->applied() : LogIndex());
 }
 
 std::string undo_command(std::initializer_list<std::string_view> words) {
@@ -82,14 +82,14 @@ void ImportSupervisor::store_fence(const std::string& id, const ReplyDone& done)
     std::erase_if(marks.last_loads, [this](const auto& one) { return node_.directory.deleted(one.first); });
     for (const auto& [keyspace, followed] : node_.directory.imports()) {
       if (followed != id || !node_.directory.keyspaces().contains(keyspace)) continue;
-      *marked = applied_system_index(ranges_).next();
+      *marked = present_fence_index(ranges_, node_.directory).next();
       marks.last_loads[keyspace] = {*marked, loop_.wall_ms()};
     }
     return marks.encode();
   };
   hub_.shared->change(ClusterWideValues::Name{kLoadMarksRow}, mark, [=, this](std::string_view reply) {
     if (reply.starts_with('-')) return done(reply);
-    applied_system_index(ranges_) >= *marked ? store_in_ranges() : done(error_reply(kFenceUnknown));
+    present_fence_index(ranges_, node_.directory) >= *marked ? store_in_ranges() : done(error_reply(kFenceUnknown));
   });
 }
 

@@ -93,7 +93,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     put_varint(hold, plan_.hold);
     if (const Replica* system = cuts_.ranges_.find(kSystemRange);
         &spec == &kMarkStep && system != nullptr && has_fence(range))
-      CutFence{system->applied(), true}.append_to(hold);
+      CutFence{cuts_.node_.directory.fence_index_at(system->applied()), true}.append_to(hold);
     const std::string_view argv[] = {spec.name, {}, id, token, hold};
     cuts_.router_.ask({&spec, argv, {}, 2, {{}, Consistency::kQuorum}}, range, std::move(done), loop_.now() + patience);
   }
@@ -265,7 +265,7 @@ class ConsistentCutCoordinator::Attempt : public std::enable_shared_from_this<At
     ++awaited_;
     std::string fence;
     if (directory_->import_of(cut_.parts[part].range.keyspace_id) != 0)
-      CutFence{cut_.parts.front().mark, true}.append_to(fence);
+      CutFence{directory_->fence_index_at(cut_.parts.front().mark), true}.append_to(fence);
     cuts_.calls_.send_request(node, {CutRequest::Kind::kCopy, {cut_.id, 0, {cut_.parts[part]}}, std::move(fence)},
                               in_phase([=, this](const Result<std::string>& answer) {
                                 std::vector<NodeId>& holders = cut_.parts[part].holders;

@@ -53,11 +53,13 @@ uint64_t ImportFenceUpdater::accepted_import_id(const Replica& replica) const {
 
 bool ImportFenceUpdater::has_applied_system_index(LogIndex system_index) const {
   const Replica* system = ranges_.find(kSystemRange);
-  return system != nullptr && node_.directory_loaded && std::max(system->applied(), caught_up_with_) >= system_index;
+  if (system == nullptr || !node_.directory_loaded) return false;
+  return std::max(node_.directory.fence_index_at(system->applied()), caught_up_with_) >= system_index;
 }
 
 void ImportFenceUpdater::on_settings_reloaded() {
-  if (const Replica* system = ranges_.find(kSystemRange)) reloaded_at_ = system->applied();
+  if (const Replica* system = ranges_.find(kSystemRange))
+    reloaded_at_ = node_.directory.fence_index_at(system->applied());
 }
 
 void ImportFenceUpdater::catch_up_with_newest_fence() {

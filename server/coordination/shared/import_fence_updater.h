@@ -52,8 +52,8 @@ class ImportFenceUpdater final : DataPlanePart, public KnownFences {
   // The imports that this node knows only from the logs of ranges, and not yet from its directory.
   std::map<KeyspaceId, LogIndex> rumored_;
   LogIndex reloaded_at_, newest_fence_;
-  // The newest fence index that this node knew when it last caught up. It counts as applied, because a recovery from a
-  // lost quorum can leave the system range with a shorter log.
+  // The newest fence index that this node knew when it last caught up. It counts as applied, because a forced recovery
+  // below level 34 can leave the system range with a shorter log.
   LogIndex caught_up_with_;
   bool asking_ = false, catching_up_ = false;
 };

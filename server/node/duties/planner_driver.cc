@@ -140,6 +140,7 @@ PlannerFacts PlannerDriver::build_planner_input() const {
   facts.directory = &state_.directory;
   facts.settings = &options;
   facts.given_up = &state_.identity.given_up;
+  facts.fence_index_at_takeover = state_.identity.fence_index_at_takeover;
   if (options.bootstrap && facts.self == NodeId{1} && !state_.directory.cluster()) {
     ClusterRecord cluster;
     cluster.uuid = state_.identity.cluster;

@@ -146,8 +146,9 @@ std::optional<LogIndex> local_fence_index_of(DataPlane& data_plane, const shardi
 // A range of which this node has nothing is left to the plans of its survivors.
 void add_load_states(Losses& losses, const PlannerFacts& facts, DataPlane& data_plane) {
   const bool loses_system = !losses.ranges.empty() && losses.ranges.front().range == kSystemRange;
-  const LoadJudge judge(*facts.directory, loses_system ? std::optional(facts.group0->last_index.next()) : std::nullopt,
-                        facts.wall_ms);
+  std::optional<LogIndex> first_lost;
+  if (loses_system) first_lost = facts.directory->fence_index_at(facts.group0->last_index.next());
+  const LoadJudge judge(*facts.directory, first_lost, facts.wall_ms);
   for (RangeLoss& loss : losses.ranges) {
     const sharding::RangeDescriptor* row = facts.directory->find_range(loss.range);
     if (row == nullptr) continue;
@@ -201,6 +202,12 @@ Result<Losses> QuorumLossRecovery::assess_loss_of_nodes(std::set<NodeId> lost, s
 Result<void> QuorumLossRecovery::declare_nodes_permanently_lost(const std::set<NodeId>& lost) {
   Identity identity = state_.identity;
   identity.given_up.insert(lost.begin(), lost.end());
+  // If the operator repeats the command, the log may have grown under the survivors already.
+  if (state_.directory_loaded && state_.level() >= kLoadsLevel && !is_recovery_pending()) {
+    const Replica& system = *data_plane_.system_replica();
+    identity.fence_index_at_takeover =
+        with_unapplied_log_entries(state_.directory, system).fence_index_at(system.core().last_index().next());
+  }
   CAIRN_TRY_VOID(save_identity(*env_.fs, state_.options.data_dir, identity));
   state_.identity = std::move(identity);
   joining_.update_peers();

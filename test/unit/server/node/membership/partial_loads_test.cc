@@ -53,6 +53,31 @@ struct LoadedCluster : TestCluster {
     h.run_for(100 * kMillisecond);
   }
 
+  static Words load_library(size_t number) {
+    const std::string name = "f" + std::to_string(number);
+    return {"FUNCTION", "LOAD", "#!lua name=" + name + "\nredis.register_function('" + name + "', function() end)"};
+  }
+  // Returns those of the survivor's ranges of `default`, in ascending order.
+  std::vector<LogIndex> fence_indexes() const {
+    std::vector<LogIndex> indexes;
+    for (const auto& [id, replica] : survivor.node->replicas()) {
+      if (id != server::kSystemRange && is_default(replica->keyspace()))
+        indexes.push_back(replica->shape().fence_index);
+    }
+    std::ranges::sort(indexes);
+    return indexes;
+  }
+  void load_without_metadata_at_survivor(size_t missed_entries) {
+    stop(survivor);
+    h.run_for(3 * kSecond);
+    for (size_t number = 0; number < missed_entries; ++number) ask(system_leader, load_library(number));
+    write_keys(system_leader, kLoad);
+    cut_link(survivor, system_leader);
+    start(survivor);
+    wait([&] { return !fence_indexes().empty() && fence_indexes().back().value != 0; }, "the fence");
+    REQUIRE(survivor.node->directory().imports().empty());
+  }
+
   // Returns the keyspaces that the plan calls partial.
   std::set<std::string> lose_majority() {
     for (HarnessNode* node : {&system_leader, &data_leader}) {
@@ -133,17 +158,27 @@ TEST_CASE_METHOD(LoadedCluster, "a survivor that has only the end of a load answ
 }
 
 TEST_CASE_METHOD(LoadedCluster, "a survivor that has keys of a load but not its metadata answers LOADING") {
-  stop(survivor);
-  h.run_for(3 * kSecond);
-  write_keys(system_leader, kLoad);
-  cut_link(survivor, system_leader);
-  start(survivor);
-  const auto has_fence = [](const auto& replica) { return replica.second->shape().fence_index.value != 0; };
-  wait([&] { return std::ranges::any_of(survivor.node->replicas(), has_fence); }, "the fence");
-  REQUIRE(survivor.node->directory().imports().empty());
+  load_without_metadata_at_survivor(0);
   CHECK(lose_majority() == only_default);
+  // These writes make the surviving log longer than the lost one was, before the recovery has decided.
+  if (const bool clients_write_metadata = GENERATE(false, true); clients_write_metadata) {
+    REQUIRE(survivor.node->admin().declare_nodes_lost(lost));
+    for (size_t number = 0; number < kKeys; ++number) send(client(survivor), {load_library(number)});
+  }
   recover();
   CHECK(read_keys() == loading);
+}
+
+TEST_CASE_METHOD(LoadedCluster, "a load after a recovery has a higher fence index than one whose metadata was lost") {
+  load_without_metadata_at_survivor(200);
+  const LogIndex lost_fence = fence_indexes().back();
+  CHECK(lose_majority() == only_default);
+  recover();
+  REQUIRE(survivor.node->replicas().at(server::kSystemRange)->applied() < lost_fence);
+  write_keys(survivor, "load:rdb-merge-again");
+  import(survivor, {"END", "load:rdb-merge-again"});
+  CHECK(read_keys() == all_new);
+  CHECK(fence_indexes().front() > lost_fence);
 }
 
 TEST_CASE_METHOD(LoadedCluster, "a leaderless survivor that is still fetching the rows of a load answers LOADING") {
