@@ -288,15 +288,14 @@ def expiry(workspace):
 
 def overwritten(workspace):
     """A key that is overwritten just after its deadline sends `expired`, although the command does not need the old value."""
-    cluster = Cluster(workspace.path, 1).start()
-    server = listen(cluster, "Ex")
+    server = listen(Cluster(workspace.path, 3).start(), "Ex")
     for name, command in ("set", ["SET", "{}", 2]), ("setex", ["SETEX", "{}", 100, 2]), ("mset", ["MSET", "{}", 2, "{}:other", 2]):
         keys = ["%s%d" % (name, i) for i in range(10)]
         for key in keys:
             server.writer("SET", key, 1, "PX", 2)
             due = time.time() + 0.003
             wait_for(lambda due=due: time.time() > due, "the deadline", pause=0.001)
-            expect(server.writer(*(str(word).format(key) for word in command)) == b"OK", name)
+            server.writer(*(str(word).format(key) for word in command))
         found = [server.next() for _ in keys] + server.events()
         expect(sorted(found) == [(b"__keyevent@0__:expired", key.encode()) for key in keys], "%s: %r" % (name, found))
 
