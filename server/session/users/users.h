@@ -84,7 +84,7 @@ class Users {
   bool exceeds_staleness_limit(Instant now) const;
 
   // Whether commands must ask the UserStore first. It is false if the cluster was known to have no logins.
-  bool in_doubt() const { return stored() || starts || missed_ || has_staleness_limit(); }
+  bool in_doubt() const { return stored() || starts || missed_ || has_node_password_.load(std::memory_order_relaxed); }
   bool stored() const { return stored_.load(std::memory_order_relaxed); }
   // False: the table is only the built-in one, which lets everybody in, and the cluster may have users. A node that
   // starts adopts a table only from its own file, or once the system range has confirmed it.
