@@ -626,6 +626,8 @@ class Daemon {
     NodeSecrets& secrets = credentials_.generated();
     secrets.follow(node_.admin(), credentials_.peer_secrets());
     secrets.give_to(credentials_.peer_secrets(), users);
+    data_net_.follow_secrets(clock_.now());
+    link_loop_.post([this] { link_net_.follow_secrets(clock_.now()); });
     if (!users.loaded()) return;  // The others would be told that this node lets everybody in.
     ConfigFacts facts{live_.own_settings(),
                       !acl::lets_anybody_do_everything(*users.table(), node_.admin().has_password())};

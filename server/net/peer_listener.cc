@@ -153,6 +153,7 @@ void PeerListener::check(const std::shared_ptr<Pending>& pending) {
       on_other_cluster(*claim);
     return refused(*pending, hello_fault(pending->buffer));
   }
+  hello->lacks_secret = secret.empty();
   PeerWelcome welcome;
   welcome.from = self_;
   welcome.is_old = hello->is_old;

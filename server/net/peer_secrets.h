@@ -1,6 +1,7 @@
 // What nodes prove to each other: peer.secret, and a second one while it is changed.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <memory>
 #include <mutex>
@@ -35,6 +36,13 @@ class PeerSecrets {
   std::vector<std::string> all() const {
     const std::lock_guard lock(state_->mutex);
     return state_->all;
+  }
+
+  // Whether a password has closed the peer port. The members all have the generated secret by then, whereas a new
+  // peer.secret reaches them one at a time.
+  bool is_required_by_password() const {
+    const std::lock_guard lock(state_->mutex);
+    return state_->generated.is_in_use && std::ranges::none_of(state_->all, &std::string::empty);
   }
 
   // What applies only to a node without peer.secret, whose secrets are generated.

@@ -67,7 +67,7 @@ struct PeerTransport::Outgoing {
   Duration redial = kRedialFirst;
   Instant dialled_at = 0;
   bool dead = false;
-  // While a connection with TLS replaces a plain one, only one of the two is in outgoing_.
+  // While a connection with TLS or a secret replaces one without, only one of the two is in outgoing_.
   enum class Role : uint8_t { kCurrent, kCandidate, kRetired } role = Role::kCurrent;
   std::weak_ptr<Outgoing> partner;
 };
@@ -75,11 +75,13 @@ struct PeerTransport::Outgoing {
 struct PeerTransport::Incoming {
   explicit Incoming(PeerSocket s) : socket(std::move(s)) {}
   bool is_plain_channel() const { return !call && socket.tls() == nullptr; }
+  bool may_be_replaced() const { return is_plain_channel() || (!call && lacks_secret); }
   Key key() const { return {from.node, channel}; }
   PeerSocket socket;
   PeerIdentity from;
   Channel channel = Channel::kData;
   bool call = false;
+  bool lacks_secret = false;
   bool shut_down = false;  // by this node
   FrameReader frames;
   std::string space;
@@ -217,7 +219,12 @@ void PeerTransport::dialled(const std::shared_ptr<Outgoing>& out) {
     if (failed(error)) return;
     if (out->socket.tls() != nullptr) return greet(out);
     auto context = dialling_context();
-    if (!context) return out->role == Outgoing::Role::kCandidate ? lost(out, false) : greet(out);
+    if (!context) {
+      const auto replaced = out->role == Outgoing::Role::kCandidate ? out->partner.lock() : nullptr;
+      return out->role != Outgoing::Role::kCandidate || (replaced && lacks_required_secret(*replaced))
+                 ? greet(out)
+                 : lost(out, false);
+    }
     out->socket.start_tls(TlsStream::connect(std::move(context)), nullptr,
                           [this, out, failed](const ErrorCodeT& error) {
                             if (!failed(error)) dialled(out);
@@ -284,19 +291,37 @@ void PeerTransport::follow_tls() {
   for (const auto& [key, out] : outgoing_) secure(out);
   if (tls_ == nullptr || tls_->settings().peer_step != config::PeerTls::kRequire) return;
   for (const auto& in : incoming_) {
-    if (!in->is_plain_channel()) continue;
-    ErrorCodeT ignored;
-    in->shut_down = true;
-    in->socket.next().shutdown(tcp::socket::shutdown_both, ignored);
+    if (in->is_plain_channel()) shut_down(*in);
   }
 }
 
-// The plain connection carries the frames until its successor is welcome.
-void PeerTransport::secure(const std::shared_ptr<Outgoing>& out) {
-  if (closed_ || out->dead || out->state != Outgoing::State::kReady || out->socket.tls() != nullptr ||
-      !out->partner.expired() || !dialling_context()) {
-    return;
+// A connection has all rights of a node for as long as it is open, and one without a secret may be a stranger's.
+void PeerTransport::follow_secrets(Instant now) {
+  secret_required_since_ = secrets_.is_required_by_password() ? std::min(secret_required_since_, now) : kNever;
+  if (secret_required_since_ == kNever) return;
+  for (const auto& [key, out] : outgoing_) {
+    if (lacks_required_secret(*out)) secure(out);
   }
+  if (now < secret_required_since_ + kTimeToProveSecret) return;
+  for (const auto& in : incoming_) {
+    if (in->lacks_secret) shut_down(*in);
+  }
+}
+
+bool PeerTransport::lacks_required_secret(const Outgoing& out) const {
+  return out.hello.secret.empty() && secrets_.is_required_by_password();
+}
+
+void PeerTransport::shut_down(Incoming& in) {
+  ErrorCodeT ignored;
+  in.shut_down = true;
+  in.socket.next().shutdown(tcp::socket::shutdown_both, ignored);
+}
+
+// The old connection carries the frames until its successor is welcome.
+void PeerTransport::secure(const std::shared_ptr<Outgoing>& out) {
+  if (closed_ || out->dead || out->state != Outgoing::State::kReady || !out->partner.expired()) return;
+  if (!lacks_required_secret(*out) && (out->socket.tls() != nullptr || !dialling_context())) return;
   const auto candidate = std::make_shared<Outgoing>(loop_.context(), out->key);
   candidate->role = Outgoing::Role::kCandidate;
   candidate->endpoints = out->endpoints;
@@ -462,6 +487,7 @@ void PeerTransport::adopt(PeerSocket socket, const PeerHello& hello) {
   if (closed_) return;
   auto in = std::make_shared<Incoming>(std::move(socket));
   in->from = hello.from;
+  in->lacks_secret = hello.lacks_secret;
   in->call = hello.channel == kCallChannel;
   in->frames = FrameReader(frame_bytes_max(hello.channel));
   if (!in->call) in->channel = static_cast<Channel>(hello.channel);
@@ -485,7 +511,7 @@ void PeerTransport::await_predecessor(const std::shared_ptr<Incoming>& in) {
   }
   if (known) remove(known.mapped());
   const auto precedes = [&](const std::shared_ptr<Incoming>& other) {
-    return other->is_plain_channel() && other->key() == in->key() && other->from.incarnation == in->from.incarnation;
+    return other->may_be_replaced() && other->key() == in->key() && other->from.incarnation == in->from.incarnation;
   };
   if (std::ranges::none_of(incoming_, precedes)) return;
   incoming_.insert(in);
@@ -551,7 +577,7 @@ void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
     loop_.note_awake();
     const auto close = [&] {
       remove(in);
-      if (in->is_plain_channel()) drop_successor(in->key());
+      if (in->may_be_replaced()) drop_successor(in->key());
       // Answers that were on their way here went with it.
       if (!in->call && events_ != nullptr) events_->on_disconnected(in->from.node, in->channel, false);
     };
@@ -564,7 +590,7 @@ void PeerTransport::read(const std::shared_ptr<Incoming>& in) {
     if (!in->call) traffic_[in->key()].received += bytes;
     in->frames.add(std::string_view(in->space).substr(0, bytes));
     while (auto frame = in->frames.next()) {
-      if (frame->view().empty() && in->is_plain_channel()) return continue_behind(in);
+      if (frame->view().empty() && in->may_be_replaced()) return continue_behind(in);
       metrics_.frames_received.add_owned();
       if (!in->call) {
         events_->on_frame(in->from, in->channel, std::move(*frame));

@@ -73,6 +73,10 @@ class PeerTransport final : public Transport {
   void adopt(PeerSocket socket, const PeerHello& hello);
   // After a step of peer.tls. Plain connections are replaced, and no frame is lost or overtaken.
   void follow_tls();
+  // Once a password has closed the peer port, this node's connections without one are replaced in the same way. The
+  // other nodes get kTimeToProveSecret to replace theirs, and what is left then is closed. Call this from time to time.
+  void follow_secrets(Instant now);
+  static constexpr Duration kTimeToProveSecret = 3 * kSecond;
   void close_all();
 
  private:
@@ -90,7 +94,9 @@ class PeerTransport final : public Transport {
   void greet(const std::shared_ptr<Outgoing>& out);
   void welcomed(const std::shared_ptr<Outgoing>& out);
   std::shared_ptr<const TlsContext> dialling_context() const;  // null: plain
-  void secure(const std::shared_ptr<Outgoing>& out);           // dials a successor with TLS, if it should have one
+  void secure(const std::shared_ptr<Outgoing>& out);  // dials a successor with TLS or a secret, if it needs one
+  bool lacks_required_secret(const Outgoing& out) const;
+  static void shut_down(Incoming& in);
   static void abandon(Outgoing& out);
   // The other side did, as it does when it does not know the secret.
   static bool hung_up(const boost::system::error_code& error);
@@ -139,10 +145,11 @@ class PeerTransport final : public Transport {
   std::map<Key, Traffic> traffic_;
   // Accepted connections for forwards that the peer was not seen to close. It may still write into them.
   std::map<Key, Incarnation> open_at_peer_;
-  // Accepted connections that wait for the end of the plain one before them; null: that end has come first.
+  // Accepted connections that wait for the end of the one that they replace; null: that end has come first.
   std::map<Key, std::shared_ptr<Incoming>> successors_;
   std::set<std::shared_ptr<Outgoing>> dirty_;
   PeerNetMetrics metrics_;
+  Instant secret_required_since_ = kNever;
   bool closed_ = false;
 };
 

@@ -34,10 +34,11 @@ struct PeerHello {
   NodeId to;  // 0 on kCallChannel
   uint8_t channel = 0;
   std::string nonce;       // for the acceptor's proof
-  bool continues = false;  // Its frames follow those of a plain connection, which ends with an empty frame.
+  bool continues = false;  // Its frames follow those of an earlier connection, which ends with an empty frame.
   bool is_old = false;     // It is the hello of 0.33 and earlier, which names no levels.
   // The sender works only with builds of the first level or a higher one, and its own build has the second.
   uint32_t lowest_level = 0, highest_level = 0;
+  bool lacks_secret = false;  // This is not sent. The acceptor sets it if the proof was made with the empty secret.
   // HMAC-SHA256 over the acceptor's nonce and everything above, keyed with peer.secret.
   std::string encode(std::string_view acceptor_nonce, std::string_view secret) const;
   // nullopt: malformed, another version, or the wrong secret.

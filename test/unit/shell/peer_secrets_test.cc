@@ -15,11 +15,11 @@ using namespace cairn::server;
 namespace {
 struct SecretEvents final : TransportEvents {
   void on_frame(const PeerIdentity&, Channel, SharedBytes frame) override { frames.emplace_back(frame.view()); }
-  void on_disconnected(NodeId, Channel, bool) override {}
+  void on_disconnected(NodeId, Channel, bool) override { ++losses; }
   void on_unsent(NodeId, Channel) override { ++unsent; }
   void on_call(std::string request, Transport::CallDone done) override { done("re: " + request); }
   std::vector<std::string> frames;
-  int unsent = 0;
+  int unsent = 0, losses = 0;
 };
 
 const std::string kCluster(16, 'c');
@@ -105,6 +105,37 @@ TEST_CASE("a change of the secret holds for connections from then on") {
         std::vector<std::string>{"a peer connection from 127.0.0.1 was refused: another peer.secret"});
   pair.first.secrets.set("new", "");
   pair.talk(Channel::kData);
+}
+
+TEST_CASE("once a secret is required, a member replaces its connection without a loss, and a stranger is cut off") {
+  const bool is_member = GENERATE(false, true);
+  PeerPair pair({"", is_member ? "generated" : ""}, {"", "generated"});
+  pair.first.secrets.generated().is_in_use = pair.second.secrets.generated().is_in_use = true;
+  std::vector<std::string> sent;
+  const auto send = [&] {
+    pair.first.transport.send({2}, Channel::kData, sent.emplace_back(std::to_string(sent.size())));
+  };
+  const auto all_have_arrived = [&] { return pair.second.events.frames.size() == sent.size(); };
+  send();
+  pair.run_until(all_have_arrived);
+
+  pair.second.secrets.set("generated", "");
+  pair.second.transport.follow_secrets(kSecond);
+  if (is_member) {
+    pair.first.secrets.set("generated", "");
+    pair.first.transport.follow_secrets(kSecond);
+    pair.run_until([&] {
+      send();
+      return pair.first.transport.metrics().connects.get() == 2;
+    });
+  }
+  send();
+  pair.run_until(all_have_arrived);
+  pair.second.transport.follow_secrets(kSecond + PeerTransport::kTimeToProveSecret);
+  if (is_member) send();
+  pair.run_until([&] { return (is_member && all_have_arrived()) || pair.second.events.losses != 0; });
+  CHECK(pair.second.events.frames == sent);
+  CHECK(pair.second.events.losses == (is_member ? 0 : 1));
 }
 
 TEST_CASE("nodes of this build talk whatever levels they have recorded", "[migration]") {
