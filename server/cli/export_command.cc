@@ -160,8 +160,8 @@ void add_export_command(CliTable& table) {
        "who is going to load it",
        true,
        false,
-       {"redis-7.0", "redis-7.2", "redis-7.4", "redis-8.0", "redis-8", "valkey-8", "valkey-9", "valkey-9-json",
-        "cairn"}},
+       {"redis-7.0", "redis-7.2", "redis-7.4", "redis-8.0", "redis-8.8", "redis-8", "valkey-8", "valkey-9.0",
+        "valkey-9.1", "valkey-9", "valkey-9.0-json", "valkey-9.1-json", "valkey-9-json", "cairn"}},
       {"--lossy", "", "leave out what the file cannot have, and name it"}};
   add_client_access_arguments(arguments);
   table.push_back({"export", "write a consistent snapshot of a running cluster to an RDB file", std::move(arguments),

@@ -20,29 +20,35 @@
 namespace cairn::server::rdb {
 namespace {
 using Expiries = Dialect::FieldExpiries;
+using BackLengths = Dialect::BackLengths;
 using Stage = DumpPlace::Stage;
 
 constexpr Dialect kDialects[] = {{.documents = true},
                                  {"redis-7.0", Expiries::kNone},
                                  {"redis-7.2", Expiries::kNone, true},
                                  {"redis-7.4", Expiries::kRedis, true},
-                                 {"redis-8.0", Expiries::kRedis, true, false, true},
-                                 {"redis-8", Expiries::kRedis, true, true, true},
+                                 {"redis-8.0", Expiries::kRedis, true, BackLengths::kPadded, true},
+                                 {"redis-8.8", Expiries::kRedis, true, BackLengths::kShortest, true},
+                                 {"redis-8", Expiries::kRedis, true, BackLengths::kDisputed, true},
                                  {"valkey-8", Expiries::kNone, true},
-                                 {"valkey-9", Expiries::kValkey, true, true},
-                                 {"valkey-9-json", Expiries::kValkey, true, true, true},
-                                 {"cairn", Expiries::kRedis, true, true, true, true}};
+                                 {"valkey-9.0", Expiries::kValkey, true},
+                                 {"valkey-9.1", Expiries::kValkey, true, BackLengths::kShortest},
+                                 {"valkey-9", Expiries::kValkey, true, BackLengths::kDisputed},
+                                 {"valkey-9.0-json", Expiries::kValkey, true, BackLengths::kPadded, true},
+                                 {"valkey-9.1-json", Expiries::kValkey, true, BackLengths::kShortest, true},
+                                 {"valkey-9-json", Expiries::kValkey, true, BackLengths::kDisputed, true},
+                                 {"cairn", Expiries::kRedis, true, BackLengths::kShortest, true, true}};
 
 // The nodes of a stream. Each entry names its own fields.
 class StreamNodes {
  public:
-  explicit StreamNodes(const Dialect& dialect) : shortest_(dialect.short_back_lengths) {}
+  explicit StreamNodes(const Dialect& dialect) : back_lengths_(dialect.back_lengths) {}
 
   void add(StreamId id, Argv fields) {
     if (entries_++ == 0) base_ = id;
     for (const uint64_t number : {uint64_t{0}, id.ms - base_.ms, id.sequence - base_.sequence, fields.size() / 2})
       put_listpack_item(items_, static_cast<int64_t>(number));
-    for (const std::string_view item : fields) put_listpack_item(items_, item, shortest_);
+    for (const std::string_view item : fields) add_item(item);
     put_listpack_item(items_, std::ssize(fields) + 4);
     if (items_.size() >= kNodeBytes) end_node();
   }
@@ -58,11 +64,21 @@ class StreamNodes {
   }
   const std::string& bytes() const { return nodes_; }  // Returns the completed nodes.
   uint64_t count() const { return count_; }
+  bool has_disputed_item() const { return has_disputed_item_; }
 
  private:
   static constexpr size_t kNodeBytes = 4096;
 
-  const bool shortest_;
+  void add_item(std::string_view item) {
+    constexpr size_t kLongHeadBytes = 5;  // Only items with the longest head are near a disputed length.
+    const size_t length = kLongHeadBytes + item.size();
+    if (back_lengths_ == BackLengths::kDisputed && back_length_bytes(length, true) != back_length_bytes(length, false))
+      has_disputed_item_ = true;
+    put_listpack_item(items_, item, back_lengths_ != BackLengths::kPadded);
+  }
+
+  const BackLengths back_lengths_;
+  bool has_disputed_item_ = false;
   std::string nodes_, items_;
   uint64_t count_ = 0;
   int64_t entries_ = 0;
@@ -89,6 +105,7 @@ class Dump {
       case ValueType::kJson: document(); break;
       case ValueType::kBloom: bloom_filter(); break;
     }
+    place_.has_disputed_item = has_disputed_item_;
     return !stopped_ || !call_.ok();
   }
 
@@ -286,6 +303,7 @@ class Dump {
       return !stopped_;
     });
     nodes.end_node();
+    has_disputed_item_ = nodes.has_disputed_item();
     if (place_.stage != Stage::kItems) {
       const bool is_long = std::exchange(place_.stage, Stage::kCounting) == Stage::kCounting;
       place_.number += nodes.count();
@@ -351,7 +369,7 @@ class Dump {
   DumpPlace& place_;
   std::string& out_;
   uint64_t expire_ms_ = 0;
-  bool stopped_ = false;
+  bool stopped_ = false, has_disputed_item_ = false;
 };
 
 }  // namespace

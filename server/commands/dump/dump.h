@@ -14,13 +14,17 @@ namespace cairn::server::rdb {
 // The variant of RDB that the reading server understands. DUMP uses the defaults.
 struct Dialect {
   enum class FieldExpiries : uint8_t { kRedis, kValkey, kNone };
+  // See back_length_bytes(). With kDisputed, the name stands for servers of both kinds, so an item for which they
+  // differ has no form that all of them read.
+  enum class BackLengths : uint8_t { kPadded, kShortest, kDisputed };
   std::string_view name = {};
   FieldExpiries field_expiries = FieldExpiries::kRedis;
-  bool active_times = false;        // The format has the time at which each consumer was last active.
-  bool short_back_lengths = false;  // see back_length_bytes()
-  bool documents = false;           // The server has a module for JSON documents.
-  bool cairn_types = false;         // The reader is Cairn, which has its own forms of time series and Bloom filters.
+  bool active_times = false;  // The format has the time at which each consumer was last active.
+  BackLengths back_lengths = BackLengths::kPadded;
+  bool documents = false;    // The server has a module for JSON documents.
+  bool cairn_types = false;  // The reader is Cairn, which has its own forms of time series and Bloom filters.
 
+  bool is_redis() const { return name.starts_with("redis"); }
   // Returns the header of a file, with the oldest RDB version that can hold its data.
   std::string rdb_magic_and_version(bool has_field_expiries) const;
 };
@@ -41,8 +45,9 @@ struct DumpPlace {
   // In a stream, the number of nodes, and later that of the current group. In a hash, the earliest expiry. In a JSON
   // document or a string, the bytes of its text that are written.
   uint64_t number = 0;
-  uint64_t ms = 0, sequence = 0;  // In a stream, the id at which the dump continues.
-  std::string name = {};          // The name of the next item or consumer.
+  uint64_t ms = 0, sequence = 0;   // In a stream, the id at which the dump continues.
+  std::string name = {};           // The name of the next item or consumer.
+  bool has_disputed_item = false;  // The latest part has met an item of Dialect::BackLengths::kDisputed.
 };
 
 // Appends the next part of the key's value to `out`. True: the value is complete, or the call has failed. It writes no

@@ -1,12 +1,14 @@
 #include "server/coordination/cut/export_precheck.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "server/call/peers.h"
 #include "server/cluster/state/directory.h"
 #include "server/commands/databases.h"
 #include "server/commands/dump/dump.h"
 #include "server/commands/dump/rdb.h"
+#include "server/commands/scripting/exported_libraries.h"
 #include "server/commands/scripting/function_libraries.h"
 
 namespace cairn::server {
@@ -15,6 +17,11 @@ using OddKind = KeyPage::Odd::Kind;
 
 std::string count_with_example(uint64_t count, std::string_view one, std::string_view many, std::string_view first) {
   return count == 1 ? fmt::format("1 {} ({})", one, first) : fmt::format("{} {} (such as {})", count, many, first);
+}
+
+std::string describe_valkey_libraries(const std::vector<std::string>& names) {
+  return fmt::format("function libraries that use `server` or another name of Valkey instead of `redis` ({})",
+                     fmt::join(names, ", "));
 }
 }  // namespace
 
@@ -27,6 +34,16 @@ void ExportPrecheck::tally_key_page(const sharding::RangeDescriptor& range, cons
       continue;
     Tally& tally = odd_[key.kind];
     if (tally.count++ == 0) tally.first = fmt::format("{} in database {}", sharding::quoted(key.name), key.database);
+  }
+}
+
+void ExportPrecheck::sort_libraries(const Directory& directory) {
+  const auto libraries =
+      FunctionLibraries::decode(directory.shared(static_cast<char>(ClusterWideValues::Name::kLibraries)).bytes);
+  for (const auto& [name, library] : libraries.all()) {
+    const bool needs_valkey = (dialect_.is_redis() || dialect_.name.empty()) && needs_valkey_to_load(library.text);
+    if (needs_valkey) valkey_libraries_.push_back(name);
+    if (!needs_valkey || !dialect_.is_redis()) append_library_record(library_records_, library.text);
   }
 }
 
@@ -51,6 +68,8 @@ ExportPrecheck::Losses ExportPrecheck::describe_unexportable_data(const Director
       lost.unsupported.push_back("the expiries of fields in " +
                                  count_with_example(tally.count, "hash", "hashes", tally.first));
   }
+  if (!valkey_libraries_.empty() && dialect_.is_redis())
+    lost.unsupported.push_back(describe_valkey_libraries(valkey_libraries_));
   Tally indexes;
   for (const auto& [keyspace, known] : directory.all_indexes()) {
     for (const IndexRecord::Index& index : known.record.indexes) {
@@ -79,13 +98,15 @@ std::vector<std::string> ExportPrecheck::notes_for_loading_file(const Directory&
   }
   if (dialect_.documents && odd_.contains(OddKind::kDocument))
     lines.emplace_back("the server that loads the file needs a module for JSON");
+  // A client that names no server may be saving a file for Valkey or Cairn.
+  if (!valkey_libraries_.empty() && !dialect_.is_redis())
+    lines.push_back("Redis cannot load this file, because it has " + describe_valkey_libraries(valkey_libraries_));
   if (highest_number_ >= kDatabases && !dialect_.cairn_types)
     lines.push_back(fmt::format("the server that loads the file needs `databases {}`", highest_number_ + 1));
   return lines;
 }
 
-std::string ExportPrecheck::rdb_file_header(const Directory& directory, uint64_t wall_ms,
-                                            std::span<const std::string> remarks) const {
+std::string ExportPrecheck::rdb_file_header(uint64_t wall_ms, std::span<const std::string> remarks) const {
   std::string out = dialect_.rdb_magic_and_version(odd_.contains(OddKind::kExpiringFields));
   const auto note = [&](std::string_view name, std::string_view text) {
     rdb::put_string(out += static_cast<char>(rdb::kNoteRecord), name);
@@ -93,11 +114,7 @@ std::string ExportPrecheck::rdb_file_header(const Directory& directory, uint64_t
   };
   note("ctime", std::to_string(wall_ms / 1000));
   for (const std::string& remark : remarks) note("%cairn", remark);
-  const auto libraries =
-      FunctionLibraries::decode(directory.shared(static_cast<char>(ClusterWideValues::Name::kLibraries)).bytes);
-  for (const auto& [name, library] : libraries.all())
-    rdb::put_string(out += static_cast<char>(rdb::kLibrary), library.text);
-  return out;
+  return out + library_records_;
 }
 
 }  // namespace cairn::server

@@ -18,6 +18,8 @@ class ExportPrecheck {
   explicit ExportPrecheck(const rdb::Dialect& dialect) : dialect_(dialect) {}
 
   void tally_key_page(const sharding::RangeDescriptor& range, const KeyPage& page);
+  // Decides which function libraries go into the file. Call it once, before the functions below that describe the file.
+  void sort_libraries(const Directory& directory);
   uint64_t keys() const { return keys_; }
   uint64_t count_unexportable_keys() const;
 
@@ -30,7 +32,7 @@ class ExportPrecheck {
   // Returns one printable line for each thing that whoever loads the file should know.
   std::vector<std::string> notes_for_loading_file(const Directory& directory) const;
   // Returns the bytes of the file that stand in front of its keys. Redis logs `remarks` when it loads the file.
-  std::string rdb_file_header(const Directory& directory, uint64_t wall_ms, std::span<const std::string> remarks) const;
+  std::string rdb_file_header(uint64_t wall_ms, std::span<const std::string> remarks) const;
 
  private:
   struct Tally {
@@ -41,6 +43,8 @@ class ExportPrecheck {
   const rdb::Dialect& dialect_;
   uint64_t keys_ = 0, highest_number_ = 0;
   std::map<KeyPage::Odd::Kind, Tally> odd_;
+  std::string library_records_;
+  std::vector<std::string> valkey_libraries_;  // The names of the libraries that Redis cannot load.
 };
 
 }  // namespace cairn::server

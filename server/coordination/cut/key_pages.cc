@@ -181,6 +181,8 @@ class PageReader {
     made_bytes_ += record_.size();
     const bool has_left = has_record && begun && trial_ != Trial::kRunning;
     if (!call.ok()) return has_left ? unreadable_key_error(range_, name) : skip_key(name);
+    if (std::exchange(inside_.has_disputed_item, false))
+      page_.odd.push_back({Odd::Kind::kDisputedStream, selected_database_number(ctx_), name});
     if (has_record && page_request_.skips_unreadable && !complete && trial_ == Trial::kNone) trial_ = Trial::kRunning;
     if (trial_ == Trial::kRunning) {
       if (complete) std::tie(inside_, trial_) = std::pair(rdb::DumpPlace(), Trial::kPassed);

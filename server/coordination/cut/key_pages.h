@@ -51,6 +51,8 @@ struct KeyPage {
       // Only the first pass of an export reports the next two kinds.
       kDocument,     // A JSON document, which has a record if the dialect has documents.
       kBloomFilter,  // A Bloom filter, which has a record only in a backup or an export for Cairn.
+      // A stream with an item that some servers of the dialect would crash on. Only the second pass reads the items.
+      kDisputedStream,
     };
     Kind kind = Kind::kSeries;
     uint64_t database = 0;

@@ -161,11 +161,22 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
       add_bytes(page.bytes);
       for (const KeyPage::Odd& key : page.odd) {
         if (key.kind == KeyPage::Odd::Kind::kUnreadable) name_unreadable(key);
+        if (key.kind == KeyPage::Odd::Kind::kDisputedStream) return refuse_disputed_stream(key);
       }
     }
     page_request_.place = page.place;
     if (page.place.empty()) ++part_;
     advance();
+  }
+
+  void refuse_disputed_stream(const KeyPage::Odd& key) {
+    const std::string_view exact = dialect_.is_redis()  ? "redis-8.0 (up to 8.6) or redis-8.8"
+                                   : dialect_.documents ? "valkey-9.0-json or valkey-9.1-json"
+                                                        : "valkey-9.0 or valkey-9.1";
+    fail(fmt::format(
+        "ERR the stream {} has a field or value of 16,378 or 2,097,146 bytes. The versions of {} encode that "
+        "differently, and crash on each other's form. Choose --for {}",
+        describe_key_in_database(key.database, key.name), dialect_.name, exact));
   }
 
   void name_unreadable(const KeyPage::Odd& key) {
@@ -185,6 +196,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
   void add_progress() { unsent_ += fmt::format(":{}\r\n", 1000 * keys_ / std::max<uint64_t>(survey_.keys(), 1)); }
 
   void begin_file() {
+    survey_.sort_libraries(*directory_);
     const auto [unwritten, unsupported] = survey_.describe_unexportable_data(*directory_);
     std::string causes;
     if (!unwritten.empty())
@@ -212,7 +224,7 @@ class RdbExports::Export : public std::enable_shared_from_this<Export> {
     }
     end_mark_ = fmt::format("{:016x}{:016x}{:08x}", cut_.id, loop_.random(), loop_.random() >> 32);
     if (!framed()) unsent_ += "$EOF:" + end_mark_ + "\r\n";
-    const std::string head = survey_.rdb_file_header(*directory_, cut_.wall_ms, remarks);
+    const std::string head = survey_.rdb_file_header(cut_.wall_ms, remarks);
     add_bytes(head);
     page_request_.survey = false;
     page_request_.checksum = rdb::compute_crc64(head);

@@ -52,11 +52,6 @@ std::vector<std::string> split_shebang_words(std::string_view line) {
   }
 }
 
-// Some editors put a byte order mark at the start of UTF-8 files.
-std::string_view without_byte_order_mark(std::string_view text) {
-  return text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
-}
-
 Result<std::string_view> strip_bom_or_reject_utf16(std::string_view text) {
   if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
     return refusal("the text is UTF-16: save it as UTF-8");
@@ -85,6 +80,10 @@ std::optional<uint8_t> script_flag_from_name(std::string_view name) {
 }
 
 bool is_valid_function_name(std::string_view name) { return !name.empty() && std::ranges::all_of(name, is_name_part); }
+
+std::string_view without_byte_order_mark(std::string_view text) {
+  return text.substr(text.starts_with("\xEF\xBB\xBF") ? 3 : 0);
+}
 
 std::string_view without_shebang(std::string_view text) {
   text = without_byte_order_mark(text);

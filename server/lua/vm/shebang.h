@@ -10,6 +10,8 @@
 
 namespace cairn::server::lua {
 
+// Some editors put a byte order mark at the start of UTF-8 files. Cairn ignores it, but Redis and Valkey do not.
+std::string_view without_byte_order_mark(std::string_view text);
 // Removes the `#!` line from a script. The line break stays, so that lines keep their numbers.
 std::string_view without_shebang(std::string_view text);
 Result<uint8_t> read_script_flags(std::string_view text);

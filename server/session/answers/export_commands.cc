@@ -5,6 +5,7 @@
 #include "server/commands/dump/rdb.h"
 #include "server/commands/info/refusals.h"
 #include "server/commands/key_access.h"
+#include "server/commands/scripting/exported_libraries.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/session/connection_commands.h"
 
@@ -40,8 +41,7 @@ void answer_replconf(const ConnectionCall& call) {
 // The answer to SYNC is the length of the file and its bytes, without the line end of a bulk string.
 std::string sync_reply_with_functions(const FunctionLibraries& libraries) {
   std::string file = rdb::find_rdb_dialect({})->rdb_magic_and_version(false);
-  for (const auto& [name, library] : libraries.all())
-    rdb::put_string(file += static_cast<char>(rdb::kLibrary), library.text);
+  for (const auto& [name, library] : libraries.all()) append_library_record(file, library.text);
   file += static_cast<char>(rdb::kEndRecord);
   put_u64(file, rdb::compute_crc64(file));
   return "$" + std::to_string(file.size()) + "\r\n" + file;

@@ -4,6 +4,7 @@
 #include "server/commands/dump/rdb_value.h"
 #include "server/commands/info/command_info.h"
 #include "server/commands/rows/glob.h"
+#include "server/commands/scripting/exported_libraries.h"
 #include "server/commands/scripting/function_libraries.h"
 #include "server/resp/error_texts.h"
 #include "server/session/connection_commands.h"
@@ -157,10 +158,7 @@ void function_restore(const ConnectionCall& call) {
 
 void function_dump(const ConnectionCall& call) {
   std::string payload;
-  for (const auto& [name, library] : call.hub.shared->libraries().all()) {
-    put_u8(payload, rdb::kLibrary);
-    rdb::put_string(payload, library.text);
-  }
+  for (const auto& [name, library] : call.hub.shared->libraries().all()) append_library_record(payload, library.text);
   rdb::append_version_and_crc_footer(payload, kLibrariesRdbVersion);
   call.reply.bulk(payload);
 }

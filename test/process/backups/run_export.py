@@ -116,6 +116,54 @@ def losses(workspace):
         expect({key: value for key, value in ours.items() if key[0] != 0 or key[1] == b"h"} == theirs, "the data differ")
 
 
+def libraries_that_redis_refuses(workspace):
+    """A byte order mark is dropped. A library that needs Valkey is named, and one that only has a variable `server` is not."""
+    node = Cluster(workspace.path, 1, FEW_RANGES).start().nodes[0]
+    file = Path(workspace.sub("files"), "dump.rdb")
+    own = "#!lua name=own\nlocal server = {SERVER_NAME = 'server'} redis.register_function(server['SERVER_NAME'], function() return 2 end)"
+    with node.client_connection() as client:
+        run_all(client, [("FUNCTION", "LOAD", "\ufeff" + LIBRARY.replace("\n", "\r\n")), ("FUNCTION", "LOAD", own)])
+        for export in (lambda: cairnd("export", source(node), "--for=redis-7.0", file), lambda: redis_cli(node.client, file),
+                       lambda: subprocess.run(["redis-cli", "-p", str(node.client), "--functions-rdb", file], capture_output=True, timeout=60)):
+            file.unlink(missing_ok=True)
+            export()
+            cairnd("verify", to(node), file, says="all equal")
+            with loaded(file) as server:
+                run_all(server, [("FUNCTION", "RESTORE", client("FUNCTION", "DUMP"), "REPLACE")] * 2)
+            with loaded(file) as server:
+                expect([server("FCALL", name, 0) for name in ("one", "server")] == [1, 2], "the functions")
+        run_all(client, [("FUNCTION", "LOAD", "#!lua name=%s\n%s.register_function('%s', function() end)" % (name, start, name)) for name, start in (
+            ("alias", "server"), ("named", "local name = redis.SERVER_NAME redis"), ("numbered", "local n = redis.VALKEY_VERSION_NUM redis"))])
+    cairnd("export", source(node), "--for=redis-8.8", file, code=1, says="(alias, named, numbered)")
+    cairnd("export", source(node), "--for=redis-7.0", "--lossy", file, says="(alias, named, numbered)")
+    with loaded(file) as server:
+        expect(len(server("FUNCTION", "LIST")) == 2, "the other libraries")
+    for target in "valkey-8", "cairn":
+        cairnd("export", source(node), "--for", target, file)
+        cairnd("import", to(node), file, "--dry-run", says="5 libraries")
+    expect(redis_cli(node.client, file).returncode == 0 and b"Redis cannot load this file" in file.read_bytes(), "the file of redis-cli")
+    cairnd("import", to(node), file, "--dry-run", says="5 libraries")
+
+
+def disputed_items(workspace):
+    """A target that stands for versions with both forms of an item's length refuses the item, also in a late page of another node."""
+    cluster = Cluster(workspace.path, 2, {**FEW_RANGES, "cluster.replication_factor": 1}).start()
+    file = Path(workspace.sub("files"), "dump.rdb")
+    with cluster.nodes[0].client_connection(60) as client:
+        run_all(client, [("XADD", "events", "*", "f", b"y" * size) for size in (16377, 16379, 2097145, 2097147)] + [("RPUSH", "list", ODD_ITEM)])
+        cairnd("export", source(cluster.nodes[0]), "--for=valkey-9", file, says="exported 2 keys")
+        file.unlink()
+        run_all(client, [("XADD", "events", "*", "f", ODD_ITEM)])
+    for node in cluster.nodes:
+        for target, advice in ("valkey-9", "valkey-9.0 or"), ("valkey-9-json", "valkey-9.0-json or"), ("redis-8", "or redis-8.8"):
+            expect('"events"' in cairnd("export", source(node), "--for", target, file, code=1, says=advice), "the stream is not named")
+    expect(not os.listdir(file.parent), "a refused export has left a file")
+    for targets, length in (("valkey-9.0", "valkey-9.0-json", "redis-8.0"), b"\0\xff\xff"), (("valkey-9.1", "valkey-9.1-json", "redis-8.8"), b"\x7f\xff"):
+        for target in targets:
+            cairnd("export", source(node), "--for", target, file)
+            expect(b"\xf0\xfa\x3f\0\0" + ODD_ITEM + length in file.read_bytes(), "the length behind the item for " + target)
+
+
 def one_moment(workspace, rounds):
     """Writers count up in one key and then in others. The first node has no replica of most ranges."""
     cluster = Cluster(workspace.path, 3, {"cluster.ranges": 6, "cluster.replication_factor": 1 if rounds < 10 else 2}).start()
@@ -211,13 +259,15 @@ def main():
     runner.check("export_recipes", recipes)
     runner.check("export_to_redis_7", lambda workspace: out_and_back(workspace, "redis-server", "redis-7.0", 100, FEW_RANGES))
     runner.check("export_losses", losses)
+    runner.check("export_libraries", libraries_that_redis_refuses)
+    runner.check("export_disputed_items", disputed_items)
     runner.check("export_one_moment", lambda workspace: one_moment(workspace, runner.rounds(6, 100)))
     runner.check("export_interruptions", interruptions)
     runner.check("export_user_and_tls", user_and_tls)
     if runner.arguments.full:
         runner.check("export_databases_and_long_groups",
                      lambda workspace: out_and_back(workspace, "redis-server", "redis-7.0", 70_000, {"cluster.sharding": "whole"}))
-        for variable, target in ("REDIS_7_2", "redis-7.2"), ("REDIS_8", "redis-8"), ("VALKEY_8", "valkey-8"), ("VALKEY_9", "valkey-9"):
+        for variable, target in ("REDIS_7_2", "redis-7.2"), ("REDIS_8", "redis-8.8"), ("VALKEY_8", "valkey-8"), ("VALKEY_9", "valkey-9.1"):
             runner.check_with(variable, "export_to_" + target, lambda workspace, program: out_and_back(workspace, program, target, 100, FEW_RANGES))
     runner.finish()
 
